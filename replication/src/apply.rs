@@ -7,6 +7,7 @@
 
 use std::sync::Arc;
 
+use cluster_core::{Task, TaskKind};
 use cluster_runtime::SharedClock;
 use cluster_shard::{Shard, Shards, Txn};
 use namespaces::{Clusters, Namespace, Registry};
@@ -380,11 +381,35 @@ impl Applier {
 
     async fn delete(&self, at: &ApplyTarget, key: &RunKey) -> Result<Outcome, Status> {
         if at.namespace.is_active_in(&self.0.clusters.current_name()) {
-            return Ok(Outcome::Skipped);
+            let take_over = async |txn: &mut Txn| take_over_deletion(txn, key).await;
+            let taken = at
+                .shard
+                .replicate(&key.namespace_id, &key.workflow_id, take_over);
+            return taken.await.map_err(|error| status::txn(error, key));
         }
         at.shard.delete_run(key).await.map_err(status::shard)?;
         Ok(Outcome::Applied)
     }
+}
+
+/// A deletion is acknowledged before it is carried out, so it may come after the namespace has moved here. It becomes this
+/// cluster's own, which tells the run's parent first. A run that this cluster has gone on with stays.
+async fn take_over_deletion(txn: &mut Txn, key: &RunKey) -> Result<Outcome, ApplyError> {
+    let active_since = txn.namespace().failover_version;
+    let closed = txn.peek(&key.run_id).await?.filter(|run| !run.is_running());
+    let Some(version) = closed
+        .map(|run| run.last_version())
+        .filter(|last| *last < active_since)
+    else {
+        return Ok(Outcome::Skipped);
+    };
+    let task = Task {
+        version,
+        fire_at: None,
+        kind: TaskKind::DeleteExecution,
+    };
+    txn.add_tasks(&key.run_id, vec![task])?;
+    Ok(Outcome::Applied)
 }
 
 /// The target of an incoming task: the shard and the namespace it is applied to.

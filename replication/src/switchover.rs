@@ -292,18 +292,36 @@ impl Run {
         })
     }
 
+    /// The row may have been written since the forecast, by late news of the failover before, for one. That matters only if
+    /// the namespace has moved, or could not be handed over any more.
     async fn hold(&self) -> Result<Arc<Namespace>, Stop> {
-        let wanted = Update {
-            replication: ReplicationChange {
-                handover: Some(true),
-                hold_for: Some(self.max_pause + DEADLINE_SLACK),
-                expected_version: Some(self.namespace.notification_version),
+        let manager = &self.deps.manager;
+        let mut known = self.namespace.clone();
+        loop {
+            let wanted = Update {
+                replication: ReplicationChange {
+                    handover: Some(true),
+                    hold_for: Some(self.max_pause + DEADLINE_SLACK),
+                    expected_version: Some(known.notification_version),
+                    ..Default::default()
+                },
                 ..Default::default()
-            },
-            ..Default::default()
-        };
-        let held = self.deps.manager.update(&self.namespace.name, wanted).await;
-        held.map_err(|refusal| refused(refusal.to_string()))
+            };
+            let refusal = match manager.update(&known.name, wanted).await {
+                Ok(held) => return Ok(held),
+                Err(refusal) => refusal,
+            };
+            known = match manager.get_by_id(&known.id).await {
+                Ok(now)
+                    if now.notification_version != known.notification_version
+                        && now.failover_version == known.failover_version
+                        && self.deps.check(&now, &self.to).is_ok() =>
+                {
+                    now
+                }
+                _ => return Err(refused(refusal.to_string())),
+            };
+        }
     }
 
     /// Makes the target active, unless the hold was ended meanwhile.

@@ -99,10 +99,17 @@ pub(super) async fn of(
 struct Pending {
     /// The first task, and when it was written.
     first: Option<(TaskId, Timestamp)>,
-    /// Per namespace: how many, and when the first was written.
-    namespaces: BTreeMap<NamespaceId, (i64, Timestamp)>,
+    namespaces: BTreeMap<NamespaceId, OfNamespace>,
     /// Everything below was looked at.
     looked: TaskId,
+}
+
+/// Those of one namespace.
+struct OfNamespace {
+    tasks: i64,
+    deletions: i64,
+    /// When the first was written.
+    since: Timestamp,
 }
 
 impl Pending {
@@ -147,7 +154,13 @@ async fn pending(
             };
             if is_needed {
                 found.first.get_or_insert((task.task_id, task.at));
-                found.namespaces.entry(id).or_insert((0, task.at)).0 += 1;
+                let counted = found.namespaces.entry(id).or_insert(OfNamespace {
+                    tasks: 0,
+                    deletions: 0,
+                    since: task.at,
+                });
+                counted.tasks += 1;
+                counted.deletions += i64::from(task.task.kind == TaskKind::ReplicateDelete);
             }
         }
         if found.looked >= end {
@@ -199,11 +212,12 @@ fn by_namespace(cluster: &ClusterName, pending: Pending, now: Timestamp) -> Vec<
     let described = pending
         .namespaces
         .into_iter()
-        .map(|(namespace_id, (tasks, since))| NamespaceStatus {
+        .map(|(namespace_id, counted)| NamespaceStatus {
             namespace_id: namespace_id.to_string(),
             cluster: cluster.to_string(),
-            pending_tasks: tasks,
-            lag: Some(time::duration_to_proto(now.since(since))),
+            pending_tasks: counted.tasks,
+            pending_deletions: counted.deletions,
+            lag: Some(time::duration_to_proto(now.since(counted.since))),
             at_least: false,
         });
     described.collect()
@@ -219,6 +233,7 @@ pub(super) fn merge(into: &mut Vec<NamespaceStatus>, more: Vec<NamespaceStatus>)
             Some(known) => {
                 let lag = |s: &NamespaceStatus| time::duration_from_proto(s.lag.as_ref());
                 known.pending_tasks += status.pending_tasks;
+                known.pending_deletions += status.pending_deletions;
                 known.at_least |= status.at_least;
                 known.lag = Some(time::duration_to_proto(lag(known).max(lag(&status))));
             }

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use proto_messages::{
-    meridian::replication::v1::{FreezeNamespaceRequest, switchover_progress::Step},
+    meridian::replication::v1::{
+        FreezeNamespaceRequest, NamespaceStatus, switchover_progress::Step,
+    },
     time,
 };
 use tokio::time::Instant;
@@ -47,9 +49,17 @@ impl Run {
         let drained = match check {
             Some(check) => {
                 let complete = check.wait_until_complete(until).await;
-                Drained::Compared(complete.map_err(|fault| fault.to_string())?)
+                let complete = complete.map_err(|fault| fault.to_string())?;
+                // A run that is gone here is not compared, and may still be open there.
+                self.acknowledged(until, "deletions", |n| n.pending_deletions)
+                    .await?;
+                Drained::Compared(complete)
             }
-            None => self.acknowledged(until).await?,
+            None => {
+                self.acknowledged(until, "changes", |n| n.pending_tasks)
+                    .await?;
+                Drained::Acknowledged(Accepted(()))
+            }
         };
         let how = match &drained {
             Drained::Compared(_) => "has everything",
@@ -80,17 +90,22 @@ impl Run {
         Ok(())
     }
 
-    /// Waits until nothing of the namespace is unacknowledged on any shard. Other namespaces do not count.
-    async fn acknowledged(&self, until: Instant) -> Result<Drained, String> {
+    /// Waits until no task of a kind is unacknowledged on any shard. Other namespaces do not count.
+    async fn acknowledged(
+        &self,
+        until: Instant,
+        kind: &str,
+        count: fn(&NamespaceStatus) -> i64,
+    ) -> Result<(), String> {
         loop {
-            let status = self.standing().await;
-            let open = self.unacknowledged(&status);
+            let status = tokio::time::timeout_at(until, self.standing()).await;
+            let open = self.unacknowledged(&status.unwrap_or_default(), count);
             if open.is_ok_and(|open| open == 0) {
-                return Ok(Drained::Acknowledged(Accepted(())));
+                return Ok(());
             }
             if Instant::now() + LOOK_EVERY >= until {
                 let what = match open {
-                    Ok(open) => format!("{open} changes"),
+                    Ok(open) => format!("{open} {kind}"),
                     Err(reason) => reason.to_owned(),
                 };
                 return Err(format!(

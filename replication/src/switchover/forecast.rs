@@ -5,7 +5,8 @@ use std::time::Duration;
 use proto_messages::{
     meridian::replication::v1::{
         Completeness, FreezeNamespaceRequest, GetShardReplicationStatusRequest,
-        GetShardReplicationStatusResponse, SwitchoverResult, switchover_progress::Step,
+        GetShardReplicationStatusResponse, NamespaceStatus, SwitchoverResult,
+        switchover_progress::Step,
     },
     time,
 };
@@ -240,6 +241,7 @@ impl Run {
     pub(super) fn unacknowledged(
         &self,
         status: &GetShardReplicationStatusResponse,
+        count: fn(&NamespaceStatus) -> i64,
     ) -> Result<i64, &'static str> {
         let (id, to) = (self.namespace.id.as_str(), self.to.as_str());
         let reports = |s: &proto_messages::meridian::replication::v1::ShardStatus| {
@@ -255,7 +257,7 @@ impl Run {
         let mut ours = ours.filter(|n| n.namespace_id == id && n.cluster == to);
         ours.try_fold(0, |sum, n| match n.at_least {
             true => Err("too much is pending to look through"),
-            false => Ok(sum + n.pending_tasks),
+            false => Ok(sum + count(n)),
         })
     }
 }
