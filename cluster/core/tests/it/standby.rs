@@ -148,3 +148,18 @@ fn a_batch_that_schedules_a_workflow_task_for_a_closed_run_is_refused() {
         "{refused}"
     );
 }
+
+#[test]
+fn an_attempt_that_ran_on_the_losing_side_and_waits_on_the_winning_one_has_its_task() {
+    let (run, scheduled) = with_activity();
+    let mut ms = run.ms.clone();
+    let mut state = ms.activities[&scheduled].clone();
+    (state.attempt, state.started_time) = (2, run.now);
+    ms.sync_activity(state.clone(), &run.limits)
+        .expect("it is newer");
+    state.version = (state.version.get() + 1).into();
+    state.started_time = Timestamp::ZERO;
+    let applied = ms.sync_activity(state, &run.limits).expect("it wins");
+    let mut kinds = applied.tasks.iter().map(|task| &task.kind);
+    assert!(kinds.any(|kind| matches!(kind, TaskKind::ActivityRetry { attempt: 2, .. })));
+}

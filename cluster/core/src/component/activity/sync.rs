@@ -31,10 +31,12 @@ impl MutableState {
         applied.delta.items.insert(item_key(&id));
         self.break_transitions(&applied.delta.items);
         let local = self.activities.0.get_mut(&id)?;
-        let is_other = !local.is_attempt(incoming.attempt, incoming.stamp);
+        // Both sides of a forced failover count on from the same attempt: by the other writer it is another one.
+        let is_other = !local.is_attempt(incoming.attempt, incoming.stamp)
+            || incoming.version != local.version;
         // What is armed for the attempt stays armed: a standby keeps each timeout until the attempt ends, and
         // would keep one more for every heartbeat.
-        if is_other || incoming.version != local.version {
+        if is_other {
             local.disarm_attempt();
         }
         // Timeouts that ran out during a pause were dropped, and others may be due at another time now.
@@ -70,8 +72,8 @@ impl MutableState {
                 kind,
             })
         };
-        if is_other && local.waits_for_worker() {
-            add_task(Some(local.attempt_scheduled_time), local.retry_task());
+        if is_other && let Some((at, kind)) = local.dispatch() {
+            add_task(at, kind);
         }
         if pause_changed {
             add_task(None, TaskKind::Visibility);
