@@ -49,6 +49,12 @@ impl ServerTls {
 }
 
 impl ClientTls {
+    /// Whom the client certificate of the moment names; `None` without one.
+    pub fn holder(&self) -> Option<crate::Peer> {
+        let shown = self.config()?.client_auth_cert_resolver.resolve(&[], &[])?;
+        crate::Peer::of(shown.cert.first()?).ok()
+    }
+
     /// The configuration of the moment; `None` before there was a valid one, and then no connection may
     /// be opened.
     pub fn config(&self) -> Option<Arc<ClientConfig>> {

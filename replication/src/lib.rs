@@ -19,6 +19,7 @@
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
 pub mod apply;
+mod audit;
 pub mod completeness;
 pub mod digest;
 pub mod dlq;
@@ -41,6 +42,7 @@ pub mod wire;
 pub static SETTINGS: &[&dyn cluster_runtime::AnyKey] = &[
     &sender::IDLE_MESSAGE_EVERY,
     &sender::ACK_EVERY,
+    &sender::TASKS_PER_SECOND,
     &remotes::SEPARATE_FLAG,
     &puller::OUTSTANDING_MAX,
     &puller::APPLY_AT_ONCE,

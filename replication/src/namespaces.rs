@@ -70,6 +70,8 @@ pub struct NamespacePullerDeps {
     pub manager: Manager,
     /// Durable queues, for dead letters.
     pub queues: Arc<dyn QueueStore>,
+    /// Where the audit logs of remote clusters are copied to.
+    pub audit_copies: cluster_audit::Copies,
     /// The group whose tasks the loops are.
     pub tasks: Tasks,
 }
@@ -137,7 +139,8 @@ impl Running {
         let task = tasks.spawn_restarting(TaskKind::Background, name, move || {
             let (cancelled, deps, cluster) = (cancelled.clone(), deps.clone(), cluster.clone());
             async move {
-                let pulling = pull_for_ever(&deps, &cluster);
+                let copying = crate::audit::copy(&deps.remotes, &deps.audit_copies, &cluster);
+                let pulling = futures::future::join(pull_for_ever(&deps, &cluster), copying);
                 cancelled.run_until_cancelled(pulling).await;
             }
         });

@@ -55,6 +55,13 @@ pub static ACK_EVERY: Key<Duration> = Key::new(
     "How often a replication stream is acknowledged at least.",
 );
 
+/// Tasks per second that one replication stream sends; 0 means no limit.
+pub static TASKS_PER_SECOND: Key<f64> = Key::new(
+    "history.ReplicationStreamSenderHighPriorityQPS",
+    0.0,
+    "Tasks per second that one replication stream sends; 0 means no limit.",
+);
+
 /// Missed acknowledgements after which a client counts as gone.
 pub const MISSED_ACKS_MAX: u32 = 10;
 
@@ -143,6 +150,7 @@ impl Senders {
             clusters: self.0.clusters.clone(),
             meters: self.0.meters.clone(),
             sent: AtomicI64::new(0),
+            pacer: Default::default(),
         };
         let name = format!("send-{}-{}", key.server.shard, key.client.cluster);
         let span = tracing::info_span!("send", remote_cluster = %stream.peer.name,

@@ -9,13 +9,14 @@
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
+mod copies;
 mod refusals;
 mod trim;
 
 use std::{sync::Arc, time::Duration};
 
-use cluster_audit_entry::{Entry, Mark};
-pub use cluster_audit_entry::{IDENTITY_HEADER, Proof, REASON_HEADER};
+use cluster_audit_entry::Entry;
+pub use cluster_audit_entry::{IDENTITY_HEADER, Mark, Proof, REASON_HEADER};
 use cluster_runtime::{
     AnyKey, Key, Settings,
     clock::SharedClock,
@@ -27,6 +28,7 @@ use schema_store::{
 };
 use tokio::sync::Mutex;
 
+pub use self::copies::{COPIES, Copies};
 use self::refusals::Refusals;
 
 static RETENTION: Key<Duration> = Key::new(
@@ -39,9 +41,14 @@ static ENTRIES_MAX: Key<i64> = Key::new(
     100_000,
     "Most entries of the audit log; older ones go first.",
 );
+static RETENTION_MIN: Key<Duration> = Key::new(
+    "system.auditLogMinRetention",
+    Duration::from_secs(30 * 86_400),
+    "How long entries of the audit log are kept however many follow, so that nobody can push one out.",
+);
 
 /// All settings of this crate.
-pub static SETTINGS: &[&dyn AnyKey] = &[&RETENTION, &ENTRIES_MAX];
+pub static SETTINGS: &[&dyn AnyKey] = &[&RETENTION, &ENTRIES_MAX, &RETENTION_MIN];
 
 /// Tries of an append that others keep overtaking.
 const TRIES: usize = 20;
@@ -70,6 +77,8 @@ pub struct Actor {
 pub struct Action {
     /// The name of the RPC, or of what the server does.
     pub what: String,
+    /// The name or id of the namespace that it concerns; empty for the cluster as a whole.
+    pub namespace: String,
     /// What it is done to.
     pub target: String,
     /// The target as it is, in short.
@@ -79,7 +88,10 @@ pub struct Action {
 /// An action whose first entry is stored.
 #[derive(Debug)]
 #[must_use = "how it ends has to be told"]
-pub struct Begun(i64);
+pub struct Begun {
+    id: i64,
+    namespace: String,
+}
 
 /// The log. Cheap to clone.
 #[derive(Clone)]
@@ -148,25 +160,22 @@ impl AuditLog {
 
     /// Notes what is about to be done. When this fails it must not be done.
     pub async fn begin(&self, actor: &Actor, action: Action) -> Result<Begun, StoreError> {
-        let entry = Entry {
-            what: action.what,
-            target: action.target,
-            before: action.before,
-            ..of(actor)
-        };
-        self.append(entry).await.map(Begun)
+        let namespace = action.namespace.clone();
+        let id = self.append(of(actor, action)).await?;
+        Ok(Begun { id, namespace })
     }
 
     /// Notes how it ended: `None` when it was done, or else why not; and the target as it is now.
     pub async fn end(&self, begun: Begun, failed: Option<&str>, after: String) {
         let entry = Entry {
-            ends: begun.0,
+            ends: begun.id,
+            namespace: begun.namespace,
             result: failed.unwrap_or("done").to_owned(),
             after,
             ..Default::default()
         };
         if let Err(error) = self.append(entry).await {
-            tracing::warn!(entry = begun.0, %error, "the audit log does not tell how an action ended");
+            tracing::warn!(entry = begun.id, %error, "the audit log does not tell how an action ended");
         }
     }
 
@@ -223,8 +232,12 @@ impl AuditLog {
     }
 }
 
-fn of(actor: &Actor) -> Entry {
+fn of(actor: &Actor, action: Action) -> Entry {
     Entry {
+        what: action.what,
+        namespace: action.namespace,
+        target: action.target,
+        before: action.before,
         who: actor.who.clone(),
         proof: actor.proof,
         from: actor.from.clone(),
@@ -238,6 +251,7 @@ fn cut(mut entry: Entry) -> Entry {
     for text in [
         &mut entry.who,
         &mut entry.what,
+        &mut entry.namespace,
         &mut entry.target,
         &mut entry.why,
         &mut entry.before,

@@ -1,4 +1,4 @@
-//! Refused calls: told of while they are few.
+//! Entries that nobody waits for: refused calls, told of while they are few, and changes that the server only observes.
 
 use std::time::Duration;
 
@@ -35,7 +35,7 @@ struct Allowance {
 
 impl Default for Refusals {
     fn default() -> Self {
-        let (to_write, written) = channel(AT_ONCE as usize);
+        let (to_write, written) = channel(2 * AT_ONCE as usize);
         Self {
             allowance: Lock::default(),
             to_write,
@@ -72,22 +72,36 @@ impl AuditLog {
             return;
         };
         let entry = Entry {
-            what: action.what,
-            target: action.target,
             result: format!("refused: {reason}"),
             untold,
-            ..of(actor)
+            ..of(actor, action)
         };
         if refusals.to_write.try_send(entry).is_err() {
             refusals.allowance.lock().untold += 1 + untold;
         }
     }
 
+    /// Notes a change that was made outside and has taken effect, and the target as it is now. Does not wait.
+    pub fn happened(&self, actor: &Actor, action: Action, after: String) {
+        let entry = Entry {
+            result: "done".to_owned(),
+            after,
+            ..of(actor, action)
+        };
+        if let Err(full) = self.0.refusals.to_write.try_send(entry) {
+            tracing::warn!(
+                what = full.into_inner().what,
+                "the audit log is behind, and lacks an entry"
+            );
+        }
+    }
+
     pub(crate) async fn write_refusals(&self) {
         let mut written = self.0.refusals.written.lock().await;
         while let Some(entry) = written.recv().await {
+            let what = entry.what.clone();
             if let Err(error) = self.append(entry).await {
-                tracing::warn!(%error, "the audit log does not tell of a refused call");
+                tracing::warn!(what, %error, "the audit log lacks an entry");
             }
         }
     }

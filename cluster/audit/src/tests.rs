@@ -56,6 +56,9 @@ async fn a_log_is_bounded_by_age_and_number_and_stays_whole() {
         let _ = log.begin(&Actor::default(), action(what)).await.unwrap();
     }
     log.trim().await.unwrap();
+    assert_eq!(checked(&log).await.len(), 6, "a flood pushes nothing out");
+    clock.advance(Duration::from_secs(31 * 86_400));
+    log.trim().await.unwrap();
     let named = |entries: Vec<Entry>| entries.into_iter().map(|e| e.what).collect::<Vec<_>>();
     let left = named(checked(&log).await);
     assert_eq!(left, ["c", "d", "e", "f", "TrimAuditLog"]);
@@ -68,4 +71,37 @@ async fn a_log_is_bounded_by_age_and_number_and_stays_whole() {
     let _ = log.begin(&actor, action("h")).await.unwrap();
     let entries = checked(&log).await;
     assert_eq!(entries.last().unwrap().why.chars().count(), TEXT_MAX + 1);
+}
+
+#[tokio::test]
+async fn a_copy_goes_on_with_a_log_that_began_anew() {
+    let log_of = async |whats: &[&str]| {
+        let store = MemoryStore::new().store().audit;
+        let log = AuditLog::new(store, "west", ManualClock::new(0), Settings::new());
+        for what in whats {
+            let _ = log.begin(&Actor::default(), action(what)).await.unwrap();
+        }
+        log
+    };
+    let copies = Copies::new(MemoryStore::new().store().queue, Settings::new());
+    // The same log twice, then a shorter one and a longer one in its place.
+    for whats in [&["a", "b"][..], &["a", "b"], &["c"], &["d", "e"]] {
+        let after = copies.newest("west").await.unwrap();
+        let (lines, _) = log_of(whats)
+            .await
+            .read_for_copy(&after, |_| true)
+            .await
+            .unwrap();
+        copies.add("west", lines).await.unwrap();
+    }
+    let (lines, _) = copies.read("west", 0, 99).await.unwrap();
+    let whats: String = lines
+        .iter()
+        .map(|line| Entry::parse(line).unwrap().what)
+        .collect();
+    assert_eq!(whats, "abcde");
+    assert!(
+        copies.add("east", lines).await.is_err(),
+        "east speaks for west"
+    );
 }

@@ -2,10 +2,10 @@
 
 use std::{fmt, sync::Arc};
 
-use cluster_audit::{Actor, Proof};
+use cluster_audit::{Action, Actor, Proof};
 use cluster_rpc::{
     Connection,
-    guard::{AuthenticatedPeer, BETWEEN_CLUSTERS},
+    guard::{AUDIT_REPLICATION, AuthenticatedPeer, BETWEEN_CLUSTERS},
     status,
 };
 use proto_messages::meridian::authorization::v1::{Access as Asked, CheckAuthorizationRequest};
@@ -24,7 +24,7 @@ pub struct Caller {
     pub(crate) claims: Arc<Claims>,
     /// How its name is known.
     pub(crate) proof: Proof,
-    /// Its certificate is that of another cluster.
+    /// Its certificate or token is that of another cluster.
     pub(crate) is_cluster: bool,
     /// The certificate that it showed, if it is trusted here.
     pub(crate) peer: Option<AuthenticatedPeer>,
@@ -61,7 +61,7 @@ impl Caller {
         &self.claims.subject
     }
 
-    /// Whether its certificate is that of another cluster.
+    /// Whether its certificate or token is that of another cluster.
     pub fn is_cluster(&self) -> bool {
         self.is_cluster
     }
@@ -125,6 +125,7 @@ impl Caller {
     pub(crate) async fn check_path(&self, service: &str, method: &str) -> Result<(), Status> {
         let is_between = match service {
             EXTENSION => EXTENSION_BETWEEN_CLUSTERS.contains(&method),
+            _ if (service, method) == AUDIT_REPLICATION => true,
             service => service == ADMIN_SERVICE.name && BETWEEN_CLUSTERS.contains(&method),
         };
         let is_introduction = service == ADMIN_SERVICE.name && method == INTRODUCTION;
@@ -167,6 +168,11 @@ impl Caller {
     }
 
     fn tell(&self, rpc: &Rpc, name: &str, namespace: &str, why: Reason, reason: &str) {
+        self.watch.count(rpc, why);
+        // Those of clusters are all audited, further out.
+        if rpc.access != Access::Admin || self.is_cluster {
+            return;
+        }
         let from = self.connection.as_ref();
         let actor = Actor {
             who: self.claims.subject.clone(),
@@ -174,8 +180,13 @@ impl Caller {
             from: from.map_or_else(String::new, |c| c.peer().to_string()),
             why: String::new(),
         };
-        let watch = &self.watch;
-        watch.refused(&actor, rpc, name, namespace, why, reason);
+        let action = Action {
+            what: name.to_owned(),
+            namespace: namespace.to_owned(),
+            target: namespace.to_owned(),
+            before: String::new(),
+        };
+        self.watch.audit.refused(&actor, action, reason);
     }
 }
 

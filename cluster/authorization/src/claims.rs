@@ -9,6 +9,9 @@ use regex::Regex;
 /// Permissions for this namespace hold in the whole cluster, and in all namespaces.
 const SYSTEM: &str = "temporal-system";
 
+/// The role of another cluster; what stands in the place of the namespace is its name.
+const REPLICATE: &str = "replicate";
+
 /// Roles in one place, together: as in Temporal, a set that has a role entitles to whatever lower ones do.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Role(u8);
@@ -50,7 +53,7 @@ impl BitOrAssign for Role {
 
 /// How permissions are written: a pattern with the groups `namespace` and `role`.
 #[derive(Clone, Debug)]
-pub struct Pattern(Regex);
+pub struct Pattern(pub(crate) Regex);
 
 /// The text is no pattern of permissions.
 #[derive(Debug, thiserror::Error)]
@@ -85,6 +88,8 @@ pub struct Claims {
     pub system: Role,
     /// Its roles in single namespaces.
     pub namespaces: HashMap<String, Role>,
+    /// The cluster that it is, by the permission `CLUSTER:replicate`.
+    pub cluster: Option<String>,
     /// All that its token says, as JSON; empty without one.
     pub told: String,
 }
@@ -104,6 +109,10 @@ impl Claims {
                     Some((part("namespace")?, part("role")?))
                 }),
             };
+            if let Some((cluster, REPLICATE)) = parts {
+                self.cluster = Some(cluster.to_owned());
+                continue;
+            }
             let Some((namespace, role)) = parts.and_then(|(n, r)| Some((n, Role::named(r)?)))
             else {
                 tracing::warn!(

@@ -30,14 +30,27 @@ impl Authorization {
         routes.into_axum_router().layer(layer).into()
     }
 
-    async fn let_in(&self, parts: &mut Parts) -> Result<(), Status> {
+    /// `by_token` is set for a caller that is a cluster by its token, whether or not it gets in.
+    async fn let_in(
+        &self,
+        parts: &mut Parts,
+        by_token: &mut Option<AuthenticatedPeer>,
+    ) -> Result<(), Status> {
         let path = parts.uri.path().trim_start_matches('/');
         if OPEN.iter().any(|open| path.starts_with(open)) {
             return Ok(());
         }
         let path = path.to_owned();
         let (service, method) = path.split_once('/').unwrap_or_default();
-        let caller = self.identify(parts, service, method).await?;
+        let mut caller = self.identify(parts, service, method).await?;
+        // A cluster's certificate says who it is, whatever token it shows.
+        if let (Some(cluster), false) = (&caller.claims.cluster, caller.is_cluster) {
+            let peer = AuthenticatedPeer::of_token(caller.subject(), cluster);
+            caller.is_cluster = (self.0.is_cluster)(&peer);
+            caller.peer = Some(peer.clone());
+            parts.extensions.insert(peer.clone());
+            *by_token = Some(peer);
+        }
         caller.check_path(service, method).await?;
         if caller.proof == Proof::Token {
             let name = ProvenName(caller.subject().into());
@@ -87,6 +100,7 @@ impl Authorization {
         let names = || {
             [&peer.subject]
                 .into_iter()
+                .chain(&peer.common_name)
                 .chain(&peer.dns_names)
                 .chain(&peer.uris)
         };
@@ -144,13 +158,18 @@ where
         let authorization = self.authorization.clone();
         Box::pin(async move {
             let (mut parts, body) = request.into_parts();
-            match authorization.let_in(&mut parts).await {
-                Ok(()) => {
-                    let answer = inner.call(http::Request::from_parts(parts, body)).await?;
-                    Ok(answer.map(Body::new))
-                }
-                Err(refused) => Ok(refused.into_http()),
+            let mut by_token = None;
+            let mut answer = match authorization.let_in(&mut parts, &mut by_token).await {
+                Ok(()) => inner
+                    .call(http::Request::from_parts(parts, body))
+                    .await?
+                    .map(Body::new),
+                Err(refused) => refused.into_http(),
+            };
+            if let Some(cluster) = by_token {
+                answer.extensions_mut().insert(cluster);
             }
+            Ok(answer)
         })
     }
 }

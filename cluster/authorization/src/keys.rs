@@ -3,6 +3,7 @@
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use arc_swap::ArcSwap;
+use cluster_audit::{Action, Actor, AuditLog};
 use cluster_runtime::network::SharedNetwork;
 use jsonwebtoken::{
     Algorithm, DecodingKey,
@@ -32,57 +33,87 @@ struct Inner {
     trust: Vec<PathBuf>,
     network: SharedNetwork,
     known: ArcSwap<HashMap<String, Arc<Key>>>,
-    /// When they were read last.
-    read: Mutex<Option<Instant>>,
+    read: Mutex<Read>,
+    audit: AuditLog,
+}
+
+/// When the sources were read last, and the keys that each gave when it last answered.
+struct Read {
+    at: Option<Instant>,
+    keys: Vec<Vec<Jwk>>,
 }
 
 impl Keys {
-    pub(crate) fn new(sources: Vec<Source>, trust: Vec<PathBuf>, network: SharedNetwork) -> Self {
+    pub(crate) fn new(
+        sources: Vec<Source>,
+        trust: Vec<PathBuf>,
+        network: SharedNetwork,
+        audit: AuditLog,
+    ) -> Self {
+        let keys = vec![Vec::new(); sources.len()];
         Self(Arc::new(Inner {
             sources,
             trust,
             network,
             known: ArcSwap::default(),
-            read: Mutex::default(),
+            read: Mutex::new(Read { at: None, keys }),
+            audit,
         }))
     }
 
-    /// Reads all sources. When one fails, the keys known so far stay.
+    /// Reads all sources. Of one that fails, the keys known so far stay.
     pub(crate) async fn refresh(&self) {
-        let mut read = self.0.read.lock().await;
-        self.read().await;
-        *read = Some(Instant::now());
+        self.read(&mut *self.0.read.lock().await).await;
     }
 
-    /// The key with this id. One that is not known may be new.
+    /// The key with this id. One that is not known may be new. When any key changes, all are replaced by new values.
     pub(crate) async fn find(&self, id: &str) -> Option<Arc<Key>> {
         let known = || self.0.known.load().get(id).cloned();
         if let Some(key) = known() {
             return Some(key);
         }
         let mut read = self.0.read.lock().await;
-        if read.is_none_or(|at| at.elapsed() >= PAUSE) {
-            self.read().await;
-            *read = Some(Instant::now());
+        if read.at.is_none_or(|at| at.elapsed() >= PAUSE) {
+            self.read(&mut read).await;
         }
         known()
     }
 
-    async fn read(&self) {
-        let mut found = HashMap::default();
-        for source in &self.0.sources {
+    async fn read(&self, read: &mut Read) {
+        let mut found = read.keys.clone();
+        for (source, keys) in self.0.sources.iter().zip(&mut found) {
             let text = source.read(&self.0.network, &self.0.trust).await;
-            let set = text.and_then(|text| Ok(serde_json::from_slice::<JwkSet>(&text)?));
-            match set {
-                Ok(set) => found.extend(set.keys.iter().filter_map(usable)),
+            match text.and_then(|text| Ok(serde_json::from_slice::<JwkSet>(&text)?)) {
+                Ok(set) => *keys = set.keys,
                 Err(error) => {
                     tracing::error!(?source, %error, "the keys of tokens cannot be read; those known so far stay");
-                    return;
                 }
             }
+            keys.sort_by(|a, b| a.common.key_id.cmp(&b.common.key_id));
         }
-        self.0.known.store(Arc::new(found));
+        read.at = Some(Instant::now());
+        if found == read.keys {
+            return;
+        }
+        let known = found.iter().flatten().filter_map(usable).collect();
+        self.0.known.store(Arc::new(known));
+        let action = Action {
+            what: "ChangeTokenKeys".to_owned(),
+            before: ids(&read.keys),
+            ..Default::default()
+        };
+        let actor = Actor::server("their sources say so");
+        self.0.audit.happened(&actor, action, ids(&found));
+        read.keys = found;
     }
+}
+
+fn ids(keys: &[Vec<Jwk>]) -> String {
+    let ids = keys
+        .iter()
+        .flatten()
+        .filter_map(|key| key.common.key_id.as_deref());
+    ids.collect::<Vec<_>>().join(", ")
 }
 
 /// A key that signatures can be checked with, and its id.

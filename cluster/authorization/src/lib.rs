@@ -51,6 +51,8 @@ pub struct Options {
     pub permissions_pattern: Option<Pattern>,
     /// Whom a token must be meant for.
     pub audience: Option<String>,
+    /// Who must have issued it.
+    pub issuer: Option<String>,
     /// The header that has the token.
     pub header: String,
     /// What the holders of certificates may do that show no token.
@@ -59,10 +61,33 @@ pub struct Options {
     pub external: Option<ExternalOptions>,
 }
 
+impl Options {
+    /// What decides who gets in, in one line for the audit log. Keys have entries of their own.
+    pub fn brief(&self) -> String {
+        let mut parts = vec![match &self.external {
+            Some(external) => format!("external authorizer at {}", external.address),
+            None => "default authorizer".to_owned(),
+        }];
+        parts.push(format!("permissions in claim {}", self.permissions_claim));
+        parts.extend(
+            self.permissions_pattern
+                .iter()
+                .map(|p| format!("written as {}", p.0)),
+        );
+        parts.extend(self.issuer.iter().map(|name| format!("issuer {name}")));
+        parts.extend(self.audience.iter().map(|name| format!("audience {name}")));
+        let rules = self.certificates.iter();
+        parts.extend(
+            rules.map(|r| format!("certificates {} have {}", r.name, r.permissions.join(" "))),
+        );
+        parts.join(", ")
+    }
+}
+
 /// Permissions of those whose certificate has a name like this.
 #[derive(Clone, Debug)]
 pub struct CertificateRule {
-    /// Fits the whole of the subject, or of a DNS name or a URI among the alternative names.
+    /// Fits the whole of the subject, of its common name, or of a DNS name or a URI among the alternative names.
     pub name: Regex,
     /// As tokens list them.
     pub permissions: Vec<String>,
@@ -99,7 +124,7 @@ impl Authorization {
             Arc::new(External::new(external, channels))
         });
         let sources = options.key_sources.clone();
-        let keys = Keys::new(sources, options.key_trust.clone(), network);
+        let keys = Keys::new(sources, options.key_trust.clone(), network, audit.clone());
         keys.refresh().await;
         if let Some(every) = options.refresh_interval {
             let keys = keys.clone();

@@ -1,6 +1,9 @@
 //! The claims of a token.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use jsonwebtoken::{Validation, decode, decode_header, get_current_timestamp};
 use parking_lot::Mutex;
@@ -8,9 +11,13 @@ use proto_ids::maps::HashMap;
 use serde_json::{Map, Value};
 use tokio::time::Instant;
 
-use crate::{Claims, Options, Pattern, keys::Keys, verifier};
+use crate::{
+    Claims, Options, Pattern,
+    keys::{Key, Keys},
+    verifier,
+};
 
-/// A token that was checked is not checked again for so long: whoever loses a key or a permission is out after that.
+/// A token that was checked is not checked again for so long, unless it ends before or the keys change.
 const TRUSTED_FOR: Duration = Duration::from_secs(60);
 /// Most tokens remembered.
 const REMEMBERED_MAX: usize = 1_024;
@@ -40,7 +47,15 @@ pub(crate) struct Tokens {
     permissions_claim: String,
     pattern: Option<Pattern>,
     audience: Option<String>,
-    remembered: Mutex<HashMap<String, (Arc<Claims>, Instant)>>,
+    issuer: Option<String>,
+    remembered: Mutex<HashMap<String, Checked>>,
+}
+
+/// A token that was found good.
+struct Checked {
+    claims: Arc<Claims>,
+    until: Instant,
+    key: Weak<Key>,
 }
 
 impl Tokens {
@@ -51,6 +66,7 @@ impl Tokens {
             permissions_claim: options.permissions_claim.clone(),
             pattern: options.permissions_pattern.clone(),
             audience: options.audience.clone(),
+            issuer: options.issuer.clone(),
             remembered: Mutex::default(),
         }
     }
@@ -61,21 +77,23 @@ impl Tokens {
             Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => token.trim(),
             _ => return Err(BadToken::Form),
         };
-        if let Some((claims, until)) = self.remembered.lock().get(token)
-            && Instant::now() < *until
+        if let Some(checked) = self.remembered.lock().get(token)
+            && Instant::now() < checked.until
+            && checked.key.strong_count() > 0
         {
-            return Ok(claims.clone());
+            return Ok(checked.claims.clone());
         }
-        let (claims, lasts) = self.check(token).await?;
+        let checked = self.check(token).await?;
+        let claims = checked.claims.clone();
         let mut remembered = self.remembered.lock();
         if remembered.len() >= REMEMBERED_MAX {
             remembered.clear();
         }
-        remembered.insert(token.to_owned(), (claims.clone(), Instant::now() + lasts));
+        remembered.insert(token.to_owned(), checked);
         Ok(claims)
     }
 
-    async fn check(&self, token: &str) -> Result<(Arc<Claims>, Duration), BadToken> {
+    async fn check(&self, token: &str) -> Result<Checked, BadToken> {
         let header = decode_header(token)?;
         let id = header.kid.ok_or(BadToken::Keyless)?;
         let Some(key) = self.keys.find(&id).await else {
@@ -96,6 +114,10 @@ impl Tokens {
             }
             None => wanted.validate_aud = false,
         }
+        if let Some(issuer) = &self.issuer {
+            wanted.set_issuer(&[issuer]);
+            wanted.required_spec_claims.insert("iss".to_owned());
+        }
         let told: Map<String, Value> = decode(token, &key.key, &wanted)?.claims;
         let subject = told.get("sub").and_then(Value::as_str);
         let mut claims = Claims {
@@ -112,6 +134,10 @@ impl Tokens {
                 .saturating_add(LEEWAY_SECONDS)
                 .saturating_sub(get_current_timestamp())
         });
-        Ok((Arc::new(claims), TRUSTED_FOR.min(Duration::from_secs(left))))
+        Ok(Checked {
+            claims: Arc::new(claims),
+            until: Instant::now() + TRUSTED_FOR.min(Duration::from_secs(left)),
+            key: Arc::downgrade(&key),
+        })
     }
 }

@@ -1,13 +1,13 @@
 //! What is told of refused calls: all are counted, and those that would have administered something stand in the audit log.
 
-use cluster_audit::{Action, Actor, AuditLog};
+use cluster_audit::AuditLog;
 use cluster_runtime::Metrics;
 use prometheus::IntCounterVec;
 use proto_rpcs::{Access, Rpc, Scope};
 
 pub(crate) struct Watch {
     refused: IntCounterVec,
-    audit: AuditLog,
+    pub(crate) audit: AuditLog,
 }
 
 /// Why a call is refused, as the metric has it.
@@ -61,25 +61,9 @@ impl Watch {
         Self { refused, audit }
     }
 
-    /// A call was refused. `what` names it, `place` is its namespace, and `text` says why.
-    pub(crate) fn refused(
-        &self,
-        actor: &Actor,
-        rpc: &Rpc,
-        what: &str,
-        place: &str,
-        reason: Reason,
-        text: &str,
-    ) {
+    /// A call was refused.
+    pub(crate) fn count(&self, rpc: &Rpc, reason: Reason) {
         let labels = [scope(rpc.scope), access(rpc.access), reason.label()];
         self.refused.with_label_values(&labels).inc();
-        if rpc.access == Access::Admin {
-            let action = Action {
-                what: what.to_owned(),
-                target: place.to_owned(),
-                ..Default::default()
-            };
-            self.audit.refused(actor, action, text);
-        }
     }
 }

@@ -1,15 +1,23 @@
 //! `meridian audit ...`: who changed what, from where and why. The log is read line by line as the cluster keeps it, and
-//! checked here. Each cluster has a log of its own; `list` asks all that it can reach.
+//! checked here. Each cluster has a log of its own; `list` asks all that it can reach, and takes copies for the rest.
 
-use std::{collections::BTreeMap, io::BufRead, path::PathBuf, process::ExitCode, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io::BufRead,
+    path::PathBuf,
+    process::ExitCode,
+    time::Duration,
+};
 
 use anyhow::{Context, bail, ensure};
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, ValueEnum};
 use cluster_audit_entry::{Chain, Entry, Mark, Proof};
 use proto_messages::meridian::audit::v1::ListAuditEntriesRequest;
 use serde::Serialize;
 
 use crate::{GlobalArgs, clusters, connect::Server, inside, output};
+
+mod otlp;
 
 /// How long another cluster may take to tell its log.
 const OTHERS_WITHIN: Duration = Duration::from_secs(10);
@@ -17,7 +25,7 @@ const OTHERS_WITHIN: Duration = Duration::from_secs(10);
 /// Commands on the audit log.
 #[derive(Clone, Debug, Subcommand)]
 pub enum AuditCommand {
-    /// What was done in all clusters that can be reached, newest last.
+    /// What was done in all clusters, newest last.
     List(ListArgs),
     /// Check that no entry was changed or removed.
     Verify(VerifyArgs),
@@ -74,9 +82,24 @@ pub struct ExportArgs {
     /// Those after this number, for a copy that is continued.
     #[arg(long, default_value_t = 0)]
     pub after: i64,
+    /// The copy that the asked cluster has of the log of this other one.
+    #[arg(long, value_name = "CLUSTER", conflicts_with = "after")]
+    pub copy_of: Option<String>,
+    /// How each line is written.
+    #[arg(long, value_enum, default_value = "entries")]
+    pub format: Format,
     /// Where and how.
     #[command(flatten)]
     pub global: GlobalArgs,
+}
+
+/// The form of exported lines.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub enum Format {
+    /// As they are kept.
+    Entries,
+    /// OpenTelemetry logs in JSON, as the collector's `otlpjsonfile` receiver reads them.
+    Otlp,
 }
 
 /// An action with its end.
@@ -111,11 +134,17 @@ pub(crate) async fn run(command: AuditCommand) -> anyhow::Result<ExitCode> {
         AuditCommand::Verify(args) => verify(args).await?,
         AuditCommand::Export(args) => {
             let server = args.global.connect.connect().await?;
-            read(&server, args.after, |line| {
-                say!("{line}");
+            let write = |line: &str| {
+                match args.format {
+                    Format::Entries => say!("{line}"),
+                    Format::Otlp => say!("{}", otlp::logs(line)?),
+                }
                 Ok(())
-            })
-            .await?;
+            };
+            match &args.copy_of {
+                Some(cluster) => read_copy(&server, cluster, write).await?,
+                None => read(&server, args.after, write).await?,
+            }
         }
     }
     Ok(ExitCode::SUCCESS)
@@ -130,7 +159,7 @@ async fn read(
     loop {
         let request = ListAuditEntriesRequest {
             after_id,
-            page_size: 0,
+            ..Default::default()
         };
         let page = server.audit().list_audit_entries(request).await;
         let page = page.context("read the audit log")?.into_inner();
@@ -141,6 +170,36 @@ async fn read(
         if page.entries.is_empty() || after_id >= page.last_id {
             return Ok(());
         }
+    }
+}
+
+/// Takes the entries that the server has copied from another cluster, each once.
+async fn read_copy(
+    server: &Server,
+    cluster: &str,
+    mut take: impl FnMut(&str) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    let mut request = ListAuditEntriesRequest {
+        copy_of: cluster.to_owned(),
+        ..Default::default()
+    };
+    let mut seen = BTreeSet::new();
+    loop {
+        let page = server.audit().list_audit_entries(request.clone()).await;
+        let page = page
+            .with_context(|| format!("read the copy of the audit log of {cluster}"))?
+            .into_inner();
+        if page.entries.is_empty() {
+            return Ok(());
+        }
+        for line in page
+            .entries
+            .iter()
+            .filter(|line| seen.insert((*line).clone()))
+        {
+            take(line)?;
+        }
+        request.after_id = page.last_id;
     }
 }
 
@@ -161,21 +220,23 @@ async fn list(args: ListArgs) -> anyhow::Result<()> {
 
 /// All that one cluster did, in order.
 async fn actions(server: &Server) -> anyhow::Result<Vec<Shown>> {
-    let mut shown: Vec<Shown> = Vec::new();
-    read(server, 0, |line| {
-        let entry = Entry::parse(line).context("read an entry")?;
-        if entry.ends == 0 {
-            shown.push(entry.into());
-        } else if let Ok(at) = shown.binary_search_by_key(&entry.ends, |s| s.id) {
-            (shown[at].result, shown[at].after) = (entry.result, entry.after);
-        }
-        Ok(())
-    })
-    .await?;
+    let mut shown = Vec::new();
+    read(server, 0, |line| add(&mut shown, line)).await?;
     Ok(shown)
 }
 
-/// The logs of the other clusters, as the caller who asks them himself. One that does not tell its log is named.
+/// Adds an action, or its end.
+fn add(shown: &mut Vec<Shown>, line: &str) -> anyhow::Result<()> {
+    let entry = Entry::parse(line).context("read an entry")?;
+    if entry.ends == 0 {
+        shown.push(entry.into());
+    } else if let Some(begun) = shown.iter_mut().rfind(|s| s.id == entry.ends) {
+        (begun.result, begun.after) = (entry.result, entry.after);
+    }
+    Ok(())
+}
+
+/// The logs of the other clusters, as the caller who asks them himself. Of one that does not answer, the server's copy.
 async fn others(server: &Server, args: &ListArgs) -> anyhow::Result<Vec<Vec<Shown>>> {
     let here = clusters::current_name(server).await?;
     let known = clusters::all(server).await?;
@@ -200,10 +261,16 @@ async fn others(server: &Server, args: &ListArgs) -> anyhow::Result<Vec<Vec<Show
     for (name, address, log) in futures::future::join_all(asked).await {
         match log {
             Ok((_, log)) => logs.push(log),
-            Err(error) => tell!(
-                "the log of {name} is not among these: asked at {address}, {}. Name the frontend that you reach it by: --also HOST:PORT",
-                output::explain(&error)
-            ),
+            Err(error) => {
+                tell!(
+                    "of {name} this is the copy that {here} has, without namespaces that {here} lacks: asked at {address}, {}. \
+                     Name the frontend that you reach it by: --also HOST:PORT",
+                    output::explain(&error)
+                );
+                let mut copy = Vec::new();
+                read_copy(server, name, |line| add(&mut copy, line)).await?;
+                logs.push(copy);
+            }
         }
     }
     Ok(logs)

@@ -1,13 +1,24 @@
-//! `meridian certs ...`: certificates for development and drills.
+//! `meridian certs ...`: certificates for development and drills. These commands call no server, so the folder of the CA
+//! has an audit log of its own, in the same form.
 
-use std::{path::PathBuf, process::ExitCode};
+use std::{
+    io::Write,
+    path::{Path, PathBuf},
+    process::ExitCode,
+};
 
 use anyhow::Context;
 use certs::Leaf;
-use clap::Subcommand;
+use clap::{Args, Subcommand};
+use cluster_audit_entry::{Chain, Entry};
+
+use crate::inside;
 
 /// The holder of the certificate that belongs to no cluster.
 const OPERATOR: &str = "operator";
+
+/// The audit log in the folder.
+const LOG: &str = "audit.jsonl";
 
 /// Commands on certificates.
 #[derive(Clone, Debug, Subcommand)]
@@ -23,6 +34,9 @@ pub enum CertsCommand {
         /// Replace the certificates (not the CA) even when they are valid.
         #[arg(long)]
         renew: bool,
+        /// Who does it, and why.
+        #[command(flatten)]
+        by: Operator,
     },
     /// Revoke the certificate of a cluster whose key may be in other hands. Servers whose `crlFiles` name the list refuse it
     /// from the next connection on.
@@ -33,36 +47,91 @@ pub enum CertsCommand {
         /// The cluster.
         #[arg(long)]
         cluster: String,
+        /// Who does it, and why.
+        #[command(flatten)]
+        by: Operator,
     },
 }
 
+/// For the audit log in the folder.
+#[derive(Clone, Debug, Args)]
+pub struct Operator {
+    /// Why, for audit.jsonl in the folder.
+    #[arg(long, default_value = "")]
+    reason: String,
+    /// Who you are; user@host by default.
+    #[arg(long)]
+    identity: Option<String>,
+}
+
 pub(crate) fn run(command: CertsCommand) -> anyhow::Result<ExitCode> {
-    let (dir, clusters, renew) = match command {
+    match command {
         CertsCommand::Issue {
             dir,
             clusters,
             renew,
-        } => (dir, clusters, renew),
-        CertsCommand::Revoke { dir, cluster } => {
+            by,
+        } => {
+            for holder in clusters.iter().map(String::as_str).chain([OPERATOR]) {
+                let leaf = Leaf::new(holder);
+                let leaf = if renew { leaf.renewed() } else { leaf };
+                let issued = certs::issue::issue(&dir, &leaf)
+                    .with_context(|| format!("issue a certificate for {holder}"))?;
+                let what = if issued.is_new { "issued" } else { "kept" };
+                say!(
+                    "{what}  {}  {}  (CA {})",
+                    issued.certificate.display(),
+                    issued.key.display(),
+                    issued.ca.display()
+                );
+                if issued.is_new {
+                    by.did(&dir, "IssueCertificate", holder)?;
+                }
+            }
+        }
+        CertsCommand::Revoke { dir, cluster, by } => {
             let list = certs::revoke::revoke(&dir, &cluster);
             let list = list.with_context(|| format!("revoke the certificate of {cluster}"))?;
             say!("revoked  {cluster}  (list {})", list.display());
             say!("a new one: meridian certs issue --renew --clusters {cluster}");
-            return Ok(ExitCode::SUCCESS);
+            by.did(&dir, "RevokeCertificate", &cluster)?;
         }
-    };
-    for holder in clusters.iter().map(String::as_str).chain([OPERATOR]) {
-        let leaf = Leaf::new(holder);
-        let leaf = if renew { leaf.renewed() } else { leaf };
-        let issued = certs::issue::issue(&dir, &leaf)
-            .with_context(|| format!("issue a certificate for {holder}"))?;
-        let what = if issued.is_new { "issued" } else { "kept" };
-        say!(
-            "{what}  {}  {}  (CA {})",
-            issued.certificate.display(),
-            issued.key.display(),
-            issued.ca.display()
-        );
     }
     Ok(ExitCode::SUCCESS)
+}
+
+impl Operator {
+    fn did(&self, dir: &Path, what: &str, holder: &str) -> anyhow::Result<()> {
+        let entry = Entry {
+            at: format!("{:.3}", jiff::Timestamp::try_from(inside::now())?),
+            who: self.identity.clone().unwrap_or_else(inside::user),
+            what: what.to_owned(),
+            target: holder.to_owned(),
+            why: self.reason.clone(),
+            result: "done".to_owned(),
+            ..Default::default()
+        };
+        let path = dir.join(LOG);
+        append(&path, entry).with_context(|| format!("note it in {}", path.display()))
+    }
+}
+
+fn append(path: &Path, entry: Entry) -> anyhow::Result<()> {
+    let mut file = std::fs::File::options()
+        .create(true)
+        .read(true)
+        .append(true)
+        .open(path)?;
+    file.lock()?;
+    let mut chain = Chain::default();
+    for line in std::io::read_to_string(&file)?.lines() {
+        chain.add(line)?;
+    }
+    let newest = chain.end()?;
+    let entry = Entry {
+        id: newest.id + 1,
+        previous: newest.hash,
+        ..entry
+    };
+    Ok(file.write_all((entry.line() + "\n").as_bytes())?)
 }

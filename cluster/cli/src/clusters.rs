@@ -115,7 +115,9 @@ pub(crate) async fn run(command: ClusterCommand) -> anyhow::Result<ExitCode> {
             };
             let removed = server.operator().remove_remote_cluster(request).await;
             removed.with_context(|| format!("remove cluster {name}"))?;
-            tell!("removed {name}");
+            tell!(
+                "removed {name}; its certificate counts as that of a client now, unless it is revoked"
+            );
         }
     }
     Ok(ExitCode::SUCCESS)

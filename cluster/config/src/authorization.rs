@@ -78,6 +78,7 @@ pub(super) fn authorization(
             None => None,
         },
         audience: text(&given.audience),
+        issuer: text(&given.issuer),
         header,
         certificates: certificates.collect::<Result<_, _>>()?,
         external,

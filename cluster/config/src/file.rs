@@ -341,7 +341,7 @@ pub struct TlsClient {
     /// Temporal dials with TLS although no CA is named; here one has to be named.
     #[serde(rename = "forceTLS")]
     pub force_tls: bool,
-    /// Accept any name in the server's certificate.
+    /// Refused: names are always checked. `serverName` says which one is expected.
     pub disable_host_verification: bool,
     /// Lists of revoked server certificates, PEM.
     pub crl_files: Vec<PathBuf>,

@@ -3,10 +3,14 @@
 
 use std::{any::Any, sync::Arc};
 
-use cluster_audit::{Action, Actor, Begun};
+use cluster_audit::{Action, Actor, Begun, Mark};
+use cluster_rpc::guard::check_speaks_for;
 use namespaces::Namespace;
 use proto_messages::{
-    meridian::audit::v1::{ListAuditEntriesRequest, ListAuditEntriesResponse},
+    meridian::audit::v1::{
+        GetAuditReplicationEntriesRequest, GetAuditReplicationEntriesResponse,
+        ListAuditEntriesRequest, ListAuditEntriesResponse,
+    },
     temporal::{
         api::{common::v1::WorkflowExecution, operatorservice::v1 as operator},
         server::api::{adminservice::v1 as admin, common::v1::HistoryDlqKey},
@@ -15,7 +19,7 @@ use proto_messages::{
 use proto_services::{Rpc, meridian::audit::v1::audit_service_server::AuditService};
 use tonic::{Request, Response, Status, async_trait};
 
-use crate::{frontend::Host, refusal};
+use crate::{frontend::Host, refusal, validate};
 
 /// Entries of a page, at most.
 const PAGE: usize = 1_000;
@@ -47,34 +51,41 @@ impl Host {
             Some(_) => "",
         };
         let target = target(message).unwrap_or_else(|| message.namespace().to_owned());
-        self.audit_begin_on(actor, T::ROW.name, target, namespace)
-            .await
+        let named = [message.namespace(), message.namespace_id()];
+        let action = Action {
+            what: T::ROW.name.to_owned(),
+            namespace: named
+                .into_iter()
+                .find(|n| !n.is_empty())
+                .unwrap_or_default()
+                .to_owned(),
+            target,
+            before: String::new(),
+        };
+        self.audit_begin_on(actor, action, namespace).await
     }
 
+    /// `namespace` is the one whose record is changed.
     async fn audit_begin_on(
         &self,
         actor: Actor,
-        what: &str,
-        target: String,
+        mut action: Action,
         namespace: &str,
     ) -> Result<Told, Status> {
-        let place = match what {
+        let place = match action.what.as_str() {
             _ if !namespace.is_empty() => {
                 let before = self.manager.get(&namespace.into()).await.ok();
                 Place::Namespace(namespace.to_owned(), before)
             }
-            "AddOrUpdateRemoteCluster" | "RemoveRemoteCluster" => Place::Cluster(target.clone()),
+            "AddOrUpdateRemoteCluster" | "RemoveRemoteCluster" => {
+                Place::Cluster(action.target.clone())
+            }
             _ => Place::Nowhere,
         };
-        let before = match &place {
+        action.before = match &place {
             Place::Namespace(_, before) => before.as_ref().map(|n| n.brief()).unwrap_or_default(),
             Place::Cluster(named) => self.cluster_brief(named),
             Place::Nowhere => String::new(),
-        };
-        let action = Action {
-            what: what.to_owned(),
-            target,
-            before,
         };
         let begun = self.audit.begin(&actor, action).await;
         let begun = begun.map_err(refusal::of_store)?;
@@ -155,7 +166,7 @@ fn run(namespace: &str, execution: Option<&WorkflowExecution>) -> String {
     format!("{namespace}/{}/{}", run.workflow_id, run.run_id)
 }
 
-/// Serves the log to operators.
+/// Serves the log to operators and other clusters.
 pub(crate) struct Audit(pub(crate) Arc<Host>);
 
 #[async_trait]
@@ -167,8 +178,43 @@ impl AuditService for Audit {
         let wanted = request.into_inner();
         let size = usize::try_from(wanted.page_size).unwrap_or(0);
         let size = if size == 0 { PAGE } else { size.min(PAGE) };
-        let read = self.0.audit.read(wanted.after_id, size).await;
+        validate::storable("CopyOf", &wanted.copy_of)?;
+        let read = match wanted.copy_of.as_str() {
+            "" => self.0.audit.read(wanted.after_id, size).await,
+            cluster => {
+                self.0
+                    .audit_copies
+                    .read(cluster, wanted.after_id, size)
+                    .await
+            }
+        };
         let (entries, last_id) = read.map_err(refusal::of_store)?;
         Ok(Response::new(ListAuditEntriesResponse { entries, last_id }))
+    }
+
+    async fn get_audit_replication_entries(
+        &self,
+        request: Request<GetAuditReplicationEntriesRequest>,
+    ) -> Result<Response<GetAuditReplicationEntriesResponse>, Status> {
+        check_speaks_for(request.extensions(), &request.get_ref().cluster_name)?;
+        let wanted = request.into_inner();
+        let (cluster, registry) = (wanted.cluster_name.into(), &self.0.registry);
+        registry.catch_up().await.map_err(refusal::of_store)?;
+        let is_shared = |named: &str| {
+            let found = registry.by_name(&named.into());
+            let found = found.or_else(|| registry.by_id(&named.into()));
+            found.is_some_and(|namespace| namespace.lives_in(&cluster))
+        };
+        let after = Mark {
+            id: wanted.after_id,
+            hash: wanted.after_hash,
+        };
+        let read = self.0.audit.read_for_copy(&after, is_shared).await;
+        let (entries, through) = read.map_err(refusal::of_store)?;
+        Ok(Response::new(GetAuditReplicationEntriesResponse {
+            entries,
+            through_id: through.id,
+            through_hash: through.hash,
+        }))
     }
 }

@@ -84,7 +84,11 @@ impl Host {
         let (caller, message) = (request.extensions().get::<Caller>(), request.get_ref());
         let other_cluster = self.other_cluster(&request);
         let is_settled = match other_cluster {
-            Some(cluster) => message.is_for_clusters(self, cluster),
+            Some(cluster) => {
+                // A namespace that this host has not heard of yet must not pass as one that does not exist.
+                self.registry.catch_up().await.map_err(refusal::of_store)?;
+                message.is_for_clusters(self, cluster)
+            }
             // What is about the whole cluster was decided by its path.
             None => R::ROW.scope == Scope::Cluster,
         };
@@ -126,6 +130,7 @@ impl Host {
             .readiness
             .check()
             .and_then(|()| versions::check(request.metadata()))
+            .and_then(|()| self.admit_plain(T::ROW, request.get_ref().namespace()))
         {
             Ok(()) => self.audited(request, serve).await,
             Err(refused) => Err(refused),
@@ -133,6 +138,17 @@ impl Host {
         let result = result.map_err(|s| self.for_client(s));
         running.end(&result);
         result.map(Response::new)
+    }
+
+    fn admit_plain(&self, row: &proto_rpcs::Rpc, namespace: &str) -> Result<(), Status> {
+        let hosts = &|| self.frontends();
+        match self.registry.by_name(&namespace.into()) {
+            Some(known) => self
+                .quota
+                .admit(&known, row.name, row.quota, row.priority, hosts)
+                .map(drop),
+            None => self.quota.admit_to_host(row.quota, row.priority, hosts),
+        }
     }
 
     /// Serves a call between its two entries in the audit log, if its row wants them.

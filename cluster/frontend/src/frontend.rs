@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cluster_audit::AuditLog;
+use cluster_audit::{AuditLog, Copies};
 use cluster_membership::Membership;
 use cluster_rpc::{HistoryClient, MatchingClient};
 use cluster_runtime::{Overload, Random, Settings};
@@ -29,6 +29,7 @@ pub(crate) struct Host {
     pub(crate) manager: Manager,
     pub(crate) clusters: Clusters,
     pub(crate) audit: AuditLog,
+    pub(crate) audit_copies: Copies,
     pub(crate) visibility: Arc<dyn VisibilityStore>,
     pub(crate) outbox: Outbox,
     pub(crate) history: HistoryClient,

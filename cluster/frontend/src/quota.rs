@@ -1,20 +1,19 @@
 //! Rates and numbers of calls, per host and per namespace, and their priorities. A rate of zero means no
 //! limit, which is the default: limits are for clusters that are shared.
-//!
-//! All calls of a bucket share its rate, and each [`Priority`] may drain it to a depth of its own only: while
-//! calls of little weight come faster than the rate, the bucket stays at their depth, and what lies below
-//! serves the others.
 
 use std::sync::Arc;
 
-use cluster_rpc::status;
+use cluster_rpc::{
+    quota::{Buckets, prioritized},
+    status,
+};
 use cluster_runtime::{
     AnyKey, Key, Settings, SharedClock,
-    overload::Class,
-    rate::{Bucket, Rate},
+    overload::{Class, Refused},
+    rate::Rate,
 };
 use namespaces::Namespace;
-use parking_lot::{Mutex, RwLock};
+use parking_lot::Mutex;
 use proto_ids::{NamespaceId, maps::HashMap};
 use proto_messages::temporal::api::enums::v1::{ResourceExhaustedCause, ResourceExhaustedScope};
 use proto_rpcs::{Priority, QuotaClass};
@@ -66,6 +65,41 @@ static CONCURRENT: Key<i64> = Key::new(
     1_200,
     "Long calls of one kind that one namespace may have open on one host.",
 );
+static CONCURRENT_GLOBAL: Key<i64> = Key::new(
+    "frontend.globalNamespaceCount",
+    0,
+    "Long calls of one kind that one namespace may have open on all hosts, in equal parts; goes before frontend.namespaceCount when set.",
+);
+static VISIBILITY_HOST: Key<f64> = Key::new(
+    "system.visibilityPersistenceMaxReadQPS",
+    0.0,
+    "List and count calls per second that one host passes to the visibility store; 0 means no limit.",
+);
+static CHANGES_HOST: Key<f64> = Key::new(
+    "frontend.rps.namespaceReplicationInducingAPIs",
+    0.0,
+    "Changes of namespaces per second on one host; 0 means no limit.",
+);
+static CHANGES: Key<f64> = Key::new(
+    "frontend.namespaceRPS.namespaceReplicationInducingAPIs",
+    0.0,
+    "Changes of one namespace per second on one host; 0 means no limit.",
+);
+static CHANGES_GLOBAL: Key<f64> = Key::new(
+    "frontend.globalNamespaceRPS.namespaceReplicationInducingAPIs",
+    0.0,
+    "Changes of one namespace per second on all hosts, in equal parts; goes before the limit of one host when set.",
+);
+static CHANGES_BURST: Key<f64> = Key::new(
+    "frontend.namespaceBurstRatio.namespaceReplicationInducingAPIs",
+    10.0,
+    "Seconds' worth of changes that a namespace may get at once.",
+);
+static OPERATOR_RATIO: Key<f64> = Key::new(
+    "system.operatorRPSRatio",
+    0.2,
+    "Calls per second about the cluster and the records of its namespaces, as a part of the host's rate and in addition to it.",
+);
 
 /// All settings of this file.
 pub(crate) static KEYS: &[&dyn AnyKey] = &[
@@ -78,21 +112,14 @@ pub(crate) static KEYS: &[&dyn AnyKey] = &[
     &VISIBILITY_GLOBAL,
     &VISIBILITY_BURST,
     &CONCURRENT,
+    &CONCURRENT_GLOBAL,
+    &VISIBILITY_HOST,
+    &CHANGES_HOST,
+    &CHANGES,
+    &CHANGES_GLOBAL,
+    &CHANGES_BURST,
+    &OPERATOR_RATIO,
 ];
-
-/// The part of a bucket that calls of a priority may drain, as the ratio of the burst to the rate. However small the
-/// bucket is, one call fits in above each lower priority.
-fn depth(priority: Priority, rate: f64, burst_ratio: f64) -> f64 {
-    let (part, above) = match priority {
-        Priority::Progress => (1.0, 0.0),
-        Priority::Poll => (0.95, 1.0),
-        Priority::Event => (0.9, 2.0),
-        Priority::Start => (0.75, 3.0),
-        Priority::Status => (0.6, 4.0),
-        Priority::Low => (0.5, 5.0),
-    };
-    (burst_ratio * part).min(burst_ratio - above / rate)
-}
 
 /// The class of calls of a priority under overload.
 pub(crate) fn class_of(priority: Priority) -> Class {
@@ -106,9 +133,10 @@ pub(crate) fn class_of(priority: Priority) -> Class {
 
 pub(crate) struct Quota {
     settings: Settings,
-    clock: SharedClock,
-    host: Bucket,
-    rates: RwLock<HashMap<(NamespaceId, bool), Arc<Bucket>>>,
+    calls: Buckets,
+    visibility: Buckets,
+    changes: Buckets,
+    operators: Buckets,
     open: Arc<Mutex<Open>>,
 }
 
@@ -123,10 +151,11 @@ pub(crate) struct Permit {
 impl Quota {
     pub(crate) fn new(settings: Settings, clock: SharedClock) -> Self {
         Self {
-            host: Bucket::new(clock.clone()),
             settings,
-            clock,
-            rates: RwLock::default(),
+            calls: Buckets::new(clock.clone()),
+            visibility: Buckets::new(clock.clone()),
+            changes: Buckets::new(clock.clone()),
+            operators: Buckets::new(clock),
             open: Arc::default(),
         }
     }
@@ -141,35 +170,71 @@ impl Quota {
         priority: Priority,
         hosts: &dyn Fn() -> usize,
     ) -> Result<Option<Permit>, Status> {
-        if class == QuotaClass::Free {
-            return Ok(None);
-        }
-        let permit = match class {
-            QuotaClass::Long => Some(self.permit(namespace, operation)?),
-            _ => None,
+        let name = &namespace.name;
+        let take = |buckets: &Buckets, [own, global, burst]: [&'static Key<f64>; 3], priority| {
+            let rate = self.rate(own, global, name.as_str(), hosts);
+            let burst = self.settings.get_for_namespace(burst, name.as_str());
+            buckets.take_of_namespace(name, prioritized(rate, burst, priority))
         };
-        let name = namespace.name.as_str();
-        if class == QuotaClass::Visibility {
-            let rate = self.rate(&VISIBILITY, &VISIBILITY_GLOBAL, name, hosts);
-            let burst = self.settings.get_for_namespace(&VISIBILITY_BURST, name);
-            // All of these are alike.
-            self.take(namespace, true, rate, burst)?;
+        let call = || {
+            take(
+                &self.calls,
+                [&NAMESPACE, &NAMESPACE_GLOBAL, &NAMESPACE_BURST],
+                priority,
+            )
+        };
+        let mut permit = None;
+        // Within a bucket of their own all calls are alike.
+        let alike = Priority::Progress;
+        match class {
+            QuotaClass::Free | QuotaClass::Operator => {}
+            QuotaClass::Call => call()?,
+            QuotaClass::Long => {
+                permit = Some(self.permit(namespace, operation, hosts)?);
+                call()?;
+            }
+            QuotaClass::Visibility => {
+                take(
+                    &self.visibility,
+                    [&VISIBILITY, &VISIBILITY_GLOBAL, &VISIBILITY_BURST],
+                    alike,
+                )?;
+                call()?;
+            }
+            QuotaClass::NamespaceChange => take(
+                &self.changes,
+                [&CHANGES, &CHANGES_GLOBAL, &CHANGES_BURST],
+                alike,
+            )?,
         }
-        let rate = self.rate(&NAMESPACE, &NAMESPACE_GLOBAL, name, hosts);
-        if rate > 0.0 {
-            let burst = self.settings.get_for_namespace(&NAMESPACE_BURST, name);
-            self.take(namespace, false, rate, depth(priority, rate, burst))?;
-        }
-        let rate = self.rate(&HOST, &HOST_GLOBAL, name, hosts);
-        let rate = Rate::per_second(rate).burst_ratio(depth(priority, rate, 1.0));
-        if rate.per_second > 0.0 && self.host.try_take(rate, 1).is_err() {
-            return Err(status::resource_exhausted(
-                ResourceExhaustedCause::RpsLimit,
-                ResourceExhaustedScope::System,
-                "service rate limit exceeded",
-            ));
-        }
+        self.admit_to_host(class, priority, hosts)?;
         Ok(permit)
+    }
+
+    /// The same for a call without a namespace, or with one that does not exist.
+    pub(crate) fn admit_to_host(
+        &self,
+        class: QuotaClass,
+        priority: Priority,
+        hosts: &dyn Fn() -> usize,
+    ) -> Result<(), Status> {
+        let rate = self.rate(&HOST, &HOST_GLOBAL, "", hosts);
+        let call = || self.calls.take_of_host(prioritized(rate, 1.0, priority));
+        let of = |key| Rate::per_second(self.settings.get(key));
+        match class {
+            QuotaClass::Free => Ok(()),
+            QuotaClass::Call | QuotaClass::Long => call(),
+            QuotaClass::Visibility => {
+                call()?;
+                let taken = self.visibility.take_of_host(of(&VISIBILITY_HOST));
+                taken.map_err(|_| status::overloaded(Refused::Persistence))
+            }
+            QuotaClass::NamespaceChange => self.changes.take_of_host(of(&CHANGES_HOST)),
+            QuotaClass::Operator => {
+                let part = rate * self.settings.get(&OPERATOR_RATIO);
+                self.operators.take_of_host(Rate::per_second(part))
+            }
+        }
     }
 
     /// The rate of this host: its part of the rate of all, when there is one, else its own.
@@ -187,37 +252,20 @@ impl Quota {
         }
     }
 
-    fn take(
+    fn permit(
         &self,
         namespace: &Namespace,
-        visibility: bool,
-        rate: f64,
-        burst_ratio: f64,
-    ) -> Result<(), Status> {
-        if rate <= 0.0 {
-            return Ok(());
-        }
-        let key = (namespace.id.clone(), visibility);
-        let known = self.rates.read().get(&key).cloned();
-        let bucket = known.unwrap_or_else(|| {
-            let mut rates = self.rates.write();
-            let made = || Arc::new(Bucket::new(self.clock.clone()));
-            rates.entry(key).or_insert_with(made).clone()
-        });
-        let rate = Rate::per_second(rate).burst_ratio(burst_ratio);
-        bucket.try_take(rate, 1).map_err(|_| {
-            status::resource_exhausted(
-                ResourceExhaustedCause::RpsLimit,
-                ResourceExhaustedScope::Namespace,
-                "namespace rate limit exceeded",
-            )
-        })
-    }
-
-    fn permit(&self, namespace: &Namespace, operation: &'static str) -> Result<Permit, Status> {
-        let limit = self
-            .settings
-            .get_for_namespace(&CONCURRENT, namespace.name.as_str());
+        operation: &'static str,
+        hosts: &dyn Fn() -> usize,
+    ) -> Result<Permit, Status> {
+        let of = |key| {
+            self.settings
+                .get_for_namespace(key, namespace.name.as_str())
+        };
+        let limit = match of(&CONCURRENT_GLOBAL) {
+            ..=0 => of(&CONCURRENT),
+            of_all => (of_all / i64::try_from(hosts().max(1)).unwrap_or(i64::MAX)).max(1),
+        };
         let key = (namespace.id.clone(), operation);
         let mut open = self.open.lock();
         let count = open.entry(key.clone()).or_default();

@@ -2,7 +2,7 @@
 
 use std::{fmt, sync::Arc};
 
-use cluster_audit::AuditLog;
+use cluster_audit::{AuditLog, Copies};
 use cluster_membership::Membership;
 use cluster_rpc::{Gate, HistoryClient, MatchingClient};
 use cluster_runtime::{Env, Metrics, Overload, Settings};
@@ -86,6 +86,7 @@ impl Frontend {
     /// A frontend over its parts.
     pub fn new(deps: FrontendDeps) -> Self {
         let host = Host {
+            audit_copies: Copies::new(deps.queue.clone(), deps.settings.clone()),
             outbox: Outbox::new(deps.queue, deps.clusters.clone(), deps.registry.clone()),
             registry: deps.registry,
             manager: deps.manager,

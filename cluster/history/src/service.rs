@@ -7,25 +7,53 @@ use proto_messages::{meridian::history::v1::*, temporal::api::workflowservice::v
 use proto_services::meridian::history::v1::history_service_server::HistoryService as Rpc;
 use tonic::{Request, Response, Status};
 
-use cluster_rpc::deadline::timeout_of;
+use cluster_rpc::{
+    deadline::timeout_of,
+    quota::{Priority, ServiceQuota},
+};
 
 use crate::{
     api,
     engine::{Engine, HistoryDeps},
+    settings::{HOST_RATE, NAMESPACE_RATE},
 };
 
 /// The history service. Cheap to clone.
 #[derive(Clone)]
 pub struct HistoryService {
     engine: Arc<Engine>,
+    quota: Arc<ServiceQuota>,
 }
 
 impl HistoryService {
     /// A service over these.
     pub fn new(deps: HistoryDeps) -> Arc<Self> {
+        let quota = ServiceQuota::new(
+            deps.settings.clone(),
+            deps.clock.clone(),
+            &HOST_RATE,
+            &NAMESPACE_RATE,
+        );
         Arc::new(Self {
+            quota: Arc::new(quota),
             engine: Engine::new(deps),
         })
+    }
+
+    /// Holds a call to the rate limits. What workers and other runs report goes first, new work last.
+    fn admit(&self, rpc: &'static str, namespace_id: &str) -> Result<(), Status> {
+        let priority = match rpc.split('_').next() {
+            Some("respond" | "record") => Priority::Progress,
+            Some("start") => Priority::Start,
+            _ => Priority::Event,
+        };
+        let registry = &self.engine.deps.registry;
+        let name = || registry.by_id(&namespace_id.into()).map(|n| n.name.clone());
+        let admitted = self.quota.admit(priority, name);
+        if admitted.is_err() {
+            self.engine.meters.begin(rpc).end(&admitted);
+        }
+        admitted
     }
 
     async fn counted<T>(
@@ -40,64 +68,39 @@ impl HistoryService {
     }
 }
 
-/// Each line: RPC, request, answer, and who serves it.
+/// Each line: RPC, request, answer, and who serves it; `timeout` for those that need the caller's.
 macro_rules! serve {
-    ($($method:ident($request:ty) -> $answer:ty, $call:path;)*) => {
+    ($($method:ident($request:ty $(, $timeout:ident)?) -> $answer:ty, $call:path;)*) => {
         #[async_trait]
         impl Rpc for HistoryService {
             $(async fn $method(&self, request: Request<$request>) -> Result<Response<$answer>, Status> {
-                self.counted(stringify!($method), $call(&self.engine, request.into_inner())).await
+                self.admit(stringify!($method), &request.get_ref().namespace_id)?;
+                $(let $timeout = timeout_of(request.metadata());)?
+                let call = $call(&self.engine, request.into_inner() $(, $timeout)?);
+                self.counted(stringify!($method), call).await
             })*
 
-            async fn start_workflow_execution(
+            async fn describe_shards(
                 &self,
-                request: Request<StartWorkflowExecutionRequest>,
-            ) -> Result<Response<public::StartWorkflowExecutionResponse>, Status> {
-                let timeout = timeout_of(request.metadata());
-                let call = api::start::start(&self.engine, request.into_inner(), timeout);
-                self.counted("start_workflow_execution", call).await
-            }
-
-            async fn signal_with_start_workflow_execution(
-                &self,
-                request: Request<SignalWithStartWorkflowExecutionRequest>,
-            ) -> Result<Response<public::SignalWithStartWorkflowExecutionResponse>, Status> {
-                let timeout = timeout_of(request.metadata());
-                let call = api::start::signal_with_start(&self.engine, request.into_inner(), timeout);
-                self.counted("signal_with_start_workflow_execution", call).await
-            }
-
-            async fn get_workflow_execution_history(
-                &self,
-                request: Request<GetWorkflowExecutionHistoryRequest>,
-            ) -> Result<Response<public::GetWorkflowExecutionHistoryResponse>, Status> {
-                let timeout = timeout_of(request.metadata());
-                let call = api::get_history::get_history(&self.engine, request.into_inner(), timeout);
-                self.counted("get_workflow_execution_history", call).await
-            }
-
-            async fn query_workflow(
-                &self,
-                request: Request<QueryWorkflowRequest>,
-            ) -> Result<Response<public::QueryWorkflowResponse>, Status> {
-                let timeout = timeout_of(request.metadata());
-                let call = api::query::query(&self.engine, request.into_inner(), timeout);
-                self.counted("query_workflow", call).await
-            }
-
-            async fn execute_multi_operation(
-                &self,
-                request: Request<ExecuteMultiOperationRequest>,
-            ) -> Result<Response<public::ExecuteMultiOperationResponse>, Status> {
-                let timeout = timeout_of(request.metadata());
-                let call = api::start::update_with_start(&self.engine, request.into_inner(), timeout);
-                self.counted("execute_multi_operation", call).await
+                request: Request<DescribeShardsRequest>,
+            ) -> Result<Response<DescribeShardsResponse>, Status> {
+                let call = api::admin::describe_shards(&self.engine, request.into_inner());
+                self.counted("describe_shards", call).await
             }
         }
     };
 }
 
 serve! {
+    start_workflow_execution(StartWorkflowExecutionRequest, timeout) -> public::StartWorkflowExecutionResponse,
+        api::start::start;
+    signal_with_start_workflow_execution(SignalWithStartWorkflowExecutionRequest, timeout) -> public::SignalWithStartWorkflowExecutionResponse,
+        api::start::signal_with_start;
+    execute_multi_operation(ExecuteMultiOperationRequest, timeout) -> public::ExecuteMultiOperationResponse,
+        api::start::update_with_start;
+    get_workflow_execution_history(GetWorkflowExecutionHistoryRequest, timeout) -> public::GetWorkflowExecutionHistoryResponse,
+        api::get_history::get_history;
+    query_workflow(QueryWorkflowRequest, timeout) -> public::QueryWorkflowResponse, api::query::query;
     signal_workflow_execution(SignalWorkflowExecutionRequest) -> public::SignalWorkflowExecutionResponse, api::signal::signal;
     request_cancel_workflow_execution(RequestCancelWorkflowExecutionRequest) -> Empty,
         api::cancel::cancel;
@@ -150,6 +153,5 @@ serve! {
         api::schedule::record_closed;
     describe_batch_operation(DescribeBatchOperationRequest) -> public::DescribeBatchOperationResponse,
         api::batch::describe;
-    describe_shards(DescribeShardsRequest) -> DescribeShardsResponse, api::admin::describe_shards;
     rebuild_tasks(RebuildTasksRequest) -> Empty, api::admin::rebuild_tasks;
 }

@@ -74,8 +74,24 @@ pub static CALLBACK_RETRY_MAX: Key<Duration> = Key::new(
     "The longest pause between attempts to invoke a completion callback.",
 );
 
+/// Calls per second of one history host; 0 means no limit.
+pub static HOST_RATE: Key<f64> = Key::new(
+    "history.rps",
+    0.0,
+    "Calls per second of one history host; 0 means no limit.",
+);
+
+/// Calls per second of one namespace on one history host; 0 means no limit.
+pub static NAMESPACE_RATE: Key<f64> = Key::new(
+    "history.namespaceRPS",
+    0.0,
+    "Calls per second of one namespace on one history host; 0 means no limit.",
+);
+
 /// All of them.
 pub static SETTINGS: &[&dyn AnyKey] = &[
+    &HOST_RATE,
+    &NAMESPACE_RATE,
     &LONG_POLL,
     &BUFFERED_QUERIES,
     &QUERY_TIMEOUT,

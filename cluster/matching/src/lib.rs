@@ -14,6 +14,7 @@ mod fairness;
 pub mod matcher;
 mod metrics;
 mod queue;
+mod quota;
 mod service;
 mod task;
 mod turns;
@@ -26,6 +27,9 @@ pub use service::MatchingService;
 /// The settings of this service that may change while it runs.
 pub fn settings() -> impl Iterator<Item = &'static dyn AnyKey> {
     let fairness: &'static dyn AnyKey = &turns::ENABLED;
-    let others = queue::SETTINGS.iter().chain(workers::SETTINGS);
+    let others = queue::SETTINGS
+        .iter()
+        .chain(workers::SETTINGS)
+        .chain(quota::SETTINGS);
     others.copied().chain([fairness])
 }

@@ -20,24 +20,25 @@ use proto_messages::{
 use proto_services::meridian::matching::v1::matching_service_server;
 use schema_store::task_queue::TaskQueueKey;
 use tokio::time::Instant;
-use tonic::{Code, Request, Response, Status, async_trait};
+use tonic::{Request, Response, Status, async_trait};
 
 use crate::{
     engine::{Engine, MatchingDeps},
-    matcher::Slot,
-    queue::{Assigned, Queue},
+    queue::Queue,
+    quota::Quota,
     task::{Origin, QueryTask, Waiting},
 };
 
 mod describe;
+mod poll;
 mod workers;
+
+use poll::Poll;
 
 /// A poll waits this long at most.
 const LONG_POLL: Duration = Duration::from_secs(59);
 /// Time kept back from the caller's deadline for the way home.
 const RETURN_BUDGET: Duration = Duration::from_secs(1);
-/// Pause of a poll whose task could not be started for now.
-const START_FAILED_PAUSE: Duration = Duration::from_millis(250);
 
 const WORKFLOW: i32 = TaskQueueType::Workflow as i32;
 const ACTIVITY: i32 = TaskQueueType::Activity as i32;
@@ -45,12 +46,14 @@ const ACTIVITY: i32 = TaskQueueType::Activity as i32;
 /// The matching service. Stopping the task group given to it trims the backlog and unloads all queues.
 pub struct MatchingService {
     engine: Arc<Engine>,
+    quota: Quota,
 }
 
 impl MatchingService {
     /// Starts the backlog writer and the upkeep of task queues, and returns the service.
     pub fn new(deps: MatchingDeps) -> Arc<Self> {
         Arc::new(Self {
+            quota: Quota::new(&deps),
             engine: Engine::start(deps),
         })
     }
@@ -61,6 +64,7 @@ impl MatchingService {
         queue: Option<&TaskQueue>,
         kind: i32,
     ) -> Result<Arc<Queue>, Status> {
+        self.quota.admit(namespace_id)?;
         let queue = queue
             .filter(|q| !q.name.is_empty())
             .ok_or_else(|| status::invalid_argument("TaskQueue is not set on request."))?;
@@ -87,78 +91,6 @@ impl MatchingService {
             .queue(&request.namespace_id, request.task_queue.as_ref(), kind)
             .await?;
         self.engine.add(&queue, request).await.map(Response::new)
-    }
-}
-
-/// Takes a waiting poll out of its queue when the poll ends, however it ends.
-struct WaitingPoll<'a> {
-    queue: &'a Arc<Queue>,
-    slot: Slot,
-}
-
-impl Drop for WaitingPoll<'_> {
-    fn drop(&mut self) {
-        self.queue.leave(self.slot);
-    }
-}
-
-/// A poller and its deadline.
-struct Poll<'a> {
-    engine: &'a Engine,
-    queue: &'a Arc<Queue>,
-    poller_id: &'a str,
-    worker_key: &'a str,
-    identity: &'a str,
-    limit: Option<f64>,
-    until: Instant,
-}
-
-impl Poll<'_> {
-    /// The next task, or `None` when the time is up, the poll was cancelled, its worker has stopped or the process
-    /// stops: a waiting poll has nothing to lose, and must not hold up a stop for a minute.
-    async fn next(&self) -> Option<Assigned> {
-        let has_stopped =
-            || !self.worker_key.is_empty() && self.engine.workers.has_stopped(self.worker_key);
-        if has_stopped() {
-            return None;
-        }
-        let (slot, task) =
-            self.queue
-                .poll(self.poller_id, self.worker_key, self.identity, self.limit);
-        let waiting = WaitingPoll {
-            queue: self.queue,
-            slot,
-        };
-        // It may have stopped since, and then nobody else ends this poll.
-        if has_stopped() {
-            self.queue.expel(self.worker_key);
-            self.queue.forget_poller(self.identity);
-        }
-        let stopping = self.engine.stopping();
-        let assigned = tokio::select! {
-            biased;
-            assigned = tokio::time::timeout_at(self.until, task) => assigned.ok()?.ok(),
-            () = stopping.cancelled() => None,
-        };
-        drop(waiting);
-        assigned
-    }
-
-    /// Handles a task whose start was refused: obsolete ones are dropped, others go back.
-    async fn refused(&self, assigned: Assigned, refusal: &Status) {
-        let task_queue = &self.queue.key.name;
-        match refusal.code() {
-            Code::NotFound | Code::AlreadyExists | Code::InvalidArgument => {
-                tracing::debug!(%task_queue, reason = refusal.message(), "task is obsolete");
-                assigned.done();
-            }
-            code => {
-                tracing::debug!(%task_queue, ?code, reason = refusal.message(), "task cannot be started now");
-                assigned.failed(refusal.message());
-                let pause = Instant::now() + START_FAILED_PAUSE;
-                tokio::time::sleep_until(pause.min(self.until)).await;
-            }
-        }
     }
 }
 

@@ -1,6 +1,6 @@
 //! Whose turn it is among the fairness keys of a priority, pure.
 
-use std::collections::HashMap;
+use proto_ids::maps::HashMap;
 
 use cluster_runtime::Key;
 
@@ -28,8 +28,8 @@ pub struct Turns {
 impl Default for Turns {
     fn default() -> Self {
         Self {
-            next: HashMap::new(),
-            reached: HashMap::new(),
+            next: HashMap::default(),
+            reached: HashMap::default(),
             remembered: REMEMBERED,
         }
     }

@@ -13,7 +13,8 @@ use std::{
 
 use cluster_runtime::{CancellationToken, network::Datagrams};
 use foca::{
-    AccumulatingRuntime, Config, Foca, NoCustomBroadcast, OwnedNotification, PeriodicParams, Timer,
+    AccumulatingRuntime, Codec, Config, Foca, NoCustomBroadcast, OwnedNotification, PeriodicParams,
+    Timer,
 };
 use rand::{SeedableRng, rngs::SmallRng};
 use tokio::{
@@ -225,6 +226,12 @@ impl Gossip {
             Ok(data) => data,
             Err(refused) => return self.door.drop(refused.reason(), from),
         };
+        // Numbers are remembered by the process that got them. What was recorded on its way to another one, or to an earlier
+        // one at this address, must not count here once more.
+        let header = GossipCodec::default().decode_header(&data[..]);
+        if header.is_ok_and(|header| header.dst.id != self.foca.identity().id) {
+            return tracing::debug!(%from, "a datagram is for another process");
+        }
         if !self.door.has_room() {
             return self.door.drop("too_many", from);
         }
@@ -385,6 +392,21 @@ mod tests {
         let (_, data) = newcomer.wishes.to_send().expect("a greeting");
         let datagram = seal.close(&data);
         to.receive(&datagram, member(port).gossip);
+    }
+
+    #[tokio::test]
+    async fn a_greeting_that_was_for_an_earlier_process_makes_no_member() {
+        let ((mut host, _), (mut gone, _)) = (gossip(1).await, gossip(2).await);
+        let earlier = Node::new(Member {
+            id: "earlier".to_owned(),
+            ..member(1)
+        });
+        gone.foca
+            .announce(earlier, &mut gone.wishes)
+            .expect("greets");
+        let (_, data) = gone.wishes.to_send().expect("a greeting");
+        host.receive(&gone.seal.close(&data), member(2).gossip);
+        assert_eq!(host.foca.num_members(), 0);
     }
 
     #[tokio::test]

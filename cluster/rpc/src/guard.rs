@@ -6,7 +6,8 @@
 //! claims to come from a cluster.
 //!
 //! A cluster that is known by its certificate is no client: it may call what replication needs, and pass on calls of clients
-//! about namespaces that it shares. What it is refused, here or further in, is counted and logged with its name.
+//! about namespaces that it shares. What it is refused, here or further in, is counted, logged and audited with its name.
+//! An authorization further in that knows a cluster by its token says so by an [`AuthenticatedPeer`] in the answer's extensions.
 
 use std::{
     collections::HashMap,
@@ -19,6 +20,7 @@ use std::{
 };
 
 use certs::Peer;
+use cluster_audit::{Action, Actor, AuditLog, Proof};
 use cluster_runtime::{Metrics, Sampled};
 use hyper::body::Body as HttpBody;
 use parking_lot::Mutex;
@@ -28,10 +30,12 @@ use rustls_pki_types::CertificateDer;
 use tonic::{Code, Status, body::Body, service::Routes};
 use tower::{Layer, Service};
 
-use crate::serve::ShownCertificates;
+use crate::serve::{Connection, ShownCertificates};
 
-/// Where the names of the services of peers and operators begin.
-const GUARDED: [&str; 3] = [
+/// How the paths begin that are for peers and operators.
+const GUARDED: [&str; 5] = [
+    "temporal.api.operatorservice.v1.OperatorService/AddOrUpdateRemoteCluster",
+    "temporal.api.operatorservice.v1.OperatorService/RemoveRemoteCluster",
     proto_rpcs::ADMIN_SERVICE.name,
     "meridian.replication.v1.",
     "meridian.audit.v1.",
@@ -51,6 +55,12 @@ pub const BETWEEN_CLUSTERS: [&str; 9] = [
     "DescribeMutableState",
 ];
 
+/// How a cluster gets its copy of another one's audit log.
+pub const AUDIT_REPLICATION: (&str, &str) = (
+    "meridian.audit.v1.AuditService",
+    "GetAuditReplicationEntries",
+);
+
 /// Certificates whose holders are remembered. Reading one takes longer than a small call.
 const PEERS_MAX: usize = 1_024;
 
@@ -64,10 +74,13 @@ pub enum Callers {
 }
 
 /// What other clusters may call on a port.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reach {
     /// Nothing: it is for the services of this cluster.
-    Nothing,
+    Nothing {
+        /// What their certificates name. Others of the same CA are refused then, too: clients, and clusters that were removed.
+        own_name: Option<Arc<str>>,
+    },
     /// What replication needs, and calls of clients that they pass on.
     Replication,
     /// What an authorization behind the guard allows, which knows the permissions that a call has beside its certificate.
@@ -84,34 +97,52 @@ struct OtherClustersInner {
     name_of: Box<NameOf>,
     refused: IntCounterVec,
     lines: Sampled,
+    audit: AuditLog,
 }
 
 impl OtherClusters {
     /// `name_of` tells the cluster that a certificate is of.
     pub fn new(
         metrics: &Metrics,
+        audit: AuditLog,
         name_of: impl Fn(&AuthenticatedPeer) -> Option<String> + Send + Sync + 'static,
     ) -> Self {
         Self(Arc::new(OtherClustersInner {
             name_of: Box::new(name_of),
             refused: metrics.counters(
                 "meridian_cluster_calls_refused_total",
-                "Calls of other clusters, known by their certificates, that they had no right to.",
+                "Calls of other clusters, known by their certificates or tokens, that they had no right to.",
                 &["remote_cluster"],
             ),
             lines: Sampled::default(),
+            audit,
         }))
     }
 
-    /// Notes a call whose answer says that the cluster had no right to it.
-    fn note(&self, cluster: &str, path: &str, headers: &http::HeaderMap) {
-        let code = headers
-            .get("grpc-status")
-            .map(|code| Code::from_bytes(code.as_bytes()));
-        if code != Some(Code::PermissionDenied) {
+    /// Notes a refused call, if it came from a cluster.
+    fn note(
+        &self,
+        (peer, proof): (&AuthenticatedPeer, Proof),
+        from: Option<&Connection>,
+        path: &str,
+    ) {
+        let Some(cluster) = (self.0.name_of)(peer) else {
             return;
-        }
-        self.0.refused.with_label_values(&[cluster]).inc();
+        };
+        let actor = Actor {
+            who: format!("cluster {cluster}"),
+            proof,
+            from: from.map_or_else(String::new, |from| from.peer().to_string()),
+            why: String::new(),
+        };
+        let action = Action {
+            what: path.rsplit('/').next().unwrap_or_default().to_owned(),
+            ..Default::default()
+        };
+        self.0
+            .audit
+            .refused(&actor, action, "the cluster has no right to it");
+        self.0.refused.with_label_values(&[&cluster]).inc();
         self.0.lines.say(|unsaid| {
             tracing::warn!(
                 remote_cluster = cluster,
@@ -131,11 +162,27 @@ pub fn not_for_clusters(path: &str) -> Status {
     ))
 }
 
-impl Reach {
-    fn check(self, path: &str) -> Result<(), Status> {
-        match self {
-            Self::Authorized => Ok(()),
-            Self::Replication if is_for_clusters(path) => Ok(()),
+impl GuardLayer {
+    fn check(&self, peer: Option<&AuthenticatedPeer>, path: &str) -> Result<(), Status> {
+        let is_guarded = |prefix: &&str| path.trim_start_matches('/').starts_with(prefix);
+        if self.callers == Callers::Anybody && GUARDED.iter().any(is_guarded) {
+            return Err(Status::permission_denied(
+                "this port can be reached by other machines and does not ask them who they are: the services of peers and \
+                 operators are not served here. Call the port that services.frontend.rpc.peerPort names, or set \
+                 global.tls.frontend.server.requireClientAuth",
+            ));
+        }
+        let Some(peer) = peer else { return Ok(()) };
+        match &self.reach {
+            Reach::Authorized => Ok(()),
+            Reach::Nothing {
+                own_name: Some(own),
+            } if !peer.speaks_for(own) => Err(Status::permission_denied(format!(
+                "this port is for the services of cluster {own}, which is not among the DNS names of the certificate ({})",
+                peer.subject
+            ))),
+            _ if (self.others.0.name_of)(peer).is_none() => Ok(()),
+            Reach::Replication if is_for_clusters(path) => Ok(()),
             _ => Err(not_for_clusters(path)),
         }
     }
@@ -148,8 +195,10 @@ fn is_for_clusters(path: &str) -> bool {
         .split_once('/')
         .unwrap_or_default();
     let Some(known) = proto_rpcs::SERVICES.iter().find(|s| s.name == service) else {
-        // Health and descriptions of the API, and the service between clusters of this kind. Not the audit log.
-        return service.starts_with("grpc.") || service.starts_with("meridian.replication.v1.");
+        // Health and descriptions of the API, and the service between clusters of this kind.
+        return (service, method) == AUDIT_REPLICATION
+            || service.starts_with("grpc.")
+            || service.starts_with("meridian.replication.v1.");
     };
     if service == proto_rpcs::ADMIN_SERVICE.name {
         return method == "DescribeCluster" || BETWEEN_CLUSTERS.contains(&method);
@@ -164,6 +213,15 @@ fn is_for_clusters(path: &str) -> bool {
 pub struct AuthenticatedPeer(Arc<Peer>);
 
 impl AuthenticatedPeer {
+    /// A caller whose token says that it is this cluster. It counts like a certificate with that name.
+    pub fn of_token(subject: &str, cluster: &str) -> Self {
+        Self::from(Peer {
+            subject: subject.to_owned(),
+            dns_names: vec![cluster.to_owned()],
+            ..Default::default()
+        })
+    }
+
     /// Whether the certificate names the cluster among its DNS names.
     pub fn speaks_for(&self, cluster: &str) -> bool {
         self.dns_names
@@ -203,7 +261,7 @@ pub fn check_speaks_for(extensions: &tonic::Extensions, cluster: &str) -> Result
 /// Refuses a cluster that calls about a namespace which does not live there.
 pub fn not_shared(cluster: &str, namespace: &str) -> Status {
     Status::permission_denied(format!(
-        "the certificate is of cluster {cluster}, and namespace {namespace} does not live there: a cluster may only call \
+        "the caller is cluster {cluster}, and namespace {namespace} does not live there: a cluster may only call \
          about namespaces that it shares"
     ))
 }
@@ -280,36 +338,26 @@ where
     }
 
     fn call(&mut self, mut request: http::Request<B>) -> Self::Future {
-        let service = request.uri().path().trim_start_matches('/');
-        let is_guarded = GUARDED.iter().any(|prefix| service.starts_with(prefix));
-        if is_guarded && self.layer.callers == Callers::Anybody {
-            let refused = Status::permission_denied(
-                "this port can be reached by other machines and does not ask them who they are: the services of peers and \
-                 operators are not served here. Call the port that services.frontend.rpc.peerPort names, or set \
-                 global.tls.frontend.server.requireClientAuth",
-            );
-            return Box::pin(async move { Ok(refused.into_http()) });
+        let peer = self.layer.peers.of(request.extensions());
+        let from = request.extensions().get::<Arc<Connection>>().cloned();
+        let (uri, others) = (request.uri().clone(), self.layer.others.clone());
+        if let Some(peer) = &peer {
+            request.extensions_mut().insert(peer.clone());
         }
-        let Some(peer) = self.layer.peers.of(request.extensions()) else {
-            let answer = self.inner.call(request);
-            return Box::pin(async move { Ok(answer.await?.map(Body::new)) });
-        };
-        let others = self.layer.others.clone();
-        let other = (others.0.name_of)(&peer);
-        request.extensions_mut().insert(peer);
-        let Some(cluster) = other else {
-            let answer = self.inner.call(request);
-            return Box::pin(async move { Ok(answer.await?.map(Body::new)) });
-        };
-        let path = request.uri().path().to_owned();
-        let allowed = self.layer.reach.check(&path);
+        let allowed = self.layer.check(peer.as_ref(), uri.path());
         let answer = allowed.map(|()| self.inner.call(request));
         Box::pin(async move {
             let answer = match answer {
                 Ok(answer) => answer.await?.map(Body::new),
                 Err(refused) => refused.into_http(),
             };
-            others.note(&cluster, &path, answer.headers());
+            let by_token = answer.extensions().get().map(|peer| (peer, Proof::Token));
+            if let Some(known) = by_token.or(peer.as_ref().map(|peer| (peer, Proof::Certificate)))
+                && let Some(code) = answer.headers().get("grpc-status")
+                && Code::from_bytes(code.as_bytes()) == Code::PermissionDenied
+            {
+                others.note(known, from.as_deref(), uri.path());
+            }
             Ok(answer)
         })
     }
@@ -324,10 +372,18 @@ mod tests {
     const ADMIN: &str =
         "/temporal.server.api.adminservice.v1.AdminService/AddOrUpdateRemoteCluster";
     const EXTENSION: &str = "/meridian.replication.v1.ReplicationExtensionService/Switchover";
+    const OPERATOR: &str = "/temporal.api.operatorservice.v1.OperatorService/RemoveRemoteCluster";
     const CLIENT: &str = "/temporal.api.workflowservice.v1.WorkflowService/StartWorkflowExecution";
 
     async fn answer(callers: Callers, path: &str) -> Status {
-        let none = OtherClusters::new(&Metrics::default(), |_| None);
+        let store = schema_store::memory::MemoryStore::new().store();
+        let audit = AuditLog::new(
+            store.audit,
+            "west",
+            cluster_runtime::ManualClock::new(0),
+            Default::default(),
+        );
+        let none = OtherClusters::new(&Metrics::default(), audit, |_| None);
         let mut routes = guarded(Routes::default(), callers, &none, Reach::Replication);
         let request = http::Request::builder().uri(path);
         let request = request.body(Body::empty()).expect("a request");
@@ -337,7 +393,7 @@ mod tests {
 
     #[tokio::test]
     async fn where_anybody_may_call_peers_and_operators_are_not_served() {
-        for path in [ADMIN, EXTENSION] {
+        for path in [ADMIN, EXTENSION, OPERATOR] {
             let refused = answer(Callers::Anybody, path).await;
             assert_eq!(refused.code(), tonic::Code::PermissionDenied);
             for remedy in ["peerPort", "requireClientAuth"] {

@@ -11,6 +11,7 @@ pub mod guard;
 pub mod history;
 pub mod matching;
 pub mod origin;
+pub mod quota;
 pub mod replication;
 mod route;
 pub mod serve;

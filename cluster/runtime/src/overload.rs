@@ -94,6 +94,8 @@ pub enum Refused {
     Deadline,
     /// The queue that the work is for is behind, and the process is overloaded.
     Behind,
+    /// Calls of the store wait for its rate limit.
+    Persistence,
 }
 
 /// Admission control of one process. Clones are the same. One that was never [started](Self::start) refuses
@@ -112,12 +114,14 @@ struct OverloadInner {
     commit_wait: AtomicU64,
     /// When the commit under way began, in nanoseconds since `epoch`; 0 when there is none.
     commit_since: AtomicU64,
+    /// Until when new work is refused for the rate limit of the store, in nanoseconds since `epoch`; 0 if it never was.
+    throttled_until: AtomicU64,
     epoch: Instant,
     /// The watcher sleeps because no calls come.
     asleep: AtomicBool,
     called: AtomicBool,
     wake: Notify,
-    refused: [AtomicU64; 4],
+    refused: [AtomicU64; 5],
     /// The runtime's threads had next to no time to spare lately.
     is_busy: AtomicBool,
     /// Whether the queues of a name are behind, by the name of their owner and theirs.
@@ -174,6 +178,7 @@ impl Refused {
             Self::InFlight => "in_flight",
             Self::Deadline => "deadline",
             Self::Behind => "behind",
+            Self::Persistence => "persistence",
         }
     }
 }
@@ -213,6 +218,7 @@ impl Overload {
             standing: AtomicU64::new(0),
             commit_wait: AtomicU64::new(u64::MAX),
             commit_since: AtomicU64::new(0),
+            throttled_until: AtomicU64::new(0),
             epoch: Instant::now(),
             asleep: AtomicBool::new(false),
             called: AtomicBool::new(false),
@@ -245,6 +251,10 @@ impl Overload {
     /// poll, and is therefore not in flight.
     pub fn admit_long(&self, class: Class) -> Result<(), Refused> {
         self.wake();
+        let until = self.0.throttled_until.load(Ordering::Relaxed);
+        if class >= Class::Read && until > 0 && nanos(self.0.epoch.elapsed()) < until {
+            return Err(self.refuse(class, Refused::Persistence));
+        }
         match self.0.shares.admit(class) {
             true => Ok(()),
             false => Err(self.refuse(class, Refused::Overloaded)),
@@ -306,6 +316,12 @@ impl Overload {
     pub fn delay(&self) -> Duration {
         let standing = self.0.standing.load(Ordering::Relaxed);
         Duration::from_nanos(standing.max(self.commit_age()))
+    }
+
+    /// Refuses reads and new work for so long, since the store is at its rate limit.
+    pub fn store_is_throttled(&self, length: Duration) {
+        let until = nanos(self.0.epoch.elapsed() + length);
+        self.0.throttled_until.fetch_max(until, Ordering::Relaxed);
     }
 
     /// A commit begins. `waited` is how long the first write in it had waited beyond the commit before.
@@ -414,12 +430,14 @@ impl Overload {
         let in_flight = take(Refused::InFlight);
         let deadline = take(Refused::Deadline);
         let behind = take(Refused::Behind);
-        if overloaded + in_flight + deadline + behind > 0 {
+        let persistence = take(Refused::Persistence);
+        if overloaded + in_flight + deadline + behind + persistence > 0 {
             tracing::warn!(
                 overloaded,
                 in_flight,
                 deadline,
                 behind,
+                persistence,
                 ?delay,
                 "calls were refused: the process has more to do than it can"
             );

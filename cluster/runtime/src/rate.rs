@@ -6,6 +6,9 @@ use std::{
     time::Duration,
 };
 
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
 use crate::clock::SharedClock;
 
 /// How much may pass.
@@ -23,6 +26,29 @@ pub struct Bucket {
     clock: SharedClock,
     /// The theoretical arrival time of the next unit, in nanoseconds.
     full_at: AtomicI64,
+}
+
+/// The same for work that waits for its turn instead of being refused: first come, first served, on the monotonic clock.
+#[derive(Debug, Default)]
+pub struct Pacer {
+    /// When all turns that were given will have passed.
+    free_at: Mutex<Option<Instant>>,
+}
+
+impl Pacer {
+    /// Takes the next turn and says how long it is until then. A rate of zero or less means no limit here, and one below a unit
+    /// a minute counts as that.
+    pub fn reserve(&self, rate: Rate) -> Duration {
+        if rate.per_second <= 0.0 || rate.per_second.is_nan() {
+            return Duration::ZERO;
+        }
+        let interval = rate.per_second.recip().min(60.0);
+        let tolerance = Duration::try_from_secs_f64(interval * rate.burst.max(1.0));
+        let (now, mut free_at) = (Instant::now(), self.free_at.lock());
+        let next = free_at.map_or(now, |at| at.max(now)) + Duration::from_secs_f64(interval);
+        *free_at = Some(next);
+        (next - now).saturating_sub(tolerance.unwrap_or(Duration::MAX))
+    }
 }
 
 impl Rate {
@@ -115,6 +141,16 @@ mod tests {
                 1,
             )
             .unwrap();
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn turns_come_at_the_rate_after_the_burst() {
+        let pacer = Pacer::default();
+        let turn = || pacer.reserve(Rate::per_second(2.0)).as_millis();
+        assert_eq!([turn(), turn(), turn(), turn()], [0, 0, 500, 1_000]);
+        assert!(pacer.reserve(Rate::per_second(0.0)).is_zero());
+        tokio::time::advance(Duration::from_secs(60)).await;
+        assert_eq!([turn(), turn(), turn()], [0, 0, 500]);
     }
 
     #[test]

@@ -207,6 +207,12 @@ impl Settings {
         self.0.version.subscribe()
     }
 
+    /// Whether a key has a value anywhere: where it has none, nobody needs to find out for which namespace to ask.
+    pub fn is_set<T: Setting>(&self, key: &'static Key<T>) -> bool {
+        let values = &self.0.current.load().values;
+        !values.is_empty() && values.contains_key(key.folded())
+    }
+
     /// The value of the moment.
     pub fn get<T: Setting>(&self, key: &'static Key<T>) -> T {
         self.find(key, None, None)

@@ -4,6 +4,7 @@ use std::{collections::BTreeSet, path::PathBuf, process::ExitCode, time::Duratio
 
 use anyhow::Context;
 use clap::{Args, Subcommand};
+use cluster_audit::{Action, Actor, AuditLog};
 use cluster_membership::Role;
 use cluster_runtime::{
     Env, Random, SystemClock,
@@ -52,14 +53,14 @@ pub enum SchemaCommand {
     Status(SchemaArgs),
     /// Give the database to the cluster that the configuration names, after a start under a wrong name. Stop every
     /// process of the cluster first.
-    Adopt(SchemaArgs),
+    Adopt(AuditedArgs),
     /// Say that the database is a copy that was put back: the cluster gets a new id, and holds its namespaces that
     /// other clusters have, too. An SQLite file that was put back without its mark says so itself. Stop every process
     /// of the cluster first.
-    Restored(SchemaArgs),
+    Restored(AuditedArgs),
     /// Give the processes of the cluster a new key for what they tell each other, while they run. It takes about a minute;
     /// stopped in the midst of it, it goes on when it is run again.
-    ChangeKey(SchemaArgs),
+    ChangeKey(AuditedArgs),
 }
 
 /// Names the database by the configuration of its cluster.
@@ -68,6 +69,20 @@ pub struct SchemaArgs {
     /// The configuration file.
     #[arg(long, short)]
     pub config: PathBuf,
+}
+
+/// The same for a change that the audit log tells of.
+#[derive(Clone, Debug, Args)]
+pub struct AuditedArgs {
+    /// The database.
+    #[command(flatten)]
+    pub database: SchemaArgs,
+    /// Why, for the audit log.
+    #[arg(long, default_value = "")]
+    pub reason: String,
+    /// Who you are, for the audit log.
+    #[arg(long, env = "USER", hide_env_values = true, default_value = "")]
+    pub identity: String,
 }
 
 /// Runs one node until a signal or a failure.
@@ -147,9 +162,9 @@ async fn run_schema(command: SchemaCommand) -> anyhow::Result<ExitCode> {
     let (SchemaCommand::Setup(args)
     | SchemaCommand::Upgrade(args)
     | SchemaCommand::Status(args)
-    | SchemaCommand::Adopt(args)
-    | SchemaCommand::Restored(args)
-    | SchemaCommand::ChangeKey(args)) = &command;
+    | SchemaCommand::Adopt(AuditedArgs { database: args, .. })
+    | SchemaCommand::Restored(AuditedArgs { database: args, .. })
+    | SchemaCommand::ChangeKey(AuditedArgs { database: args, .. })) = &command;
     let config = config::load(&args.config)?;
     match command {
         SchemaCommand::Setup(_) => of_each(&config, schema_sql::schema_setup)
@@ -161,10 +176,64 @@ async fn run_schema(command: SchemaCommand) -> anyhow::Result<ExitCode> {
         SchemaCommand::Status(_) => of_each(&config, schema_sql::schema_status)
             .await
             .context("look at the schema"),
-        SchemaCommand::Adopt(_) => adopt(&config).await,
-        SchemaCommand::Restored(_) => restored(&config).await,
-        SchemaCommand::ChangeKey(_) => change_key(&config).await,
+        SchemaCommand::Adopt(args) => {
+            let store = open_alone(&config).await?;
+            audited(&config, &store, args, "AdoptDatabase", adopt).await
+        }
+        SchemaCommand::Restored(args) => {
+            let store = open_alone(&config).await?;
+            audited(&config, &store, args, "RestoreDatabase", restored).await
+        }
+        SchemaCommand::ChangeKey(args) => {
+            anyhow::ensure!(
+                !config.membership.alone,
+                "the cluster is one process, which tells nobody anything: it has no key to change"
+            );
+            audited(
+                &config,
+                &open(&config).await?,
+                args,
+                "ChangeGossipKey",
+                change_key,
+            )
+            .await
+        }
     }
+}
+
+/// Does `act` between its two entries in the audit log.
+async fn audited(
+    config: &NodeConfig,
+    store: &Store,
+    args: AuditedArgs,
+    what: &str,
+    act: impl AsyncFnOnce(&NodeConfig, &Store) -> anyhow::Result<ExitCode>,
+) -> anyhow::Result<ExitCode> {
+    let cluster = &config.cluster.name;
+    let log = AuditLog::new(
+        store.audit.clone(),
+        cluster,
+        SystemClock::shared(),
+        Default::default(),
+    );
+    let actor = Actor {
+        who: args.identity,
+        why: args.reason,
+        ..Default::default()
+    };
+    let action = Action {
+        what: what.to_owned(),
+        target: cluster.clone(),
+        ..Default::default()
+    };
+    let begun = log
+        .begin(&actor, action)
+        .await
+        .context("write to the audit log")?;
+    let done = act(config, store).await;
+    let failed = done.as_ref().err().map(|error| format!("{error:#}"));
+    log.end(begun, failed.as_deref(), String::new()).await;
+    done
 }
 
 /// Does `act` with the schema of each database, and prints where each stands then.
@@ -183,10 +252,9 @@ async fn of_each(
     Ok(ExitCode::SUCCESS)
 }
 
-async fn restored(config: &NodeConfig) -> anyhow::Result<ExitCode> {
-    let store = open_alone(config).await?;
+async fn restored(config: &NodeConfig, store: &Store) -> anyhow::Result<ExitCode> {
     let done =
-        namespaces::clusters::restored::settle(&own_cluster(config), &store, &Random::system())
+        namespaces::clusters::restored::settle(&own_cluster(config), store, &Random::system())
             .await
             .context("draw the conclusions from a database that was put back")?;
     println!(
@@ -202,14 +270,7 @@ async fn restored(config: &NodeConfig) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-async fn change_key(config: &NodeConfig) -> anyhow::Result<ExitCode> {
-    anyhow::ensure!(
-        !config.membership.alone,
-        "the cluster is one process, which tells nobody anything: it has no key to change"
-    );
-    let (options, name) = store_options(&config.datastore);
-    let store = schema_sql::open(options).await;
-    let store = store.with_context(|| format!("open the {name} store"))?;
+async fn change_key(config: &NodeConfig, store: &Store) -> anyhow::Result<ExitCode> {
     let known_within = key::known_within(&dynamic::settings(config.dynamic.as_ref())?);
     let own = own_cluster(config);
     loop {
@@ -227,12 +288,15 @@ async fn change_key(config: &NodeConfig) -> anyhow::Result<ExitCode> {
     }
 }
 
+async fn open(config: &NodeConfig) -> anyhow::Result<Store> {
+    let (options, name) = store_options(&config.datastore);
+    let store = schema_sql::open(options).await;
+    store.with_context(|| format!("open the {name} store"))
+}
+
 /// The store, which no process of the cluster uses.
 async fn open_alone(config: &NodeConfig) -> anyhow::Result<Store> {
-    let (options, name) = store_options(&config.datastore);
-    let store = schema_sql::open(options)
-        .await
-        .with_context(|| format!("open the {name} store"))?;
+    let store = open(config).await?;
     let now = SystemClock::shared().now_nanos();
     let lately = Timestamp::from_nanos(now).minus(MEMBERS_LATELY);
     let living = store
@@ -248,9 +312,8 @@ async fn open_alone(config: &NodeConfig) -> anyhow::Result<Store> {
     Ok(store)
 }
 
-async fn adopt(config: &NodeConfig) -> anyhow::Result<ExitCode> {
-    let store = open_alone(config).await?;
-    let done = namespaces::clusters::adopt::adopt(&own_cluster(config), &store, &Random::system())
+async fn adopt(config: &NodeConfig, store: &Store) -> anyhow::Result<ExitCode> {
+    let done = namespaces::clusters::adopt::adopt(&own_cluster(config), store, &Random::system())
         .await
         .context("give the database to the cluster")?;
     match done.is_empty() {

@@ -36,6 +36,7 @@ pub fn known_settings() -> Vec<&'static dyn AnyKey> {
         cluster_shard::SETTINGS,
         cluster_history::SETTINGS,
         replication::SETTINGS,
+        crate::throttle::SETTINGS,
     ];
     let mut all: Vec<_> = lists.into_iter().flatten().copied().collect();
     all.extend(cluster_matching::settings());
@@ -155,7 +156,7 @@ fn parse(text: &str) -> anyhow::Result<Read> {
         .map(|key| (key.name().to_lowercase(), key))
         .collect();
     let mut found = Read {
-        values: Published::new(),
+        values: Published::default(),
         unknown: Vec::new(),
     };
     for (key, entries) in file {

@@ -8,6 +8,7 @@ mod commands;
 mod dynamic;
 mod metrics_endpoint;
 mod node;
+mod throttle;
 mod tls;
 #[allow(
     clippy::disallowed_methods,
@@ -20,5 +21,5 @@ pub use cluster_config as config;
 pub use cluster_membership::Role;
 pub use commands::{SchemaArgs, SchemaCommand, ServerArgs, schema, server};
 pub use dynamic::known_settings;
-pub use node::{Node, NodeStore};
+pub use node::{Node, NodeStore, is_dead_letters};
 pub use up::{UpArgs, up};

@@ -25,11 +25,12 @@ use cluster_shard::Shards;
 use namespaces::{Clusters, Manager, Registry};
 use schema_store::Store;
 
-use crate::config::NodeConfig;
+use crate::{config::NodeConfig, throttle::throttled};
 
 pub(crate) use context::{own_cluster, sql_databases, store_options};
 use ground::Ground;
 pub(crate) use health::Health;
+pub use observing::is_dead_letters;
 
 /// How long a stop may take.
 const STOP_WITHIN: Duration = Duration::from_secs(20);
@@ -113,7 +114,8 @@ impl Node {
             NodeStore::Configured => context::sql_databases(config),
             NodeStore::Given(_) => Vec::new(),
         };
-        let context = context::NodeContext::build(env, store, config, roles, ground, tasks).await?;
+        let mut context =
+            context::NodeContext::build(env, store, config, roles, ground, tasks).await?;
         observing::program(&metrics);
         observing::namespaces(
             context.registry.clone(),
@@ -123,6 +125,15 @@ impl Node {
         );
         let listeners = serve::Listeners::bind(config, roles, &context).await?;
         let membership = context.join(config, roles, &listeners, tasks).await?;
+        // Without live settings no limit can ever be set.
+        if config.dynamic.is_some() {
+            context.store = throttled(
+                context.store,
+                &context.settings,
+                &context.overload,
+                &membership,
+            );
+        }
         let running = roles::run(config, roles, &context, &membership, tasks).await?;
         let addresses = listeners.addresses();
         let (peer_address, http_address) = (listeners.peer_address(), listeners.http_address());
@@ -197,6 +208,11 @@ impl Node {
     /// All metrics.
     pub fn metrics(&self) -> &Metrics {
         &self.metrics
+    }
+
+    /// Whether the barrier of a switchover refuses writes of some namespace on this node's shards.
+    pub fn has_frozen_namespaces(&self) -> bool {
+        (self.shards.as_ref()).is_some_and(|shards| !shards.frozen().is_empty())
     }
 
     /// Returns when something broke that the node cannot live without.

@@ -161,6 +161,15 @@ impl Certificates {
         Ok(())
     }
 
+    /// The name of the cluster, if the certificate that its services show one another has it among its DNS names.
+    pub(crate) fn own_name(&self, cluster: &str) -> Option<Arc<str>> {
+        let Security::Tls { tls, .. } = &self.within else {
+            return None;
+        };
+        let own = cluster_rpc::guard::AuthenticatedPeer::from(tls.holder()?);
+        own.speaks_for(cluster).then(|| cluster.into())
+    }
+
     /// Channels to other clusters, each as its host's trust demands.
     pub(crate) fn remote_channels(&self, network: &SharedNetwork) -> Channels {
         let mut hosts: HashMap<String, Security> = self.remotes.clone().into_iter().collect();
@@ -366,7 +375,7 @@ fn listening(server: &TlsServer) -> Source {
 }
 
 /// Shows the client's own certificate, or the server's, which serves for both in most deployments.
-fn dialling(group: &TlsGroup) -> Source {
+pub(crate) fn dialling(group: &TlsGroup) -> Source {
     let client = &group.client;
     Source {
         trust: client.authorities(),

@@ -31,6 +31,7 @@ impl Manager {
         };
         let action = Action {
             what: acting.what.to_owned(),
+            namespace: wanted.name.to_string(),
             target: wanted.name.to_string(),
             before: before.map(Namespace::brief).unwrap_or_default(),
         };

@@ -5,20 +5,20 @@ use crate::{Rpc, kinds::*};
 #[rustfmt::skip] // a table
 pub(crate) const RPCS: &[Rpc] = &[
     // Between clusters.
-    served("StreamWorkflowReplicationMessages",   ADMIN_CUSTOM),
-    served("GetNamespaceReplicationMessages",     ADMIN_CUSTOM),
-    served("GetNamespace",                        ADMIN),
-    served("GetWorkflowExecutionRawHistoryV2",    ADMIN_SHARD),
-    served("GetWorkflowExecutionRawHistory",      ADMIN_SHARD),
-    served("SyncWorkflowState",                   ADMIN_SHARD),
+    served("StreamWorkflowReplicationMessages",   ADMIN_CUSTOM).unlimited(),
+    served("GetNamespaceReplicationMessages",     ADMIN_CUSTOM).unlimited(),
+    served("GetNamespace",                        ADMIN).unlimited(),
+    served("GetWorkflowExecutionRawHistoryV2",    ADMIN_SHARD).unlimited(),
+    served("GetWorkflowExecutionRawHistory",      ADMIN_SHARD).unlimited(),
+    served("SyncWorkflowState",                   ADMIN_SHARD).unlimited(),
     served("AddTasks",                            ADMIN_CUSTOM).audited(),
-    served("ReapplyEvents",                       ADMIN_SHARD),
+    served("ReapplyEvents",                       ADMIN_SHARD).unlimited(),
     later ("GetReplicationMessages",              ADMIN_SHARD),
     later ("GetDLQReplicationMessages",           ADMIN_SHARD),
     later ("ResendReplicationTasks",              ADMIN_SHARD),
 
     // The cluster and its directory.
-    served("DescribeCluster",                     ADMIN),
+    served("DescribeCluster",                     ADMIN).unlimited(),
     served("ListClusters",                        ADMIN),
     served("ListClusterMembers",                  ADMIN),
     served("AddOrUpdateRemoteCluster",            ADMIN).audited(),

@@ -29,6 +29,14 @@ impl Rpc {
         }
     }
 
+    /// Exempts it from rate limits: replication has its own, and no client connects without GetSystemInfo.
+    pub(crate) const fn unlimited(self) -> Self {
+        Self {
+            quota: QuotaClass::Free,
+            ..self
+        }
+    }
+
     /// Has the audit log tell of it.
     pub(crate) const fn audited(self) -> Self {
         Self {
@@ -167,7 +175,7 @@ pub(crate) const BEST_EFFORT: Rpc = Rpc {
 pub(crate) const SYSTEM: Rpc = Rpc {
     server: Here,
     forwarded: Forwarded::Never,
-    quota: QuotaClass::Free,
+    quota: QuotaClass::Operator,
     waits_for_handover: false,
     scope: Scope::Cluster,
     ..READ
@@ -183,6 +191,7 @@ pub(crate) const RECORD: Rpc = Rpc {
 pub(crate) const CHANGE_RECORD: Rpc = Rpc {
     access: Access::Admin,
     is_audited: true,
+    quota: QuotaClass::NamespaceChange,
     ..RECORD
 };
 

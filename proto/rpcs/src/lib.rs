@@ -116,6 +116,10 @@ pub enum QuotaClass {
     Visibility,
     /// That of calls that are open at the same time, and that of calls.
     Long,
+    /// That of operators, which applications cannot use up.
+    Operator,
+    /// That of changes of namespaces, each of which every other cluster has to fetch.
+    NamespaceChange,
 }
 
 /// Which calls go before which, in the order of Temporal's API priorities, with one difference: there starts

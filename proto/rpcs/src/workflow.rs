@@ -5,7 +5,7 @@ use crate::{Rpc, kinds::*};
 #[rustfmt::skip] // a table
 pub(crate) const RPCS: &[Rpc] = &[
     // The cluster and its namespaces.
-    served("GetSystemInfo",                                SYSTEM),
+    served("GetSystemInfo",                                SYSTEM).unlimited(),
     served("GetClusterInfo",                               SYSTEM),
     served("GetSearchAttributes",                          SYSTEM),
     served("ListNamespaces",                               SYSTEM),

@@ -5,11 +5,7 @@
 use std::sync::Arc;
 
 use cluster_audit::{Action, Actor, AuditLog, Begun};
-use cluster_rpc::{
-    INTERNAL_MESSAGE_BYTES_MAX,
-    guard::{AuthenticatedPeer, not_shared},
-    origin, status,
-};
+use cluster_rpc::{INTERNAL_MESSAGE_BYTES_MAX, guard::AuthenticatedPeer, origin, status};
 use cluster_runtime::task::{TaskKind, Tasks};
 use namespaces::{Namespace, Registry};
 use proto_ids::{ClusterName, NamespaceId, NamespaceName, ShardId};
@@ -36,6 +32,8 @@ use tonic::{
 use crate::{
     dlq::ReplicationDlq, edge::compared::check_completeness, remotes, switchover::Switchovers,
 };
+
+mod access;
 
 /// Runs in one message of the tail.
 const TAIL_PAGE: i32 = 500;
@@ -93,23 +91,6 @@ impl Extension {
         (!passed_on && !namespace.is_active_in(&here)).then(|| namespace.active_cluster.clone())
     }
 
-    /// Whether the caller may ask about the namespace: a cluster only about those that it shares.
-    fn check_peer<T>(
-        &self,
-        request: &Request<T>,
-        namespace: Option<&Namespace>,
-    ) -> Result<(), Status> {
-        let peer = request.extensions().get::<AuthenticatedPeer>();
-        let (Some(peer), Some(namespace)) = (peer, namespace) else {
-            return Ok(());
-        };
-        let clusters = &self.0.switchovers.clusters;
-        match clusters.stranger_to(namespace, |c| peer.speaks_for(c)) {
-            Some(stranger) => Err(not_shared(stranger.as_str(), namespace.name.as_str())),
-            None => Ok(()),
-        }
-    }
-
     /// Tells what operators should know; other clusters have nothing to do with it.
     fn warn<T>(&self, request: &Request<T>, told: &mut MetadataMap) {
         let peer = request.extensions().get::<AuthenticatedPeer>();
@@ -127,20 +108,6 @@ impl Extension {
                 told.append(WARNING_HEADER, line);
             }
         }
-    }
-
-    /// The namespace that a request names, if it is known here and the caller may ask about it.
-    fn named<T>(&self, request: &Request<T>, name: &str) -> Result<Option<Arc<Namespace>>, Status> {
-        let namespace = self.0.registry.by_name(&NamespaceName::new(name));
-        self.check_peer(request, namespace.as_deref())?;
-        Ok(namespace)
-    }
-
-    /// The same by id.
-    fn of_id<T>(&self, request: &Request<T>, id: &str) -> Result<Option<Arc<Namespace>>, Status> {
-        let namespace = self.0.registry.by_id(&NamespaceId::new(id));
-        self.check_peer(request, namespace.as_deref())?;
-        Ok(namespace)
     }
 
     /// The namespace as it is now, for the audit log.
@@ -222,9 +189,10 @@ impl ReplicationExtensionService for Extension {
         };
         let shards = &self.0.switchovers.shards;
         let mut status = shards.get_shard_replication_status(status_request).await;
-        status
-            .namespaces
-            .retain(|n| self.of_id(&request, &n.namespace_id).is_ok());
+        status.namespaces.retain(|n| {
+            let known = self.0.registry.by_id(&n.namespace_id.as_str().into());
+            self.check_peer(&request, known.as_deref()).is_ok()
+        });
         let dlq = self.0.dead_letters.count().await.unwrap_or_else(|error| {
             tracing::warn!(%error, "dead letters cannot be counted");
             None
@@ -247,7 +215,9 @@ impl ReplicationExtensionService for Extension {
         &self,
         request: Request<ListUnreplicatedRequest>,
     ) -> Result<Response<BoxStream<ListUnreplicatedResponse>>, Status> {
-        let namespace = self.of_id(&request, &request.get_ref().namespace_id)?;
+        let namespace = self
+            .of_id(&request, &request.get_ref().namespace_id)
+            .await?;
         if let Some(active) = self.elsewhere(&request, namespace) {
             let answer = self
                 .client(&active)?
@@ -292,7 +262,8 @@ impl ReplicationExtensionService for Extension {
         &self,
         request: Request<GetHistoryDigestsRequest>,
     ) -> Result<Response<GetHistoryDigestsResponse>, Status> {
-        self.of_id(&request, &request.get_ref().namespace_id)?;
+        self.of_id(&request, &request.get_ref().namespace_id)
+            .await?;
         let request = request.into_inner();
         let shards = &self.0.switchovers.shards;
         let mut by_shard: std::collections::BTreeMap<ShardId, Vec<_>> = Default::default();
@@ -319,7 +290,9 @@ impl ReplicationExtensionService for Extension {
         &self,
         request: Request<CompareRunsRequest>,
     ) -> Result<Response<CompareRunsResponse>, Status> {
-        let namespace = self.of_id(&request, &request.get_ref().namespace_id)?;
+        let namespace = self
+            .of_id(&request, &request.get_ref().namespace_id)
+            .await?;
         let request = request.into_inner();
         let id = NamespaceId::new(&request.namespace_id);
         let here = self.0.switchovers.clusters.current_name();
@@ -359,7 +332,7 @@ impl ReplicationExtensionService for Extension {
         request: Request<CheckCompletenessRequest>,
     ) -> Result<Response<BoxStream<CheckCompletenessResponse>>, Status> {
         let name = NamespaceName::new(&request.get_ref().namespace);
-        let namespace = self.named(&request, name.as_str())?;
+        let namespace = self.named(&request, name.as_str()).await?;
         if let Some(active) = self.elsewhere(&request, namespace.clone()) {
             let mut client = self.client(&active)?;
             let answer = client.check_completeness(passed_on(request)).await?;
@@ -381,6 +354,7 @@ impl ReplicationExtensionService for Extension {
             true => {
                 let action = Action {
                     what: "SendAgain".to_owned(),
+                    namespace: name.to_string(),
                     target: format!("{name} to {}", request.to_cluster),
                     ..Default::default()
                 };
@@ -405,7 +379,7 @@ impl ReplicationExtensionService for Extension {
         &self,
         request: Request<GetNamespaceViewRequest>,
     ) -> Result<Response<GetNamespaceViewResponse>, Status> {
-        let namespace = self.named(&request, &request.get_ref().namespace)?;
+        let namespace = self.named(&request, &request.get_ref().namespace).await?;
         let request = request.into_inner();
         let cluster = ClusterName::new(&request.cluster);
         let deps = &self.0.switchovers;
@@ -437,7 +411,7 @@ impl ReplicationExtensionService for Extension {
         &self,
         request: Request<SwitchoverRequest>,
     ) -> Result<Response<BoxStream<SwitchoverProgress>>, Status> {
-        let namespace = self.named(&request, &request.get_ref().namespace)?;
+        let namespace = self.named(&request, &request.get_ref().namespace).await?;
         if let Some(active) = self.elsewhere(&request, namespace) {
             let answer = self.client(&active)?.switchover(passed_on(request)).await?;
             return Ok(Response::new(Box::pin(answer.into_inner())));
@@ -452,6 +426,7 @@ impl ReplicationExtensionService for Extension {
         let is_told = !request.dry_run;
         let action = Action {
             what: "Switchover".to_owned(),
+            namespace: name.to_string(),
             target: format!("{name} to {}", request.to_cluster),
             before: self.brief(&name).await,
         };
@@ -480,7 +455,9 @@ impl ReplicationExtensionService for Extension {
         &self,
         request: Request<GetHandoffRequest>,
     ) -> Result<Response<GetHandoffResponse>, Status> {
-        let namespace = self.of_id(&request, &request.get_ref().namespace_id)?;
+        let namespace = self
+            .of_id(&request, &request.get_ref().namespace_id)
+            .await?;
         let id = NamespaceId::new(request.into_inner().namespace_id);
         let namespace = namespace.ok_or_else(|| status::namespace_not_found(id.as_str()))?;
         let handoff = namespace.handover.then(|| Handoff {

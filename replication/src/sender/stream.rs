@@ -9,7 +9,11 @@ use std::{
     time::Duration,
 };
 
-use cluster_runtime::{Settings, SharedClock, retry};
+use cluster_runtime::{
+    Settings, SharedClock,
+    rate::{Pacer, Rate},
+    retry,
+};
 use cluster_shard::{QueuedTask, reader_name};
 use futures::{StreamExt, stream, stream::BoxStream};
 use namespaces::Clusters;
@@ -66,6 +70,7 @@ pub(super) struct SendStream {
     pub meters: Sending,
     /// The highest mark the client was sent. It may acknowledge that much.
     pub sent: AtomicI64,
+    pub pacer: Pacer,
 }
 
 /// How far a stream is.
@@ -313,6 +318,7 @@ impl SendStream {
                 };
                 skipped = if task.is_some() { 0 } else { skipped + 1 };
                 if task.is_some() || skipped >= SKIPPED_MAX {
+                    self.pace().await;
                     self.send(task.into_iter().collect(), high).await?;
                     sent.report(high.id);
                     skipped = 0;
@@ -325,6 +331,15 @@ impl SendStream {
             self.send_mark(sent).await?;
         }
         Ok(())
+    }
+
+    /// Waits for the turn of the next task.
+    async fn pace(&self) {
+        let rate = Rate::per_second(self.settings.get(&super::TASKS_PER_SECOND));
+        let wait = self.pacer.reserve(rate);
+        if !wait.is_zero() {
+            tokio::time::sleep(wait).await;
+        }
     }
 
     async fn send_mark(&self, sent: &mut Sent) -> Result<(), End> {

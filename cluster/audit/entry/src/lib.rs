@@ -40,6 +40,9 @@ pub struct Entry {
     /// The RPC, or the action of the server.
     #[serde(skip_serializing_if = "is_unset")]
     pub what: String,
+    /// The name or id of the namespace that it concerns; empty for the cluster as a whole.
+    #[serde(skip_serializing_if = "is_unset")]
+    pub namespace: String,
     /// What it was done to.
     #[serde(skip_serializing_if = "is_unset")]
     pub target: String,

@@ -26,6 +26,8 @@ pub struct Authorization {
     pub auth_extra_header_name: Option<String>,
     /// Whom tokens must be meant for; anybody when empty.
     pub audience: Option<String>,
+    /// Who must have issued tokens (`iss`); whoever has one of the keys when empty.
+    pub issuer: Option<String>,
     /// Permissions of callers without a token, by the names in their certificates.
     pub certificates: Vec<CertificatePermissions>,
     /// The server that `authorizer: external` asks (docs/security.md).
@@ -62,7 +64,7 @@ pub struct RemoteClusterAuth {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct CertificatePermissions {
-    /// A pattern of the whole subject (`CN=shop, O=Example`), of a DNS name or of a URI such as a SPIFFE id.
+    /// A pattern of the whole subject (`CN=shop, O=Example`), of its common name, of a DNS name or of a URI such as a SPIFFE id.
     pub name: String,
     /// Permissions as in tokens: `NAMESPACE:ROLE`, with `temporal-system` for the whole cluster.
     pub permissions: Vec<String>,

@@ -22,6 +22,7 @@ use super::{
 };
 use crate::{
     frontend::Host,
+    quota::Permit,
     redirect::{self, RedirectionHeaders},
 };
 
@@ -168,18 +169,11 @@ impl Host {
         if let Err(refused) = check_state(&call.namespace, row) {
             return Ended::Answered(Err(refused));
         }
-        let (long_poll, quota) = match rpc.is_long() {
-            true => (row.long_poll, QuotaClass::Long),
-            false => (LongPoll::No, row.quota),
+        let long_poll = match rpc.is_long() {
+            true => row.long_poll,
+            false => LongPoll::No,
         };
-        let admitted = self.quota.admit(
-            &call.namespace,
-            rpc.row().name,
-            quota,
-            priority_of(rpc),
-            &|| self.membership.ring(Role::Frontend).len(),
-        );
-        let _permit = match admitted {
+        let _permit = match self.admit(call, rpc) {
             Ok(permit) => permit,
             Err(refused) => return Ended::Answered(Err(refused)),
         };
@@ -210,6 +204,26 @@ impl Host {
         }
     }
 
+    /// Holds a call to the quotas of this host, whether it is served here or passed on.
+    fn admit(&self, call: &Call, rpc: &dyn ErasedCall) -> Result<Option<Permit>, Status> {
+        let class = match rpc.is_long() {
+            true => QuotaClass::Long,
+            false => rpc.row().quota,
+        };
+        self.quota.admit(
+            &call.namespace,
+            rpc.row().name,
+            class,
+            priority_of(rpc),
+            &|| self.frontends(),
+        )
+    }
+
+    /// How many share the limits of all hosts.
+    pub(super) fn frontends(&self) -> usize {
+        self.membership.ring(Role::Frontend).len()
+    }
+
     /// Forwards the call. A long poll is given up when the namespace becomes active elsewhere; the other
     /// side, which sees that too, is given the time to end it itself.
     async fn forward(
@@ -219,8 +233,9 @@ impl Host {
         rpc: &dyn ErasedCall,
         may_forward: bool,
     ) -> Ended {
-        let channel = match self.remotes.get(cluster) {
-            Ok(channel) => channel,
+        let admitted = self.admit(call, rpc);
+        let (_permit, channel) = match admitted.and_then(|p| Ok((p, self.remotes.get(cluster)?))) {
+            Ok(both) => both,
             Err(refused) => return Ended::Answered(Err(refused)),
         };
         let is_long = rpc.is_long() && may_forward;

@@ -86,7 +86,7 @@ fn headers(nexus: &mut Nexus, limits: Limits<'_>) -> Checked {
             "invalid header: header size longer than max allowed size of {most}"
         ));
     }
-    let mut folded = HashMap::new();
+    let mut folded = HashMap::default();
     for (name, value) in std::mem::take(&mut nexus.header) {
         // One that cannot be sent would fail for ever.
         let is_sound = HeaderName::try_from(&name).is_ok() && HeaderValue::try_from(&value).is_ok();

@@ -105,7 +105,7 @@ impl Reader<'_> {
             Some(token) => self.go_on(token, extent).await?,
             None => (first_token(&extent), extent),
         };
-        let branch = token::read_branch(&token.branch_token)?;
+        let branch = branch_of(self.shard, &extent, &token).await?;
         let range = Range {
             from: EventId::new(token.next_event_id),
             until: EventId::new(token.end_event_id),
@@ -137,11 +137,7 @@ impl Reader<'_> {
             .wait(extent, |e| !e.is_open || e.next_event_id > from)
             .await?;
         if token.branch_token != token::branch(&extent.branch) {
-            let text = "current branch and request branch doesn't match";
-            return Err(status::current_branch_changed(
-                text,
-                &CurrentBranchChangedFailure::default(),
-            ));
+            return Err(another_branch());
         }
         token.end_event_id = extent.next_event_id.get();
         token.last_event_version = extent.last_version;
@@ -193,6 +189,29 @@ impl Reader<'_> {
             }
         }
     }
+}
+
+/// The branch that a page token names. The caller may have made the token up, so it has to be one of this run's.
+async fn branch_of(
+    shard: &Shard,
+    extent: &Extent,
+    token: &HistoryToken,
+) -> Result<BranchToken, Status> {
+    let branch = token::read_branch(&token.branch_token)?;
+    if branch == extent.branch {
+        return Ok(branch);
+    }
+    let has = |ms: &MutableState| ms.versions.histories.iter().any(|h| h.branch == branch);
+    match shard.read(&extent.key, has).await {
+        Ok(true) => Ok(branch),
+        Ok(false) => Err(another_branch()),
+        Err(failed) => Err(error::status(failed.into(), &extent.key)),
+    }
+}
+
+fn another_branch() -> Status {
+    let text = "current branch and request branch doesn't match";
+    status::current_branch_changed(text, &CurrentBranchChangedFailure::default())
 }
 
 async fn extent(shard: &Shard, key: &RunKey) -> Result<Extent, Status> {

@@ -79,7 +79,7 @@ pub async fn invoke(
         Ok(None) => return Outcome::Done,
         Err(error) => return after_read(error),
     };
-    let namespace = match namespace_name(deps, run.namespace_id.as_str()).await {
+    let namespace = match namespace_name(deps, run, run.namespace_id.as_str()).await {
         Ok(Some(namespace)) => namespace,
         Ok(None) => return Outcome::Done,
         Err(outcome) => return outcome,

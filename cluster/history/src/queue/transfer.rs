@@ -15,7 +15,7 @@ pub use close::Closed;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use proto_ids::{EventId, NamespaceId};
+use proto_ids::{EventId, NamespaceId, RunKey};
 use proto_messages::temporal::api::history::v1::HistoryEvent;
 
 use cluster_core::{TaskKind, version::BranchToken};
@@ -91,13 +91,23 @@ async fn initiated(
     event.map_err(|status| after_call(&status, &task.run))
 }
 
-/// The name of a namespace; `None` when there is none with this id.
-pub async fn namespace_name(deps: &ExecutorDeps, id: &str) -> Result<Option<String>, Outcome> {
-    match deps.registry.resolve_id(&NamespaceId::new(id)).await {
-        Ok(found) => Ok(found.map(|n| n.name.as_str().to_owned())),
-        Err(error) => {
-            tracing::debug!(namespace = id, %error, "a namespace cannot be looked up now");
-            Err(Outcome::Retry(LATER))
-        }
-    }
+/// The name of a namespace that a run acts on; `None` when there is none with this id that it may act on.
+///
+/// Commands stay within their namespace, but events also come from other clusters. So a run reaches only namespaces that
+/// every cluster which could have written its history shares anyway.
+pub async fn namespace_name(
+    deps: &ExecutorDeps,
+    run: &RunKey,
+    id: &str,
+) -> Result<Option<String>, Outcome> {
+    let find = async |id: &NamespaceId| {
+        deps.registry.resolve_id(id).await.map_err(|error| {
+            tracing::debug!(namespace = %id, %error, "a namespace cannot be looked up now");
+            Outcome::Retry(LATER)
+        })
+    };
+    let found = (find(&run.namespace_id).await?).zip(find(&NamespaceId::new(id)).await?);
+    let reached =
+        found.filter(|(own, other)| own.clusters.iter().all(|c| other.clusters.contains(c)));
+    Ok(reached.map(|(_, other)| other.name.to_string()))
 }

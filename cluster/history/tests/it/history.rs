@@ -223,3 +223,38 @@ async fn fail_with(
         .await
         .unwrap();
 }
+
+#[tokio::test]
+async fn a_forged_page_token_reads_no_other_run() {
+    use prost::Message;
+
+    let world = World::new().await;
+    let token_of = async |id: &str| {
+        world.start(id).await;
+        for n in 0..4 {
+            world.signal(id, &format!("{id}-{n}")).await.unwrap();
+        }
+        let page = world.history_page(id, "", Bytes::new(), false).await;
+        history::HistoryToken::decode(page.unwrap().next_page_token).unwrap()
+    };
+    let shard_of = |id: &str| world.history.shard_of(NS, id);
+    let mut ids = (0..).map(|n| format!("mine-{n}"));
+    let mine = ids.find(|id| shard_of(id) == shard_of("secret")).unwrap();
+    let forged = history::HistoryToken {
+        branch_token: token_of("secret").await.branch_token,
+        ..token_of(&mine).await
+    };
+    let forged = Bytes::from(forged.encode_to_vec());
+    let forward = world.history_page(&mine, "", forged.clone(), false).await;
+    assert_eq!(forward.unwrap_err().code(), Code::InvalidArgument);
+    let call = history::GetWorkflowExecutionHistoryReverseRequest {
+        namespace_id: NS.into(),
+        request: Some(api::GetWorkflowExecutionHistoryReverseRequest {
+            execution: Some(execution(&mine, "")),
+            next_page_token: forged,
+            ..Default::default()
+        }),
+    };
+    let reverse = world.history.get_workflow_execution_history_reverse(call);
+    assert_eq!(reverse.await.unwrap_err().code(), Code::InvalidArgument);
+}

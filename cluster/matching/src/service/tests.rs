@@ -19,6 +19,8 @@ use schema_store::{
     task_queue::{BacklogAppend, BacklogTask},
 };
 
+use tonic::Code;
+
 use super::*;
 
 const NAMESPACE: &str = "ns";

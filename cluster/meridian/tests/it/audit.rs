@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::process::{Process, port, run};
+use crate::process::{Process, port, run, run_in};
 
 #[tokio::test]
 async fn what_operators_do_can_be_listed_exported_and_checked() {
@@ -65,7 +65,7 @@ async fn what_operators_do_can_be_listed_exported_and_checked() {
     let (good, one, errors) = meridian(&["audit", "list", "--what", "shop"]).await;
     assert!(good && !one.contains("shop-east"), "{one}");
     assert!(
-        errors.contains("the log of east is not among these"),
+        errors.contains("of east this is the copy that west has"),
         "{errors}"
     );
     let (good, _, errors) = meridian(&["audit", "list", "--here"]).await;
@@ -81,6 +81,12 @@ async fn what_operators_do_can_be_listed_exported_and_checked() {
     );
     let (good, export, _) = meridian(&["audit", "export"]).await;
     assert!(good && export.lines().count() >= 2, "{export}");
+    let (good, records, errors) = meridian(&["audit", "export", "--format", "otlp"]).await;
+    assert!(good, "{errors}");
+    let told = records.lines().find(|line| line.contains("a new shop"));
+    let told: Value = serde_json::from_str(told.expect("a record")).expect("JSON");
+    let record = &told["resourceLogs"][0]["scopeLogs"][0]["logRecords"][0];
+    assert_eq!(record["eventName"], "namespace_lifecycle", "{told}");
     let file = folder.path().join("audit.jsonl");
     let path = file.display().to_string();
     let verify = ["audit", "verify", "--known", &known, "--file", &path];
@@ -93,4 +99,23 @@ async fn what_operators_do_can_be_listed_exported_and_checked() {
         assert_eq!(good, is_whole, "{output}{errors}");
     }
     server.interrupt().await;
+}
+
+#[tokio::test]
+async fn the_folder_of_a_ca_tells_who_issued_and_revoked() {
+    let folder = tempfile::tempdir().expect("folder");
+    for line in [
+        "certs issue --clusters east",
+        "certs revoke --cluster east --identity ann --reason stolen",
+        "audit verify --file certs/audit.jsonl",
+    ] {
+        let (good, _, errors) = run_in(folder.path(), &line.split(' ').collect::<Vec<_>>()).await;
+        assert!(good, "{line}: {errors}");
+    }
+    let log = std::fs::read_to_string(folder.path().join("certs/audit.jsonl")).expect("read");
+    let last: Value = serde_json::from_str(log.lines().last().expect("a line")).expect("JSON");
+    assert_eq!(
+        ["who", "what", "target", "why"].map(|key| &last[key]),
+        ["ann", "RevokeCertificate", "east", "stolen"]
+    );
 }

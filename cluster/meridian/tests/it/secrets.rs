@@ -90,16 +90,25 @@ async fn no_secret_is_ever_told() {
     );
     write("both.yaml", &but(&|sql| sql["password"] = json!(MARK)));
     write("type.yaml", &but(&|sql| sql["password"] = json!([MARK])));
+    let mut with_key = good.clone();
+    with_key["global"]["tls"]["frontend"] =
+        json!({ "server": { "certFile": "certs/ca.pem", "keyData": format!("{MARK}AAA") } });
+    write("key.yaml", &with_key.to_string());
 
     let mut told = String::new();
     let mut tell = |(code, output, errors): (Option<i32>, String, String), is_good| {
         assert_eq!(code == Some(0), is_good, "{output}{errors}");
         told += &format!("{output}{errors}");
     };
-    for file in ["good", "away", "type"] {
+    for (file, is_good) in [
+        ("good", true),
+        ("away", true),
+        ("type", false),
+        ("key", false),
+    ] {
         let file = format!("{file}.yaml");
         let checked = code_of(dir, &[], &["server", "--config", &file, "--check"]).await;
-        tell(checked, file != "type.yaml");
+        tell(checked, is_good);
     }
     let away = ["server", "--config", "away.yaml"];
     tell(code_of(dir, &[], &away).await, false);

@@ -266,6 +266,10 @@ pub fn overloaded(why: Refused) -> Status {
             ResourceExhaustedCause::SystemOverloaded,
             "the server is overloaded and the task queue has too much waiting; try again later",
         ),
+        Refused::Persistence => (
+            ResourceExhaustedCause::PersistenceLimit,
+            "System Persistence Max QPS Reached.",
+        ),
         Refused::Deadline => (
             ResourceExhaustedCause::SystemOverloaded,
             "the server is overloaded: the call would wait longer than its deadline",

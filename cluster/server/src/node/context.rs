@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, net::SocketAddr, sync::Arc};
 
 use anyhow::Context;
-use cluster_audit::AuditLog;
+use cluster_audit::{Action, Actor, AuditLog};
 use cluster_authorization::Authorization;
 use cluster_membership::{Join, KeySource, Keys, Member, Membership, Role, StoreContacts};
 use cluster_rpc::{
@@ -64,6 +64,9 @@ impl NodeContext {
             NodeStore::Configured => open_store(config, roles, &metrics, tasks).await?,
             NodeStore::Given(store) => (store, ["memory"; 2]),
         };
+        if roles.contains(&Role::Worker) && (config.metrics.is_some() || env.is_simulated) {
+            observing::dead_letters(store.queue.clone(), &metrics, tasks);
+        }
         let own = own_cluster(config);
         let restored = namespaces::clusters::restored::settle_if_copy(&own, &store, &env.random)
             .await
@@ -101,6 +104,9 @@ impl NodeContext {
             .ensure_system()
             .await
             .context("create the system namespace")?;
+        if roles.contains(&Role::Frontend) {
+            audit_authorization(config, &audit);
+        }
         let authorization = match &config.authorization {
             Some(options) if roles.contains(&Role::Frontend) => {
                 let known = clusters.clone();
@@ -156,7 +162,7 @@ impl NodeContext {
     /// How the certificates of other clusters are known on the ports of this one.
     pub(super) fn other_clusters(&self) -> OtherClusters {
         let known = self.clusters.clone();
-        OtherClusters::new(&self.metrics, move |peer| {
+        OtherClusters::new(&self.metrics, self.audit.clone(), move |peer| {
             let other = known.other_named(|name| peer.speaks_for(name));
             other.map(|name| name.to_string())
         })
@@ -228,6 +234,19 @@ impl NodeContext {
             .await
             .with_context(|| format!("listen for gossip on {bind}; is the membership port taken?"))
     }
+}
+
+/// The authorization changes only with the start of a frontend, so each start says what it is, also that there is none.
+fn audit_authorization(config: &NodeConfig, audit: &AuditLog) {
+    let action = Action {
+        what: "ConfigureAuthorization".to_owned(),
+        ..Default::default()
+    };
+    let after = config
+        .authorization
+        .as_ref()
+        .map_or_else(|| "none".to_owned(), |options| options.brief());
+    audit.happened(&Actor::server("a frontend starts"), action, after);
 }
 
 /// Logs the consequences of a database that was put back.
@@ -318,8 +337,5 @@ async fn open_store(
     };
     observing::log_counters(stats, counters, metrics, tasks);
     let store = schema_store::observed::observed(store, observing::StoreMetrics::new(metrics));
-    if roles.contains(&Role::Worker) {
-        observing::dead_letters(store.queue.clone(), metrics, tasks);
-    }
     Ok((store, names))
 }

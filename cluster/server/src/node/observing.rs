@@ -2,7 +2,6 @@
 //! queues, and which namespaces are held back or active. Names are Temporal's where there is one.
 
 use std::{
-    collections::{HashMap, HashSet},
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -17,6 +16,7 @@ use cluster_runtime::{
 use namespaces::{Clusters, Registry};
 use parking_lot::Mutex;
 use prometheus::{HistogramVec, IntCounter, IntCounterVec, IntGaugeVec};
+use proto_ids::maps::{HashMap, HashSet};
 use schema_sql::{Stats, WalCounters};
 use schema_store::{
     observed::{Failure, Observer, Part},
@@ -178,7 +178,7 @@ pub(super) fn dead_letters(queues: Arc<dyn QueueStore>, metrics: &Metrics, tasks
         "Messages in each dead letter queue of the store.",
         &["queue"],
     );
-    let known = Arc::new(Mutex::new(HashSet::new()));
+    let known = Arc::new(Mutex::new(HashSet::default()));
     tasks.spawn_restarting(TaskKind::Background, "dead-letter-count", move || {
         let (queues, waiting, known) = (queues.clone(), waiting.clone(), known.clone());
         async move {
@@ -207,8 +207,8 @@ fn report_dead_letters(found: Vec<QueueInfo>, waiting: &IntGaugeVec, known: &mut
 }
 
 /// Namespace replication keeps its log in a queue, too; that one is never empty and nobody has to look at it.
-fn is_dead_letters(queue: &str) -> bool {
-    queue != namespaces::QUEUE
+pub fn is_dead_letters(queue: &str) -> bool {
+    queue != namespaces::QUEUE && !queue.starts_with(cluster_audit::COPIES)
 }
 
 /// Which namespaces are active here, their versions, and how long their writes were held back.
@@ -256,7 +256,7 @@ struct NamespaceMetrics {
 impl NamespaceMetrics {
     async fn follow(&self, registry: &Registry, clusters: &Clusters) {
         let mut changed = registry.watch();
-        let mut since = HashMap::new();
+        let mut since = HashMap::default();
         loop {
             changed.borrow_and_update();
             let here = clusters.current_name();

@@ -278,6 +278,10 @@ fn worker(
         membership: membership.clone(),
         manager: context.manager.clone(),
         queues: context.store.queue.clone(),
+        audit_copies: cluster_audit::Copies::new(
+            context.store.queue.clone(),
+            context.settings.clone(),
+        ),
         tasks: tasks.clone(),
     });
     replication::resync::start(ResyncDeps {

@@ -39,6 +39,8 @@ pub(super) struct Listeners {
     http: Option<Http>,
     authorization: Option<Authorization>,
     others: OtherClusters,
+    /// Who may call the ports between the services of this cluster.
+    internode: Reach,
 }
 
 /// The open port of the HTTP API.
@@ -128,6 +130,9 @@ impl Listeners {
             http,
             authorization: context.authorization.clone(),
             others: context.other_clusters(),
+            internode: Reach::Nothing {
+                own_name: certificates.own_name(&config.cluster.name),
+            },
         })
     }
 
@@ -161,7 +166,7 @@ impl Listeners {
             let routes = routes(role, mounted, &reflection, health, tasks);
             let routes = match role {
                 Role::Frontend => public_guarded(routes, callers),
-                _ => guarded(routes, callers, &self.others, Reach::Nothing),
+                _ => guarded(routes, callers, &self.others, self.internode.clone()),
             };
             listener.gated(gate).serve(tasks, role.as_str(), routes);
         }
@@ -189,7 +194,11 @@ impl Listeners {
 
 /// The callers of a port: programs of this machine, those that prove who they are, or any.
 fn callers_of(at: SocketAddr, tls: Option<&TlsGroup>, are_authorized: bool) -> Callers {
-    let have_certificates = tls.is_some_and(|group| group.server.require_client_auth);
+    let have_certificates = tls.is_some_and(|group| {
+        // A caller chooses among them by the name that it asks for.
+        let mut servers = group.host_overrides.values().chain([&group.server]);
+        servers.all(|server| server.require_client_auth)
+    });
     match at.ip().is_loopback() || have_certificates || are_authorized {
         true => Callers::Known,
         false => Callers::Anybody,

@@ -20,7 +20,7 @@ use proto_services::temporal::api::{
 use tonic::{Code, transport::Channel};
 
 use super::{DEFAULT_NAMESPACE, UpArgs, world::reached};
-use crate::config::NodeConfig;
+use crate::{config::NodeConfig, tls::dialling};
 
 /// How long the clusters may take to agree on the namespace.
 const AGREE_WITHIN: Duration = Duration::from_secs(20);
@@ -169,6 +169,24 @@ impl Cluster<'_> {
         }
     }
 
+    /// The port for other clusters, with the cluster's own certificate: the one for clients may be open to all, and serves no
+    /// operators then.
+    async fn as_operator(&self) -> anyhow::Result<Channel> {
+        let security = match &self.config.tls.peer {
+            None => Security::Plain,
+            Some(group) => Security::Tls {
+                tls: certs::Store::open(dialling(group)).await?.client(),
+                server_name: None,
+            },
+        };
+        let options = ChannelOptions::between_clusters();
+        let channels = Channels::new(SystemNetwork::shared(), security, options);
+        let address = self.config.cluster.rpc_address.as_str();
+        channels
+            .get(address)
+            .with_context(|| format!("connect to {address}"))
+    }
+
     /// Makes the other cluster known here.
     async fn learn(&self, other: &Cluster<'_>) -> anyhow::Result<()> {
         let request = AddOrUpdateRemoteClusterRequest {
@@ -177,7 +195,7 @@ impl Cluster<'_> {
             enable_replication: true,
             ..Default::default()
         };
-        let mut operator = OperatorServiceClient::new(self.channel.clone());
+        let mut operator = OperatorServiceClient::new(self.as_operator().await?);
         let learned = operator.add_or_update_remote_cluster(request).await;
         learned.with_context(|| {
             format!(

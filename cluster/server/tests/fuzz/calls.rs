@@ -22,7 +22,10 @@ use crate::{
 /// Calls at once.
 const CALLERS: usize = 32;
 /// The services on the frontend's port that the table of RPCs does not have.
-const EXTENSION: &str = "meridian.replication.v1.ReplicationExtensionService";
+const OWN: [&str; 2] = [
+    "meridian.replication.v1.ReplicationExtensionService",
+    "meridian.audit.v1.AuditService",
+];
 
 /// A call that goes on after its deadline.
 const STUCK: &str = "not even its deadline ended the call";
@@ -80,7 +83,7 @@ pub async fn calls(
         let table = SERVICES.iter().find(|s| s.name == service.full_name());
         for method in service.methods().filter(|m| !m.is_client_streaming()) {
             let row = table.and_then(|t| t.rpcs.iter().find(|rpc| rpc.name == method.name()));
-            if row.is_some_and(|row| row.is_served) || service.full_name() == EXTENSION {
+            if row.is_some_and(|row| row.is_served) || OWN.contains(&service.full_name()) {
                 all.push(Called::new(&method, row));
             }
         }

@@ -11,7 +11,7 @@ use std::{
 use cluster_audit_entry::{Chain, Entry, Proof};
 use futures::future::BoxFuture;
 use proto_messages::{
-    meridian::audit::v1::ListAuditEntriesRequest,
+    meridian::{audit::v1::ListAuditEntriesRequest, replication::v1::SwitchoverRequest},
     temporal::{
         api::{
             operatorservice::v1 as operator, replication::v1::NamespaceReplicationConfig,
@@ -20,8 +20,12 @@ use proto_messages::{
         server::api::adminservice::v1::PurgeDlqMessagesRequest,
     },
 };
-use proto_services::meridian::audit::v1::audit_service_client::AuditServiceClient;
+use proto_services::meridian::{
+    audit::v1::audit_service_client::AuditServiceClient,
+    replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient,
+};
 use schema_store::{
+    Store,
     memory::MemoryStore,
     observed::{Failure, Fate, Observer, Part, observed},
 };
@@ -29,7 +33,7 @@ use tonic::{Code, Request};
 
 use crate::{
     authorization::{Issuer, authorized, call},
-    cluster::{Cluster, pair, register, start, start_on, stop},
+    cluster::{Cluster, pair, register, start, start_on, start_with_worker, stop, until},
 };
 
 /// Who asks, and why.
@@ -46,6 +50,15 @@ async fn entries(cluster: &Cluster) -> Vec<Entry> {
     let mut client = AuditServiceClient::new(cluster.channel.clone());
     let read = client.list_audit_entries(ListAuditEntriesRequest::default());
     checked(&read.await.unwrap().into_inner().entries)
+}
+
+/// The same without a server.
+pub async fn stored(store: &Store) -> Vec<Entry> {
+    let records = store.audit.audit_read(0, usize::MAX).await.unwrap();
+    let lines = records
+        .iter()
+        .map(|r| String::from_utf8(r.data.to_vec()).unwrap());
+    checked(&lines.collect::<Vec<_>>())
 }
 
 fn checked(lines: &[String]) -> Vec<Entry> {
@@ -174,6 +187,96 @@ async fn without_its_entry_nothing_is_done() {
     stop([west]).await;
 }
 
+/// A store that never gets to a change of a namespace.
+struct Hangs(tokio::sync::Notify);
+
+impl Observer for Hangs {
+    fn before(&self, _: Part, operation: &'static str) -> Option<BoxFuture<'static, Fate>> {
+        (operation == "UpdateNamespace").then(|| -> BoxFuture<'static, Fate> {
+            self.0.notify_one();
+            Box::pin(std::future::pending())
+        })
+    }
+
+    fn called(&self, _: Part, _: &'static str, _: Duration, _: Option<Failure>) {}
+}
+
+#[tokio::test]
+async fn a_kill_between_entry_and_action_leaves_the_entry_and_a_whole_log() {
+    let (store, hangs) = (
+        MemoryStore::new().store(),
+        Arc::new(Hangs(Default::default())),
+    );
+    let west = start_on("west", observed(store.clone(), hangs.clone())).await;
+    register(&west, "orders", &[]).await;
+    let delete = operator::DeleteNamespaceRequest {
+        namespace: "orders".into(),
+        ..Default::default()
+    };
+    let mut operator = west.operator();
+    tokio::select! {
+        answer = operator.delete_namespace(asked(delete.clone())) => panic!("{answer:?}"),
+        () = hangs.0.notified() => west.node.kill().await,
+    }
+    let west = start_on("west", store).await;
+    west.operator().delete_namespace(delete).await.unwrap();
+    let told = entries(&west).await;
+    let deletions = told.iter().filter(|e| e.what == "DeleteNamespace");
+    let ended =
+        deletions.map(|begun| (begun.who.as_str(), told.iter().any(|e| e.ends == begun.id)));
+    assert_eq!(ended.collect::<Vec<_>>(), [("ann@desk", false), ("", true)]);
+    stop([west]).await;
+}
+
+#[tokio::test]
+async fn the_log_outlives_its_cluster_as_far_as_others_may_know_it() {
+    let west = start_with_worker("west", |_| {}).await;
+    let east = start_with_worker("east", |_| {}).await;
+    west.connect(&east).await;
+    east.connect(&west).await;
+    register(&west, "private", &[]).await;
+    register(&west, "orders", &["west", "east"]).await;
+    let switchover = SwitchoverRequest {
+        namespace: "orders".into(),
+        to_cluster: "east".into(),
+        ..Default::default()
+    };
+    let mut extension = ReplicationExtensionServiceClient::new(west.channel.clone());
+    let mut progress = extension
+        .switchover(asked(switchover))
+        .await
+        .unwrap()
+        .into_inner();
+    while progress.message().await.unwrap().is_some() {}
+    let copy = async || {
+        let request = ListAuditEntriesRequest {
+            copy_of: "west".into(),
+            ..Default::default()
+        };
+        let page = AuditServiceClient::new(east.channel.clone())
+            .list_audit_entries(request)
+            .await;
+        let lines = page.unwrap().into_inner().entries;
+        lines
+            .iter()
+            .map(|line| Entry::parse(line).unwrap())
+            .collect::<Vec<_>>()
+    };
+    until("the end of the switchover is copied", async || {
+        let copy = copy().await;
+        let begun = copy.iter().find(|e| e.what == "Switchover");
+        begun.is_some_and(|begun| copy.iter().any(|e| e.ends == begun.id))
+    })
+    .await;
+    let mut log = entries(&west).await;
+    west.node.kill().await;
+    log.retain(|entry| !entry.line().contains("private"));
+    let copy = copy().await;
+    assert_eq!(copy, log[..copy.len()]);
+    assert_eq!(only(&copy, "Switchover").0.who, "ann@desk");
+    stop([east]).await;
+}
+
 /// A refusal by the authorizer is counted, and told when the call would have administered something.
 #[tokio::test]
 async fn callers_without_permission_are_counted_and_told() {
@@ -204,18 +307,8 @@ async fn callers_without_permission_are_counted_and_told() {
     let list = "/meridian.audit.v1.AuditService/ListAuditEntries";
     let refused = call(&west.channel, list, Some(&token), &[]).await;
     assert_eq!(refused.code(), Code::PermissionDenied);
-    let waits = async {
-        loop {
-            let records = west.store.audit.audit_read(0, 9).await.unwrap();
-            let lines = records.iter().map(|r| String::from_utf8(r.data.to_vec()));
-            let lines: Vec<_> = lines.map(Result::unwrap).collect();
-            if lines.len() >= 2 {
-                break checked(&lines);
-            }
-            tokio::time::sleep(std::time::Duration::from_millis(5)).await;
-        }
-    };
-    let told = waits.await;
+    until("all is told", async || stored(&west.store).await.len() >= 4).await;
+    let told = stored(&west.store).await;
     let told: Vec<_> = told
         .iter()
         .map(|e| (e.who.as_str(), e.proof, e.what.as_str()))
@@ -223,6 +316,8 @@ async fn callers_without_permission_are_counted_and_told() {
     assert_eq!(
         told,
         [
+            ("server", Proof::Server, "ConfigureAuthorization"),
+            ("server", Proof::Server, "ChangeTokenKeys"),
             ("ann", Proof::Token, "ListQueues"),
             ("ann", Proof::Token, "ListAuditEntries")
         ]

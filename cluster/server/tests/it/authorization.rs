@@ -1,7 +1,7 @@
 //! Who may call what, asked of a running server: every RPC of the table for every kind of caller, and tokens that are worth
 //! nothing.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD as BASE64};
 use bytes::{BufMut, Bytes, BytesMut};
@@ -9,8 +9,9 @@ use cluster_authorization::Options;
 use http_body_util::Full;
 use prost::Message;
 use prost_reflect::{DescriptorPool, DynamicMessage};
-use proto_rpcs::{Access, SERVICES, Scope};
+use proto_rpcs::{Access, Rpc, SERVICES, Scope, UNKNOWN};
 use ring::{
+    hmac,
     rand::SystemRandom,
     signature::{ECDSA_P256_SHA256_FIXED_SIGNING as ES256, EcdsaKeyPair, Ed25519KeyPair, KeyPair},
 };
@@ -18,7 +19,10 @@ use serde_json::{Value, json};
 use tonic::{Code, Status, body::Body, transport::Channel};
 use tower::ServiceExt;
 
-use crate::cluster::{Cluster, start, stop};
+use crate::cluster::{Cluster, start, stop, until};
+
+const ISSUER: &str = "https://id.example";
+const LIST: &str = "/temporal.api.workflowservice.v1.WorkflowService/ListNamespaces";
 
 /// Signs tokens; its public half is in the file that the server reads.
 pub struct Issuer {
@@ -56,6 +60,16 @@ impl Issuer {
         let signed = format!("{}.{}", part(header), part(claims));
         let signature = match header["alg"].as_str() {
             Some("EdDSA") => self.ed.sign(signed.as_bytes()).as_ref().to_vec(),
+            // With what everybody knows of the key as the secret.
+            Some("HS256") => {
+                let known = match header["kid"].as_str() {
+                    Some("es") => self.es.public_key().as_ref(),
+                    Some("ed") => self.ed.public_key().as_ref(),
+                    _ => b"secret",
+                };
+                let key = hmac::Key::new(hmac::HMAC_SHA256, known);
+                hmac::sign(&key, signed.as_bytes()).as_ref().to_vec()
+            }
             Some("none") => Vec::new(),
             _ => {
                 let signature = self.es.sign(&self.random, signed.as_bytes());
@@ -81,7 +95,7 @@ fn now() -> u64 {
 }
 
 fn claims(permissions: &[&str]) -> Value {
-    json!({ "sub": "ann", "aud": "meridian", "exp": now() + 3_600, "permissions": permissions })
+    json!({ "sub": "ann", "iss": ISSUER, "aud": "meridian", "exp": now() + 3_600, "permissions": permissions })
 }
 
 /// Tokens of the issuer, whose keys are in the folder.
@@ -96,6 +110,7 @@ pub fn options(issuer: &Issuer, folder: &std::path::Path) -> Options {
         permissions_claim: "permissions".to_owned(),
         permissions_pattern: None,
         audience: Some("meridian".to_owned()),
+        issuer: Some(ISSUER.to_owned()),
         header: "authorization".to_owned(),
         certificates: Vec::new(),
     }
@@ -123,6 +138,50 @@ pub async fn call(to: &Channel, path: &str, token: Option<&str>, message: &[u8])
         .unwrap();
     let response = to.clone().oneshot(request).await.unwrap();
     Status::from_header_map(response.headers()).unwrap_or_else(|| Status::ok(""))
+}
+
+/// Path and row of every RPC that a frontend serves: those of the table, and those of this server's own services, which have
+/// the row of administrators.
+pub fn served(descriptors: &DescriptorPool) -> Vec<(String, &'static Rpc)> {
+    let own = [
+        "meridian.replication.v1.ReplicationExtensionService",
+        "meridian.audit.v1.AuditService",
+    ];
+    let own = own
+        .into_iter()
+        .flat_map(|service| paths(descriptors, service));
+    let rows = rows().filter(|(_, rpc)| rpc.is_served);
+    rows.chain(own.map(|path| (path, &UNKNOWN))).collect()
+}
+
+fn rows() -> impl Iterator<Item = (String, &'static Rpc)> {
+    SERVICES.iter().flat_map(|service| {
+        service
+            .rpcs
+            .iter()
+            .map(|rpc| (format!("/{}/{}", service.name, rpc.name), rpc))
+    })
+}
+
+/// The paths of all RPCs of a service.
+pub fn paths(descriptors: &DescriptorPool, service: &str) -> Vec<String> {
+    let found = descriptors.get_service_by_name(service).unwrap();
+    found
+        .methods()
+        .map(|method| format!("/{service}/{}", method.name()))
+        .collect()
+}
+
+/// What a caller gets of the RPCs that are not built, other than a refusal.
+pub async fn not_refused_of_unserved(to: &Channel, token: Option<&str>) -> Vec<String> {
+    let mut wrong = Vec::new();
+    for (path, _) in rows().filter(|(_, rpc)| !rpc.is_served) {
+        let answer = call(to, &path, token, &[]).await;
+        if !matches!(answer.code(), Code::PermissionDenied | Code::Unimplemented) {
+            wrong.push(format!("{path}: {answer:?}"));
+        }
+    }
+    wrong
 }
 
 /// A request that says nothing but this namespace.
@@ -187,48 +246,26 @@ async fn every_rpc_asks_for_the_permission_of_its_row() {
     let mut wrong = Vec::new();
     for (who, permissions, has) in callers {
         let token = permissions.map(|permissions| issuer.with(permissions));
-        for service in SERVICES {
-            for rpc in service.rpcs.iter().filter(|rpc| rpc.is_served) {
-                for (namespace, place) in [("orders", 1), ("other", 2)] {
-                    let path = format!("/{}/{}", service.name, rpc.name);
-                    let has = has[if rpc.scope == Scope::Cluster {
-                        0
-                    } else {
-                        place
-                    }];
-                    let is_allowed =
-                        rpc.name == "GetSystemInfo" || level(has) >= level(Some(rpc.access));
-                    let answer = call(
-                        &west.channel,
-                        &path,
-                        token.as_deref(),
-                        &about(&descriptors, &path, namespace),
-                    )
-                    .await;
-                    if (answer.code() == Code::PermissionDenied) == is_allowed {
-                        wrong.push(format!("{who}, {}, {namespace}: {answer:?}", rpc.name));
-                    }
+        for (path, rpc) in served(&descriptors) {
+            for (namespace, place) in [("orders", 1), ("other", 2)] {
+                let has = match rpc.scope {
+                    Scope::Cluster => has[0],
+                    Scope::Namespace => has[place],
+                };
+                let is_allowed =
+                    rpc.name == "GetSystemInfo" || level(has) >= level(Some(rpc.access));
+                let request = about(&descriptors, &path, namespace);
+                let answer = call(&west.channel, &path, token.as_deref(), &request).await;
+                if (answer.code() == Code::PermissionDenied) == is_allowed {
+                    wrong.push(format!("{who}, {path}, {namespace}: {answer:?}"));
                 }
             }
         }
+        wrong.extend(not_refused_of_unserved(&west.channel, token.as_deref()).await);
     }
     assert!(wrong.is_empty(), "{}:\n{}", wrong.len(), wrong.join("\n"));
     let health = call(&west.channel, "/grpc.health.v1.Health/Check", None, &[]).await;
     assert_eq!(health.code(), Code::Ok);
-    let switchover = "/meridian.replication.v1.ReplicationExtensionService/Switchover";
-    for (permission, code) in [
-        ("orders:admin", Code::PermissionDenied),
-        ("temporal-system:admin", Code::NotFound),
-    ] {
-        let answer = call(
-            &west.channel,
-            switchover,
-            Some(&issuer.with(&[permission])),
-            &about(&descriptors, switchover, "none"),
-        )
-        .await;
-        assert_eq!(answer.code(), code, "{answer:?}");
-    }
     stop([west]).await;
 }
 
@@ -243,7 +280,6 @@ async fn only_good_tokens_count() {
         claims
     };
     let bearer = issuer.token(&es("es"), &good);
-    let list = "/temporal.api.workflowservice.v1.WorkflowService/ListNamespaces";
     let taken = [
         bearer.clone(),
         bearer.replace("Bearer", "bearer"),
@@ -253,7 +289,7 @@ async fn only_good_tokens_count() {
         issuer.token(&es("es"), &but("exp", json!(now() - 20))),
     ];
     for token in &taken {
-        let answer = call(&west.channel, list, Some(token), &[]).await;
+        let answer = call(&west.channel, LIST, Some(token), &[]).await;
         assert_eq!(answer.code(), Code::Ok, "{token}: {answer:?}");
     }
     let (signed, signature) = bearer.rsplit_once('.').unwrap();
@@ -283,13 +319,77 @@ async fn only_good_tokens_count() {
             &es("es"),
             &but("permissions", json!("temporal-system:read")),
         ),
+        issuer.token(&json!({ "alg": "HS256", "kid": "ed" }), &good),
+        issuer.token(&es("es"), &but("iss", json!("https://other.example"))),
+        issuer.token(&es("es"), &but("iss", Value::Null)),
+        // A token within a token, and claims within claims.
+        issuer.token(
+            &json!({ "alg": "ES256", "kid": "es", "cty": "JWT" }),
+            &json!(bearer["Bearer ".len()..]),
+        ),
+        issuer.token(
+            &es("es"),
+            &but(
+                "more",
+                (0..300).fold(json!(0), |inner, _| Value::Array(vec![inner])),
+            ),
+        ),
         Issuer::new().token(&es("es"), &good),
     ];
     for token in &refused {
-        let answer = call(&west.channel, list, Some(token), &[]).await;
+        let answer = call(&west.channel, LIST, Some(token), &[]).await;
         assert_eq!(answer.code(), Code::PermissionDenied, "{token}: {answer:?}");
         assert_eq!(answer.message(), "Request unauthorized.");
     }
+    stop([west]).await;
+}
+
+#[tokio::test]
+async fn tokens_of_another_implementation_count_with_every_algorithm() {
+    let file = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/tests/it/authorization/signed_by_openssl.json"
+    );
+    let folder = tempfile::tempdir().unwrap();
+    let authorization = Options {
+        key_sources: vec![format!("file://{file}").parse().unwrap()],
+        ..options(&Issuer::new(), folder.path())
+    };
+    let west = start("west", |config| config.authorization = Some(authorization)).await;
+    let signed: Value = serde_json::from_slice(&std::fs::read(file).unwrap()).unwrap();
+    let more = BASE64.encode(claims(&["temporal-system:admin"]).to_string());
+    for (algorithm, token) in signed["tokens"].as_object().unwrap() {
+        let token = format!("Bearer {}", token.as_str().unwrap());
+        let changed = token.replace(token.split('.').nth(1).unwrap(), &more);
+        for (token, code) in [(token, Code::Ok), (changed, Code::PermissionDenied)] {
+            let answer = call(&west.channel, LIST, Some(&token), &[]).await;
+            assert_eq!(answer.code(), code, "{algorithm}: {answer:?}");
+        }
+    }
+    stop([west]).await;
+}
+
+#[tokio::test]
+async fn a_replaced_key_ends_its_tokens_although_another_source_is_away() {
+    let (old, new, folder) = (Issuer::new(), Issuer::new(), tempfile::tempdir().unwrap());
+    let mut authorization = options(&old, folder.path());
+    authorization.refresh_interval = Some(Duration::from_millis(50));
+    authorization
+        .key_sources
+        .insert(0, "file:///nowhere/keys.json".parse().unwrap());
+    let west = start("west", |config| config.authorization = Some(authorization)).await;
+    let [before, after] = [&old, &new].map(|issuer| issuer.with(&["temporal-system:read"]));
+    let counts =
+        async |token: &str| call(&west.channel, LIST, Some(token), &[]).await.code() == Code::Ok;
+    assert!(counts(&before).await && !counts(&after).await);
+    options(&new, folder.path());
+    until("the new key counts", async || counts(&after).await).await;
+    assert!(!counts(&before).await);
+    until("the audit log tells of both sets of keys", async || {
+        let told = crate::audit::stored(&west.store).await;
+        told.iter().filter(|e| e.what == "ChangeTokenKeys").count() == 2
+    })
+    .await;
     stop([west]).await;
 }
 

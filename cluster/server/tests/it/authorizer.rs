@@ -318,8 +318,10 @@ async fn clusters_replicate_by_tokens_instead_of_certificates() {
     // There is no token yet.
     let refused = connect(&west, &east).await.unwrap_err();
     assert!(refused.message().contains("no token"), "{refused}");
-    let token = admin.strip_prefix("Bearer ").unwrap();
     for name in ["west", "east"] {
+        let token = issuer
+            .with(&[&format!("{name}:replicate")])
+            .replace("Bearer ", "");
         std::fs::write(dir.join(format!("{name}.token")), token).unwrap();
     }
     connect(&west, &east).await.unwrap();

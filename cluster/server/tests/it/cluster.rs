@@ -142,6 +142,30 @@ pub async fn stop(clusters: impl IntoIterator<Item = Cluster>) {
     }
 }
 
+/// Waits for a condition.
+pub async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+    let waits = async {
+        while !holds().await {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    let waited = tokio::time::timeout(Duration::from_secs(30), waits).await;
+    waited.unwrap_or_else(|_| panic!("never: {what}"));
+}
+
+/// Live settings that hold everywhere, in a file of the folder.
+pub fn settings(folder: &Path, values: &[(&str, &str)]) -> Option<config::DynamicConfig> {
+    let lines = values
+        .iter()
+        .map(|(key, value)| format!("{key}: [{{ value: {value} }}]\n"));
+    let path = folder.join("live.yaml");
+    std::fs::write(&path, lines.collect::<String>()).unwrap();
+    Some(config::DynamicConfig {
+        path,
+        interval: Duration::from_secs(60),
+    })
+}
+
 /// A namespace in these clusters, or a local one.
 pub async fn register(cluster: &Cluster, namespace: &str, clusters: &[&str]) {
     let clusters = clusters.iter().map(|c| ClusterReplicationConfig {

@@ -7,7 +7,10 @@ use certs::{
     Store,
     issue::{Leaf, issue},
 };
+use cluster_authorization::Options;
+use cluster_rpc::Security;
 use cluster_runtime::Tasks;
+use cluster_server::Role;
 use prost::Message;
 use prost_reflect::{DescriptorPool, DynamicMessage, Value};
 use proto_messages::{
@@ -44,7 +47,7 @@ use proto_messages::{
         },
     },
 };
-use proto_rpcs::{ADMIN_SERVICE, Access, Rpc, SERVICES, Scope, WORKFLOW_SERVICE};
+use proto_rpcs::{ADMIN_SERVICE, Access, Rpc, Scope, WORKFLOW_SERVICE};
 use proto_services::{
     meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient,
     temporal::{
@@ -58,8 +61,9 @@ use proto_services::{
 use tonic::{Code, Request, Status, transport::Channel};
 
 use crate::{
-    authorization::call,
-    cluster::{Cluster, register, start_request, start_with_worker, stop},
+    audit::stored,
+    authorization::{Issuer, call, not_refused_of_unserved, options, paths, served},
+    cluster::{Cluster, register, start, start_request, start_with_worker, stop, until},
     impostor::Impostor,
     peers::{channel, operators, secured, start_with},
 };
@@ -111,7 +115,11 @@ fn about(descriptors: &DescriptorPool, path: &str, name: &str, id: &str, cluster
     let service = descriptors.get_service_by_name(service).unwrap();
     let method = service.methods().find(|m| m.name() == method).unwrap();
     let mut request = DynamicMessage::new(method.input());
-    let pulls = method.name() == "GetNamespaceReplicationMessages";
+    let pulls = [
+        "GetNamespaceReplicationMessages",
+        "GetAuditReplicationEntries",
+    ]
+    .contains(&method.name());
     for (field, value) in [
         ("namespace", name),
         ("namespace_id", id),
@@ -139,9 +147,15 @@ fn about(descriptors: &DescriptorPool, path: &str, name: &str, id: &str, cluster
     request.encode_to_vec()
 }
 
-/// What another cluster may call, with nothing but its certificate.
-fn is_for_clusters(service: &str, rpc: &Rpc, shares: bool, is_authorized: bool) -> bool {
-    match (rpc.name, service == ADMIN_SERVICE.name) {
+/// What another cluster may call, with nothing but its certificate or its token.
+fn is_for_clusters(path: &str, rpc: &Rpc, shares: bool, is_authorized: bool) -> bool {
+    let (service, method) = path[1..].split_once('/').unwrap();
+    match (method, service == ADMIN_SERVICE.name) {
+        ("GetAuditReplicationEntries", _) => true,
+        ("CompareRuns" | "GetHistoryDigests" | "GetNamespaceView" | "GetHandoff", _) => shares,
+        // An operator's command that is passed on.
+        ("GetReplicationStatus", _) => !is_authorized,
+        ("ListUnreplicated" | "CheckCompleteness" | "Switchover", _) => shares && !is_authorized,
         ("GetSystemInfo", false) | ("DescribeCluster", true) => true,
         // They name the cluster, and no namespace.
         ("StreamWorkflowReplicationMessages" | "GetNamespaceReplicationMessages", true) => true,
@@ -165,11 +179,16 @@ fn is_for_clusters(service: &str, rpc: &Rpc, shares: bool, is_authorized: bool) 
 }
 
 #[tokio::test]
-async fn every_rpc_knows_the_certificates_of_clusters() {
+async fn every_rpc_knows_the_certificates_and_tokens_of_clusters() {
     let folder = tempfile::tempdir().unwrap();
     let dir = folder.path();
     let descriptors = DescriptorPool::decode(proto_messages::DESCRIPTORS).unwrap();
-    for authorization in [None, Some(operators())] {
+    let issuer = Issuer::new();
+    let both = Options {
+        certificates: operators().certificates,
+        ..options(&issuer, dir)
+    };
+    for authorization in [None, Some(both)] {
         let is_authorized = authorization.is_some();
         let mut west = start_with(dir, "west", authorization.clone()).await;
         let east = start_with(dir, "east", authorization.clone()).await;
@@ -181,39 +200,87 @@ async fn every_rpc_knows_the_certificates_of_clusters() {
         let id = id_of(&west, "orders").await;
         let mut wrong = Vec::new();
         // The cluster's own certificate comes last: without an authorization it may do everything, and does.
-        for who in ["east", "north", "west"] {
-            let to = channel(issue(dir, &Leaf::new(who)).unwrap().mutual(), &west).await;
-            let audit = "/meridian.audit.v1.AuditService/ListAuditEntries";
-            let answer = call(&to, audit, None, &[]).await;
-            if (answer.code() == Code::PermissionDenied) != (is_authorized || who != "west") {
-                wrong.push(format!(
-                    "{who}, {audit}, authorized {is_authorized}: {answer:?}"
-                ));
-            }
-            for service in SERVICES {
-                for rpc in service.rpcs.iter().filter(|rpc| rpc.is_served) {
-                    let path = format!("/{}/{}", service.name, rpc.name);
-                    let request = about(&descriptors, &path, "orders", &id, who);
-                    let is_allowed = match who {
-                        "west" if is_authorized => {
-                            ["GetSystemInfo", "DescribeCluster"].contains(&rpc.name)
-                        }
-                        "west" => true,
-                        _ => is_for_clusters(service.name, rpc, who == "east", is_authorized),
-                    };
-                    let answer = call(&to, &path, None, &request).await;
-                    if (answer.code() == Code::PermissionDenied) == is_allowed {
-                        wrong.push(format!(
-                            "{who}, {path}, authorized {is_authorized}: {answer:?}"
-                        ));
+        let by_token = [("east", "somebody"), ("north", "somebody")]
+            .into_iter()
+            .filter(|_| is_authorized);
+        for (who, holder) in by_token.chain(["east", "north", "west"].map(|who| (who, who))) {
+            let to = channel(issue(dir, &Leaf::new(holder)).unwrap().mutual(), &west).await;
+            let token = (who != holder).then(|| issuer.with(&[&format!("{who}:replicate")]));
+            let (counted, mut refused) = (west.metric(REFUSED), 0.0);
+            for (path, rpc) in served(&descriptors) {
+                let request = about(&descriptors, &path, "orders", &id, who);
+                let is_allowed = match who {
+                    "west" if is_authorized => {
+                        ["GetSystemInfo", "DescribeCluster"].contains(&rpc.name)
                     }
+                    "west" => true,
+                    _ => is_for_clusters(&path, rpc, who == "east", is_authorized),
+                };
+                let answer = call(&to, &path, token.as_deref(), &request).await;
+                if (answer.code() == Code::PermissionDenied) == is_allowed {
+                    wrong.push(format!(
+                        "{who} as {holder}, {path}, authorized {is_authorized}: {answer:?}"
+                    ));
                 }
+                refused += f64::from(answer.code() == Code::PermissionDenied && who != "west");
             }
+            assert_eq!(west.metric(REFUSED) - counted, refused, "{who} as {holder}");
+            wrong.extend(not_refused_of_unserved(&to, token.as_deref()).await);
         }
         assert!(wrong.is_empty(), "{}:\n{}", wrong.len(), wrong.join("\n"));
-        assert!(west.metric(REFUSED) > 100.0);
+        until("the audit log names the cluster", async || {
+            let told = stored(&west.store).await;
+            told.iter()
+                .any(|e| e.who == "cluster east" && e.result.starts_with("refused"))
+        })
+        .await;
         stop([west, east, north]).await;
     }
+}
+
+/// All four have a certificate of the same CA; north is a cluster that was removed, or never added.
+#[tokio::test]
+async fn the_ports_between_services_are_for_the_cluster_itself() {
+    let folder = tempfile::tempdir().unwrap();
+    let dir = folder.path();
+    let descriptors = DescriptorPool::decode(proto_messages::DESCRIPTORS).unwrap();
+    let west = start("west", |config| {
+        config.membership.alone = false;
+        config.tls.internode = Some(secured(dir, "west").0);
+    })
+    .await;
+    let east = start("east", |_| {}).await;
+    west.connect(&east).await;
+    for (role, service) in [
+        (Role::History, "meridian.history.v1.HistoryService"),
+        (
+            Role::History,
+            "meridian.replication.v1.ReplicationApplyService",
+        ),
+        (Role::History, ADMIN_SERVICE.name),
+        (Role::Matching, "meridian.matching.v1.MatchingService"),
+    ] {
+        for who in ["east", "north", "operator", "west"] {
+            let tls = Store::open(secured(dir, who).1).await.unwrap().client();
+            let at = west.node.address(role).unwrap().to_string();
+            let to = crate::cluster::channel(
+                &at,
+                Security::Tls {
+                    tls,
+                    server_name: None,
+                },
+            );
+            for path in paths(&descriptors, service) {
+                let answer = call(&to, &path, None, &[]).await;
+                assert_eq!(
+                    answer.code() == Code::PermissionDenied,
+                    who != "west",
+                    "{who}, {path}: {answer:?}"
+                );
+            }
+        }
+    }
+    stop([west, east]).await;
 }
 
 #[tokio::test]
@@ -566,6 +633,83 @@ async fn what_a_hostile_peer_sends_changes_nothing_of_others_and_stops_nothing()
     assert_eq!(west.runs().await, [RUN]);
     let manager = west.node.manager();
     assert_eq!(manager.get(&"mine".into()).await.unwrap(), kept);
+    stop([west]).await;
+    assert!(tasks.shutdown(Duration::from_secs(5)).await);
+}
+
+/// The peer writes a history that signals into another namespace, and leaves it to this cluster to carry that out.
+#[tokio::test]
+async fn a_history_of_a_hostile_peer_reaches_no_namespace_that_it_does_not_share() {
+    use proto_messages::temporal::api::history::v1::SignalExternalWorkflowExecutionInitiatedEventAttributes as Signal;
+
+    let folder = tempfile::tempdir().unwrap();
+    let (west, east, tasks) = with_impostor(folder.path()).await;
+    register(&west, "orders", &["west", "east"]).await;
+    register(&west, "mine", &[]).await;
+    let victim = api::StartWorkflowExecutionRequest {
+        namespace: "mine".into(),
+        ..start_request("victim")
+    };
+    west.workflows()
+        .start_workflow_execution(victim)
+        .await
+        .unwrap();
+    let execution = |id: &str| {
+        Some(WorkflowExecution {
+            workflow_id: id.into(),
+            run_id: String::new(),
+        })
+    };
+    let signal = Event::SignalExternalWorkflowExecutionInitiatedEventAttributes(Signal {
+        namespace_id: id_of(&west, "mine").await,
+        workflow_execution: execution("victim"),
+        signal_name: "pay".into(),
+        ..Default::default()
+    });
+    let signal = event(
+        2,
+        2,
+        EventType::SignalExternalWorkflowExecutionInitiated,
+        signal,
+    );
+    west.fail_over_to("east").await;
+    east.send([history(
+        &id_of(&west, "orders").await,
+        2,
+        vec![started(2), signal],
+    )]);
+    east.all_taken(Duration::from_secs(30)).await;
+    west.fail_over_to("west").await;
+    let types_of = async |namespace: &str, id| {
+        let request = api::GetWorkflowExecutionHistoryRequest {
+            namespace: namespace.into(),
+            execution: execution(id),
+            ..Default::default()
+        };
+        let read = west
+            .workflows()
+            .get_workflow_execution_history(request)
+            .await;
+        let events = read.unwrap().into_inner().history.unwrap().events;
+        events
+            .iter()
+            .map(HistoryEvent::event_type)
+            .collect::<Vec<_>>()
+    };
+    until("the signal has ended", async || {
+        types_of("orders", "told").await.len() > 2
+    })
+    .await;
+    assert!(
+        types_of("orders", "told")
+            .await
+            .contains(&EventType::SignalExternalWorkflowExecutionFailed)
+    );
+    assert!(
+        !types_of("mine", "victim")
+            .await
+            .contains(&EventType::WorkflowExecutionSignaled)
+    );
     stop([west]).await;
     assert!(tasks.shutdown(Duration::from_secs(5)).await);
 }

@@ -1,12 +1,18 @@
 //! The HTTP API on a real port, as scripts use it.
 
+use cluster_rpc::web::WebClient;
+use cluster_runtime::network::SystemNetwork;
 use serde_json::{Value, json};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
 };
 
-use crate::cluster::{Cluster, register, start, stop};
+use crate::{
+    authorization::{Issuer, options},
+    cluster::{Cluster, register, start, stop},
+    peers::secured,
+};
 
 /// The status and the body of a call.
 async fn call(cluster: &Cluster, first_line: &str, headers: &str, body: &str) -> (u16, String) {
@@ -119,5 +125,26 @@ async fn what_is_wrong_is_said_as_a_status() {
         status == 200 && pretty.contains("\n  \"serverVersion\": "),
         "{pretty}"
     );
+    stop([west]).await;
+}
+
+#[tokio::test]
+async fn the_port_has_the_tls_and_the_authorization_of_the_frontend() {
+    let (issuer, folder) = (Issuer::new(), tempfile::tempdir().unwrap());
+    let (mut group, _) = secured(folder.path(), "west");
+    group.server.require_client_auth = false;
+    let web = WebClient::new(SystemNetwork::shared()).trusting(&group.client.root_ca_files);
+    let west = start("west", |config| {
+        config.tls.frontend = Some(group);
+        config.authorization = Some(options(&issuer, folder.path()));
+    })
+    .await;
+    let port = west.node.http_address().unwrap().port();
+    for (permission, status) in [("orders:admin", 403), ("temporal-system:read", 200)] {
+        let request = ::http::Request::get(format!("https://localhost:{port}/api/v1/namespaces"));
+        let request = request.header("authorization", issuer.with(&[permission]));
+        let answer = web.call(request.body(Default::default()).unwrap()).await;
+        assert_eq!(answer.unwrap().status(), status);
+    }
     stop([west]).await;
 }

@@ -15,5 +15,6 @@ mod impostor;
 mod monitoring;
 mod operating;
 mod peers;
+mod quotas;
 mod schedules;
 mod workers;

@@ -60,6 +60,7 @@ pub fn operators() -> Options {
         permissions_claim: String::new(),
         permissions_pattern: None,
         audience: None,
+        issuer: None,
         header: "authorization".to_owned(),
         certificates: vec![CertificateRule {
             name: "operator".parse().unwrap(),
@@ -216,4 +217,42 @@ async fn clusters_with_authorization_replicate_and_are_no_clients() {
     denied(start(&as_app, "orders").await, &[]);
     denied(pull(&as_app, "app").await, &[]);
     stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn a_host_override_that_asks_for_no_certificate_opens_nothing_of_operators() {
+    let folder = tempfile::tempdir().unwrap();
+    let ((mut group, own), (shop, _)) = (
+        secured(folder.path(), "west"),
+        secured(folder.path(), "shop"),
+    );
+    let open = TlsServer {
+        require_client_auth: false,
+        client_ca_files: Vec::new(),
+        ..shop.server
+    };
+    group.host_overrides.insert("shop".to_owned(), open);
+    let west = cluster::start("west", |config| {
+        config.tls.frontend = Some(group);
+        let frontend = config.roles.get_mut(&cluster_server::Role::Frontend);
+        frontend.unwrap().grpc.set_ip([0, 0, 0, 0].into());
+    })
+    .await;
+    let anybody = Security::Tls {
+        tls: Store::open(Source {
+            identity: None,
+            ..own
+        })
+        .await
+        .unwrap()
+        .client(),
+        server_name: Some("shop".to_owned()),
+    };
+    let to = cluster::channel(&west.address, anybody);
+    assert_eq!(start(&to, "none").await.unwrap_err().code(), Code::NotFound);
+    assert_eq!(
+        pull(&to, "east").await.unwrap_err().code(),
+        Code::PermissionDenied
+    );
+    stop([west]).await;
 }

@@ -31,7 +31,8 @@ pub async fn reverse(
         token::read_history(&key, &api_request.next_page_token)?
     };
     key.run_id = token.run_id.as_str().into();
-    let branch = token::read_branch(&token.branch_token)?;
+    let extent = super::extent(&shard, &key).await?;
+    let branch = super::branch_of(&shard, &extent, &token).await?;
     let last = EventId::new(token.next_event_id);
     let size = super::page_size(api_request.maximum_page_size);
     let page = shard

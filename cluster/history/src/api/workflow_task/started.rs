@@ -62,7 +62,7 @@ fn buffered_queries(
 ) -> HashMap<String, WorkflowQuery> {
     match transition.durability {
         Durability::WriteBehind | Durability::Volatile => engine.queries.buffered(&ms.key),
-        _ => HashMap::new(),
+        _ => HashMap::default(),
     }
 }
 

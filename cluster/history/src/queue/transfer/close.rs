@@ -179,6 +179,11 @@ pub async fn close(deps: &ExecutorDeps, shard: &Shard, run: &RunKey) -> Outcome 
 
 async fn notify_parent(deps: &ExecutorDeps, closed: &Closed, parent: &Parent) -> Outcome {
     let key = &closed.key;
+    match namespace_name(deps, key, parent.key.namespace_id.as_str()).await {
+        Ok(Some(_)) => {}
+        Ok(None) => return Outcome::Done,
+        Err(outcome) => return outcome,
+    }
     let call = internal::RecordChildExecutionCompletedRequest {
         namespace_id: parent.key.namespace_id.as_str().to_owned(),
         parent_execution: Some(poll::execution(&parent.key)),
@@ -218,7 +223,7 @@ pub async fn apply_policy(
     parent: &RunKey,
     child: &ChildExecutionInfo,
 ) -> Outcome {
-    let namespace = match namespace_name(deps, &child.namespace_id).await {
+    let namespace = match namespace_name(deps, parent, &child.namespace_id).await {
         Ok(Some(namespace)) => namespace,
         Ok(None) => return Outcome::Done,
         Err(outcome) => return outcome,

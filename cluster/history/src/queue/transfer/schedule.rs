@@ -33,7 +33,7 @@ const AT_ONCE: usize = 10;
 /// Executes the task.
 pub async fn act(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask, id: EventId) -> Outcome {
     let run = &task.run;
-    let namespace = match namespace_name(deps, run.namespace_id.as_str()).await {
+    let namespace = match namespace_name(deps, run, run.namespace_id.as_str()).await {
         Ok(Some(namespace)) => namespace,
         Ok(None) => return Outcome::Done,
         Err(outcome) => return outcome,

@@ -65,7 +65,7 @@ pub async fn signal(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask, id: E
         )
         .await;
     }
-    let namespace = match namespace_name(deps, &namespace_id).await {
+    let namespace = match namespace_name(deps, &task.run, &namespace_id).await {
         Ok(Some(namespace)) => namespace,
         Ok(None) => return end(shard, task, id, Err(Cause::NamespaceNotFound)).await,
         Err(outcome) => return outcome,

@@ -155,10 +155,10 @@ async fn call(
     } else {
         wanted.child.namespace_id.clone()
     };
-    let Some(namespace) = namespace_name(deps, &namespace_id).await? else {
+    let Some(namespace) = namespace_name(deps, &wanted.parent, &namespace_id).await? else {
         return Ok(None);
     };
-    let own = namespace_name(deps, wanted.parent.namespace_id.as_str()).await?;
+    let own = namespace_name(deps, &wanted.parent, wanted.parent.namespace_id.as_str()).await?;
     let parent_namespace = own.unwrap_or_default();
     let items = wanted.items.iter().map(|item| VersionHistoryItem {
         event_id: item.event_id.get(),
