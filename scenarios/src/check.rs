@@ -117,7 +117,7 @@ pub const EVIDENCE_MAX: usize = 50;
 
 impl Judgement {
     /// Passes when there is nothing against it.
-    fn of(rule: &str, against: Vec<String>, good: String, bad: &str) -> Self {
+    pub(crate) fn of(rule: &str, against: Vec<String>, good: String, bad: &str) -> Self {
         let passed = against.is_empty();
         let finding = if passed {
             good

@@ -65,6 +65,12 @@ enum Verb {
             value_delimiter = ','
         )]
         without: Vec<usize>,
+        /// With `--seed`: only this part of the load, such as 0.5.
+        #[arg(long, requires = "seed", conflicts_with = "seeds", default_value_t = 1.0, value_parser = part)]
+        load: f64,
+        /// With `--seed`: only this part of the time of each `run` step, such as 0.5.
+        #[arg(long, requires = "seed", conflicts_with = "seeds", default_value_t = 1.0, value_parser = part)]
+        time: f64,
         /// Keep the clusters' data files.
         #[arg(long)]
         keep: bool,
@@ -112,6 +118,11 @@ enum Output {
     Json,
 }
 
+fn part(text: &str) -> Result<f64, &'static str> {
+    let part = text.parse().ok().filter(|part| (0.01..=1.0).contains(part));
+    part.ok_or("give a number from 0.01 to 1")
+}
+
 /// Does what the command line says.
 ///
 /// Boxed: the code of an `async fn` is generated where it is awaited, here once more for the binary.
@@ -130,6 +141,8 @@ async fn run_drills(args: DrillArgs) -> anyhow::Result<ExitCode> {
             seeds,
             seed,
             without,
+            load,
+            time,
             keep,
             worker,
         } => {
@@ -146,7 +159,12 @@ async fn run_drills(args: DrillArgs) -> anyhow::Result<ExitCode> {
             if simulate {
                 let seeds = seed..=seed.saturating_add(seeds.max(1) - 1);
                 let without = without.into_iter().collect();
-                return simulate::run(&files, &options, seeds, &without, output == Output::Json);
+                let less = simulate::Reduction {
+                    without,
+                    load,
+                    time,
+                };
+                return simulate::run(&files, &options, seeds, &less, output == Output::Json);
             }
             let all = run_all(&files, &options, output);
             tokio::select! {

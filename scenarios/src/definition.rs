@@ -13,7 +13,7 @@ use serde::Deserialize;
 
 pub use span::Span;
 pub use step::{
-    Action, Certificates, Ends, Flow, Step, StoreCalls, SwitchoverStep, Untrusted, Way,
+    Action, Certificates, Ends, Flow, Line, Step, StoreCalls, SwitchoverStep, Untrusted, Way,
 };
 
 /// One drill.
@@ -105,6 +105,8 @@ pub struct World {
     pub store: Store,
     /// Whether everything between processes is encrypted, with certificates on both sides.
     pub tls: bool,
+    /// Whether callers are authorized, and clusters show one another tokens beside their certificates. Needs `tls`.
+    pub tokens: bool,
     /// The processes of each cluster: the services of each, joined with `+`, or `all`.
     pub processes: Vec<String>,
     /// Settings handed to the server's live settings, by name.
@@ -121,6 +123,7 @@ impl Default for World {
             retention: Span::seconds(3 * 24 * 3600),
             store: Store::Sqlite,
             tls: true,
+            tokens: false,
             processes: vec!["all".to_owned()],
             settings: BTreeMap::new(),
         }
@@ -243,11 +246,15 @@ pub enum Kind {
     Query,
     /// A workflow that ends and is deleted.
     Deletion,
+    /// A workflow that sets a search attribute.
+    Upsert,
+    /// A workflow that sleeps for seconds, and another one that asks it to cancel.
+    Sleeper,
 }
 
 impl Kind {
     /// Every kind.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 10] = [
         Self::Echo,
         Self::Parent,
         Self::Stubborn,
@@ -256,6 +263,8 @@ impl Kind {
         Self::Messenger,
         Self::Query,
         Self::Deletion,
+        Self::Upsert,
+        Self::Sleeper,
     ];
 }
 
@@ -307,7 +316,7 @@ impl Drill {
                 *length = length.scaled(self.short.time).max(Span::millis(500));
             };
             match &mut step.action {
-                Action::Run { length } => shorten(length),
+                Action::Run { length, .. } => shorten(length),
                 Action::Overload {
                     measure, length, ..
                 } => {
@@ -362,6 +371,10 @@ impl Drill {
         anyhow::ensure!(
             self.workload.orders_per_second > 0.0 && self.workload.orders_per_second.is_finite(),
             "workload.orders_per_second must be above 0"
+        );
+        anyhow::ensure!(
+            self.world.tls || !self.world.tokens,
+            "tokens are not sent in plaintext: world.tokens needs tls = true"
         );
         let named = [
             &self.workload.clients,
@@ -453,7 +466,7 @@ mod tests {
         assert_eq!(drill.steps[1].say.as_deref(), Some("move"));
         let short = drill.shortened();
         assert!(
-            matches!(short.steps[0].action, Action::Run { length } if length == Span::seconds(2))
+            matches!(short.steps[0].action, Action::Run { length, .. } if length == Span::seconds(2))
         );
     }
 

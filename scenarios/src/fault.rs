@@ -5,12 +5,9 @@ use std::time::Duration;
 
 use anyhow::Context;
 use cluster_runtime::Random;
-use proto_messages::temporal::api::{
-    enums::v1::ReplicationState, workflowservice::v1::GetSystemInfoRequest,
-};
+use proto_messages::temporal::api::enums::v1::ReplicationState;
 use scenarios_load::{
     client::Whose,
-    connect::{Connections, Target, timed},
     script::{Script, Step as ScriptStep},
 };
 use tokio::{task::JoinSet, time::Instant};
@@ -21,7 +18,7 @@ mod store;
 use switchover::Planned;
 
 use crate::{
-    definition::{self, Action, Ends, Flow, Span, Untrusted, Way},
+    definition::{Action, Ends, Flow, Span, Way},
     oracle::{Op, Oracle},
     reading,
     timeline::{Kind, Timeline},
@@ -34,6 +31,7 @@ mod buffered;
 mod changes;
 mod command;
 mod poison;
+mod secrets;
 mod switchover;
 pub(crate) mod troubles;
 
@@ -62,7 +60,11 @@ impl Hands<'_> {
     /// Does one step.
     pub(crate) async fn act(&mut self, action: &Action) -> anyhow::Result<Done> {
         match action {
-            Action::Run { length } => self.pass(length.get()).await?,
+            Action::Run { length, meanwhile } => {
+                let operators = self.operators(meanwhile, length.get())?;
+                let (passed, typed) = tokio::join!(self.pass(length.get()), operators);
+                passed.and(typed)?;
+            }
             Action::Switchover {
                 to,
                 max_pause,
@@ -192,6 +194,7 @@ impl Hands<'_> {
                 changed.await.context("change the namespace")?;
             }
             Action::RotateCertificates { cluster, with } => self.rotate(cluster, *with).await?,
+            Action::RotateTokens {} => return self.rotate_tokens().await,
             Action::ChangeGossipKey { cluster } => {
                 self.world.cluster(cluster)?.change_gossip_key().await?;
             }
@@ -318,67 +321,6 @@ impl Hands<'_> {
                 Ok(Done::Expected(ends.is(code), said))
             }
         }
-    }
-
-    async fn rotate(
-        &mut self,
-        cluster: &str,
-        with: definition::Certificates,
-    ) -> anyhow::Result<()> {
-        if self.world.machine.simulation().is_some() {
-            return Err(world::not_simulated("a replacement of certificates"));
-        }
-        let certificates = self
-            .world
-            .certificates
-            .as_mut()
-            .context("this drill runs without TLS: it has no certificates to replace")?;
-        certificates.rotate(cluster, with)?;
-        // Servers look at their files once a second. The drill's own clients follow at once: they
-        // trust both authorities, and connections they have stay as they are.
-        tokio::time::sleep(Duration::from_millis(2_500)).await;
-        Ok(())
-    }
-
-    async fn expect_refused(&self, cluster: &str, what: Untrusted) -> anyhow::Result<Done> {
-        let certificates = self
-            .world
-            .certificates
-            .as_ref()
-            .context("this drill runs without TLS: nobody would be refused")?;
-        let frontend = self.world.cluster(cluster)?.frontend();
-        let connections = Connections::open(Target {
-            addresses: vec![frontend.to_string()],
-            tls: Some(certificates.untrusted(what)?),
-            connections: 1,
-            network: None,
-        })?;
-        let request = timed(GetSystemInfoRequest {}, Duration::from_secs(5));
-        let asked = connections.api().get_system_info(request).await;
-        // The same call with a good certificate must work, or the refusal proves nothing.
-        let trusted = Connections::open(Target {
-            addresses: vec![frontend.to_string()],
-            tls: Some(certificates.client()),
-            connections: 1,
-            network: None,
-        })?;
-        let request = timed(GetSystemInfoRequest {}, Duration::from_secs(5));
-        if let Err(status) = trusted.api().get_system_info(request).await {
-            return Ok(Done::Expected(
-                false,
-                format!("{cluster} refuses good certificates, too: {status}"),
-            ));
-        }
-        Ok(match asked {
-            Ok(_) => Done::Expected(
-                false,
-                format!("{cluster} served a client whose certificate is {what:?}"),
-            ),
-            Err(_) => Done::Expected(
-                true,
-                format!("{cluster} refused a client certificate: {what:?}"),
-            ),
-        })
     }
 
     async fn wait_converged(&self, within: Duration) -> Done {

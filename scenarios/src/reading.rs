@@ -13,7 +13,8 @@ use proto_messages::{
         api::{
             history::v1::{History, HistoryEvent},
             workflowservice::v1::{
-                DescribeWorkflowExecutionRequest, ListWorkflowExecutionsRequest,
+                CountWorkflowExecutionsRequest, DescribeWorkflowExecutionRequest,
+                ListWorkflowExecutionsRequest,
             },
         },
         server::api::adminservice::v1::{
@@ -79,8 +80,19 @@ fn begun_by(calls: &[Call]) -> BTreeSet<RunKey> {
         .collect()
 }
 
-/// Runs a cluster lists.
-pub(crate) async fn listed(side: &Side) -> Result<BTreeSet<RunKey>, Status> {
+/// How many runs a cluster counts for a list filter.
+pub(crate) async fn counted(side: &Side, filter: &str) -> Result<i64, Status> {
+    let request = CountWorkflowExecutionsRequest {
+        namespace: NAMESPACE.to_owned(),
+        query: filter.to_owned(),
+    };
+    let mut api = side.client.connections().api();
+    let answer = api.count_workflow_executions(local(request, READ_WITHIN));
+    Ok(answer.await?.into_inner().count)
+}
+
+/// The runs that a cluster lists for a list filter.
+pub(crate) async fn listed(side: &Side, filter: &str) -> Result<BTreeSet<RunKey>, Status> {
     let mut runs = BTreeSet::new();
     let mut token = bytes::Bytes::new();
     loop {
@@ -88,7 +100,7 @@ pub(crate) async fn listed(side: &Side) -> Result<BTreeSet<RunKey>, Status> {
             namespace: NAMESPACE.to_owned(),
             page_size: 500,
             next_page_token: token,
-            ..Default::default()
+            query: filter.to_owned(),
         };
         let page = side
             .client
@@ -272,7 +284,7 @@ pub(crate) async fn converge(sides: &[Side], calls: &[Call], drill: &Drill) -> C
         runs.extend(named_by(&clusters));
         let mut lists_read = true;
         for side in sides {
-            match listed(side).await {
+            match listed(side, "").await {
                 Ok(more) => runs.extend(more),
                 Err(status) => {
                     lists_read = false;

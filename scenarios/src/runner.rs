@@ -2,8 +2,10 @@
 //! finish, read what both sides hold, judge, report.
 
 mod inspect;
+mod lists;
 mod measure;
 mod progress;
+mod settle;
 
 use std::{
     path::{Path, PathBuf},
@@ -13,17 +15,15 @@ use std::{
 use anyhow::Context;
 use cluster_runtime::Random;
 use proto_ids::mutant::Mutant;
-use scenarios_load::client::Whose;
 
 use crate::{
-    check::{self, Case, Judgement, is_open, within},
+    check::{self, Case, Judgement, within},
     definition::{Action, Drill, Loss, Span},
     fault::{Done, Hands, troubles::Trouble},
-    oracle::{Op, Oracle},
-    reading::{self, Convergence},
+    oracle::Oracle,
     report::{Report, Verdict},
     timeline::{Kind, RunClock, Timeline},
-    workload::{FINISH, Side, Workload},
+    workload::{Side, Workload},
     world::{self, Machine, Skipped, World},
 };
 use inspect::Inspection;
@@ -50,12 +50,6 @@ pub(crate) struct Options {
 
 /// How long clients may take to finish what they began, and workflows to end.
 const WIND_DOWN: Duration = Duration::from_secs(60);
-
-/// How long open workflows may take before they are given what they may lack.
-const SETTLE: Duration = Duration::from_secs(15);
-
-/// How often more workflows may come of those that have ended.
-const GENERATIONS_MAX: usize = 10;
 
 /// Longest stretch before a fault in which an acknowledged write may not have been replicated, when a
 /// drill sets no limit of its own.
@@ -97,8 +91,14 @@ pub(crate) async fn run(
     };
     let inspection = Inspection::begin(&world, &drill, clock);
     let case = course.through(&mut world).await?;
-    let looked = inspection.map(|inspection| inspection.end(&course.sides));
-    course.judgements.extend(looked);
+    course
+        .judgements
+        .push(lists::judge(&course.sides, &case).await);
+    if let Some(inspection) = inspection {
+        course
+            .judgements
+            .push(inspection.end(&world, &course.sides).await);
+    }
     course.judge_branches(&world);
     let open = check::open_runs(&case);
     if !open.is_empty() {
@@ -263,159 +263,6 @@ impl Course<'_> {
             finding,
             evidence,
         });
-    }
-
-    /// Gives open workflows what they wait for, waits until all have ended and both sides are equal.
-    async fn settle(&mut self, world: &World) -> anyhow::Result<Case> {
-        self.progress.say("waiting until both sides hold the same");
-        let active = self.active_side(world).await?;
-        let mut read = reading::converge(&self.sides, &self.oracle.calls(), self.drill).await;
-        let first_took = read.took;
-        // A run that has ended may have led to others, which have to end, too.
-        for _ in 0..GENERATIONS_MAX {
-            let (open, stuck) = self.finish_open(&read, &active).await;
-            if open == 0 {
-                break;
-            }
-            read = reading::converge(&self.sides, &self.oracle.calls(), self.drill).await;
-            if stuck > 0 {
-                break;
-            }
-        }
-        self.judgements.extend(within(
-            "both sides become equal in time",
-            first_took
-                .and(read.took)
-                .map(|_| millis(first_took.unwrap_or_default())),
-            Some(self.drill.limits.converge),
-        ));
-        if read.took.is_none() {
-            self.progress
-                .say(&format!("{} runs are still not equal", read.unequal));
-        }
-        self.faults.converge_ms = first_took.map(millis);
-        let mut case = Case {
-            begun_unix_ms: self.timeline.clock().begun_unix_ms(),
-            calls: self.oracle.calls(),
-            clusters: read.clusters,
-            active,
-            loss: self.drill.limits.loss,
-            may_vanish: self.drill.outlives_retention(),
-            clocks_differ_ms: self.troubles.iter().map(Trouble::clock_error_ms).sum(),
-            losing: Vec::new(),
-            unread: Vec::new(),
-            met_again_ms: self.faults.met_again_ms(&self.timeline.entries()),
-        };
-        self.read_losing_branches(&mut case).await;
-        for side in &self.sides {
-            let read = case.clusters.iter_mut();
-            for read in read.filter(|read| read.cluster == side.cluster) {
-                reading::pending(side, read).await;
-            }
-        }
-        Ok(case)
-    }
-
-    /// Reads, on every side, the losing branches of runs that lack an acknowledged write.
-    async fn read_losing_branches(&self, case: &mut Case) {
-        let Some(surviving) = case.surviving() else {
-            return;
-        };
-        let runs = check::runs_of_lost(&case.calls, surviving, &case.clusters);
-        for side in &self.sides {
-            let (read, unread) = reading::losing_branches(side, &runs).await;
-            case.losing.extend(read);
-            case.unread.extend(unread);
-        }
-    }
-
-    /// The active cluster by the newest record any cluster has. From here on only those count in which the namespace
-    /// lives by its word.
-    async fn active_side(&mut self, world: &World) -> anyhow::Result<String> {
-        let mut newest = None;
-        for cluster in &world.clusters {
-            let described = match world::describe(&cluster.connections()).await {
-                Err(status) if status.code() == tonic::Code::NotFound => continue,
-                described => described,
-            };
-            let described =
-                described.with_context(|| format!("ask {} who is active", cluster.name))?;
-            let named = described
-                .replication_config
-                .unwrap_or_default()
-                .active_cluster_name;
-            // A namespace of one cluster may name nobody.
-            let named = match named.is_empty() {
-                true => cluster.name.clone(),
-                false => named,
-            };
-            newest = newest.max(Some((described.failover_version, named)));
-        }
-        let (_, active) = newest.context("a drill has a namespace")?;
-        let described = world::describe(&world.cluster(&active)?.connections()).await?;
-        let homes = described.replication_config.unwrap_or_default().clusters;
-        self.sides.retain(|side| {
-            side.cluster == active || homes.iter().any(|home| home.cluster_name == side.cluster)
-        });
-        Ok(active)
-    }
-
-    /// Signals what is still open: an order may have lost its signal with the side that took it, which
-    /// is accounted for elsewhere and must not look like a stuck workflow. How many there were, and how many did not end.
-    async fn finish_open(&self, read: &Convergence, active: &str) -> (usize, usize) {
-        let Some(side) = self.sides.iter().find(|s| s.cluster == active) else {
-            return (0, 0);
-        };
-        let Some(held) = read.clusters.iter().find(|c| c.cluster == active) else {
-            return (0, 0);
-        };
-        let open: Vec<_> = held
-            .runs
-            .iter()
-            .filter(|(_, events)| is_open(events))
-            .collect();
-        if open.is_empty() {
-            return (0, 0);
-        }
-        self.progress.say(&format!(
-            "{} workflows are still open; waiting for them",
-            open.len()
-        ));
-        let ended_within = |patience: Duration| {
-            let ends = open.iter().map(move |((id, run), _)| {
-                let end = side.client.closing_event(id, run, Whose::Any);
-                tokio::time::timeout(patience, end)
-            });
-            futures::future::join_all(ends)
-        };
-        let closed = |end: &Result<Result<_, _>, _>| end.as_ref().is_ok_and(Result::is_ok);
-        // Most only need time; what is open after that may wait for a signal that is lost.
-        let ended = ended_within(SETTLE).await;
-        for ((key, events), _) in open.iter().zip(&ended).filter(|(_, end)| !closed(end)) {
-            if !measure::has_signal(events, FINISH) {
-                self.send_finish(side, &key.0).await;
-            }
-        }
-        let ended = ended_within(WIND_DOWN).await;
-        let stuck = ended.iter().filter(|end| !closed(end)).count();
-        if stuck > 0 {
-            self.progress.say(&format!("{stuck} workflows do not end"));
-        }
-        (open.len(), stuck)
-    }
-
-    async fn send_finish(&self, side: &Side, id: &str) {
-        let begun = tokio::time::Instant::now();
-        let outcome = side
-            .client
-            .signal(id, FINISH, &format!("{id}/{FINISH}"))
-            .await;
-        let op = Op::Signal {
-            name: FINISH.to_owned(),
-        };
-        let known = outcome.as_ref().copied();
-        self.oracle
-            .record(&side.cluster, op, id, "", begun.elapsed(), known);
     }
 
     fn report(&mut self, case: Case, short: bool) -> Report {

@@ -1,11 +1,11 @@
 //! Drills in simulated time, one run per seed. Seeds run beside one another, each in a thread of its own. A seed that
-//! fails is run again with fewer and fewer of its troubles, until none can be left out.
+//! fails is run again with fewer troubles, less load and less time, until nothing more can be left out.
 
 #[cfg(debug_assertions)]
 pub(crate) mod mutants;
+mod variant;
 
 use std::{
-    collections::BTreeSet,
     ops::RangeInclusive,
     panic::{AssertUnwindSafe, catch_unwind},
     path::{Path, PathBuf},
@@ -23,24 +23,19 @@ use serde::Serialize;
 use crate::{
     check::Judgement,
     definition::Drill,
-    fault::troubles,
     report::{Report, Verdict},
     runner::{self, Options},
     world::{Machine, Skipped},
 };
 
-/// Orders per second, at most.
-const ORDERS_MAX: f64 = 5.0;
-
-/// Other things than orders and carts per second, at least; before the rate of the short form.
-const MIX_MIN: f64 = 1.0;
+pub(crate) use variant::Reduction;
 
 /// The end of one run.
 #[derive(Serialize)]
 struct Ended {
     seed: u64,
-    /// The troubles it was run without.
-    without: BTreeSet<usize>,
+    #[serde(flatten)]
+    less: Reduction,
     report: Report,
     /// How much time passed in it.
     #[serde(skip)]
@@ -54,10 +49,13 @@ impl Ended {
         self.report.verdict == Verdict::Fail
     }
 
+    fn broken(&self) -> Option<&Judgement> {
+        self.report.judgements.iter().find(|j| !j.passed)
+    }
+
     /// The first rule that was broken, or why it could not run.
     fn why(&self) -> String {
-        let broken = self.report.judgements.iter().find(|j| !j.passed);
-        match (broken, &self.report.reason) {
+        match (self.broken(), &self.report.reason) {
             (Some(broken), _) => format!("{}: {}", broken.rule, broken.finding),
             (None, reason) => reason.clone().unwrap_or_default(),
         }
@@ -69,7 +67,7 @@ pub(crate) fn run(
     files: &[PathBuf],
     options: &Options,
     seeds: RangeInclusive<u64>,
-    without: &BTreeSet<usize>,
+    less: &Reduction,
     as_json: bool,
 ) -> anyhow::Result<ExitCode> {
     let drills: Vec<(&PathBuf, Drill)> = files
@@ -82,7 +80,7 @@ pub(crate) fn run(
     for (file, drill) in drills {
         let begun = Instant::now();
         let mut ended = match is_single {
-            true => vec![one(&drill, options, *seeds.start(), without.clone())],
+            true => vec![one(&drill, options, *seeds.start(), less.clone())],
             false => all(&drill, options, seeds.clone()),
         };
         let took = begun.elapsed();
@@ -115,7 +113,7 @@ pub(crate) fn first_seed(drill: &Drill, options: &Options) -> Report {
         short: true,
         ..options.clone()
     };
-    one(drill, &options, 1, BTreeSet::new()).report
+    one(drill, &options, 1, Reduction::default()).report
 }
 
 fn all(drill: &Drill, options: &Options, seeds: RangeInclusive<u64>) -> Vec<Ended> {
@@ -138,7 +136,7 @@ fn all(drill: &Drill, options: &Options, seeds: RangeInclusive<u64>) -> Vec<Ende
                     if seed > *seeds.end() {
                         return;
                     }
-                    let run = one(drill, &options, seed, BTreeSet::new());
+                    let run = one(drill, &options, seed, Reduction::default());
                     ended.lock().push(run);
                     progress.inc(1);
                 }
@@ -158,41 +156,27 @@ fn quiet(options: &Options) -> Options {
     }
 }
 
-/// Leaves out troubles as long as the seed fails without them: halves first, then one by one.
+/// Replaces a failed run by the smallest one that breaks the same rule.
 fn shrink(drill: &Drill, options: &Options, run: &mut Ended) {
     let options = quiet(options);
-    let all = troubles::of_seed(run.seed, &drill.clone().shortened(), &run.without);
-    let mut left: Vec<usize> = all.iter().map(|trouble| trouble.number).collect();
-    let mut size = left.len().div_ceil(2);
-    while size > 0 {
-        let mut at = 0;
-        while at < left.len() {
-            let end = (at + size).min(left.len());
-            let mut without = run.without.clone();
-            without.extend(&left[at..end]);
-            let fewer = one(drill, &options, run.seed, without);
-            if fewer.is_fail() {
-                left.drain(at..end);
-                *run = fewer;
-            } else {
-                at = end;
-            }
+    let (_, troubles) = variant::of_seed(drill, run.seed, &run.less);
+    let rule = |run: &Ended| run.broken().map(|broken| broken.rule.clone());
+    variant::shrink(troubles.len(), |less| {
+        let smaller = one(drill, &options, run.seed, less.clone());
+        let still_fails = rule(&smaller) == rule(run);
+        if still_fails {
+            *run = smaller;
         }
-        size /= 2;
-    }
+        still_fails
+    });
 }
 
 /// One run, whatever comes of it. A panic of any simulated process fails it.
-fn one(drill: &Drill, options: &Options, seed: u64, without: BTreeSet<usize>) -> Ended {
-    let mut drill = drill.clone();
-    drill.name = format!("{}-{seed}", drill.name);
-    // Simulated time has room for them.
-    drill.workload.mix_per_second = drill.workload.mix_per_second.max(MIX_MIN);
-    // More seeds find more than more load does.
-    drill.short.rate = (ORDERS_MAX / drill.workload.orders_per_second).min(drill.short.rate);
+fn one(drill: &Drill, options: &Options, seed: u64, less: Reduction) -> Ended {
+    let (drill, troubles) = variant::of_seed(drill, seed, &less);
     let options = Options {
         seed: Some(seed),
-        troubles: troubles::of_seed(seed, &drill.clone().shortened(), &without),
+        troubles,
         ..options.clone()
     };
     // What goes wrong here is told when the trace cannot be written.
@@ -237,7 +221,7 @@ fn one(drill: &Drill, options: &Options, seed: u64, without: BTreeSet<usize>) ->
     }
     Ended {
         seed,
-        without,
+        less,
         report,
         simulated,
         trace,
@@ -295,10 +279,7 @@ fn summary(file: &Path, drill: &Drill, ended: &[Ended], took: Duration) -> Strin
             run.report.verdict.word(),
             run.seed
         ));
-        if !run.without.is_empty() {
-            let without: Vec<_> = run.without.iter().map(usize::to_string).collect();
-            text.push_str(&format!(" --without {}", without.join(",")));
-        }
+        text.push_str(&run.less.to_string());
     }
     text
 }
@@ -351,7 +332,7 @@ mod tests {
             &drill,
             &options(dir.path(), Some(Mutant::TimerEarly)),
             2,
-            BTreeSet::new(),
+            Reduction::default(),
         );
         assert!(
             ended.is_fail() && ended.why().contains("timer"),
@@ -379,7 +360,7 @@ mod tests {
         let drill = Drill::parse(DRILL).expect("a drill");
         let options = options(dir.path(), None);
         let traces = [2, 2, 3].map(|seed| {
-            let run = one(&drill, &options, seed, BTreeSet::new());
+            let run = one(&drill, &options, seed, Reduction::default());
             let report = &run.report;
             assert_eq!(report.verdict, Verdict::Pass, "{}", report.text());
             run.trace

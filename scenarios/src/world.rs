@@ -12,6 +12,7 @@ mod process;
 mod proxy;
 mod setup;
 mod tables;
+mod tokens;
 
 use std::path::Path;
 
@@ -19,6 +20,7 @@ use anyhow::Context;
 
 pub(crate) use certificates::Certificates;
 pub(crate) use cluster::Cluster;
+pub(crate) use config::VERSION_INCREMENT;
 pub(crate) use machine::{Machine, not_simulated, only_simulated};
 pub(crate) use proxy::{Link, Mode};
 pub(crate) use setup::{describe, fail_over, update_namespace};
@@ -26,6 +28,7 @@ pub(crate) use tables::{Place, Value};
 
 use crate::definition::{Drill, Store};
 use postgres::Postgres;
+use tokens::Tokens;
 
 /// The namespace every drill works in.
 pub(crate) const NAMESPACE: &str = "drill";
@@ -48,6 +51,7 @@ pub(crate) struct World {
     pub(crate) clusters: Vec<Cluster>,
     pub(crate) links: Vec<Link>,
     pub(crate) certificates: Option<Certificates>,
+    pub(crate) tokens: Option<Tokens>,
     /// The damage that a step did, for the one that mends it.
     pub(crate) poisoned: Option<Poisoned>,
     postgres: Option<Postgres>,
@@ -78,6 +82,9 @@ impl World {
             true if is_real => Some(Certificates::new(&dir.join("tls"), &drill.world.clusters)?),
             _ => None,
         };
+        let tokens = (drill.world.tokens && is_real)
+            .then(|| Tokens::new(&dir.join("tokens"), &drill.world.clusters));
+        let tokens = tokens.transpose()?;
         let mut ports = ports::Ports::new(&machine);
         let mut clusters = Vec::new();
         for (index, name) in drill.world.clusters.iter().enumerate() {
@@ -93,6 +100,7 @@ impl World {
                 index,
                 database,
                 tls: certificates.as_ref().map(|c| c.files(name)),
+                authorization: tokens.as_ref().map(|t| t.configuration(name)),
                 client_tls: certificates.as_ref().map(Certificates::client),
                 ports: &mut ports,
             })?);
@@ -108,6 +116,7 @@ impl World {
             clusters,
             links,
             certificates,
+            tokens,
             poisoned: None,
             postgres,
         };

@@ -13,6 +13,8 @@ const LONGER: &[&str] = &[];
 /// Crates that run simulated. What `clippy.toml` refuses is refused there, and the branches of `select!` are looked at
 /// in their order, since chance would differ from run to run.
 const SIMULATED: &[&str] = &[
+    "cluster/audit",
+    "cluster/authorization",
     "cluster/core",
     "cluster/frontend",
     "cluster/history",

@@ -28,7 +28,7 @@ pub fn add_search_attributes(
         let unknown = |_| Refusal::Invalid(format!("Unknown search attribute type: {kind}."));
         types.push((name, known.map_err(unknown)?));
     }
-    let mut named: HashMap<String, String> = HashMap::new();
+    let mut named: HashMap<String, String> = HashMap::default();
     for (name, kind) in types {
         if there.field(name).is_some() {
             continue;
@@ -52,7 +52,7 @@ pub fn remove_search_attributes(
     there: &Aliases,
     names: &[String],
 ) -> Result<HashMap<String, String>, Refusal> {
-    let mut freed = HashMap::new();
+    let mut freed = HashMap::default();
     for name in names {
         if let Some(field) = there.field(name) {
             freed.insert(field.to_owned(), String::new());

@@ -122,7 +122,7 @@ impl AdminService for ReplicationHost {
         request: Request<GetShardRequest>,
     ) -> Result<Response<GetShardResponse>, Status> {
         let shard = self.shard(request.into_inner().shard_id).await?;
-        let mut reader_states = std::collections::HashMap::new();
+        let mut reader_states = std::collections::HashMap::default();
         for remote in self.deps.clusters.remotes() {
             for (remote_shard, stands) in
                 shard.replication_readers_of(&remote.name, remote.shard_count)

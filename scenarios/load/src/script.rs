@@ -11,9 +11,10 @@ use bytes::Bytes;
 use proto_messages::temporal::api::{
     command::v1::{
         Command, CompleteWorkflowExecutionCommandAttributes, ScheduleActivityTaskCommandAttributes,
-        StartTimerCommandAttributes, command::Attributes as Of,
+        StartTimerCommandAttributes, UpsertWorkflowSearchAttributesCommandAttributes,
+        command::Attributes as Of,
     },
-    common::v1::{ActivityType, Payload, Payloads, RetryPolicy},
+    common::v1::{ActivityType, Payload, Payloads, RetryPolicy, SearchAttributes},
     enums::v1::CommandType,
     history::v1::{HistoryEvent, history_event::Attributes as Event},
     protocol::v1::Message,
@@ -25,6 +26,9 @@ pub use updates::{input as update_input, result as update_result};
 
 /// The activity type every script uses; its worker answers at once.
 pub const ACTIVITY_TYPE: &str = "meridian.load.activity";
+
+/// The search attribute of [`Step::Upsert`], a keyword.
+pub const SEARCH_ATTRIBUTE: &str = "Stage";
 
 /// Between the first attempts of an activity that fails.
 const FIRST_PAUSE: Duration = Duration::from_millis(300);
@@ -66,6 +70,10 @@ pub enum Step {
         /// The signal's name.
         name: String,
     },
+    /// Asks another workflow, named by its id, to cancel.
+    Cancel(String),
+    /// Gives [`SEARCH_ATTRIBUTE`] this value. No workflow task follows from that, so it goes with a timer of 1 ms.
+    Upsert(String),
     /// Ends the run and goes on with the steps behind this one in a new run.
     Continue,
 }
@@ -238,7 +246,7 @@ impl Progress {
     /// The commands of the step that the run is at; absent when all steps are done.
     fn next_commands(&self, updates_completed: u32) -> Option<Vec<Command>> {
         let (mut activities, mut timers) = (0, 0);
-        let (mut children, mut signals) = (0, 0);
+        let (mut children, mut requests) = (0, 0);
         for (nth, step) in self.script.steps.iter().enumerate() {
             match step {
                 Step::Activities(_) | Step::Retried(_) => {
@@ -267,12 +275,22 @@ impl Progress {
                         return Some(missing.collect());
                     }
                 }
-                Step::Signal { workflow, name } => {
-                    signals += 1;
-                    if self.others.signals_ended < signals {
-                        let is_asked = self.others.signals_asked >= signals;
-                        let signal = (!is_asked).then(|| others::signal(workflow, name));
-                        return Some(signal.into_iter().collect());
+                Step::Signal { .. } | Step::Cancel(_) => {
+                    requests += 1;
+                    if self.others.requests_ended < requests {
+                        let is_new = self.others.requests_asked < requests;
+                        let request = others::request(step).filter(|_| is_new);
+                        return Some(request.into_iter().collect());
+                    }
+                }
+                Step::Upsert(value) => {
+                    timers += 1;
+                    if self.timers_started < timers {
+                        let wake = timer(timers.to_string(), Duration::from_millis(1));
+                        return Some(vec![upsert(value), wake]);
+                    }
+                    if self.timers_fired < timers {
+                        return Some(Vec::new());
                     }
                 }
                 Step::Continue => {
@@ -367,6 +385,23 @@ fn timer(timer_id: String, length: Duration) -> Command {
             timer_id,
             start_to_fire_timeout: Some(proto_messages::time::duration_to_proto(length)),
         }),
+    )
+}
+
+fn upsert(value: &str) -> Command {
+    let values = payloads(serde_json::Value::from(value).to_string().into()).payloads;
+    let fields = values
+        .into_iter()
+        .map(|value| (SEARCH_ATTRIBUTE.to_owned(), value));
+    command(
+        CommandType::UpsertWorkflowSearchAttributes,
+        Of::UpsertWorkflowSearchAttributesCommandAttributes(
+            UpsertWorkflowSearchAttributesCommandAttributes {
+                search_attributes: Some(SearchAttributes {
+                    indexed_fields: fields.collect(),
+                }),
+            },
+        ),
     )
 }
 

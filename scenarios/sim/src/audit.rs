@@ -8,14 +8,15 @@ use cluster_core::{
     Limits, MutableState, Task, TaskKind,
     task::{Category, Timeout},
 };
+use cluster_server::is_dead_letters;
 use cluster_shard::{
     reader_name,
     stored::{StoredShard, visibility_of},
 };
 use futures::FutureExt;
-use namespaces::QUEUE;
+use namespaces::Namespace;
 use prost::Message;
-use proto_ids::{EventId, FailoverVersion, NamespaceId, RunId, RunKey, ShardId, WorkflowId};
+use proto_ids::{EventId, FailoverVersion, RunId, RunKey, ShardId, Timestamp};
 use proto_messages::{
     meridian::{matching::v1::AddTaskRequest, replication::v1::DeadLetter},
     temporal::api::common::v1::Memo,
@@ -24,6 +25,9 @@ use replication::wire::run_key;
 use schema_store::{Store, visibility::VisibilityRecord};
 
 use crate::Disk;
+
+mod rest;
+mod writers;
 
 /// A cluster whose disk is looked at.
 #[derive(Clone, Copy)]
@@ -34,6 +38,10 @@ pub struct Audited<'a> {
     pub disk: &'a Disk,
     /// How many shards it has.
     pub shards: i32,
+    /// Its initial failover version.
+    pub initial_version: i64,
+    /// The failover version increment.
+    pub version_increment: i64,
     /// Whether it may lack what others do not keep for it, since it lost its disk.
     pub is_incomplete: bool,
 }
@@ -42,6 +50,7 @@ pub struct Audited<'a> {
 struct Stored<'a> {
     cluster: Audited<'a>,
     store: Store,
+    namespace: Namespace,
     shards: BTreeMap<ShardId, StoredShard>,
     /// Scheduled event and attempt of tasks that matching keeps.
     backlog: BTreeSet<(String, i64, i32)>,
@@ -51,63 +60,22 @@ struct Stored<'a> {
 
 /// Returns what is wrong with what the clusters have stored of a namespace at this moment.
 pub fn audit(clusters: &[Audited<'_>], namespace: &str) -> Vec<String> {
-    // Copies of memory stores never make anybody wait, so this is one moment for all clusters.
-    let looked = looked_at(clusters, namespace).now_or_never();
+    at_once(looked_at(clusters, namespace))
+}
+
+/// Returns what is wrong if all work is done: whatever is left in queues, a hold, and workflows whose current run is
+/// another one in another cluster.
+pub fn at_rest(clusters: &[Audited<'_>], namespace: &str, now: Timestamp) -> Vec<String> {
+    at_once(rest::left(clusters, namespace, now))
+}
+
+/// Copies of memory stores never make anybody wait, so a look is one moment for all clusters.
+fn at_once(look: impl Future<Output = anyhow::Result<Vec<String>>>) -> Vec<String> {
+    let looked = look.now_or_never();
     match looked.context("a copy of a store has to answer at once") {
         Ok(Ok(faults)) => faults,
         Ok(Err(error)) | Err(error) => vec![format!("what is stored cannot be read: {error:#}")],
     }
-}
-
-/// Returns what is wrong once all work is done: dead letters that are left, and workflows whose current run is another one
-/// in another cluster.
-pub fn at_rest(clusters: &[Audited<'_>], namespace: &str) -> Vec<String> {
-    match left_at_rest(clusters, namespace).now_or_never() {
-        Some(Ok(faults)) => faults,
-        Some(Err(error)) => vec![format!("what is stored cannot be read: {error:#}")],
-        None => vec!["a copy of a store has to answer at once".to_owned()],
-    }
-}
-
-async fn left_at_rest(clusters: &[Audited<'_>], namespace: &str) -> anyhow::Result<Vec<String>> {
-    let mut faults = Vec::new();
-    let mut current: BTreeMap<WorkflowId, (RunId, &str)> = BTreeMap::new();
-    for cluster in clusters {
-        let queues = cluster.disk.copy().store().queue.queue_list("").await?;
-        let letters = queues
-            .iter()
-            .filter(|queue| queue.name != QUEUE && queue.len > 0);
-        faults.extend(letters.map(|queue| {
-            let (name, len) = (cluster.name, queue.len);
-            format!("{name}: {len} dead letters are left in {}", queue.name)
-        }));
-        let Some(stored) = Stored::read(*cluster, namespace).await? else {
-            continue;
-        };
-        for (shard, part) in &stored.shards {
-            let keys = part.runs.iter().map(|run| &run.key);
-            let workflows: BTreeMap<_, _> =
-                keys.map(|k| (&k.workflow_id, &k.namespace_id)).collect();
-            for (workflow, namespace) in workflows {
-                let execution = &stored.store.execution;
-                let found = execution.current_load(*shard, namespace, workflow).await?;
-                let Some(run) = found.map(|found| found.run_id) else {
-                    continue;
-                };
-                match current.get(workflow) {
-                    Some((other, at)) if *other != run => faults.push(format!(
-                        "{workflow}: the current run is {run} in {} and {other} in {at}",
-                        cluster.name
-                    )),
-                    Some(_) => {}
-                    None => {
-                        current.insert(workflow.clone(), (run, cluster.name));
-                    }
-                }
-            }
-        }
-    }
-    Ok(faults)
 }
 
 async fn looked_at(clusters: &[Audited<'_>], namespace: &str) -> anyhow::Result<Vec<String>> {
@@ -115,7 +83,7 @@ async fn looked_at(clusters: &[Audited<'_>], namespace: &str) -> anyhow::Result<
     for cluster in clusters {
         all.extend(Stored::read(*cluster, namespace).await?);
     }
-    let mut faults = Vec::new();
+    let mut faults = writers::one_per_version(&all);
     for stored in &all {
         for (shard, part) in &stored.shards {
             for run in &part.runs {
@@ -159,7 +127,7 @@ impl<'a> Stored<'a> {
         }
         let mut letters = BTreeSet::new();
         for queue in store.queue.queue_list("").await? {
-            if queue.name == QUEUE {
+            if !is_dead_letters(&queue.name) {
                 continue;
             }
             let all = usize::try_from(queue.len).unwrap_or(usize::MAX);
@@ -172,6 +140,7 @@ impl<'a> Stored<'a> {
         Ok(Some(Self {
             cluster,
             store,
+            namespace: Namespace::from_record(&record)?,
             shards,
             backlog,
             letters,
@@ -192,12 +161,19 @@ impl<'a> Stored<'a> {
         }
         let RunKey {
             namespace_id,
-            workflow_id,
             run_id,
+            ..
         } = &run.key;
-        let is_current = self.is_current(shard, namespace_id, workflow_id, run_id);
-        if run.is_running() && !run.execution_info.zombie && !is_current.await? {
-            faults.push("it is open and not the current run of its workflow".to_owned());
+        if run.is_running() {
+            let current = self.current(shard, &run.key).await?;
+            match (run.execution_info.zombie, current) {
+                (false, Some(current)) if current == *run_id => {}
+                (false, _) => {
+                    faults.push("it is open and not the current run of its workflow".to_owned());
+                }
+                (true, Some(winner)) if winner != *run_id => {}
+                (true, _) => faults.push("it is a zombie, and no other run has won".to_owned()),
+            }
         }
         let row = self.store.visibility.visibility_get(namespace_id, run_id);
         let row = row.await?.map(|row| VisibilityRecord { version: 0, ..row });
@@ -212,18 +188,19 @@ impl<'a> Stored<'a> {
         Ok(faults)
     }
 
-    async fn is_current(
-        &self,
-        shard: ShardId,
-        namespace_id: &NamespaceId,
-        workflow_id: &WorkflowId,
-        run_id: &RunId,
-    ) -> anyhow::Result<bool> {
+    /// The current run of a run's workflow id.
+    async fn current(&self, shard: ShardId, run: &RunKey) -> anyhow::Result<Option<RunId>> {
         let execution = &self.store.execution;
-        let current = execution.current_load(shard, namespace_id, workflow_id);
-        Ok(current
-            .await?
-            .is_some_and(|current| current.run_id == *run_id))
+        let current = execution.current_load(shard, &run.namespace_id, &run.workflow_id);
+        Ok(current.await?.map(|current| current.run_id))
+    }
+
+    fn runs(&self) -> impl Iterator<Item = &MutableState> {
+        self.shards.values().flat_map(|part| &part.runs)
+    }
+
+    fn run(&self, key: &RunKey) -> Option<&MutableState> {
+        self.runs().find(|run| run.key == *key)
     }
 
     /// Whether a task that the run's state asks for is stored somewhere, unless it is one that may have been done.
@@ -280,8 +257,7 @@ impl<'a> Stored<'a> {
 
     /// The runs whose last event another cluster lacks and will not be sent by anybody.
     fn not_kept_for(&self, reader: &Stored<'_>, all: &[Stored<'_>]) -> Vec<String> {
-        let runs = self.shards.values().flat_map(|part| &part.runs);
-        let lacking = runs.filter_map(|run| {
+        let lacking = self.runs().filter_map(|run| {
             let last = run.versions.current().last()?;
             let has_it = reader.has(&run.key, last.event_id, last.version);
             let is_kept = || all.iter().any(|s| s.keeps(&run.key, last.event_id, reader));
@@ -309,17 +285,22 @@ impl<'a> Stored<'a> {
 
     /// Whether some branch of a run holds an event.
     fn has(&self, run: &RunKey, event: EventId, version: FailoverVersion) -> bool {
-        let mut runs = self.shards.values().flat_map(|part| &part.runs);
-        runs.find(|found| found.key == *run).is_some_and(|found| {
+        self.run(run).is_some_and(|found| {
             let mut branches = found.versions.histories.iter();
             branches.any(|branch| branch.version_of(event) == Some(version))
         })
     }
 
-    /// Whether others have yet to be told that the run was deleted.
+    /// Whether the run has yet to be deleted here, or others have yet to be told.
     fn deletes(&self, run: &RunKey) -> bool {
         let mut tasks = self.shards.values().flat_map(|part| &part.tasks);
-        tasks.any(|task| task.run == *run && task.task.kind == TaskKind::ReplicateDelete)
+        tasks.any(|task| {
+            task.run == *run
+                && matches!(
+                    task.task.kind,
+                    TaskKind::DeleteExecution | TaskKind::ReplicateDelete
+                )
+        })
     }
 
     /// Whether a task to send the event is kept for a cluster that has not acknowledged it.

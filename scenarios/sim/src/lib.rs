@@ -27,6 +27,7 @@ pub use clock::HostClock;
 pub use logs::log_to;
 pub use network::{Link, Way};
 pub use panics::panics;
+pub use schema_store::memory::{MemoryStore, RowKey};
 pub use server::{Server, ServerPlan};
 pub use store::{Disk, StoreCall, StoreFaults};
 pub use trace::TraceDigest;

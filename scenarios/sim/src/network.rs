@@ -7,7 +7,7 @@ use std::{
     net::{Ipv4Addr, SocketAddr},
     sync::{
         Arc, Weak,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
 };
@@ -92,6 +92,7 @@ struct Wire {
     target: u16,
     /// From the caller, and back to it.
     ways: [watch::Sender<Way>; 2],
+    is_refusing: AtomicBool,
 }
 
 struct Connection {
@@ -205,6 +206,7 @@ impl Link {
         let wire = Arc::new(Wire {
             target: target.port(),
             ways: Default::default(),
+            is_refusing: AtomicBool::new(false),
         });
         hub.links.lock().insert(port, wire.clone());
         Self {
@@ -218,6 +220,11 @@ impl Link {
     pub fn set(&self, there: Way, back: Way) {
         self.wire.ways[0].send_replace(there);
         self.wire.ways[1].send_replace(back);
+    }
+
+    /// Lets every handshake fail, as it does when a certificate is refused, or succeed again. Open connections go on.
+    pub fn refuse(&self, is_refusing: bool) {
+        self.wire.is_refusing.store(is_refusing, Ordering::Relaxed);
     }
 
     /// Breaks all connections once.
@@ -282,6 +289,11 @@ impl Network for HostNetwork {
             tokio::time::sleep(hub.latency() * 2).await;
             if self.0.life.is_cancelled() {
                 return Err(io::ErrorKind::ConnectionAborted.into());
+            }
+            if (wire.as_ref()).is_some_and(|wire| wire.is_refusing.load(Ordering::Relaxed)) {
+                // What rustls makes of the alert.
+                let alert = "received fatal alert: BadCertificate";
+                return Err(io::Error::new(io::ErrorKind::InvalidData, alert));
             }
             let doors = hub.doors.lock();
             let door = doors.get(&port).ok_or(io::ErrorKind::ConnectionRefused)?;

@@ -1,6 +1,6 @@
 //! One simulated process of the server.
 
-use std::{collections::BTreeSet, path::PathBuf, sync::Arc};
+use std::{collections::BTreeSet, path::PathBuf, sync::Arc, time::Duration};
 
 use anyhow::Context;
 use cluster_runtime::{Env, Random};
@@ -140,14 +140,17 @@ impl Server {
         }
     }
 
-    /// Stops it in order, as SIGTERM does.
-    pub async fn stop(&mut self) -> anyhow::Result<()> {
+    /// Stops it in order, as SIGTERM does, and kills it when that takes too long.
+    pub async fn stop(&mut self, within: Duration) -> anyhow::Result<()> {
         let Some(running) = self.running.take() else {
             return Ok(());
         };
         let state = std::mem::replace(&mut *running.node.lock(), State::Starting);
         let stopped = match state {
-            State::Serving(node) => node.stop().await.context("stop the node"),
+            State::Serving(node) => {
+                let stopped = tokio::time::timeout(within, node.stop()).await;
+                stopped.context("stop the node in time").flatten()
+            }
             _ => Ok(()),
         };
         running.host.kill();
@@ -158,6 +161,23 @@ impl Server {
     pub fn pause(&self, is_paused: bool) {
         if let Some(running) = &self.running {
             running.host.pause(is_paused);
+        }
+    }
+
+    /// Its metrics in Prometheus' text format; `None` unless it serves.
+    pub fn metrics(&self) -> Option<String> {
+        self.ask(|node| node.metrics().text())
+    }
+
+    /// Whether the barrier of a switchover refuses writes of some namespace.
+    pub fn is_frozen(&self) -> bool {
+        self.ask(Node::has_frozen_namespaces).unwrap_or(false)
+    }
+
+    fn ask<T>(&self, question: impl FnOnce(&Node) -> T) -> Option<T> {
+        match &*self.running.as_ref()?.node.lock() {
+            State::Serving(node) => Some(question(node)),
+            State::Starting | State::Ended(_) => None,
         }
     }
 

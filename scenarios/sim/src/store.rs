@@ -111,6 +111,11 @@ impl Disk {
         is_kept
     }
 
+    /// Its rows, to be changed behind the back of the processes that use it.
+    pub fn rows(&self) -> MemoryStore {
+        self.0.store.lock().clone()
+    }
+
     /// What is on it now.
     pub(crate) fn copy(&self) -> MemoryStore {
         self.0.store.lock().copy()

@@ -3,11 +3,14 @@
 //! failover two kinds of signals may be there twice: one whose sender had to repeat it, as the first attempt may have
 //! reached the side that lost its role and come back with it; and one that a workflow sent, as both sides may have run it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use proto_messages::temporal::api::history::v1::{HistoryEvent, history_event::Attributes};
+use proto_messages::temporal::api::{
+    enums::v1::WorkflowTaskFailedCause,
+    history::v1::{HistoryEvent, history_event::Attributes},
+};
 
-use super::{Case, Judgement, closes, run_name};
+use super::{Case, Histories, Judgement, closes, run_name};
 use crate::{definition::Loss, oracle::Op, workload::FROM_MESSENGER};
 
 /// Judges every history on every cluster.
@@ -16,6 +19,7 @@ pub(super) fn judge(case: &Case) -> Judgement {
     let repeated = repeated_signals(case);
     let mut events_seen = 0;
     for cluster in &case.clusters {
+        against.extend(in_several_runs(cluster, case.loss, &repeated));
         for (key, events) in &cluster.runs {
             events_seen += events.len();
             against.extend(
@@ -35,6 +39,41 @@ pub(super) fn judge(case: &Case) -> Judgement {
         format!("{events_seen} events"),
         "faults in histories",
     )
+}
+
+/// Signals that took effect in more than one run of their workflow. A reset copies signals, so its runs do not count. After a
+/// forced failover the winning side delivers again, under its own version, what a losing run had: once for each version then.
+fn in_several_runs(
+    cluster: &Histories,
+    loss: Loss,
+    repeated: &BTreeSet<(&str, &str)>,
+) -> Vec<String> {
+    let is_reset = |event: &HistoryEvent| {
+        matches!(&event.attributes, Some(Attributes::WorkflowTaskFailedEventAttributes(a))
+            if a.cause() == WorkflowTaskFailedCause::ResetWorkflow)
+    };
+    let mut runs_of: BTreeMap<_, BTreeSet<&str>> = BTreeMap::new();
+    for ((workflow, run), events) in &cluster.runs {
+        if events.iter().any(is_reset) {
+            continue;
+        }
+        for event in events {
+            if let Some(Attributes::WorkflowExecutionSignaledEventAttributes(a)) = &event.attributes
+            {
+                let signal = (workflow.as_str(), a.signal_name.as_str());
+                let version = (loss == Loss::AccountedFor).then_some(event.version);
+                runs_of.entry((signal, version)).or_default().insert(run);
+            }
+        }
+    }
+    runs_of.retain(|(signal, _), runs| runs.len() > 1 && !repeated.contains(signal));
+    let told = runs_of.into_iter().map(|(((workflow, name), _), runs)| {
+        format!(
+            "{workflow} on {}: signal {name:?} is in the runs {runs:?}",
+            cluster.cluster
+        )
+    });
+    told.collect()
 }
 
 /// Signals with an attempt of unknown outcome, where that excuses a second one.

@@ -24,6 +24,10 @@ pub enum Action {
         /// For how long.
         #[serde(rename = "for")]
         length: Span,
+        /// Commands that operators type meanwhile, about one a second, without waiting for one another. Chance says which
+        /// and when: in simulated time the seed. They may end as they like.
+        #[serde(default)]
+        meanwhile: Vec<Line>,
     },
     /// Moves the namespace without loss, by the operator's command.
     Switchover {
@@ -45,7 +49,7 @@ pub enum Action {
     Command {
         /// The cluster whose frontend it is asked at.
         cluster: String,
-        /// What is typed behind the program's name.
+        /// What is typed behind the program's name; `{east}` stands for the address at which the cluster reaches east.
         line: String,
         /// How it has to end.
         #[serde(default)]
@@ -240,6 +244,8 @@ pub enum Action {
         /// By what.
         with: Certificates,
     },
+    /// Replaces the key that signs tokens, and the tokens of all clusters; checks that the old key counts no more.
+    RotateTokens {},
     /// Gives the processes of a cluster a new key for their gossip, as an operator does.
     ChangeGossipKey {
         /// The cluster.
@@ -308,6 +314,16 @@ pub enum Action {
         /// How long to look.
         within: Span,
     },
+}
+
+/// A command of an operator, as in [`Action::Command`].
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Line {
+    /// The cluster whose frontend it is asked at.
+    pub cluster: String,
+    /// What is typed.
+    pub line: String,
 }
 
 fn once() -> u32 {

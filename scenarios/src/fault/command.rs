@@ -18,7 +18,7 @@ use tokio::{
 
 use super::{Done, Hands};
 use crate::{
-    definition::{Ends, Span},
+    definition::{Ends, Line, Span},
     timeline::Kind,
     world::NAMESPACE,
 };
@@ -28,6 +28,9 @@ pub(super) const COMMAND_MAX: Duration = Duration::from_secs(60);
 
 /// Pause before a command is typed again.
 const AGAIN_AFTER: Duration = Duration::from_millis(500);
+
+/// Between two commands of operators who do not wait for one another, on average.
+const TYPED_EVERY: Duration = Duration::from_secs(1);
 
 /// How a command ended.
 pub(super) struct Said {
@@ -40,6 +43,18 @@ pub(super) struct Said {
 pub(super) struct Typed {
     pub(super) end: LocalBoxFuture<'static, anyhow::Result<u8>>,
     pub(super) lines: UnboundedReceiver<String>,
+}
+
+impl Typed {
+    /// Waits for its end; its exit code, and what it printed.
+    pub(super) async fn ended(mut self, what: &str) -> anyhow::Result<(u8, Vec<String>)> {
+        let ended = tokio::time::timeout(COMMAND_MAX, self.end).await;
+        let code = ended.with_context(|| format!("run {what} within {COMMAND_MAX:?}"))??;
+        Ok((
+            code,
+            std::iter::from_fn(|| self.lines.try_recv().ok()).collect(),
+        ))
+    }
 }
 
 impl Said {
@@ -85,7 +100,7 @@ impl Hands<'_> {
     }
 
     /// This same program with a command for a cluster.
-    pub(super) fn program(&self, at: &str, words: &[&str]) -> anyhow::Result<Command> {
+    fn program(&self, at: &str, words: &[&str]) -> anyhow::Result<Command> {
         let mut command = Command::new(self.world.machine.binary()?);
         command
             .args(words)
@@ -112,14 +127,7 @@ impl Hands<'_> {
 
     /// Runs a command to its end and notes what it said.
     pub(super) async fn run(&self, at: &str, words: &[&str]) -> anyhow::Result<Said> {
-        let Typed { end, mut lines } = self.type_in(at, words)?;
-        let ended = tokio::time::timeout(COMMAND_MAX, end).await;
-        let code =
-            ended.with_context(|| format!("run {} within {COMMAND_MAX:?}", words.join(" ")))??;
-        let mut printed = Vec::new();
-        while let Ok(line) = lines.try_recv() {
-            printed.push(line);
-        }
+        let (code, printed) = self.type_in(at, words)?.ended(&words.join(" ")).await?;
         Ok(self.noted(at, words, code, &printed))
     }
 
@@ -135,6 +143,44 @@ impl Hands<'_> {
         said
     }
 
+    /// Types some of the lines at moments within `length` from its first poll, and waits for their ends.
+    pub(super) fn operators(
+        &self,
+        lines: &[Line],
+        length: Duration,
+    ) -> anyhow::Result<impl Future<Output = anyhow::Result<()>> + use<>> {
+        let count = match lines {
+            [] => 0,
+            _ => length.div_duration_f64(TYPED_EVERY).ceil() as usize,
+        };
+        let mut commands = Vec::new();
+        for _ in 0..count {
+            let Line { cluster, line } = lines[self.chance.number() as usize % lines.len()].clone();
+            let after = length.mul_f64(self.chance.part());
+            let filled = self.with_addresses(&cluster, &line);
+            let typed = self.type_in(&cluster, &filled.split_whitespace().collect::<Vec<_>>())?;
+            let timeline = self.timeline.clone();
+            commands.push(async move {
+                tokio::time::sleep(after).await;
+                timeline.mark(Kind::Action, Some(&cluster), line.clone());
+                let (code, printed) = typed.ended(&line).await?;
+                let said = Said::new(&[&line], code, &printed);
+                anyhow::ensure!(code != cluster_cli::USAGE, "{}", said.text);
+                timeline.mark(Kind::Note, Some(&cluster), said.text);
+                Ok(())
+            });
+        }
+        Ok(async { futures::future::try_join_all(commands).await.map(drop) })
+    }
+
+    /// Replaces `{NAME}` by the address at which a cluster reaches that other one.
+    fn with_addresses(&self, at: &str, line: &str) -> String {
+        let links = self.world.links.iter().filter(|link| link.from == at);
+        links.fold(line.to_owned(), |line, link| {
+            line.replace(&format!("{{{}}}", link.to), &link.address.to_string())
+        })
+    }
+
     /// Runs a line of the drill's file, until it ends and says what it has to.
     pub(super) async fn operate(
         &self,
@@ -144,6 +190,7 @@ impl Hands<'_> {
         says: &[String],
         within: Option<Span>,
     ) -> anyhow::Result<Done> {
+        let line = self.with_addresses(at, line);
         let words: Vec<&str> = line.split_whitespace().collect();
         let begun = Instant::now();
         loop {

@@ -128,7 +128,7 @@ impl Hands<'_> {
         // From here on nothing reaches the target: what is begun now waits in the source's queue.
         self.world.links(Mode::Cut);
         let mut lists = self.world.cluster(from)?.tables(true).await?;
-        lists.refuse_lists(LIST).await?;
+        lists.refuse_lists(Some(LIST)).await?;
         let mut runs = Vec::new();
         for id in [ROW, RUN, LIST] {
             runs.push(self.begin(&client, from, id, &until).await?);
@@ -309,12 +309,11 @@ impl Hands<'_> {
         verb: &str,
         flags: &[&str],
     ) -> anyhow::Result<T> {
-        let mut command = self.program(at, &[&["dlq", verb], flags].concat())?;
-        command.args(["--output", "json"]);
-        let output = command.output().await.context("run dlq")?;
-        let said = String::from_utf8_lossy(&output.stderr);
-        anyhow::ensure!(output.status.success(), "dlq {verb} at {at}: {said}");
-        serde_json::from_slice(&output.stdout).with_context(|| format!("what dlq {verb} says"))
+        let words = [&["dlq", verb, "--output", "json"], flags].concat();
+        let (code, printed) = self.type_in(at, &words)?.ended("dlq").await?;
+        let said = printed.join("\n");
+        anyhow::ensure!(code == 0, "dlq {verb} at {at}: {said}");
+        serde_json::from_str(&said).with_context(|| format!("what dlq {verb} says: {said}"))
     }
 
     /// Repairs what is damaged, has all letters replayed and sent what was lost with the cut row, until nothing is
@@ -322,7 +321,7 @@ impl Hands<'_> {
     pub(super) async fn mend(&mut self, from: &str, to: &str) -> anyhow::Result<Done> {
         let poisoned = self.world.poisoned.take().context("nothing was spoilt")?;
         let mut lists = self.world.cluster(from)?.tables(true).await?;
-        lists.accept_lists().await?;
+        lists.refuse_lists(None).await?;
         for (cluster, rows) in [(from, &poisoned.source_runs), (to, &poisoned.target_runs)] {
             let mut tables = self.world.cluster(cluster)?.tables(false).await?;
             for row in rows {
@@ -346,7 +345,7 @@ impl Hands<'_> {
             let rehearsal = ["namespace", "switchover", "--to", to, "--dry-run"];
             let rehearsed = self.run_on_namespace(from, &rehearsal).await?;
             let left = self.listed_letters(from).await? + self.listed_letters(to).await?;
-            let is_listed = reading::listed(self.side(from)?).await?;
+            let is_listed = reading::listed(self.side(from)?, "").await?;
             let is_listed = is_listed.iter().any(|(id, _)| id == LIST);
             let is_mended = rehearsed.is_done() && left == 0 && is_listed;
             if is_mended || begun.elapsed() > PATIENCE {

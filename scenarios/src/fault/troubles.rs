@@ -51,6 +51,12 @@ enum What {
     /// kill -9, and a start when it is over. The disk may have hung for so long before that what was last written is not
     /// stored.
     Die { hung: Duration },
+    /// The same for all processes of a cluster at once.
+    PowerLoss { hung: Duration },
+    /// A process hands its shards over and leaves its cluster; it joins again when it is over.
+    Leave,
+    /// Connections of a link break, and handshakes fail.
+    CertificateRefused,
     /// As with SIGSTOP.
     Stop,
     /// The wall clock is wrong.
@@ -70,6 +76,15 @@ enum What {
 }
 
 impl Trouble {
+    /// The same trouble in a drill whose time is scaled by this factor.
+    pub(crate) fn scaled(self, factor: f64) -> Self {
+        Self {
+            from: self.from.mul_f64(factor),
+            until: self.until.mul_f64(factor),
+            ..self
+        }
+    }
+
     /// How far it puts a clock wrong at most.
     pub(crate) fn clock_error_ms(&self) -> u64 {
         let error = match self.what {
@@ -89,7 +104,7 @@ pub(crate) fn of_seed(seed: u64, drill: &Drill, without: &BTreeSet<usize>) -> Ve
     }
     let mut troubles = Vec::new();
     for (step, definition) in drill.steps.iter().enumerate() {
-        let Action::Run { length } = definition.action else {
+        let Action::Run { length, .. } = definition.action else {
             continue;
         };
         let mut from = EVERY.mul_f64(random.part());
@@ -121,7 +136,14 @@ impl What {
     fn draw(random: &Random) -> Self {
         let more = random.part();
         let is_so = random.number().is_multiple_of(2);
-        match random.number() % 8 {
+        match random.number() % 9 {
+            8 => match random.number() % 3 {
+                0 => Self::PowerLoss {
+                    hung: HANGS_MAX.mul_f64(more),
+                },
+                1 => Self::Leave,
+                _ => Self::CertificateRefused,
+            },
             0 | 1 => Self::Die {
                 hung: if is_so {
                     HANGS_MAX.mul_f64(more)
@@ -210,7 +232,10 @@ impl Hands<'_> {
     async fn change(&mut self, trouble: &Trouble, begins: bool) -> anyhow::Result<()> {
         let clusters = self.world.clusters.len();
         let cluster = &mut self.world.clusters[trouble.which % clusters];
-        let on_links = matches!(trouble.what, What::Cut { .. } | What::Slow(_));
+        let on_links = matches!(
+            trouble.what,
+            What::Cut { .. } | What::Slow(_) | What::CertificateRefused
+        );
         if !on_links && cluster.is_struck {
             return Ok(());
         }
@@ -221,7 +246,7 @@ impl Hands<'_> {
         let processes = cluster.processes.len();
         let nth = trouble.which / clusters % processes;
         match &trouble.what {
-            What::Die { hung } if begins => {
+            What::Die { hung } | What::PowerLoss { hung } if begins => {
                 let disk = cluster.disk().filter(|_| !hung.is_zero()).cloned();
                 let hang = |faults| {
                     disk.iter()
@@ -229,10 +254,17 @@ impl Hands<'_> {
                 };
                 hang(StoreFaults::hanging());
                 tokio::time::sleep(*hung).await;
-                cluster.processes[nth].kill().await;
+                match trouble.what {
+                    What::PowerLoss { .. } => drop(cluster.kill(None, None).await),
+                    _ => cluster.processes[nth].kill().await,
+                }
                 hang(StoreFaults::default());
             }
-            What::Die { .. } => cluster.start()?,
+            What::Leave if begins => {
+                cluster.processes[nth].pause(false).await;
+                cluster.processes[nth].stop_within(LASTS.1).await;
+            }
+            What::Die { .. } | What::PowerLoss { .. } | What::Leave => cluster.start()?,
             What::Stop => cluster.processes[nth].pause(begins).await,
             What::Clock(by, is_ahead) | What::Drift(by, is_ahead) => {
                 let nanos = i64::try_from(by.as_nanos()).unwrap_or_default();
@@ -251,7 +283,9 @@ impl Hands<'_> {
                     disk.set_faults(*call, faults);
                 }
             }
-            What::Cut { .. } | What::Slow(_) => self.change_link(trouble, begins),
+            What::Cut { .. } | What::Slow(_) | What::CertificateRefused => {
+                self.change_link(trouble, begins)
+            }
         }
         Ok(())
     }
@@ -264,6 +298,10 @@ impl Hands<'_> {
         };
         let passes = Way::default();
         match &trouble.what {
+            What::CertificateRefused => {
+                link.refuse(begins);
+                link.break_connections();
+            }
             _ if !begins => link.set(passes, passes),
             What::Slow(delay) => {
                 let slow = Way {

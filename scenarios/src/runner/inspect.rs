@@ -4,19 +4,25 @@
 use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
+use proto_ids::Timestamp;
 use scenarios_sim::{Audited, Disk, audit};
-use tokio::task::AbortHandle;
+use tokio::{task::AbortHandle, time::Instant};
 
 use crate::{
     check::{EVIDENCE_MAX, Judgement},
     definition::{Action, Drill},
     timeline::RunClock,
     workload::Side,
-    world::{NAMESPACE, World},
+    world::{Cluster, NAMESPACE, VERSION_INCREMENT, World},
 };
 
 /// Between two looks.
 const EVERY: Duration = Duration::from_secs(4);
+
+/// How long queues may take to drain after the last workflow has ended, and how often that is looked at. A task that waits on a
+/// standby leaves its queue after some minutes.
+const DRAINED_WITHIN: Duration = Duration::from_secs(400);
+const DRAINED_EVERY: Duration = Duration::from_secs(3);
 
 /// The looks at the disks of a world.
 pub(super) struct Inspection {
@@ -28,6 +34,7 @@ struct Looked {
     cluster: String,
     disk: Disk,
     shards: i32,
+    initial_version: i64,
     /// Whether the cluster may lack something.
     is_incomplete: bool,
 }
@@ -42,7 +49,7 @@ struct Disks {
 impl Inspection {
     /// Begins to look; `None` for real clusters.
     pub(super) fn begin(world: &World, drill: &Drill, clock: RunClock) -> Option<Self> {
-        let disk_of = |cluster: &crate::world::Cluster| {
+        let disk_of = |(cluster, initial_version): (&Cluster, i64)| {
             let loses = |action: &Action| match action {
                 Action::Wipe { cluster: lost } | Action::Restore { cluster: lost } => {
                     *lost == cluster.name
@@ -53,21 +60,25 @@ impl Inspection {
                 cluster: cluster.name.clone(),
                 disk: cluster.disk()?.clone(),
                 shards: i32::try_from(drill.world.shards_of(&cluster.name)).unwrap_or(i32::MAX),
+                initial_version,
                 // What was written before it joined is sent by a repair.
                 is_incomplete: drill.outlives_retention()
                     || !drill.world.homes().contains(&cluster.name)
                     || drill.steps.iter().any(|step| loses(&step.action)),
             })
         };
-        let disks: Option<Vec<_>> = world.clusters.iter().map(disk_of).collect();
+        let disks: Option<Vec<_>> = world.clusters.iter().zip(1..).map(disk_of).collect();
         let disks = Arc::new(Disks {
             clock,
             disks: disks?,
             found: Mutex::default(),
         });
         let looking = disks.clone();
+        // Rows that are spoilt on purpose are looked at when they are mended: at the end.
+        let mut steps = drill.steps.iter();
+        let is_spoilt = steps.any(|step| matches!(step.action, Action::Poison { .. }));
         let looks = tokio::spawn(async move {
-            while looking.look() {
+            while !is_spoilt && looking.look() {
                 tokio::time::sleep(EVERY).await;
             }
         });
@@ -78,18 +89,10 @@ impl Inspection {
     }
 
     /// Looks once more and ends. In the clusters named, all work is done by now.
-    pub(super) fn end(self, at_rest: &[Side]) -> Judgement {
+    pub(super) async fn end(self, world: &World, at_rest: &[Side]) -> Judgement {
         self.looks.abort();
         if self.disks.look() {
-            let is_meant = |looked: &&Looked| at_rest.iter().any(|s| s.cluster == looked.cluster);
-            let meant: Vec<_> = self
-                .disks
-                .disks
-                .iter()
-                .filter(is_meant)
-                .map(audited)
-                .collect();
-            let left = scenarios_sim::at_rest(&meant, NAMESPACE);
+            let left = self.disks.left_at_rest(world, at_rest).await;
             if !left.is_empty() {
                 *self.disks.found.lock() = Some((self.disks.clock.now_ms(), left));
             }
@@ -122,11 +125,33 @@ fn audited(looked: &Looked) -> Audited<'_> {
         name: &looked.cluster,
         disk: &looked.disk,
         shards: looked.shards,
+        initial_version: looked.initial_version,
+        version_increment: VERSION_INCREMENT,
         is_incomplete: looked.is_incomplete,
     }
 }
 
 impl Disks {
+    /// Waits until nothing is left to do, or returns what is.
+    async fn left_at_rest(&self, world: &World, sides: &[Side]) -> Vec<String> {
+        let is_meant = |looked: &&Looked| sides.iter().any(|s| s.cluster == looked.cluster);
+        let meant: Vec<_> = self.disks.iter().filter(is_meant).map(audited).collect();
+        let until = Instant::now() + DRAINED_WITHIN;
+        loop {
+            tokio::time::sleep(DRAINED_EVERY).await;
+            let now = Timestamp::ZERO.plus(Duration::from_millis(
+                self.clock.begun_unix_ms() + self.clock.now_ms(),
+            ));
+            let mut left = scenarios_sim::at_rest(&meant, NAMESPACE, now);
+            let processes = world.clusters.iter().flat_map(|cluster| &cluster.processes);
+            let frozen = processes.filter(|p| p.simulated().is_some_and(|s| s.is_frozen()));
+            left.extend(frozen.map(|p| format!("{}: a barrier outlives its hold", p.name)));
+            if left.is_empty() || Instant::now() > until {
+                return left;
+            }
+        }
+    }
+
     /// Whether nothing was ever wrong.
     fn look(&self) -> bool {
         let mut found = self.found.lock();

@@ -2,7 +2,7 @@
 //! same can be shown again in a fraction of the time.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     path::{Path, PathBuf},
     process::ExitCode,
     sync::atomic::{AtomicBool, AtomicUsize, Ordering},
@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use proto_ids::mutant::Mutant;
 use serde::Deserialize;
 
-use super::{Ended, one, quiet};
+use super::{Ended, Reduction, one, quiet};
 use crate::{definition::Drill, runner::Options};
 
 /// The seed with which a drill catches a defect.
@@ -73,7 +73,7 @@ fn hunt<'a>(
         if is_caught.load(Ordering::Relaxed) {
             return None;
         }
-        let ended = one(drill, &options, *seed, BTreeSet::new());
+        let ended = one(drill, &options, *seed, Reduction::default());
         is_caught.fetch_or(ended.is_fail(), Ordering::Relaxed);
         Some(ended)
     });
@@ -104,7 +104,7 @@ pub(crate) fn check_known(file: &Path, seeds: u64, options: &Options) -> anyhow:
         jobs.push((find(&name)?, catch.seed, (catch.drill, drill)));
     }
     let ended = beside_one_another(&jobs, |(mutant, seed, (_, drill))| {
-        one(drill, &with(options, *mutant), *seed, BTreeSet::new())
+        one(drill, &with(options, *mutant), *seed, Reduction::default())
     });
     let mut escaped = 0;
     for ((mutant, seed, drill), ended) in jobs.iter().zip(ended) {

@@ -1,5 +1,6 @@
 //! Everything else that applications do, one thing after the other: short workflows, parents with children, activities
-//! that fail before they succeed, chains of runs, signals between workflows and with a start, queries, deletions.
+//! that fail before they succeed, chains of runs, signals between workflows and with a start, queries, deletions,
+//! search attributes, cancellations between workflows.
 
 use std::{sync::Arc, time::Duration};
 
@@ -89,6 +90,18 @@ impl<'a> Thing<'a> {
             }
             (Kind::Query, Some(cart)) => self.query(cart).await,
             (Kind::Deletion, _) => self.delete().await,
+            (Kind::Upsert, _) => {
+                let steps = vec![Step::Activities(1), Step::Upsert("packed".to_owned())];
+                self.start(&format!("upsert-{name}"), steps).await;
+            }
+            (Kind::Sleeper, _) => {
+                let sleeper = format!("sleeper-{name}");
+                // The second one is far enough for a timer row.
+                self.start(&sleeper, vec![Step::Timers(vec![1_000, 6_000])])
+                    .await;
+                self.start(&format!("waker-{name}"), vec![Step::Cancel(sleeper)])
+                    .await;
+            }
             // Both need a cart.
             (Kind::Messenger | Kind::Query, None) => {}
         }

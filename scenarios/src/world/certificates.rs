@@ -239,7 +239,7 @@ impl Certificates {
 }
 
 /// The holder that stands for clients, workers and the operator.
-const CLIENTS: &str = "clients";
+pub(super) const CLIENTS: &str = "clients";
 
 fn as_tls(files: Files) -> Tls {
     Tls {
@@ -251,7 +251,7 @@ fn as_tls(files: Files) -> Tls {
 }
 
 /// Replaces a file as a whole, as careful operators do.
-fn place(path: &Path, text: &str) -> anyhow::Result<()> {
+pub(super) fn place(path: &Path, text: &str) -> anyhow::Result<()> {
     let dir = path.parent().context("find the folder of a certificate")?;
     std::fs::create_dir_all(dir).with_context(|| format!("create {}", dir.display()))?;
     let fresh = path.with_extension("new");

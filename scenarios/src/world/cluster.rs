@@ -16,7 +16,7 @@ use tokio::{
 use super::{
     certificates::Files,
     config::{self, ServicePorts},
-    machine::{Machine, not_simulated},
+    machine::Machine,
     ports::Ports,
     process::Process,
     tables::Tables,
@@ -65,6 +65,7 @@ pub(super) struct Plan<'a> {
     /// Its database on a server; a file of its own when absent.
     pub(super) database: Option<Value>,
     pub(super) tls: Option<Files>,
+    pub(super) authorization: Option<Value>,
     /// The certificate of the drill's own clients.
     pub(super) client_tls: Option<Tls>,
     pub(super) ports: &'a mut Ports,
@@ -123,6 +124,7 @@ impl Cluster {
                 shards: plan.world.shards_of(plan.name),
                 store: store.clone(),
                 tls: plan.tls.as_ref(),
+                authorization: plan.authorization.clone(),
                 services: ports,
                 frontend,
                 metrics: told_at,
@@ -288,8 +290,8 @@ impl Cluster {
 
     /// The tables of an embedded store: those of lists, or all others.
     pub(crate) async fn tables(&self, of_lists: bool) -> anyhow::Result<Tables> {
-        if self.disk.is_some() {
-            return Err(not_simulated("a change of rows behind the server's back"));
+        if let Some(disk) = &self.disk {
+            return Ok(Tables::Simulated(disk.rows()));
         }
         let file = match of_lists {
             true => format!("{DATABASE}-visibility"),
@@ -300,6 +302,11 @@ impl Cluster {
 
     /// The metrics of the first process, in Prometheus' form.
     pub(crate) async fn metrics(&self) -> anyhow::Result<String> {
+        if let Some(server) = self.processes.first().and_then(Process::simulated) {
+            return server
+                .metrics()
+                .with_context(|| format!("{} does not serve", self.name));
+        }
         let asked = async {
             let mut stream = TcpStream::connect(self.metrics).await?;
             let request = "GET /metrics HTTP/1.1\r\nHost: drill\r\nConnection: close\r\n\r\n";

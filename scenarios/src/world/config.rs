@@ -14,6 +14,7 @@ pub(super) struct Settings<'a> {
     pub(super) shards: u32,
     pub(super) store: Value,
     pub(super) tls: Option<&'a Files>,
+    pub(super) authorization: Option<Value>,
     /// The ports of each service this process runs.
     pub(super) services: &'a [ServicePorts],
     /// A frontend of this cluster.
@@ -31,7 +32,7 @@ pub(super) struct ServicePorts {
 }
 
 /// Failover versions of a cluster are those with its own remainder modulo this.
-const VERSION_INCREMENT: u64 = 100;
+pub(crate) const VERSION_INCREMENT: i64 = 100;
 
 /// The file's text.
 pub(super) fn text(settings: &Settings<'_>) -> String {
@@ -65,6 +66,9 @@ fn document(s: &Settings<'_>) -> Value {
     );
     if let Some(files) = s.tls {
         global.insert("tls".into(), tls(files));
+    }
+    if let Some(authorization) = &s.authorization {
+        global.insert("authorization".into(), authorization.clone());
     }
     let mut clusters = Map::new();
     clusters.insert(
@@ -165,6 +169,7 @@ mod tests {
             shards: 4,
             store: json!({ "pluginName": "sqlite", "databaseName": "/x/y.db" }),
             tls: None,
+            authorization: None,
             services: &[ServicePorts {
                 service: "frontend".into(),
                 grpc: 7000,

@@ -174,10 +174,15 @@ impl Process {
 
     /// Asks it to drain, and kills it when it takes too long.
     pub(super) async fn stop(&mut self) {
+        self.stop_within(DRAIN).await;
+    }
+
+    /// The same with less patience.
+    pub(crate) async fn stop_within(&mut self, within: Duration) {
         let child = match &mut self.body {
             Body::Program { child, .. } => child,
             Body::Simulated(server) => {
-                if let Err(error) = server.stop().await {
+                if let Err(error) = server.stop(within).await {
                     tracing::warn!(
                         process = self.name,
                         error = format!("{error:#}"),
@@ -191,7 +196,7 @@ impl Process {
             return;
         };
         signal(&child, "TERM").await;
-        if tokio::time::timeout(DRAIN, child.wait()).await.is_err() {
+        if tokio::time::timeout(within, child.wait()).await.is_err() {
             tracing::warn!(process = self.name, "did not drain in time and is killed");
             let _ = child.kill().await;
         }

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use anyhow::Context;
 use proto_messages::temporal::api::{
+    enums::v1::IndexedValueType,
     namespace::v1::{NamespaceConfig, UpdateNamespaceInfo},
-    operatorservice::v1::AddOrUpdateRemoteClusterRequest,
+    operatorservice::v1::{AddOrUpdateRemoteClusterRequest, AddSearchAttributesRequest},
     replication::v1::{ClusterReplicationConfig, NamespaceReplicationConfig},
     workflowservice::v1::{
         DescribeNamespaceRequest, DescribeNamespaceResponse, RegisterNamespaceRequest,
@@ -14,7 +15,10 @@ use proto_messages::temporal::api::{
     },
 };
 use proto_services::temporal::api::operatorservice::v1::operator_service_client::OperatorServiceClient;
-use scenarios_load::connect::{Connections, local, timed};
+use scenarios_load::{
+    connect::{Connections, local, timed},
+    script::SEARCH_ATTRIBUTE,
+};
 use tokio::time::Instant;
 use tonic::{Code, Status};
 
@@ -113,6 +117,22 @@ impl World {
         })
         .await
         .context("register the namespace")?;
+        let request = AddSearchAttributesRequest {
+            namespace: NAMESPACE.to_owned(),
+            search_attributes: [(
+                SEARCH_ATTRIBUTE.to_owned(),
+                IndexedValueType::Keyword as i32,
+            )]
+            .into(),
+        };
+        retry(async || {
+            let mut operator = OperatorServiceClient::new(connections.channel());
+            operator
+                .add_search_attributes(timed(request.clone(), CALL))
+                .await
+        })
+        .await
+        .context("add the search attribute")?;
         Ok(())
     }
 }

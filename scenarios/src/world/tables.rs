@@ -1,17 +1,11 @@
-//! The files of an embedded store, changed behind the server's back as a failing disk or a careless hand would.
-//! The one place of the drills that knows what the server's tables are called: a row cannot be spoilt without
-//! naming it.
+//! The rows of an embedded or simulated store, changed behind the server's back as a failing disk or a careless hand would.
 
-use std::{path::Path, time::Duration};
+use std::path::Path;
 
-use anyhow::Context;
-use sqlx::{
-    ConnectOptions as _, Connection as _, SqliteConnection,
-    sqlite::{SqliteArguments, SqliteConnectOptions},
-};
+use scenarios_sim::{MemoryStore, RowKey};
+use sqlx::SqliteConnection;
 
-/// How long to wait for the server, which writes to the same file.
-const BUSY_MAX: Duration = Duration::from_secs(10);
+mod sqlite;
 
 /// A beginning that no record of the server has.
 const GARBAGE: [u8; 9] = [0xff; 9];
@@ -30,77 +24,67 @@ pub(crate) enum Place {
 /// A stored value and where it lies.
 #[derive(Clone, Debug)]
 pub(crate) struct Value {
-    place: Place,
-    /// The row: shard, and what tells it from others of the shard.
-    key: (i64, i64, i64, String),
+    key: Key,
     bytes: Vec<u8>,
 }
 
-/// An open file.
-pub(crate) struct Tables(SqliteConnection);
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Key {
+    File(sqlite::Key),
+    Simulated(RowKey),
+}
 
-type Row = (i64, i64, i64, String, Vec<u8>);
+/// An open store.
+pub(crate) enum Tables {
+    File(SqliteConnection),
+    Simulated(MemoryStore),
+}
 
 impl Tables {
     /// The file must exist; whether its server runs does not matter.
     pub(crate) async fn open(file: &Path) -> anyhow::Result<Self> {
-        let options = SqliteConnectOptions::new()
-            .filename(file)
-            .busy_timeout(BUSY_MAX)
-            .disable_statement_logging();
-        let opened = SqliteConnection::connect_with(&options).await;
-        let opened = opened.with_context(|| format!("open {}", file.display()))?;
-        Ok(Self(opened))
+        sqlite::open(file).await.map(Self::File)
     }
 
     /// The rows of a run.
     pub(crate) async fn of_run(&mut self, place: Place, run: &str) -> anyhow::Result<Vec<Value>> {
-        let text = match place {
-            Place::Outbox => {
-                "SELECT shard_id, last_task_id, 0, '', data FROM outbox WHERE instr(data, CAST($1 AS BLOB)) > 0"
-            }
-            Place::Timer => {
-                "SELECT shard_id, fire_at, task_id, '', data FROM timer WHERE instr(data, CAST($1 AS BLOB)) > 0"
-            }
-            Place::Run => "SELECT shard_id, 0, 0, run_id, hot FROM run WHERE run_id = $1",
-        };
-        let rows: Vec<Row> = sqlx::query_as(text)
-            .bind(run)
-            .fetch_all(&mut self.0)
-            .await
-            .with_context(|| format!("look for rows of run {run}"))?;
-        let values = rows
-            .into_iter()
-            .map(|(shard, first, second, name, bytes)| Value {
-                place,
-                key: (shard, first, second, name),
-                bytes,
-            });
-        Ok(values.collect())
+        let mut rows = self.rows(place).await?;
+        rows.retain(|row| match &row.key {
+            Key::File(key) if place == Place::Run => key.run_id == run,
+            Key::Simulated(RowKey::Run(_, key)) => key.run_id.as_str() == run,
+            _ => row
+                .bytes
+                .windows(run.len())
+                .any(|part| part == run.as_bytes()),
+        });
+        Ok(rows)
     }
 
     /// Whether the row is there.
     pub(crate) async fn has(&mut self, value: &Value) -> anyhow::Result<bool> {
-        let text = match value.place {
-            Place::Outbox => {
-                "SELECT count(*) FROM outbox WHERE (shard_id, last_task_id, 0, '') = ($1, $2, $3, $4)"
+        let rows = self.rows(value.key.place()).await?;
+        Ok(rows.iter().any(|row| row.key == value.key))
+    }
+
+    async fn rows(&mut self, place: Place) -> anyhow::Result<Vec<Value>> {
+        Ok(match self {
+            Self::File(file) => {
+                let rows = sqlite::rows(file, place).await?.into_iter();
+                rows.map(|(key, bytes)| Value {
+                    key: Key::File(key),
+                    bytes,
+                })
+                .collect()
             }
-            Place::Timer => {
-                "SELECT count(*) FROM timer WHERE (shard_id, fire_at, task_id, '') = ($1, $2, $3, $4)"
+            Self::Simulated(store) => {
+                let rows = store.copy().rows().into_iter();
+                let rows = rows.map(|(key, bytes)| Value {
+                    key: Key::Simulated(key),
+                    bytes: bytes.into(),
+                });
+                rows.filter(|row| row.key.place() == place).collect()
             }
-            Place::Run => {
-                "SELECT count(*) FROM run WHERE (shard_id, 0, 0, run_id) = ($1, $2, $3, $4)"
-            }
-        };
-        let (shard, first, second, name) = &value.key;
-        let found = sqlx::query_as(text)
-            .bind(shard)
-            .bind(first)
-            .bind(second)
-            .bind(name)
-            .fetch_one(&mut self.0);
-        let (found,): (i64,) = found.await.context("look for a row")?;
-        Ok(found > 0)
+        })
     }
 
     /// Makes a value unreadable as a whole.
@@ -120,60 +104,48 @@ impl Tables {
     }
 
     async fn put(&mut self, value: &Value, bytes: &[u8]) -> anyhow::Result<()> {
-        let text = match value.place {
-            Place::Outbox => {
-                "UPDATE outbox SET data = $5 WHERE (shard_id, last_task_id, 0, '') = ($1, $2, $3, $4)"
+        let is_there = match (self, &value.key) {
+            (Self::File(file), Key::File(key)) => sqlite::overwrite(file, key, bytes).await?,
+            (Self::Simulated(store), Key::Simulated(key)) => {
+                store.overwrite(key.clone(), bytes.to_vec().into())
             }
-            Place::Timer => {
-                "UPDATE timer SET data = $5 WHERE (shard_id, fire_at, task_id, '') = ($1, $2, $3, $4)"
-            }
-            Place::Run => {
-                "UPDATE run SET hot = $5 WHERE (shard_id, 0, 0, run_id) = ($1, $2, $3, $4)"
-            }
+            _ => false,
         };
-        let (shard, first, second, name) = &value.key;
-        let query: sqlx::query::Query<'_, sqlx::Sqlite, SqliteArguments> = sqlx::query(text);
-        let changed = query
-            .bind(shard)
-            .bind(first)
-            .bind(second)
-            .bind(name)
-            .bind(bytes)
-            .execute(&mut self.0)
-            .await
-            .context("write over a row")?;
-        anyhow::ensure!(
-            changed.rows_affected() == 1,
-            "there is no such row in {:?}: {:?}",
-            value.place,
-            value.key
-        );
+        anyhow::ensure!(is_there, "there is no such row: {:?}", value.key);
         Ok(())
     }
 
-    /// From now on the file of lists refuses every row of a workflow id that begins so.
-    pub(crate) async fn refuse_lists(&mut self, prefix: &str) -> anyhow::Result<()> {
-        // A trigger takes no parameters; the prefix is the drill's own.
-        let text = format!(
-            "CREATE TRIGGER spoilt BEFORE INSERT ON visibility WHEN NEW.workflow_id LIKE '{prefix}%'
-             BEGIN SELECT RAISE(ABORT, 'the drill refuses this row'); END"
-        );
-        let made = sqlx::raw_sql(sqlx::AssertSqlSafe(text)).execute(&mut self.0);
-        made.await.context("have rows of lists refused")?;
+    /// From now on lists refuse every row of a workflow id that begins so; without a prefix they take all again.
+    pub(crate) async fn refuse_lists(&mut self, prefix: Option<&str>) -> anyhow::Result<()> {
+        match self {
+            Self::File(file) => sqlite::refuse_lists(file, prefix).await?,
+            Self::Simulated(store) => store.refuse_visibility(prefix.map(str::to_owned)),
+        }
         Ok(())
     }
+}
 
-    /// Lists take every row again.
-    pub(crate) async fn accept_lists(&mut self) -> anyhow::Result<()> {
-        let dropped = sqlx::raw_sql("DROP TRIGGER spoilt").execute(&mut self.0);
-        dropped.await.context("have rows of lists accepted")?;
-        Ok(())
+impl Key {
+    fn place(&self) -> Place {
+        match self {
+            Self::File(key) => key.place,
+            Self::Simulated(RowKey::Outbox(..)) => Place::Outbox,
+            Self::Simulated(RowKey::Timer(..)) => Place::Timer,
+            Self::Simulated(RowKey::Run(..)) => Place::Run,
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn file(tables: &mut Tables) -> &mut SqliteConnection {
+        match tables {
+            Tables::File(file) => file,
+            Tables::Simulated(_) => panic!("not a file"),
+        }
+    }
 
     async fn tables() -> (tempfile::TempDir, Tables) {
         let folder = tempfile::tempdir().expect("folder");
@@ -185,7 +157,7 @@ mod tests {
              CREATE TABLE visibility (workflow_id TEXT);
              INSERT INTO outbox VALUES (1, 7, CAST('..run-a......' AS BLOB)), (1, 8, CAST('..run-b..' AS BLOB))",
         );
-        made.execute(&mut tables.0).await.expect("tables");
+        made.execute(file(&mut tables)).await.expect("tables");
         (folder, tables)
     }
 
@@ -207,10 +179,10 @@ mod tests {
     #[tokio::test]
     async fn lists_refuse_the_rows_they_are_told_to() {
         let (_folder, mut tables) = tables().await;
-        tables.refuse_lists("poison-").await.expect("trigger");
+        tables.refuse_lists(Some("poison-")).await.expect("trigger");
         let mut put = async |id: &str| {
             let put = sqlx::query("INSERT INTO visibility VALUES ($1)").bind(id.to_owned());
-            put.execute(&mut tables.0).await.is_ok()
+            put.execute(file(&mut tables)).await.is_ok()
         };
         assert!(put("order-1").await);
         assert!(!put("poison-1").await);

@@ -27,6 +27,7 @@ use crate::{
 
 mod audit;
 mod cluster;
+mod damage;
 mod execution;
 mod history;
 mod namespace;
@@ -34,6 +35,8 @@ mod queue;
 mod shard;
 mod task_queue;
 mod visibility;
+
+pub use damage::RowKey;
 
 /// A store in memory. Clones share the data.
 #[derive(Clone)]
@@ -75,6 +78,8 @@ struct State {
     unlisted: BTreeMap<(NamespaceId, RunId), i64>,
     /// The visibility writes before, which a weak store delivers twice.
     delivered: Vec<VisibilityWrite>,
+    /// Visibility refuses the rows of workflow ids that begin so.
+    refused_prefix: Option<String>,
 }
 
 /// Names a current pointer.
@@ -182,6 +187,7 @@ impl Default for State {
             complete: BTreeSet::new(),
             unlisted: BTreeMap::new(),
             delivered: Vec::new(),
+            refused_prefix: None,
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What a script does with other workflows: it starts children and waits for their end, and signals others.
+//! What a script does with other workflows: it starts children and waits for their end, and signals or cancels others.
 
 use std::time::Duration;
 
@@ -6,6 +6,7 @@ use proto_messages::{
     temporal::api::{
         command::v1::{
             Command, ContinueAsNewWorkflowExecutionCommandAttributes,
+            RequestCancelExternalWorkflowExecutionCommandAttributes,
             SignalExternalWorkflowExecutionCommandAttributes,
             StartChildWorkflowExecutionCommandAttributes, command::Attributes as Of,
         },
@@ -28,9 +29,10 @@ pub(super) struct Others {
     pub(super) children_asked: u32,
     /// Those that did not start are among them: their workflow id was taken.
     pub(super) children_ended: u32,
-    pub(super) signals_asked: u32,
+    /// Signals and requests to cancel.
+    pub(super) requests_asked: u32,
     /// Those whose workflow was not there are among them.
-    pub(super) signals_ended: u32,
+    pub(super) requests_ended: u32,
 }
 
 impl Others {
@@ -48,13 +50,18 @@ impl Others {
                 | Event::ChildWorkflowExecutionTimedOutEventAttributes(_)
                 | Event::ChildWorkflowExecutionTerminatedEventAttributes(_),
             ) => self.children_ended += 1,
-            Some(Event::SignalExternalWorkflowExecutionInitiatedEventAttributes(_)) => {
-                self.signals_asked += 1;
+            Some(
+                Event::SignalExternalWorkflowExecutionInitiatedEventAttributes(_)
+                | Event::RequestCancelExternalWorkflowExecutionInitiatedEventAttributes(_),
+            ) => {
+                self.requests_asked += 1;
             }
             Some(
                 Event::ExternalWorkflowExecutionSignaledEventAttributes(_)
-                | Event::SignalExternalWorkflowExecutionFailedEventAttributes(_),
-            ) => self.signals_ended += 1,
+                | Event::SignalExternalWorkflowExecutionFailedEventAttributes(_)
+                | Event::ExternalWorkflowExecutionCancelRequestedEventAttributes(_)
+                | Event::RequestCancelExternalWorkflowExecutionFailedEventAttributes(_),
+            ) => self.requests_ended += 1,
             _ => {}
         }
     }
@@ -78,8 +85,28 @@ pub(super) fn child(parent: &str, nth: u32, queue: &str, steps: &[Step]) -> Comm
     )
 }
 
-/// Signals a workflow's open run.
-pub(super) fn signal(workflow_id: &str, name: &str) -> Command {
+/// The command of a step that turns to another workflow's open run.
+pub(super) fn request(step: &Step) -> Option<Command> {
+    match step {
+        Step::Signal { workflow, name } => Some(signal(workflow, name)),
+        Step::Cancel(workflow) => Some(cancel(workflow)),
+        _ => None,
+    }
+}
+
+fn cancel(workflow_id: &str) -> Command {
+    command(
+        CommandType::RequestCancelExternalWorkflowExecution,
+        Of::RequestCancelExternalWorkflowExecutionCommandAttributes(
+            RequestCancelExternalWorkflowExecutionCommandAttributes {
+                workflow_id: workflow_id.to_owned(),
+                ..Default::default()
+            },
+        ),
+    )
+}
+
+fn signal(workflow_id: &str, name: &str) -> Command {
     command(
         CommandType::SignalExternalWorkflowExecution,
         Of::SignalExternalWorkflowExecutionCommandAttributes(

@@ -47,9 +47,10 @@ impl Action {
             | Self::ChangeGossipKey { cluster }
             | Self::RotateCertificates { cluster, .. } => vec![cluster],
             Self::ExpectReplication { from, to, .. } => vec![from, to],
-            Self::Run { .. }
-            | Self::Delay { .. }
+            Self::Run { meanwhile, .. } => meanwhile.iter().map(|l| l.cluster.as_str()).collect(),
+            Self::Delay { .. }
             | Self::Heal {}
+            | Self::RotateTokens {}
             | Self::Reconnect { .. }
             | Self::StopStore {}
             | Self::StartStore {}
@@ -96,7 +97,7 @@ impl Action {
     /// The text to show for it.
     pub(crate) fn describe(&self) -> String {
         match self {
-            Self::Run { length } => format!("run for {length}"),
+            Self::Run { length, .. } => format!("run for {length}"),
             Self::Switchover {
                 to,
                 max_pause,
@@ -200,6 +201,7 @@ impl Action {
                 Some(more) => format!("delay the links by {by} and up to {more} more"),
                 None => format!("delay the links by {by}"),
             },
+            Self::RotateTokens {} => "new tokens, signed by a new key".to_owned(),
             Self::Heal {} => "heal the links".to_owned(),
             Self::Reconnect { times: 1, .. } => "break connections once".to_owned(),
             Self::Reconnect { times, .. } => format!("break connections {times} times"),

@@ -18,6 +18,7 @@ use crate::{
 impl VisibilityStore for MemoryStore {
     async fn visibility_write(&self, writes: Vec<VisibilityWrite>) -> Result<(), StoreError> {
         let mut state = self.state();
+        state.check_visibility(&writes)?;
         if self.capabilities != Capabilities::WEAKEST {
             writes.into_iter().for_each(|write| state.deliver(write));
             return Ok(());

@@ -1,0 +1,43 @@
+//! One writer per namespace and failover version: the cluster that the version belongs to.
+
+use proto_ids::FailoverVersion;
+
+use super::Stored;
+
+/// A cluster stores an event before it sends it. So an event that the owner of its version lacks was written by another
+/// cluster, unless the owner lost its disk or deleted the run.
+pub(super) fn one_per_version(all: &[Stored<'_>]) -> Vec<String> {
+    let owner_of = |version: FailoverVersion| {
+        let mut all = all.iter();
+        all.find(|s| version.get() % s.cluster.version_increment == s.cluster.initial_version)
+    };
+    let mut faults = Vec::new();
+    for stored in all {
+        let (here, namespace) = (stored.cluster.name, &stored.namespace);
+        if let Some(owner) = owner_of(namespace.failover_version)
+            && owner.cluster.name != namespace.active_cluster.as_str()
+        {
+            faults.push(format!(
+                "{here}: {} is active with version {}, which belongs to {}",
+                namespace.active_cluster, namespace.failover_version, owner.cluster.name
+            ));
+        }
+        for run in stored.runs() {
+            let branches = run.versions.histories.iter();
+            for item in branches.flat_map(|branch| &branch.items) {
+                if let Some(owner) = owner_of(item.version)
+                    && owner.cluster.name != here
+                    && !owner.cluster.is_incomplete
+                    && owner.run(&run.key).is_some()
+                    && !owner.has(&run.key, item.event_id, item.version)
+                {
+                    faults.push(format!(
+                        "{here}: {}: event {} has version {}, and {} did not write it",
+                        run.key, item.event_id, item.version, owner.cluster.name
+                    ));
+                }
+            }
+        }
+    }
+    faults
+}

@@ -1,0 +1,177 @@
+//! The end of a drill: open workflows get what they wait for, and all sides are read until they hold the same.
+
+use std::time::Duration;
+
+use anyhow::Context;
+use scenarios_load::client::Whose;
+
+use super::{Course, WIND_DOWN, measure, millis};
+use crate::{
+    check::{self, Case, is_open, within},
+    fault::troubles::Trouble,
+    oracle::Op,
+    reading::{self, Convergence},
+    workload::{FINISH, Side},
+    world::{self, World},
+};
+
+/// How long open workflows may take before they are given what they may lack.
+const SETTLE: Duration = Duration::from_secs(15);
+
+/// How often more workflows may come of those that have ended.
+const GENERATIONS_MAX: usize = 10;
+
+impl Course<'_> {
+    /// Gives open workflows what they wait for, waits until all have ended and both sides are equal.
+    pub(super) async fn settle(&mut self, world: &World) -> anyhow::Result<Case> {
+        self.progress.say("waiting until both sides hold the same");
+        let active = self.active_side(world).await?;
+        let mut read = reading::converge(&self.sides, &self.oracle.calls(), self.drill).await;
+        let first_took = read.took;
+        // A run that has ended may have led to others, which have to end, too.
+        for _ in 0..GENERATIONS_MAX {
+            let (open, stuck) = self.finish_open(&read, &active).await;
+            if open == 0 {
+                break;
+            }
+            read = reading::converge(&self.sides, &self.oracle.calls(), self.drill).await;
+            if stuck > 0 {
+                break;
+            }
+        }
+        self.judgements.extend(within(
+            "both sides become equal in time",
+            first_took
+                .and(read.took)
+                .map(|_| millis(first_took.unwrap_or_default())),
+            Some(self.drill.limits.converge),
+        ));
+        if read.took.is_none() {
+            self.progress
+                .say(&format!("{} runs are still not equal", read.unequal));
+        }
+        self.faults.converge_ms = first_took.map(millis);
+        let mut case = Case {
+            begun_unix_ms: self.timeline.clock().begun_unix_ms(),
+            calls: self.oracle.calls(),
+            clusters: read.clusters,
+            active,
+            loss: self.drill.limits.loss,
+            may_vanish: self.drill.outlives_retention(),
+            clocks_differ_ms: self.troubles.iter().map(Trouble::clock_error_ms).sum(),
+            losing: Vec::new(),
+            unread: Vec::new(),
+            met_again_ms: self.faults.met_again_ms(&self.timeline.entries()),
+        };
+        self.read_losing_branches(&mut case).await;
+        for side in &self.sides {
+            let read = case.clusters.iter_mut();
+            for read in read.filter(|read| read.cluster == side.cluster) {
+                reading::pending(side, read).await;
+            }
+        }
+        Ok(case)
+    }
+
+    /// Reads, on every side, the losing branches of runs that lack an acknowledged write.
+    async fn read_losing_branches(&self, case: &mut Case) {
+        let Some(surviving) = case.surviving() else {
+            return;
+        };
+        let runs = check::runs_of_lost(&case.calls, surviving, &case.clusters);
+        for side in &self.sides {
+            let (read, unread) = reading::losing_branches(side, &runs).await;
+            case.losing.extend(read);
+            case.unread.extend(unread);
+        }
+    }
+
+    /// The active cluster by the newest record any cluster has. From here on only those count in which the namespace
+    /// lives by its word.
+    async fn active_side(&mut self, world: &World) -> anyhow::Result<String> {
+        let mut newest = None;
+        for cluster in &world.clusters {
+            let described = match world::describe(&cluster.connections()).await {
+                Err(status) if status.code() == tonic::Code::NotFound => continue,
+                described => described,
+            };
+            let described =
+                described.with_context(|| format!("ask {} who is active", cluster.name))?;
+            let named = described
+                .replication_config
+                .unwrap_or_default()
+                .active_cluster_name;
+            // A namespace of one cluster may name nobody.
+            let named = match named.is_empty() {
+                true => cluster.name.clone(),
+                false => named,
+            };
+            newest = newest.max(Some((described.failover_version, named)));
+        }
+        let (_, active) = newest.context("a drill has a namespace")?;
+        let described = world::describe(&world.cluster(&active)?.connections()).await?;
+        let homes = described.replication_config.unwrap_or_default().clusters;
+        self.sides.retain(|side| {
+            side.cluster == active || homes.iter().any(|home| home.cluster_name == side.cluster)
+        });
+        Ok(active)
+    }
+
+    /// Signals what is still open: an order may have lost its signal with the side that took it, which
+    /// is accounted for elsewhere and must not look like a stuck workflow. How many there were, and how many did not end.
+    async fn finish_open(&self, read: &Convergence, active: &str) -> (usize, usize) {
+        let Some(side) = self.sides.iter().find(|s| s.cluster == active) else {
+            return (0, 0);
+        };
+        let Some(held) = read.clusters.iter().find(|c| c.cluster == active) else {
+            return (0, 0);
+        };
+        let open: Vec<_> = held
+            .runs
+            .iter()
+            .filter(|(_, events)| is_open(events))
+            .collect();
+        if open.is_empty() {
+            return (0, 0);
+        }
+        self.progress.say(&format!(
+            "{} workflows are still open; waiting for them",
+            open.len()
+        ));
+        let ended_within = |patience: Duration| {
+            let ends = open.iter().map(move |((id, run), _)| {
+                let end = side.client.closing_event(id, run, Whose::Any);
+                tokio::time::timeout(patience, end)
+            });
+            futures::future::join_all(ends)
+        };
+        let closed = |end: &Result<Result<_, _>, _>| end.as_ref().is_ok_and(Result::is_ok);
+        // Most only need time; what is open after that may wait for a signal that is lost.
+        let ended = ended_within(SETTLE).await;
+        for ((key, events), _) in open.iter().zip(&ended).filter(|(_, end)| !closed(end)) {
+            if !measure::has_signal(events, FINISH) {
+                self.send_finish(side, &key.0).await;
+            }
+        }
+        let ended = ended_within(WIND_DOWN).await;
+        let stuck = ended.iter().filter(|end| !closed(end)).count();
+        if stuck > 0 {
+            self.progress.say(&format!("{stuck} workflows do not end"));
+        }
+        (open.len(), stuck)
+    }
+
+    async fn send_finish(&self, side: &Side, id: &str) {
+        let begun = tokio::time::Instant::now();
+        let outcome = side
+            .client
+            .signal(id, FINISH, &format!("{id}/{FINISH}"))
+            .await;
+        let op = Op::Signal {
+            name: FINISH.to_owned(),
+        };
+        let known = outcome.as_ref().copied();
+        self.oracle
+            .record(&side.cluster, op, id, "", begun.elapsed(), known);
+    }
+}
