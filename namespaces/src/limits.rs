@@ -55,6 +55,27 @@ pub static PROBLEMS_TO_REPORT: Key<usize> = Key::new(
     "Workflow tasks of one run that end badly in a row before the search attribute TemporalReportedProblems tells of it; 0 never tells.",
 );
 
+/// Eager start.
+pub static EAGER_START: Key<bool> = Key::new(
+    "system.enableEagerWorkflowStart",
+    true,
+    "Whether a start may carry back the first workflow task.",
+);
+
+/// Completions of workflow tasks in pages.
+pub static COMPLETION_PAGES: Key<bool> = Key::new(
+    "history.enableWorkflowTaskCompletionPagination",
+    false,
+    "Whether a worker may send the commands of one workflow task in several requests.",
+);
+
+/// Bytes of the pages of one completion.
+pub static COMPLETION_SIZE: Key<usize> = Key::new(
+    "history.workflowTaskCompletionBufferSizeLimit",
+    40 << 20,
+    "Bytes of the pages of one workflow task's completion at which its run is terminated; 0 means no limit.",
+);
+
 /// All of them.
 pub static SETTINGS: &[&dyn AnyKey] = &[
     &ID_LENGTH,
@@ -65,4 +86,7 @@ pub static SETTINGS: &[&dyn AnyKey] = &[
     &SEARCH_ATTRIBUTES_SIZE,
     &CALLBACKS,
     &PROBLEMS_TO_REPORT,
+    &EAGER_START,
+    &COMPLETION_PAGES,
+    &COMPLETION_SIZE,
 ];

@@ -10,7 +10,7 @@ use cluster_audit::{AuditLog, Begun};
 use cluster_runtime::Env;
 use proto_ids::{ClusterName, NamespaceId, NamespaceName, Timestamp};
 use proto_messages::temporal::{
-    api::workflowservice::v1::UpdateTaskQueueConfigRequest,
+    api::{rules::v1::WorkflowRule, workflowservice::v1::UpdateTaskQueueConfigRequest},
     server::api::replication::v1::NamespaceTaskAttributes,
 };
 use schema_store::{
@@ -77,6 +77,8 @@ enum Request<'a> {
     Delete(&'a NamespaceId, Duration),
     Wiped(&'a NamespaceId),
     TaskQueue(&'a UpdateTaskQueueConfigRequest, usize),
+    CreateRule(&'a NamespaceName, &'a WorkflowRule, usize),
+    DeleteRule(&'a NamespaceName, &'a str),
     Merge(Option<&'a ClusterName>, &'a NamespaceTaskAttributes),
 }
 
@@ -163,6 +165,26 @@ impl Manager {
         let request = Request::TaskQueue(wanted, overrides_max);
         let changed = self.write(&request).await?;
         changed.namespace(&wanted.namespace.as_str().into())
+    }
+
+    /// Adds a workflow rule to a namespace, which may have so many.
+    pub async fn create_workflow_rule(
+        &self,
+        name: &NamespaceName,
+        rule: &WorkflowRule,
+        rules_max: usize,
+    ) -> Result<Arc<Namespace>, Refusal> {
+        let request = Request::CreateRule(name, rule, rules_max);
+        self.write(&request).await?.namespace(name)
+    }
+
+    /// Takes a workflow rule away.
+    pub async fn delete_workflow_rule(
+        &self,
+        name: &NamespaceName,
+        id: &str,
+    ) -> Result<(), Refusal> {
+        self.write(&Request::DeleteRule(name, id)).await.map(drop)
     }
 
     /// Notes that nothing but the record of a deleted namespace is left.
@@ -332,6 +354,14 @@ impl Manager {
             Request::TaskQueue(wanted, most) => {
                 let before = self.stored(&wanted.namespace.as_str().into()).await?;
                 rules::configure_task_queue(&before, wanted, *most, stamp).map(Write::Update)
+            }
+            Request::CreateRule(name, rule, most) => {
+                let before = self.stored(name).await?;
+                rules::create_workflow_rule(&before, rule, *most, stamp).map(Write::Update)
+            }
+            Request::DeleteRule(name, id) => {
+                let before = self.stored(name).await?;
+                rules::delete_workflow_rule(&before, id, stamp).map(Write::Update)
             }
             Request::Wiped(id) => {
                 let before = self.get_by_id(id).await?;

@@ -6,6 +6,7 @@ use parking_lot::Mutex;
 use proto_ids::{ClusterName, Timestamp};
 use proto_messages::{
     Wire,
+    meridian::record::v1::{ConfiguredTaskQueues, WorkflowRules},
     temporal::{
         api::{
             enums::v1::ReplicationState,
@@ -100,7 +101,8 @@ pub(crate) fn attributes(
         config_version: namespace.config_version,
         failover_version: namespace.failover_version.get(),
         failover_history: namespace.failover_statuses(),
-        task_queues: Some(task_queue::to_message(&namespace.task_queues)),
+        task_queues: Some(namespace.task_queues_message()),
+        workflow_rules: Some(namespace.workflow_rules_message()),
     }
 }
 
@@ -134,6 +136,17 @@ fn cluster_configs(namespace: &Namespace) -> Vec<ClusterReplicationConfig> {
 }
 
 impl Namespace {
+    /// The configuration of its task queues, for other clusters.
+    pub fn task_queues_message(&self) -> ConfiguredTaskQueues {
+        task_queue::to_message(&self.task_queues)
+    }
+
+    /// Its workflow rules, for other clusters.
+    pub fn workflow_rules_message(&self) -> WorkflowRules {
+        let rules = self.workflow_rules.clone();
+        WorkflowRules { rules }
+    }
+
     /// Its clusters, in the form of the public API.
     pub fn replication_config(&self) -> NamespaceReplicationConfig {
         let state = match (self.is_global, self.handover) {

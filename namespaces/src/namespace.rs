@@ -9,7 +9,8 @@ use proto_ids::{ClusterName, FailoverVersion, NamespaceId, NamespaceName, Timest
 use proto_messages::{
     attributes::Aliases,
     temporal::api::{
-        enums::v1::NamespaceState, namespace::v1::BadBinaryInfo, taskqueue::v1::TaskQueueConfig,
+        enums::v1::NamespaceState, namespace::v1::BadBinaryInfo, rules::v1::WorkflowRule,
+        taskqueue::v1::TaskQueueConfig,
     },
 };
 
@@ -60,6 +61,8 @@ pub struct Namespace {
     pub failover_history: Vec<(Timestamp, FailoverVersion)>,
     /// The configuration of its task queues, of those that have one.
     pub task_queues: TaskQueueConfigs,
+    /// Its workflow rules, oldest first.
+    pub workflow_rules: Vec<WorkflowRule>,
     /// Set when an operator deleted it: everything that it holds has to go, and then the record itself.
     pub deletion: Option<Deletion>,
 }
@@ -103,6 +106,12 @@ impl Namespace {
             return None;
         }
         self.task_queues.get(&(name.to_owned(), kind))
+    }
+
+    /// The workflow rule with this id.
+    pub fn workflow_rule(&self, id: &str) -> Option<&WorkflowRule> {
+        let mut rules = self.workflow_rules.iter();
+        rules.find(|rule| rule.spec.as_ref().is_some_and(|spec| spec.id == id))
     }
 
     /// Whether other clusters have a copy.

@@ -6,7 +6,10 @@ use prost::Message;
 use proto_ids::{ClusterName, FailoverVersion, Timestamp};
 use proto_messages::{
     meridian::record::v1::ConfiguredTaskQueues,
-    temporal::api::namespace::v1::{BadBinaries, NamespaceConfig, NamespaceInfo},
+    temporal::api::{
+        namespace::v1::{BadBinaries, NamespaceConfig, NamespaceInfo},
+        rules::v1::WorkflowRule,
+    },
     time,
 };
 use schema_store::namespace::NamespaceRecord;
@@ -54,6 +57,8 @@ struct Row {
     deletion: Option<DeletionRow>,
     #[prost(message, optional, tag = "13")]
     task_queues: Option<ConfiguredTaskQueues>,
+    #[prost(message, repeated, tag = "14")]
+    workflow_rules: Vec<WorkflowRule>,
 }
 
 /// Times in nanoseconds since the epoch.
@@ -143,6 +148,7 @@ impl Namespace {
             handover_until: self.handover_until.nanos(),
             task_queues: (!self.task_queues.is_empty())
                 .then(|| task_queue::to_message(&self.task_queues)),
+            workflow_rules: self.workflow_rules.clone(),
             deletion: self.deletion.map(|deletion| DeletionRow {
                 since: deletion.since.nanos(),
                 delay: Some(time::duration_to_proto(deletion.delay)),
@@ -182,6 +188,7 @@ impl Namespace {
             handover: row.handover,
             handover_until: Timestamp::from_nanos(row.handover_until),
             task_queues: task_queue::from_message(row.task_queues.unwrap_or_default()),
+            workflow_rules: row.workflow_rules,
             deletion: row.deletion.map(|deletion| Deletion {
                 since: Timestamp::from_nanos(deletion.since),
                 delay: time::duration_from_proto(deletion.delay.as_ref()),
@@ -241,6 +248,7 @@ mod tests {
             handover_until: Timestamp::from_millis(5),
             failover_history: vec![(Timestamp::from_millis(1_234), FailoverVersion::new(102))],
             task_queues: [(("q".to_owned(), 2), Default::default())].into(),
+            workflow_rules: vec![WorkflowRule::default()],
             deletion: Some(Deletion {
                 since: Timestamp::from_millis(6),
                 delay: Duration::from_secs(60),

@@ -13,6 +13,7 @@ mod replicas;
 pub(crate) mod task_queue;
 mod update;
 mod version;
+mod workflow_rule;
 
 pub use attributes::{add_search_attributes, remove_search_attributes};
 pub use change::{Change, Stamp};
@@ -26,6 +27,9 @@ pub use register::{Registration, register};
 pub use task_queue::configure_task_queue;
 pub use update::{ALLOCATED, HANDOVER_MAX, ReplicationChange, Update, deprecate, update};
 pub use version::{VERSION_MAX, next_version, same_cluster};
+pub use workflow_rule::{
+    RuleCondition, RuleField, create_workflow_rule, delete_workflow_rule, no_such_workflow_rule,
+};
 
 #[cfg(test)]
 mod samples;

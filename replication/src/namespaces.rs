@@ -410,6 +410,7 @@ fn attributes(id: &NamespaceId, answer: GetNamespaceResponse) -> NamespaceTaskAt
         config_version: answer.config_version,
         failover_version: answer.failover_version,
         failover_history: answer.failover_history,
-        ..Default::default()
+        task_queues: answer.task_queues,
+        workflow_rules: answer.workflow_rules,
     }
 }

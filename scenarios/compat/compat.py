@@ -11,6 +11,8 @@ import servers
 from servers import CACHE
 
 ATTRIBUTES = {"Word": "KEYWORD", "Number": "INT", "Tags": "KEYWORD_LIST"}
+# What is off by default on both servers, and has cases.
+SWITCHES = ["frontend.workflowRulesAPIsEnabled", "history.enableWorkflowTaskCompletionPagination"]
 
 
 async def record(address: str, only: str) -> dict:
@@ -64,8 +66,11 @@ async def record(address: str, only: str) -> dict:
 def commands() -> tuple[list[str], list[str]]:
     """How Temporal Server and Meridian are started, but for their ports."""
     settings = ["system.forceSearchAttributesCacheRefreshOnRead=true", "frontend.namespaceRPS.visibility=1000"]
+    settings += [f"{switch}=true" for switch in SWITCHES]
     theirs = [servers.temporal_server(), *(part for setting in settings for part in ["-set", setting])]
-    return theirs, [servers.meridian(), "up", "--clusters", "1", "--ephemeral"]
+    ours = CACHE / "settings.yaml"
+    ours.write_text(json.dumps({switch: [{"value": True}] for switch in SWITCHES}))
+    return theirs, [servers.meridian(), "up", "--clusters", "1", "--ephemeral", "--settings", str(ours)]
 
 
 def served(name: str, command: list[str], port: int, only: str) -> Path:

@@ -195,7 +195,14 @@ impl<'a> Check<'a> {
         what: &str,
         pending: usize,
     ) -> Result<(), CommandError> {
-        let limit = self.ctx.limits.pending_limit;
+        use WorkflowTaskFailedCause as Cause;
+        let limits = self.ctx.limits;
+        let limit = match cause {
+            Cause::PendingChildWorkflowsLimitExceeded => limits.pending_children_limit,
+            Cause::PendingSignalsLimitExceeded => limits.pending_signals_limit,
+            Cause::PendingRequestCancelLimitExceeded => limits.pending_cancels_limit,
+            _ => limits.pending_activities_limit,
+        };
         if pending < limit {
             return Ok(());
         }

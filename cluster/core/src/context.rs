@@ -6,6 +6,8 @@ use std::time::Duration;
 use proto_ids::{FailoverVersion, Timestamp};
 use proto_messages::attributes::Aliases;
 
+use crate::component::activity::Rule;
+
 /// The context of one decision.
 #[derive(Clone, Copy, Debug)]
 pub struct DecisionContext<'a> {
@@ -80,8 +82,16 @@ pub struct Limits {
     pub history_size_error: i64,
     /// History bytes at which continue-as-new is suggested (4 MiB).
     pub history_size_suggest_continue_as_new: i64,
-    /// Pending activities, children, external signals and external cancels of one run (2,000 each).
-    pub pending_limit: usize,
+    /// Bytes of mutable state at which the run is terminated (8 MiB).
+    pub mutable_state_size_error: usize,
+    /// Pending activities of one run (2,000).
+    pub pending_activities_limit: usize,
+    /// Pending children of one run (2,000).
+    pub pending_children_limit: usize,
+    /// Pending signals of one run to others (2,000).
+    pub pending_signals_limit: usize,
+    /// Pending requests of one run to cancel others (2,000).
+    pub pending_cancels_limit: usize,
     /// Signals one run may receive (10,000).
     pub signals_limit: i64,
     /// Updates of one run that its worker has not answered or completed (10).
@@ -131,6 +141,8 @@ pub struct Limits {
     pub workflow_task_heartbeat_timeout: Duration,
     /// The names of the namespace's custom search attributes: commands have names, events the fields behind them.
     pub search_attribute_aliases: Aliases,
+    /// The namespace's workflow rules.
+    pub workflow_rules: Vec<Rule>,
     /// Whether the namespace replicates to other clusters: replication tasks are derived only then.
     pub replicated: bool,
 }
@@ -170,7 +182,11 @@ impl Default for Limits {
             history_count_suggest_continue_as_new: 4_096,
             history_size_error: 50 << 20,
             history_size_suggest_continue_as_new: 4 << 20,
-            pending_limit: 2_000,
+            mutable_state_size_error: 8 << 20,
+            pending_activities_limit: 2_000,
+            pending_children_limit: 2_000,
+            pending_signals_limit: 2_000,
+            pending_cancels_limit: 2_000,
             signals_limit: 10_000,
             updates_in_flight_limit: 10,
             updates_in_flight_size_limit: 20 << 20,
@@ -195,6 +211,7 @@ impl Default for Limits {
             eager_activities: false,
             workflow_task_heartbeat_timeout: Duration::from_secs(1_800),
             search_attribute_aliases: Aliases::default(),
+            workflow_rules: Vec::new(),
             replicated: false,
         }
     }

@@ -1,5 +1,6 @@
 //! Limits of a run, with the texts clients compare.
 
+use prost::Message;
 use proto_messages::temporal::api::{
     enums::v1::SuggestContinueAsNewReason,
     failure::v1::{Failure, ServerFailureInfo, failure::FailureInfo},
@@ -16,6 +17,10 @@ pub const RESETTER: &str = "history-resetter";
 
 const COUNT: &str = "Workflow history count exceeds limit.";
 const SIZE: &str = "Workflow history size exceeds limit.";
+const STATE_SIZE: &str = "Workflow mutable state size exceeds limit.";
+
+/// What a pending item counts for beside its payloads; less than in Temporal, so that no run ends here that lives there.
+const ITEM_BYTES: usize = 64;
 
 impl MutableState {
     /// Refuses to grow a history that is at its limit; the caller terminates the run.
@@ -32,6 +37,26 @@ impl MutableState {
             text.to_owned(),
             true,
         ))))
+    }
+
+    /// Refuses to grow a state that is over its limit; the caller terminates the run. Inputs are not counted, as Temporal has
+    /// them in history alone.
+    pub(crate) fn check_size(&self, limits: &Limits) -> Result<(), Refusal> {
+        fn bytes<M: Message>(part: &Option<M>) -> usize {
+            part.as_ref().map_or(0, M::encoded_len)
+        }
+        let items = self.activities.len() + self.timers.len() + self.children.len();
+        let attempts = self.activities.values();
+        let attempts = attempts.map(|a| bytes(&a.heartbeat_details) + bytes(&a.last_failure));
+        let buffered = self.buffered.iter().map(Message::encoded_len);
+        let size = items * ITEM_BYTES
+            + attempts.chain(buffered).sum::<usize>()
+            + bytes(&self.execution_info.memo);
+        if size <= limits.mutable_state_size_error {
+            return Ok(());
+        }
+        let failure = server_failure(STATE_SIZE.to_owned(), true);
+        Err(Refusal::HistoryLimitExceeded(Box::new(failure)))
     }
 
     /// Why the worker should continue the run as new, if it should.

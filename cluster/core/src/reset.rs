@@ -35,8 +35,6 @@ pub struct Reset {
     pub identity: String,
     /// Kinds of events that are not reapplied.
     pub exclude: Vec<ResetReapplyExcludeType>,
-    /// Re-apply nothing at all.
-    pub reapply_nothing: bool,
 }
 
 impl MutableState {
@@ -72,14 +70,12 @@ impl MutableState {
         activity::fail_started(&mut decision, |details| {
             reset_failure(&reset.reason, details)
         })?;
-        if !reset.reapply_nothing {
-            let buffered = base.buffered.iter().cloned();
-            // Children are named by event ids, which mean something else in the runs that follow.
-            let mut in_base = true;
-            for event in later.into_iter().chain(buffered) {
-                in_base &= event.event_id != 1;
-                reapply(&mut decision, event, in_base, &reset.exclude)?;
-            }
+        let buffered = base.buffered.iter().cloned();
+        // Children are named by event ids, which mean something else in the runs that follow.
+        let mut in_base = true;
+        for event in later.into_iter().chain(buffered) {
+            in_base &= event.event_id != 1;
+            reapply(&mut decision, event, in_base, &reset.exclude)?;
         }
         decision.add_workflow_task_scheduled_event()?;
         let transition = decision.finish();

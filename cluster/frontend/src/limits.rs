@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use cluster_runtime::{AnyKey, Key, Settings};
 pub(crate) use namespaces::limits::{
-    BLOB_SIZE, CALLBACKS, ID_LENGTH, MEMO_SIZE, PROBLEMS_TO_REPORT, SEARCH_ATTRIBUTE_SIZE,
-    SEARCH_ATTRIBUTES, SEARCH_ATTRIBUTES_SIZE,
+    BLOB_SIZE, CALLBACKS, COMPLETION_PAGES, COMPLETION_SIZE, EAGER_START, ID_LENGTH, MEMO_SIZE,
+    PROBLEMS_TO_REPORT, SEARCH_ATTRIBUTE_SIZE, SEARCH_ATTRIBUTES, SEARCH_ATTRIBUTES_SIZE,
 };
 
 use crate::callback_address::CallbackAddress;
@@ -59,6 +59,16 @@ pub(crate) static WORKFLOW_PAUSE: Key<bool> = Key::new(
     false,
     "Whether workflows may be paused. Those that are can be unpaused in any case.",
 );
+pub(crate) static RULES_API: Key<bool> = Key::new(
+    "frontend.workflowRulesAPIsEnabled",
+    false,
+    "Whether workflow rules can be created, described, listed and deleted.",
+);
+pub(crate) static RULES: Key<usize> = Key::new(
+    "frontend.maxWorkflowRulesPerNamespace",
+    10,
+    "Workflow rules of one namespace.",
+);
 pub(crate) static WORKER_HEARTBEATS: Key<bool> = Key::new(
     "frontend.WorkerHeartbeatsEnabled",
     true,
@@ -102,6 +112,8 @@ pub(crate) static KEYS: &[&dyn AnyKey] = &[
     &HISTORY_PAGE,
     &OPEN_ERRORS,
     &WORKFLOW_PAUSE,
+    &RULES_API,
+    &RULES,
     &WORKER_HEARTBEATS,
     &BATCH_API,
     &BATCHES,

@@ -41,6 +41,7 @@ mod task_queue;
 mod terminate;
 mod update;
 mod workers;
+mod workflow_rules;
 
 #[cfg(test)]
 pub(crate) use start::check as check_start;

@@ -16,6 +16,7 @@ use namespaces::{Clusters, Namespace, Registry};
 
 use crate::{
     change,
+    completion_pages::CompletionPages,
     error::{self, HistoryError},
     message_waiters::MessageWaiters,
     metrics::Meters,
@@ -56,6 +57,8 @@ pub struct Engine {
     pub queries: QueryRegistry,
     /// Callers that wait for a worker's answer to a message.
     pub message_waiters: MessageWaiters,
+    /// Completions of workflow tasks that wait for their last page.
+    pub completion_pages: CompletionPages,
     /// Metrics.
     pub meters: Meters,
 }
@@ -67,6 +70,7 @@ impl Engine {
             meters: Meters::new(&deps.metrics),
             queries: QueryRegistry::default(),
             message_waiters: MessageWaiters::default(),
+            completion_pages: CompletionPages::default(),
             deps,
         })
     }

@@ -9,6 +9,7 @@
 
 mod api;
 mod change;
+mod completion_pages;
 mod engine;
 mod error;
 mod events;

@@ -25,11 +25,18 @@ pub static QUERY_TIMEOUT: Key<Duration> = Key::new(
     "How long a query waits for a worker when the caller sets no deadline.",
 );
 
-/// Eager start.
-pub static EAGER_START: Key<bool> = Key::new(
-    "system.enableEagerWorkflowStart",
-    true,
-    "Whether a start may carry back the first workflow task.",
+/// Memory for completions in pages.
+pub static PAGES_SIZE: Key<usize> = Key::new(
+    "history.workflowTaskCompletionBufferTotalSizeLimit",
+    1 << 30,
+    "Bytes of the pages of all unfinished completions of workflow tasks on a host; 0 means no limit.",
+);
+
+/// One namespace's part of it.
+pub static PAGES_SHARE: Key<f64> = Key::new(
+    "history.workflowTaskCompletionBufferNamespaceRatio",
+    0.5,
+    "The part of history.workflowTaskCompletionBufferTotalSizeLimit that one namespace may take.",
 );
 
 /// Starts by schedules.
@@ -95,7 +102,8 @@ pub static SETTINGS: &[&dyn AnyKey] = &[
     &LONG_POLL,
     &BUFFERED_QUERIES,
     &QUERY_TIMEOUT,
-    &EAGER_START,
+    &PAGES_SIZE,
+    &PAGES_SHARE,
     &SCHEDULED_STARTS,
     &BATCH_RATE,
     &BATCH_CONCURRENCY,

@@ -66,6 +66,9 @@ pub struct UpArgs {
     /// Serve Prometheus metrics, the first cluster on this port, the next ones above it.
     #[arg(long)]
     pub metrics_port: Option<u16>,
+    /// A file of live settings for all clusters, in the form of Temporal's dynamic configuration.
+    #[arg(long, value_name = "FILE")]
+    pub settings: Option<PathBuf>,
     /// Log filter, such as `info` or `debug`; warnings only by default.
     #[arg(long, env = "RUST_LOG", default_value = "warn")]
     pub log: String,

@@ -44,6 +44,7 @@ mod shard;
 pub mod stored;
 mod transact;
 mod txn;
+mod workflow_rules;
 
 pub use cluster_shard_state::{
     AckRefused, ChangedRuns, ExecutionMode, HistoryBatch, Outcome, QueuedTask, Reader, RunProgress,

@@ -10,6 +10,8 @@ use parking_lot::Mutex;
 use proto_ids::{NamespaceId, maps::HashMap};
 use tokio::sync::watch;
 
+use crate::workflow_rules;
+
 macro_rules! keys {
     ($($key:ident: $t:ty = $name:literal, $default:expr, $doc:literal;)*) => {
         $(static $key: Key<$t> = Key::new($name, $default, $doc);)*
@@ -24,7 +26,13 @@ keys! {
     COUNT_SUGGEST: i64 = "limit.historyCount.suggestContinueAsNew", 4_096, "Events at which continue-as-new is suggested.";
     SIZE_ERROR: i64 = "limit.historySize.error", 50 << 20, "History bytes at which a run is terminated.";
     SIZE_SUGGEST: i64 = "limit.historySize.suggestContinueAsNew", 4 << 20, "History bytes at which continue-as-new is suggested.";
-    PENDING: usize = "limit.numPendingActivities.error", 2_000, "Pending activities, children, signals and cancels of one run.";
+    STATE_SIZE: usize = "limit.mutableStateSize.error", 8 << 20, "Bytes of heartbeat details, buffered events and other state at which a run is terminated.";
+    ACTIVITIES: usize = "limit.numPendingActivities.error", 2_000, "Pending activities of one run.";
+    CHILDREN: usize = "limit.numPendingChildExecutions.error", 2_000, "Pending children of one run.";
+    SIGNALS_SENT: usize = "limit.numPendingSignals.error", 2_000, "Pending signals of one run to others.";
+    CANCELS: usize = "limit.numPendingCancelRequests.error", 2_000, "Pending requests of one run to cancel others.";
+    FAILURE_SIZE: usize = "limit.mutableStateActivityFailureSize.error", 4 << 10, "Bytes of the failure that is kept while an activity is tried again.";
+    BUFFERED_SIZE: usize = "history.maximumBufferedEventsSizeInBytes", 2 << 20, "Bytes of the buffered events of one run.";
     SIGNALS: i64 = "history.maximumSignalsPerExecution", 10_000, "Signals one run may receive.";
     BUFFERED: usize = "history.maximumBufferedEventsBatch", 100, "Buffered events of one run.";
     UPDATES: usize = "history.maxTotalUpdates", 2_000, "Updates of one run; continue-as-new is suggested at nine tenths of them.";
@@ -97,7 +105,13 @@ impl NamespaceLimits {
             history_count_suggest_continue_as_new: s.get_for_namespace(&COUNT_SUGGEST, name),
             history_size_error: s.get_for_namespace(&SIZE_ERROR, name),
             history_size_suggest_continue_as_new: s.get_for_namespace(&SIZE_SUGGEST, name),
-            pending_limit: s.get_for_namespace(&PENDING, name),
+            mutable_state_size_error: s.get_for_namespace(&STATE_SIZE, name),
+            pending_activities_limit: s.get_for_namespace(&ACTIVITIES, name),
+            pending_children_limit: s.get_for_namespace(&CHILDREN, name),
+            pending_signals_limit: s.get_for_namespace(&SIGNALS_SENT, name),
+            pending_cancels_limit: s.get_for_namespace(&CANCELS, name),
+            activity_failure_size_error: s.get_for_namespace(&FAILURE_SIZE, name),
+            buffered_events_size_limit: s.get_for_namespace(&BUFFERED_SIZE, name),
             signals_limit: s.get_for_namespace(&SIGNALS, name),
             buffered_events_limit: s.get_for_namespace(&BUFFERED, name),
             callbacks_limit: s.get_for_namespace(&limits::CALLBACKS, name),
@@ -119,6 +133,7 @@ impl NamespaceLimits {
             continue_as_new_min_interval: s.get_for_namespace(&MIN_INTERVAL, name),
             eager_activities: s.get_for_namespace(&EAGER, name),
             search_attribute_aliases: namespace.custom_search_attribute_aliases.clone(),
+            workflow_rules: workflow_rules::of(namespace),
             replicated: namespace.is_replicated(),
             ..Limits::default()
         }

@@ -197,6 +197,9 @@ impl<'a> Message<'a> {
         if let Some(queues) = &self.task.task_queues {
             namespace.task_queues = task_queue::from_message(queues.clone());
         }
+        if let Some(told) = &self.task.workflow_rules {
+            namespace.workflow_rules = told.rules.clone();
+        }
         namespace.config_version = self.task.config_version;
         namespace.is_global = true;
     }

@@ -68,7 +68,7 @@ pub(crate) const RPCS: &[Rpc] = &[
     served("ListOpenWorkflowExecutions",                   LIST),
     served("ListClosedWorkflowExecutions",                 LIST),
     served("CountWorkflowExecutions",                      LIST),
-    later ("ListArchivedWorkflowExecutions",               LIST),
+    served("ListArchivedWorkflowExecutions",               LIST),
 
     // Schedules.
     served("CreateSchedule",                               WRITE).flag("supports_schedules"),
@@ -147,9 +147,9 @@ pub(crate) const RPCS: &[Rpc] = &[
     later ("SetCurrentDeployment",                         WRITE),
 
     // Workflow rules.
-    later ("CreateWorkflowRule",                           WRITE),
-    later ("DescribeWorkflowRule",                         READ),
-    later ("DeleteWorkflowRule",                           WRITE),
-    later ("ListWorkflowRules",                            READ),
+    served("CreateWorkflowRule",                           WRITE),
+    served("DescribeWorkflowRule",                         READ),
+    served("DeleteWorkflowRule",                           WRITE),
+    served("ListWorkflowRules",                            READ),
     later ("TriggerWorkflowRule",                          WRITE),
 ];

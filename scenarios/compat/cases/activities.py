@@ -157,3 +157,41 @@ async def activity_is_operated(t):
     await t.call("TerminateWorkflowExecution", workflowExecution={"workflowId": t.name})
     await t.call("PauseActivity", **about, id="a")
     await t.history()
+
+
+@case
+async def activity_is_paused_by_rules(t):
+    def rule(name: str, predicate: str) -> dict:
+        return {
+            "id": name, "activityStart": {"predicate": predicate}, "visibilityQuery": f"WorkflowId = '{t.name}'",
+            "actions": [{"activityPause": {}}],
+        }
+
+    await t.start()
+    await t.turn(schedule(t), schedule(t, "b", taskQueue={"name": t.name + "-b"}))
+    task = await t.activity()
+    for spec in [None, rule("", "Attempts = 1"), rule("all", "ActivityType = 'Work'"), rule("all", "Attempts = 1")]:
+        await t.call("CreateWorkflowRule", spec=spec, description="why")
+    await t.call("ListWorkflowRules")
+    # Temporal's history service learns of it with its next look at the namespaces.
+    await asyncio.sleep(5)
+    await t.call("RespondActivityTaskFailed", taskToken=task["taskToken"], failure=application_failure("once"))
+    await t.activity(t.name + "-b", wait=3)
+    await t.describe()
+    for rpc in ["DescribeWorkflowRule", "DeleteWorkflowRule"] * 2:
+        await t.call(rpc, ruleId="all")
+        await t.call(rpc)
+
+
+@case
+async def activities_come_in_pages(t):
+    await t.start()
+    task = await t.task()
+    await t.done(task, schedule(t, "c"), pageNumber=2)
+    for number, name in [(1024, "x"), (1, "b"), (0, "a"), (1, "b")]:
+        await t.done(task, schedule(t, name), pageNumber=number, intermediatePage=True)
+    await t.done(task, schedule(t, "c"), pageNumber=2)
+    await t.done(task, schedule(t, "d"), intermediatePage=True)
+    await t.signal("again")
+    await t.turn(schedule(t, "e", taskQueue={"name": "temporal-sys-per-ns-tq"}))
+    await t.history()

@@ -33,6 +33,27 @@ impl Check<'_> {
         Ok(())
     }
 
+    /// Refuses the name of a task queue that is the server's own, unless the run is.
+    pub(crate) fn task_queue(
+        &self,
+        cause: WorkflowTaskFailedCause,
+        name: &str,
+    ) -> Result<(), CommandError> {
+        self.length(cause, "TaskQueue", name)?;
+        let own = &self.ms.start.task_queue;
+        let is_internal = |name: &str| name.starts_with("temporal-sys-per-ns-");
+        let text = if name.starts_with("/_sys/") {
+            "task queue name cannot start with reserved prefix /_sys/".to_owned()
+        } else if is_internal(name) && !is_internal(own) {
+            format!(
+                "cannot use internal per-namespace task queue:{name} (in parent component task queue: {own})"
+            )
+        } else {
+            return Ok(());
+        };
+        Err(CommandError::new(cause, text))
+    }
+
     /// Refuses an invalid cron schedule, and one that never fires.
     pub(crate) fn cron(
         &self,

@@ -10,6 +10,7 @@ mod record;
 mod replica;
 mod request;
 mod request_cancel;
+mod rule;
 mod schedule;
 mod state;
 mod sync;
@@ -33,6 +34,7 @@ pub use self::{
     request::{
         ActivityRef, CancelActivity, CompleteActivity, FailActivity, Heartbeat, StartActivity,
     },
+    rule::{Condition, Rule},
     state::{Activities, ActivityInfo, Armed, Pause},
 };
 use super::Component;

@@ -24,13 +24,15 @@ pub(super) const COMPONENT: Component = Component {
         EventType::WorkflowExecutionOptionsUpdated,
     ],
     apply: apply::apply,
+    place: apply::place,
+    describe: attach::describe,
     rows: Some(record::ROWS),
     replicate,
     ..Component::NONE
 };
 
 fn replicate(ms: &MutableState, to: &mut WorkflowMutableState) {
-    to.signal_requested_ids = ms.signal_request_ids.iter().cloned().collect();
+    to.signal_requested_ids = ms.signal_request_ids.0.keys().cloned().collect();
     let info = to.execution_info.get_or_insert_default();
     info.signal_count = ms.execution_info.signal_count;
 }

@@ -24,7 +24,7 @@ pub(crate) use self::{
     record::{read_sticky, read_workflow_task, sticky, workflow_task},
 };
 pub use self::{
-    completion::CompleteWorkflowTask,
+    completion::{CompleteWorkflowTask, OversizedCompletion},
     request::{
         FailWorkflowTask, FlushBufferedEvents, ResetSticky, ScheduleFirstWorkflowTask,
         StartWorkflowTask,

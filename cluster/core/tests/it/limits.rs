@@ -54,6 +54,32 @@ fn history_ends_at_its_limit() {
 }
 
 #[test]
+fn state_ends_at_its_limit() {
+    let mut run = run_with(|p| p.mutable_state_size_error = 200);
+    let large = Signal {
+        name: "s".repeat(200),
+        ..signal()
+    };
+    // What is in history is no state; what waits in the buffer is.
+    run.must(large.clone()).poll().must(large);
+    let Err(Refusal::HistoryLimitExceeded(failure)) = run.ask(signal()) else {
+        panic!("was taken")
+    };
+    assert_eq!(
+        failure.message,
+        "Workflow mutable state size exceeds limit."
+    );
+}
+
+#[test]
+fn the_servers_task_queues_are_not_for_workflows() {
+    let (mut run, mut sneaking) = (run_with(|_| {}), activity("a"));
+    sneaking.task_queue.as_mut().unwrap().name = "temporal-sys-per-ns-tq".into();
+    run.poll().complete(vec![schedule(sneaking)]);
+    assert_eq!(failed(&run).0, Cause::BadScheduleActivityAttributes);
+}
+
+#[test]
 fn suggests_to_continue_as_new() {
     let mut run = run_with(|p| p.history_count_suggest_continue_as_new = 4);
     run.poll();
@@ -84,7 +110,7 @@ fn signals_are_counted() {
 
 #[test]
 fn pending_activities_are_limited() {
-    let mut run = run_with(|p| p.pending_limit = 2);
+    let mut run = run_with(|p| p.pending_activities_limit = 2);
     run.poll()
         .complete(vec![schedule(activity("a")), schedule(activity("b"))]);
     run.signal("wake")

@@ -498,9 +498,16 @@ fn a_start_attaches_itself_once() {
         assert!(run.ms.has_attached("again") && !run.ms.has_attached("other"));
         run.must(attach());
         assert!(matches!(run.reply, Reply::Duplicate));
+        let told = |run: &Run| {
+            let extended = run.ms.describe(Default::default()).workflow_extended_info;
+            extended.unwrap().request_id_infos["again"]
+        };
+        assert_eq!(told(&run).buffered, in_flight);
         if in_flight {
             run.complete(vec![]);
         }
+        assert_eq!((told(&run).buffered, told(&run).event_id), (false, 5));
+        run.check_stored();
         let attached = run.events().filter(|e| {
             matches!(&e.attributes,
                 Some(A::WorkflowExecutionOptionsUpdatedEventAttributes(a)) if a.attached_request_id == "again")

@@ -37,6 +37,8 @@ impl ServeHere for GetNamespaceRequest {
             failover_version: namespace.failover_version.get(),
             failover_history: namespace.failover_statuses(),
             is_global_namespace: namespace.is_global,
+            task_queues: Some(namespace.task_queues_message()),
+            workflow_rules: Some(namespace.workflow_rules_message()),
         })
     }
 }

@@ -9,6 +9,7 @@ use proto_messages::{
         workflow::v1::WorkflowExecutionInfo,
         workflowservice::v1::{
             CountWorkflowExecutionsRequest, CountWorkflowExecutionsResponse,
+            ListArchivedWorkflowExecutionsRequest, ListArchivedWorkflowExecutionsResponse,
             ListWorkflowExecutionsRequest, ListWorkflowExecutionsResponse,
             ScanWorkflowExecutionsRequest, ScanWorkflowExecutionsResponse,
             count_workflow_executions_response::AggregationGroup,
@@ -44,6 +45,19 @@ impl Serve for ListWorkflowExecutionsRequest {
             executions: page.executions,
             next_page_token: page.next_page_token,
         })
+    }
+}
+
+/// No namespace has an archive, as with a Temporal cluster where archival is off.
+impl Serve for ListArchivedWorkflowExecutionsRequest {
+    async fn serve(
+        self,
+        _: &Host,
+        _: &Call,
+    ) -> Result<ListArchivedWorkflowExecutionsResponse, Status> {
+        Err(status::invalid_argument(
+            "Cluster is not configured for visibility archival.",
+        ))
     }
 }
 

@@ -207,7 +207,8 @@ pub(crate) fn described(host: &Host, namespace: &Namespace) -> DescribeNamespace
     let mut info = namespace.info();
     info.supports_schedules = const { capability("supports_schedules") };
     info.capabilities = Some(Capabilities {
-        eager_workflow_start: true,
+        eager_workflow_start: limits.is_on(&limits::EAGER_START),
+        workflow_task_completion_pagination: limits.is_on(&limits::COMPLETION_PAGES),
         sync_update: const { capability("sync_update") },
         async_update: const { capability("async_update") },
         worker_heartbeats: const { capability("worker_heartbeats") }
@@ -227,7 +228,7 @@ pub(crate) fn described(host: &Host, namespace: &Namespace) -> DescribeNamespace
     info.limits = Some(ApiLimits {
         blob_size_limit_error: of(&limits::BLOB_SIZE),
         memo_size_limit_error: of(&limits::MEMO_SIZE),
-        ..Default::default()
+        workflow_task_completion_size_limit_error: of(&limits::COMPLETION_SIZE),
     });
     let mut config = namespace.config();
     for state in [

@@ -15,6 +15,7 @@ use cluster_core::{
         ActivityRef, CancelActivity, CompleteActivity, FailActivity, Heartbeat, StartActivity,
     },
 };
+use cluster_rpc::status;
 
 use crate::{
     api::{self, required, run_key},
@@ -46,10 +47,11 @@ pub async fn started(
             .activities
             .get(&scheduled)
             .ok_or(Refusal::ActivityNotFound)?;
-        let task = poll::activity_task(ms, activity, namespace.name.as_str());
-        Ok((transition, task))
+        let task = || poll::activity_task(ms, activity, namespace.name.as_str());
+        Ok((transition, activity.is_started().then(task)))
     });
-    Ok(updated.await?.value)
+    let task = updated.await?.value;
+    task.ok_or_else(|| status::not_found("a workflow rule has paused the activity"))
 }
 
 /// RecordActivityTaskHeartbeat, by token or id.

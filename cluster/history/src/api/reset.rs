@@ -261,7 +261,15 @@ fn reset_params(api_request: &public::ResetWorkflowExecutionRequest, new_run_id:
         .reset_reapply_exclude_types
         .iter()
         .filter_map(|t| ResetReapplyExcludeType::try_from(*t).ok());
-    let reapply = api_request.reset_reapply_type();
+    // The older way to say the same.
+    let also: &[_] = match api_request.reset_reapply_type() {
+        ResetReapplyType::Signal => &[ResetReapplyExcludeType::Update],
+        ResetReapplyType::None => &[
+            ResetReapplyExcludeType::Signal,
+            ResetReapplyExcludeType::Update,
+        ],
+        ResetReapplyType::Unspecified | ResetReapplyType::AllEligible => &[],
+    };
     Reset {
         new_run_id,
         finish_event_id: EventId::new(api_request.workflow_task_finish_event_id),
@@ -272,8 +280,7 @@ fn reset_params(api_request: &public::ResetWorkflowExecutionRequest, new_run_id:
         } else {
             api_request.identity.clone()
         },
-        exclude: exclude.collect(),
-        reapply_nothing: reapply == ResetReapplyType::None,
+        exclude: exclude.chain(also.iter().copied()).collect(),
     }
 }
 

@@ -39,7 +39,6 @@ use crate::{
     engine::Engine,
     error::{self, HistoryError},
     poll::{Extent, TaskView},
-    settings,
 };
 use policy::StartAction;
 pub use with_update::update_with_start;
@@ -340,7 +339,8 @@ impl StartParams {
             attempt: 1,
             first_workflow_task_backoff: backoff.unwrap_or_default(),
             eager: request.request_eager_execution
-                && engine.deps.settings.get(&settings::EAGER_START),
+                && (engine.deps.settings)
+                    .get_for_namespace(&namespaces::limits::EAGER_START, &request.namespace),
             request: Box::new(request),
             ..Start::default()
         };

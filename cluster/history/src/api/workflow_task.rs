@@ -2,6 +2,7 @@
 
 mod completed;
 mod failed;
+mod page;
 mod started;
 mod sticky;
 

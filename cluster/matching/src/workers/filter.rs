@@ -8,7 +8,7 @@ use proto_messages::{
     temporal::api::{enums::v1::WorkerStatus, worker::v1::WorkerHeartbeat},
     time::from_proto,
 };
-use schema_store::visibility::query::{Column, Expr, Op, Query, Value};
+use schema_store::visibility::query::{Column, Expr, Query, Value};
 use tonic::Status;
 
 /// The fields that a list of workflows has no column for. The parser takes each for a custom attribute.
@@ -45,31 +45,12 @@ impl Filter {
 
     /// Whether it matches a worker.
     pub(super) fn matches(&self, worker: &WorkerHeartbeat) -> bool {
-        self.0.as_ref().is_none_or(|filter| holds(filter, worker))
+        let filter = self.0.as_ref();
+        filter.is_none_or(|filter| filter.holds_for(&|column| value(column, worker)))
     }
 }
 
-/// What is not set is an empty text, or the time 0. A column that workers do not have matches none.
-fn holds(filter: &Expr, worker: &WorkerHeartbeat) -> bool {
-    let any = |column: Column, holds: &dyn Fn(&Value) -> bool| {
-        value(column, worker).is_some_and(|value| holds(&value))
-    };
-    match filter {
-        Expr::And(a, b) => holds(a, worker) && holds(b, worker),
-        Expr::Or(a, b) => holds(a, worker) || holds(b, worker),
-        Expr::Not(inner) => !holds(inner, worker),
-        Expr::Compare { column, op, value } => any(*column, &|stored| op.holds(stored, value)),
-        Expr::In { column, values } => any(*column, &|stored| values.contains(stored)),
-        Expr::Between { column, low, high } => any(*column, &|stored| {
-            Op::Ge.holds(stored, low) && Op::Le.holds(stored, high)
-        }),
-        Expr::IsNull(column) => any(*column, &|stored| match stored {
-            Value::Text(text) => text.is_empty(),
-            Value::Int(number) => *number == 0,
-        }),
-    }
-}
-
+/// What is not set is an empty text, or the time 0.
 fn value(column: Column, worker: &WorkerHeartbeat) -> Option<Value> {
     let time = |at: &Option<prost_types::Timestamp>| {
         Some(Value::Int(

@@ -36,6 +36,16 @@ pub fn failed_precondition(text: impl Into<String>) -> Status {
     Status::failed_precondition(text)
 }
 
+/// The worker has to send all pages of a workflow task's completion again.
+pub fn completion_pages_lost() -> Status {
+    let text = "pages of the workflow task completion are missing or found no room; send all of them again";
+    with_detail(
+        Code::Aborted,
+        text,
+        &detail::WorkflowTaskCompletionBufferLostFailure {},
+    )
+}
+
 /// Not built, or switched off.
 pub fn unimplemented(text: impl Into<String>) -> Status {
     Status::unimplemented(text)

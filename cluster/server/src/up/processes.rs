@@ -138,6 +138,9 @@ fn arguments(args: &UpArgs, name: &str) -> Vec<OsString> {
     if let Some(port) = args.metrics_port {
         option("--metrics-port", port.to_string().into(), "");
     }
+    if let Some(file) = &args.settings {
+        option("--settings", file.into(), "");
+    }
     if args.no_tls {
         all.push("--no-tls".into());
     }

@@ -14,8 +14,8 @@ use cluster_membership::Role;
 
 use super::UpArgs;
 use crate::config::{
-    ClusterConfig, DatastoreConfig, HttpConfig, MembershipConfig, NodeConfig, RedirectionPolicy,
-    RoleAddress, TlsClient, TlsConfig, TlsGroup, TlsServer, VisibilityConfig,
+    ClusterConfig, DatastoreConfig, DynamicConfig, HttpConfig, MembershipConfig, NodeConfig,
+    RedirectionPolicy, RoleAddress, TlsClient, TlsConfig, TlsGroup, TlsServer, VisibilityConfig,
 };
 
 /// Names of the clusters, in order.
@@ -79,7 +79,10 @@ pub(super) fn configs(args: &UpArgs) -> anyhow::Result<Vec<NodeConfig>> {
                 tls: tls(args, name, several)?,
                 metrics: args.metrics_port.map(|p| localhost(p + n)),
                 redirection: RedirectionPolicy::AllApisForwarding,
-                dynamic: None,
+                dynamic: args.settings.clone().map(|path| DynamicConfig {
+                    path,
+                    interval: Duration::from_secs(1),
+                }),
                 notices: Vec::new(),
             })
         })

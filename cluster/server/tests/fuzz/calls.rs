@@ -136,6 +136,13 @@ async fn call_again_and_again(
             request.set_field_by_name("task_token", token);
             request.set_field_by_name("namespace", Value::String(namespace.into()));
         }
+        // By chance it may name the namespace that the others work in, and close it.
+        let named = request.get_field_by_name("namespace");
+        let is_in_use =
+            named.is_some_and(|name| matches!(name.as_str(), Some("orders" | "shared")));
+        if is_in_use && rpc.is_admin && rpc.path.ends_with("Namespace") {
+            request.set_field_by_name("namespace", Value::String("spare".into()));
+        }
         let mut bytes = request.encode_to_vec();
         if maker.dice.once_in(10) {
             maker.dice.spoil(&mut bytes);
@@ -143,7 +150,10 @@ async fn call_again_and_again(
         let (status, answer) = call(to, &rpc.path, &bytes).await;
         // Not UNAVAILABLE: another attempt may find what this one lacked.
         let is_fault = match status.code() {
-            Code::Internal | Code::Unknown | Code::DataLoss | Code::Aborted => true,
+            Code::Internal | Code::Unknown | Code::DataLoss => true,
+            Code::Aborted => {
+                status.message() != cluster_rpc::status::completion_pages_lost().message()
+            }
             Code::DeadlineExceeded => status.message() == STUCK,
             _ => false,
         };

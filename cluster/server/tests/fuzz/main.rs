@@ -120,6 +120,9 @@ clusterMetadata:
     std::fs::write(
         &settings,
         "frontend.exposeInternalErrors: [{ value: true }]\nfrontend.WorkflowPauseEnabled: [{ value: true }]\n\
+         worker.protectedNamespaces: [{ value: [orders, shared] }]\n\
+         frontend.workflowRulesAPIsEnabled: [{ value: true }]\n\
+         history.enableWorkflowTaskCompletionPagination: [{ value: true }]\n\
          history.ReplicationTaskProcessorErrorRetryMaxAttempts: [{ value: 3 }]\n",
     )
     .expect("settings");

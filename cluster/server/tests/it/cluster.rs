@@ -13,7 +13,9 @@ use namespaces::rules::{ReplicationChange, Update};
 use proto_ids::ShardId;
 use proto_messages::temporal::{
     api::{
-        common::v1::WorkflowType,
+        command::v1::{Command, ScheduleActivityTaskCommandAttributes, command},
+        common::v1::{ActivityType, WorkflowType},
+        enums::v1::CommandType,
         operatorservice::v1 as operator,
         replication::v1::{ClusterReplicationConfig, NamespaceReplicationConfig},
         taskqueue::v1::TaskQueue,
@@ -199,6 +201,25 @@ impl Cluster {
         WorkflowServiceClient::new(self.channel.clone())
     }
 
+    /// Starts a workflow, and takes its first task.
+    pub async fn first_task(&self, workflow_id: &str) -> api::PollWorkflowTaskQueueResponse {
+        let mut client = self.workflows();
+        let started = client.start_workflow_execution(start_request(workflow_id));
+        started.await.unwrap();
+        let polled = client.poll_workflow_task_queue(within(poll_request(), 30_000));
+        polled.await.unwrap().into_inner()
+    }
+
+    pub async fn describe(&self, workflow_id: &str) -> api::DescribeWorkflowExecutionResponse {
+        let mut request = api::DescribeWorkflowExecutionRequest {
+            namespace: "orders".into(),
+            execution: None,
+        };
+        request.execution.get_or_insert_default().workflow_id = workflow_id.into();
+        let described = self.workflows().describe_workflow_execution(request).await;
+        described.unwrap().into_inner()
+    }
+
     pub fn operator(&self) -> OperatorServiceClient {
         OperatorServiceClient::new(self.channel.clone())
     }
@@ -329,6 +350,24 @@ pub fn poll_request() -> api::PollWorkflowTaskQueueRequest {
             name: "orders".into(),
             ..Default::default()
         }),
+        ..Default::default()
+    }
+}
+
+/// The command for an activity with this id and type.
+pub fn activity(name: &str) -> Command {
+    let attributes = ScheduleActivityTaskCommandAttributes {
+        activity_id: name.into(),
+        activity_type: Some(ActivityType { name: name.into() }),
+        task_queue: poll_request().task_queue,
+        start_to_close_timeout: Duration::from_secs(60).try_into().ok(),
+        ..Default::default()
+    };
+    Command {
+        command_type: CommandType::ScheduleActivityTask.into(),
+        attributes: Some(command::Attributes::ScheduleActivityTaskCommandAttributes(
+            attributes,
+        )),
         ..Default::default()
     }
 }

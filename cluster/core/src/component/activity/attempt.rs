@@ -2,11 +2,13 @@
 
 use proto_ids::{EventId, Timestamp};
 use proto_messages::temporal::api::{
-    common::v1::Payloads, enums::v1::RetryState, failure::v1::Failure,
+    common::v1::{Payloads, RetryPolicy},
+    enums::v1::RetryState,
+    failure::v1::Failure,
     history::v1::ActivityTaskStartedEventAttributes,
 };
 
-use super::{ActivityInfo, record::item_key};
+use super::{ActivityInfo, Armed, Pause, Rule, record::item_key};
 use crate::{
     Refusal,
     decision::Decision,
@@ -65,6 +67,60 @@ pub(super) fn changed(decision: &mut Decision<'_>, id: EventId) {
     }
 }
 
+/// Changes an activity and adds the tasks that follow from what it is then. Those of before are obsolete.
+pub(super) fn change(
+    decision: &mut Decision<'_>,
+    id: EventId,
+    change: impl FnOnce(&mut ActivityInfo),
+) {
+    let version = decision.version();
+    let Some(activity) = decision.ms.activities.0.get_mut(&id) else {
+        return;
+    };
+    let was_paused = activity.pause.is_some();
+    change(activity);
+    activity.version = version;
+    activity.changes += 1;
+    if !activity.is_started() {
+        activity.stamp += 1;
+    }
+    let is_paused = activity.pause.is_some();
+    // Timeouts that ran out during a pause were dropped, and others may be due at another time now.
+    activity.armed = Armed::default();
+    let dispatch = activity
+        .waits_for_worker()
+        .then(|| (activity.attempt_scheduled_time, activity.retry_task()));
+    let armed = activity.arm();
+    for (at, kind) in dispatch.into_iter().chain(armed) {
+        decision.add_task(Some(at), kind);
+    }
+    if was_paused != is_paused {
+        decision.add_task(None, TaskKind::Visibility);
+    }
+    changed(decision, id);
+}
+
+/// Pauses the activity if a rule wants it, and says whether it did.
+pub(super) fn pause_by_rule(decision: &mut Decision<'_>, id: EventId) -> bool {
+    let activity = decision.ms.activities.get(&id);
+    let Some(activity) = activity.filter(|a| a.pause.is_none()) else {
+        return false;
+    };
+    let time = decision.now();
+    let applies = |rule: &&Rule| {
+        rule.expires.is_none_or(|at| time <= at) && rule.condition.holds(decision.ms, activity)
+    };
+    let Some(rule) = decision.ctx.limits.workflow_rules.iter().find(applies) else {
+        return false;
+    };
+    let pause = Pause {
+        time,
+        ..rule.pause.clone()
+    };
+    change(decision, id, |activity| activity.pause = Some(pause));
+    true
+}
+
 /// Writes the started event that was held back while the attempt might still have been retried. An
 /// activity without a start is taken to have been started by the worker that ends it.
 pub(super) fn write_started(
@@ -116,6 +172,10 @@ pub(super) fn retry(
 ) -> Result<(), RetryState> {
     let (now, version) = (decision.now(), decision.version());
     let most = decision.ctx.limits.activity_failure_size_error;
+    if let Some(activity) = decision.ms.activities.get(&id) {
+        policy_after(activity, failure)?;
+        pause_by_rule(decision, id);
+    }
     let Some(activity) = decision.ms.activities.0.get_mut(&id) else {
         return Err(RetryState::InternalServerError);
     };
@@ -171,11 +231,11 @@ fn kept_between_attempts(failure: &Failure, most: usize) -> Failure {
     }
 }
 
-fn may_retry(
-    activity: &ActivityInfo,
+/// The policy by which it goes on after a failure, unless that ends it however many attempts are left.
+fn policy_after<'a>(
+    activity: &'a ActivityInfo,
     failure: Option<&Failure>,
-    now: Timestamp,
-) -> Result<std::time::Duration, RetryState> {
+) -> Result<&'a RetryPolicy, RetryState> {
     let Some(policy) = &activity.retry_policy else {
         return Err(RetryState::RetryPolicyNotSet);
     };
@@ -188,6 +248,15 @@ fn may_retry(
     if !retry::is_retryable(failure, &policy.non_retryable_error_types) {
         return Err(RetryState::NonRetryableFailure);
     }
+    Ok(policy)
+}
+
+fn may_retry(
+    activity: &ActivityInfo,
+    failure: Option<&Failure>,
+    now: Timestamp,
+) -> Result<std::time::Duration, RetryState> {
+    let policy = policy_after(activity, failure)?;
     if activity.pause.is_some() {
         // It waits for the operator, who may give it more attempts and time: its policy counts again afterwards.
         return Ok(std::time::Duration::ZERO);
@@ -202,13 +271,13 @@ fn may_retry(
     )
 }
 
-/// Starts the activities that go back with the answer to a completion; what closed meanwhile is left out.
+/// Starts the activities that go back with the answer to a completion; what closed meanwhile or a rule pauses is left out.
 pub(crate) fn start_eager(
     decision: &mut Decision<'_>,
     eager: &mut Vec<EventId>,
     identity: &str,
 ) -> Result<(), Refusal> {
-    eager.retain(|id| decision.ms.activities.contains_key(id));
+    eager.retain(|id| decision.ms.activities.contains_key(id) && !pause_by_rule(decision, *id));
     for id in eager {
         let request_id = decision.uuid();
         begin_attempt(decision, *id, request_id, identity.to_owned())?;

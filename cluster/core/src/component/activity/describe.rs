@@ -73,12 +73,23 @@ fn activity_state(a: &ActivityInfo) -> PendingActivityState {
 }
 
 fn shown(pause: &Pause) -> PauseInfo {
+    let Pause {
+        identity,
+        reason,
+        rule_id,
+        ..
+    } = pause.clone();
+    let paused_by = match rule_id.is_empty() {
+        true => pause_info::PausedBy::Manual(pause_info::Manual { identity, reason }),
+        false => pause_info::PausedBy::Rule(pause_info::Rule {
+            rule_id,
+            identity,
+            reason,
+        }),
+    };
     PauseInfo {
         pause_time: time(pause.time),
-        paused_by: Some(pause_info::PausedBy::Manual(pause_info::Manual {
-            identity: pause.identity.clone(),
-            reason: pause.reason.clone(),
-        })),
+        paused_by: Some(paused_by),
     }
 }
 

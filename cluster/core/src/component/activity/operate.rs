@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use proto_ids::EventId;
 
-use super::{ActivityInfo, Armed, Pause, attempt::changed};
-use crate::{MutableState, Refusal, decision::Decision, request::Decide, task::TaskKind};
+use super::{ActivityInfo, Pause, attempt::change};
+use crate::{MutableState, Refusal, decision::Decision, request::Decide};
 
 /// The pending activities that an operator means.
 #[derive(Clone, Debug)]
@@ -36,39 +36,6 @@ impl Selection {
     }
 }
 
-/// Changes an activity and adds the tasks that follow from what it is then. Those of before are obsolete.
-pub(super) fn change(
-    decision: &mut Decision<'_>,
-    id: EventId,
-    change: impl FnOnce(&mut ActivityInfo),
-) {
-    let version = decision.version();
-    let Some(activity) = decision.ms.activities.0.get_mut(&id) else {
-        return;
-    };
-    let was_paused = activity.pause.is_some();
-    change(activity);
-    activity.version = version;
-    activity.changes += 1;
-    if !activity.is_started() {
-        activity.stamp += 1;
-    }
-    let is_paused = activity.pause.is_some();
-    // Timeouts that ran out during a pause were dropped, and others may be due at another time now.
-    activity.armed = Armed::default();
-    let dispatch = activity
-        .waits_for_worker()
-        .then(|| (activity.attempt_scheduled_time, activity.retry_task()));
-    let armed = activity.arm();
-    for (at, kind) in dispatch.into_iter().chain(armed) {
-        decision.add_task(Some(at), kind);
-    }
-    if was_paused != is_paused {
-        decision.add_task(None, TaskKind::Visibility);
-    }
-    changed(decision, id);
-}
-
 /// Holds activities back: no further attempt is dispatched, and no timeout runs out.
 #[derive(Clone, Debug)]
 pub struct PauseActivity {
@@ -90,6 +57,7 @@ impl Decide for PauseActivity {
             identity: self.identity,
             reason: self.reason,
             request_id: self.request_id,
+            ..Pause::default()
         };
         let activities = &decision.ms.activities;
         let paused = |id: &EventId| activities.get(id).and_then(|a| a.pause.as_ref());

@@ -9,11 +9,7 @@ use proto_messages::{
     time::{cap_duration, duration_from_proto, duration_to_proto},
 };
 
-use super::{
-    ActivityInfo,
-    operate::{Selection, change},
-    schedule::Timeouts,
-};
+use super::{ActivityInfo, attempt::change, operate::Selection, schedule::Timeouts};
 use crate::{
     Refusal, Reply, command::duration_fault, decision::Decision, request::Decide, retry,
     view::normal_queue,

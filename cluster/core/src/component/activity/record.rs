@@ -109,6 +109,7 @@ pub(crate) fn pause(s: &Pause) -> stored::Pause {
         time: s.time.nanos(),
         identity: s.identity.clone(),
         reason: s.reason.clone(),
+        rule_id: s.rule_id.clone(),
         request_id: s.request_id.clone(),
     }
 }
@@ -118,6 +119,7 @@ pub(crate) fn read_pause(s: stored::Pause) -> Pause {
         time: Timestamp::from_nanos(s.time),
         identity: s.identity,
         reason: s.reason,
+        rule_id: s.rule_id,
         request_id: s.request_id,
         ..Pause::default()
     }

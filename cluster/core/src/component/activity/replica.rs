@@ -72,21 +72,25 @@ fn activity_info(ms: &MutableState, activity: &ActivityInfo) -> wire::ActivityIn
 impl Pause {
     /// As other clusters and tools see it.
     pub fn to_replica(&self) -> PauseInfo {
-        PauseInfo {
-            pause_time: at(self.time),
-            paused_by: Some(pause_info::PausedBy::Manual(pause_info::Manual {
+        let paused_by = match self.rule_id.is_empty() {
+            true => pause_info::PausedBy::Manual(pause_info::Manual {
                 identity: self.identity.clone(),
                 reason: self.reason.clone(),
-            })),
+            }),
+            false => pause_info::PausedBy::RuleId(self.rule_id.clone()),
+        };
+        PauseInfo {
+            pause_time: at(self.time),
+            paused_by: Some(paused_by),
             request_id: self.request_id.clone(),
         }
     }
 
-    /// As another cluster tells it. That a rule paused it is a reason, too: there are no rules here.
+    /// As another cluster tells it. Of a rule it tells the id alone.
     pub fn from_replica(info: PauseInfo) -> Self {
-        let (identity, reason) = match info.paused_by {
-            Some(pause_info::PausedBy::Manual(manual)) => (manual.identity, manual.reason),
-            Some(pause_info::PausedBy::RuleId(rule)) => (String::new(), format!("rule {rule}")),
+        let (pause_info::Manual { identity, reason }, rule_id) = match info.paused_by {
+            Some(pause_info::PausedBy::Manual(manual)) => (manual, String::new()),
+            Some(pause_info::PausedBy::RuleId(rule)) => (Default::default(), rule),
             None => Default::default(),
         };
         let begun = info.pause_time.as_ref();
@@ -94,6 +98,7 @@ impl Pause {
             time: begun.map_or(Timestamp::ZERO, time::from_proto),
             identity,
             reason,
+            rule_id,
             request_id: info.request_id,
         }
     }

@@ -15,7 +15,7 @@ use proto_messages::temporal::api::{
 
 use super::{
     ActivityInfo,
-    attempt::{TOO_LARGE, begin_attempt, changed, retry, write_started},
+    attempt::{TOO_LARGE, begin_attempt, changed, pause_by_rule, retry, write_started},
 };
 use crate::{
     Durability, MutableState, Refusal, Reply, decision::Decision, event::Attributes,
@@ -73,7 +73,7 @@ fn too_large(decision: &Decision<'_>, bytes: usize, text: &str) -> Option<Failur
     (bytes > decision.ctx.limits.blob_size_error).then(|| server_failure(text.to_owned(), true))
 }
 
-/// A worker takes an activity.
+/// A worker takes an activity, unless a workflow rule pauses it: then it is not started afterwards.
 #[derive(Clone, Debug)]
 pub struct StartActivity {
     /// The activity.
@@ -112,6 +112,10 @@ impl Decide for StartActivity {
             .retry_policy
             .as_ref()
             .is_none_or(|p| p.maximum_attempts > 0);
+        if pause_by_rule(decision, self.scheduled_event_id) {
+            decision.reply = Reply::default();
+            return Ok(());
+        }
         decision.durability = if is_counted {
             Durability::Durable
         } else {
@@ -149,6 +153,10 @@ impl Decide for Heartbeat {
                 reset: false,
             };
             return Ok(());
+        }
+        let before = size(&decision.ms.activities[&id].heartbeat_details);
+        if size(&self.details) > before {
+            decision.ms.check_size(decision.ctx.limits)?;
         }
         let (now, version) = (decision.now(), decision.version());
         let Some(activity) = decision.ms.activities.0.get_mut(&id) else {

@@ -70,15 +70,9 @@ pub(super) fn check<'a>(
             ),
         ));
     }
-    if task_queue.starts_with("/_sys/") {
-        return Err(CommandError::new(
-            BAD,
-            "task queue name cannot start with reserved prefix /_sys/",
-        ));
-    }
     cx.length(BAD, "ActivityId", &a.activity_id)?;
     cx.length(BAD, "ActivityType", activity_type)?;
-    cx.length(BAD, "TaskQueue", task_queue)?;
+    cx.task_queue(BAD, task_queue)?;
     check_timeouts(a, &about)?;
     if let Some(policy) = &a.retry_policy {
         retry::validate(policy).map_err(|text| {

@@ -103,6 +103,8 @@ pub struct Pause {
     pub identity: String,
     /// The reason given.
     pub reason: String,
+    /// The workflow rule that asked for it, if one did: identity and reason are those of the rule then.
+    pub rule_id: String,
     /// Dedup id.
     pub request_id: String,
 }

@@ -43,13 +43,7 @@ pub(super) fn check<'a>(
     cx.length(BAD, "WorkflowId", &a.workflow_id)?;
     cx.length(BAD, "WorkflowType", workflow_type)?;
     let queue = a.task_queue.as_ref().map_or("", |q| q.name.as_str());
-    cx.length(BAD, "TaskQueue", queue)?;
-    if queue.starts_with("/_sys/") {
-        return Err(CommandError::new(
-            BAD,
-            "task queue name cannot start with reserved prefix /_sys/",
-        ));
-    }
+    cx.task_queue(BAD, queue)?;
     let timeouts = [
         ("WorkflowExecutionTimeout", &a.workflow_execution_timeout),
         ("WorkflowRunTimeout", &a.workflow_run_timeout),

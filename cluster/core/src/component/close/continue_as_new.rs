@@ -33,13 +33,7 @@ pub(super) fn check<'a>(
     let name = a.workflow_type.as_ref().map_or("", |t| t.name.as_str());
     cx.length(BAD, "WorkflowType", name)?;
     let queue = a.task_queue.as_ref().map_or("", |q| q.name.as_str());
-    cx.length(BAD, "TaskQueue", queue)?;
-    if queue.starts_with("/_sys/") {
-        return Err(CommandError::new(
-            BAD,
-            "task queue name cannot start with reserved prefix /_sys/",
-        ));
-    }
+    cx.task_queue(BAD, queue)?;
     let durations = [
         ("WorkflowRunTimeout", &a.workflow_run_timeout),
         ("WorkflowTaskTimeout", &a.workflow_task_timeout),

@@ -43,6 +43,7 @@ impl MutableState {
         let info = &mut self.execution_info.0;
         info.status = WorkflowExecutionStatus::Paused;
         info.pause = Some(Pause {
+            rule_id: String::new(),
             time: event_time(event),
             identity: a.identity.clone(),
             reason: a.reason.clone(),

@@ -1,12 +1,19 @@
 //! Applying the events of signals and attached starts.
 
+use proto_ids::EventId;
 use proto_messages::temporal::api::history::v1::{
     HistoryEvent, WorkflowExecutionOptionsUpdatedEventAttributes,
     WorkflowExecutionSignaledEventAttributes,
 };
 
 use super::{attach::attached_key, record::KIND};
-use crate::{MutableState, apply::Scope, event::Attributes, item::ItemKey, transition::Corrupt};
+use crate::{
+    MutableState,
+    apply::{Placing, Scope},
+    event::Attributes,
+    item::ItemKey,
+    transition::Corrupt,
+};
 
 pub(super) fn apply(
     ms: &mut MutableState,
@@ -26,11 +33,23 @@ pub(super) fn apply(
     Ok(())
 }
 
+pub(super) fn place(ms: &mut MutableState, event: &mut HistoryEvent, placing: &mut Placing<'_>) {
+    let Some(Attributes::WorkflowExecutionOptionsUpdatedEventAttributes(a)) = &event.attributes
+    else {
+        return;
+    };
+    let id = attached_key(&a.attached_request_id);
+    if let Some(known) = ms.signal_request_ids.0.get_mut(&id) {
+        *known = EventId::new(event.event_id);
+        placing.applied.delta.items.insert(ItemKey::text(KIND, id));
+    }
+}
+
 impl MutableState {
     fn signaled(&mut self, a: &WorkflowExecutionSignaledEventAttributes, scope: &mut Scope<'_>) {
         self.execution_info.0.signal_count += 1;
         if !a.request_id.is_empty() {
-            self.remember_request(a.request_id.clone(), scope);
+            self.remember_request(a.request_id.clone(), EventId::default(), scope);
         }
     }
 
@@ -41,7 +60,8 @@ impl MutableState {
         scope: &mut Scope<'_>,
     ) {
         if !a.attached_request_id.is_empty() {
-            self.remember_request(attached_key(&a.attached_request_id), scope);
+            let id = attached_key(&a.attached_request_id);
+            self.remember_request(id, EventId::new(event.event_id), scope);
         }
         self.add_callbacks(
             event,
@@ -57,8 +77,8 @@ impl MutableState {
         }
     }
 
-    fn remember_request(&mut self, id: String, scope: &mut Scope<'_>) {
-        self.signal_request_ids.0.insert(id.clone());
+    fn remember_request(&mut self, id: String, event: EventId, scope: &mut Scope<'_>) {
+        self.signal_request_ids.0.insert(id.clone(), event);
         scope.touch(ItemKey::text(KIND, id));
     }
 }

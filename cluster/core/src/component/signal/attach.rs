@@ -1,9 +1,13 @@
 //! A start that found the run open attaches itself: its request id, so that its repetition is recognised, its links and its
 //! callbacks. It needs no workflow task.
 
+use proto_ids::Timestamp;
 use proto_messages::temporal::api::{
     common::v1::{Callback, Link},
+    enums::v1::EventType,
     history::v1::WorkflowExecutionOptionsUpdatedEventAttributes,
+    workflow::v1::RequestIdInfo,
+    workflowservice::v1::DescribeWorkflowExecutionResponse,
 };
 
 use crate::{MutableState, Refusal, Reply, decision::Decision, event::Attributes, request::Decide};
@@ -15,6 +19,24 @@ const PREFIX: &str = "start:";
 /// The key under which an attached request id is kept.
 pub(super) fn attached_key(request_id: &str) -> String {
     format!("{PREFIX}{request_id}")
+}
+
+/// Tells which event each attached start has, by which links to it are followed.
+pub(super) fn describe(
+    ms: &MutableState,
+    _: Timestamp,
+    to: &mut DescribeWorkflowExecutionResponse,
+) {
+    let attached = ms.signal_request_ids.0.iter().filter_map(|(id, event)| {
+        let info = RequestIdInfo {
+            event_type: EventType::WorkflowExecutionOptionsUpdated.into(),
+            event_id: event.get().max(0),
+            buffered: event.get() < 0,
+        };
+        Some((id.strip_prefix(PREFIX)?.to_owned(), info))
+    });
+    let extended = to.workflow_extended_info.get_or_insert_default();
+    extended.request_id_infos.extend(attached);
 }
 
 impl MutableState {

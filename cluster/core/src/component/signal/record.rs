@@ -1,33 +1,35 @@
 //! The stored form of the request ids.
 
-use proto_ids::mutant::{self, Mutant};
+use prost::Message;
+use proto_ids::{
+    EventId,
+    mutant::{self, Mutant},
+};
 
 use crate::{
     item::{ItemId, ItemKey},
-    record::{Marks, Rows},
+    record::{Marks, Rows, decode_message},
 };
 
 /// The number under which request ids are stored.
 pub(super) const KIND: i16 = 6;
 
-/// A row says by its key alone that the id was seen.
+/// A row's key is the id, its content the event as an `Int64Value`: empty for 0.
 pub(super) const ROWS: Rows = Rows {
     kind: KIND,
-    is_empty: |run| run.signal_request_ids.is_empty(),
+    is_empty: |run| run.signal_request_ids.0.is_empty(),
     keys: |run, keys| {
-        keys.extend(
-            run.signal_request_ids
-                .iter()
-                .map(|id| ItemKey::text(KIND, id)),
-        )
+        let ids = run.signal_request_ids.0.keys();
+        keys.extend(ids.map(|id| ItemKey::text(KIND, id)))
     },
     encode: |run, id| match id {
-        ItemId::Text(id) => run.signal_request_ids.contains(id).then(Vec::new),
+        ItemId::Text(id) => Some(run.signal_request_ids.0.get(id)?.get().encode_to_vec()),
         ItemId::Event(_) => None,
     },
-    decode: |run, id, _| {
+    decode: |run, id, data| {
+        let event = EventId::new(decode_message("request id", data)?);
         if !mutant::is(Mutant::RequestIdForgotten) {
-            run.signal_request_ids.0.insert(id);
+            run.signal_request_ids.0.insert(id, event);
         }
         Ok(())
     },

@@ -53,6 +53,7 @@ impl Decide for Signal {
             });
         }
         decision.ms.check_room(decision.ctx.limits)?;
+        decision.ms.check_size(decision.ctx.limits)?;
         let skip = self.skip_workflow_task;
         decision.record_event(signaled(decision, self))?;
         if skip {

@@ -1,21 +1,22 @@
 //! The request ids that a run remembers.
 
-use std::{collections::BTreeSet, ops::Deref};
+use std::collections::BTreeMap;
 
-/// Request ids of signals already taken, and of starts that attached themselves.
+use proto_ids::EventId;
+
+/// Request ids of signals already taken, and of starts that attached themselves. A start has its event beside it, a signal 0.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct SignalRequestIds(pub(super) BTreeSet<String>);
+pub struct SignalRequestIds(pub(super) BTreeMap<String, EventId>);
 
-impl Deref for SignalRequestIds {
-    type Target = BTreeSet<String>;
-
-    fn deref(&self) -> &Self::Target {
-        &self.0
+impl SignalRequestIds {
+    /// Whether the run has taken a request with this id.
+    pub fn contains(&self, id: &str) -> bool {
+        self.0.contains_key(id)
     }
 }
 
 impl FromIterator<String> for SignalRequestIds {
     fn from_iter<I: IntoIterator<Item = String>>(ids: I) -> Self {
-        Self(ids.into_iter().collect())
+        Self(ids.into_iter().map(|id| (id, EventId::default())).collect())
     }
 }

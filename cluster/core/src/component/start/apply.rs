@@ -117,7 +117,7 @@ impl MutableState {
 }
 
 /// The points of the runs before this one, until their histories are deleted. The run that this one continues has just closed.
-fn earlier_reset_points(
+pub(super) fn earlier_reset_points(
     a: &WorkflowExecutionStartedEventAttributes,
     at: Timestamp,
     retention: Duration,

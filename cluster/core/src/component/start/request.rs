@@ -15,7 +15,7 @@ use proto_messages::{
     time::{duration_from_proto, duration_to_proto, to_proto},
 };
 
-use super::Parent;
+use super::{Parent, apply::earlier_reset_points};
 use crate::{
     DecisionContext, Limits, MutableState, Refusal, Reply, Transition,
     component::{
@@ -221,6 +221,8 @@ fn started(
         eager_execution_accepted: eager,
         ..Default::default()
     };
+    attributes.prev_auto_reset_points =
+        earlier_reset_points(&attributes, ctx.now, ctx.limits.retention);
     if let Some(parent) = parent {
         name_parent(&mut attributes, parent);
     }

@@ -17,7 +17,7 @@ use super::{
     speculative::is_discardable,
 };
 use crate::{
-    Durability, Refusal, Reply,
+    Durability, MutableState, Refusal, Reply,
     command::{CommandError, Commands},
     component::{activity, close},
     decision::Decision,
@@ -44,14 +44,38 @@ pub struct CompleteWorkflowTask {
     pub queries_pending: bool,
 }
 
-impl Decide for CompleteWorkflowTask {
-    fn decide(self, decision: &mut Decision<'_>) -> Result<(), Refusal> {
-        let token = Token {
+impl CompleteWorkflowTask {
+    fn token(&self) -> Token {
+        Token {
             scheduled_event_id: self.scheduled_event_id,
             started_event_id: self.started_event_id,
             attempt: self.attempt,
-        };
-        complete(decision, token, *self.request, self.queries_pending)
+        }
+    }
+
+    /// Refuses it unless the worker still holds the task.
+    pub fn check(&self, ms: &MutableState) -> Result<(), Refusal> {
+        self.token().check(ms).map(drop)
+    }
+}
+
+impl Decide for CompleteWorkflowTask {
+    fn decide(self, decision: &mut Decision<'_>) -> Result<(), Refusal> {
+        complete(decision, self.token(), *self.request, self.queries_pending)
+    }
+}
+
+/// A completion whose pages are larger than may be kept. The run ends: another attempt would send the same commands.
+#[derive(Clone, Debug)]
+pub struct OversizedCompletion(pub CompleteWorkflowTask);
+
+impl Decide for OversizedCompletion {
+    fn decide(self, decision: &mut Decision<'_>) -> Result<(), Refusal> {
+        self.0.check(decision.ms)?;
+        let text = "workflow task completion buffer size exceeds the per-workflow limit";
+        let mut bad = CommandError::new(WorkflowTaskFailedCause::RequestTooLarge, text);
+        bad.terminate = true;
+        refuse(decision, bad, &self.0.request)
     }
 }
 
@@ -74,6 +98,7 @@ fn complete(
     }
     if !commands.close_run() {
         decision.ms.check_room(decision.ctx.limits)?;
+        decision.ms.check_size(decision.ctx.limits)?;
     }
     let only_heartbeats =
         request.force_create_new_workflow_task && commands.is_empty() && !queries_pending;

@@ -15,13 +15,15 @@ use tonic::Status;
 
 use cluster_core::{
     MessageAnswer, MutableState, Refusal, Reply, Transition,
-    component::workflow_task::CompleteWorkflowTask,
+    component::workflow_task::{CompleteWorkflowTask, OversizedCompletion},
 };
 use cluster_rpc::status;
 use cluster_shard::Shard;
 
+use super::page;
 use crate::{
     api,
+    completion_pages::Paged,
     engine::Engine,
     poll::{self, Extent, TaskView},
     token,
@@ -48,29 +50,35 @@ pub async fn completed(
 ) -> Result<RespondWorkflowTaskCompletedResponse, Status> {
     let mut public = api::required(request.request)?;
     let (key, task) = token::read_task(&request.namespace_id, &public.task_token)?;
-    if public.intermediate_page || public.page_number > 0 {
-        return Err(status::failed_precondition(
-            "paged workflow task completion is not enabled",
-        ));
-    }
     let namespace = engine.namespace(&key.namespace_id).await?;
     let shard = engine.shard_of(&key).await?;
     let answers = std::mem::take(&mut public.query_results);
     let queries_pending = answers.is_empty() && engine.queries.has_buffered(&key);
-    let core_request = CompleteWorkflowTask {
+    let mut core_request = CompleteWorkflowTask {
         scheduled_event_id: EventId::new(task.scheduled_event_id),
         started_event_id: EventId::new(task.started_event_id),
         attempt: task.attempt,
         request: Box::new(public),
         queries_pending,
     };
+    let name = namespace.name.as_str();
+    let is_oversized = match page::join(engine, name, (&key, &task), &mut core_request).await? {
+        Paged::Kept => return Ok(Default::default()),
+        Paged::Lost => return Err(status::completion_pages_lost()),
+        Paged::Whole => false,
+        Paged::Oversized => true,
+    };
     let updated = engine.update(&shard, &key, |ms, ctx| {
         token::check_started(ms, &task)?;
-        let transition = match ms.handle(core_request, ctx) {
+        let decided = match is_oversized {
+            true => ms.handle(OversizedCompletion(core_request), ctx),
+            false => ms.handle(core_request, ctx),
+        };
+        let transition = match decided {
             Err(Refusal::Closed(_)) => return Err(Refusal::WorkflowTaskNotFound),
             decided => decided?,
         };
-        let mut done = Done::of(ms, &transition, namespace.name.as_str());
+        let mut done = Done::of(ms, &transition, name);
         // Under the run's lock: a caller that sees that the run has no such update any more finds the answer. It promises
         // nothing that a failed commit could break.
         let told = std::mem::take(&mut done.answers);

@@ -36,6 +36,40 @@ impl Query {
 }
 
 impl Expr {
+    /// The columns that it names, each as often as it does.
+    pub fn columns(&self) -> Vec<Column> {
+        match self {
+            Self::And(a, b) | Self::Or(a, b) => [a.columns(), b.columns()].concat(),
+            Self::Not(inner) => inner.columns(),
+            Self::Compare { column, .. }
+            | Self::In { column, .. }
+            | Self::Between { column, .. }
+            | Self::IsNull(column) => vec![*column],
+        }
+    }
+
+    /// Whether it holds for something that is no row, such as a worker or an activity. An empty text and 0 count as null; a
+    /// column without a value matches nothing.
+    pub fn holds_for(&self, value_of: &dyn Fn(Column) -> Option<Value>) -> bool {
+        let is = |column: &Column, holds: &dyn Fn(&Value) -> bool| {
+            value_of(*column).is_some_and(|value| holds(&value))
+        };
+        match self {
+            Self::And(a, b) => a.holds_for(value_of) && b.holds_for(value_of),
+            Self::Or(a, b) => a.holds_for(value_of) || b.holds_for(value_of),
+            Self::Not(inner) => !inner.holds_for(value_of),
+            Self::Compare { column, op, value } => is(column, &|own| op.holds(own, value)),
+            Self::In { column, values } => is(column, &|own| values.contains(own)),
+            Self::Between { column, low, high } => is(column, &|own| {
+                Op::Ge.holds(own, low) && Op::Le.holds(own, high)
+            }),
+            Self::IsNull(column) => is(column, &|own| match own {
+                Value::Text(text) => text.is_empty(),
+                Value::Int(number) => *number == 0,
+            }),
+        }
+    }
+
     /// Whether the condition holds for the row; `None` when a null decides.
     fn holds(&self, record: &VisibilityRecord) -> Option<bool> {
         let any = |column: Column, holds: &dyn Fn(&Value) -> bool| {
