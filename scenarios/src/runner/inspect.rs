@@ -28,6 +28,8 @@ const DRAINED_EVERY: Duration = Duration::from_secs(3);
 pub(super) struct Inspection {
     disks: Arc<Disks>,
     looks: AbortHandle,
+    /// Rows were spoilt on purpose. The last of them are gone when everything is at rest.
+    is_spoilt: bool,
 }
 
 struct Looked {
@@ -74,7 +76,6 @@ impl Inspection {
             found: Mutex::default(),
         });
         let looking = disks.clone();
-        // Rows that are spoilt on purpose are looked at when they are mended: at the end.
         let mut steps = drill.steps.iter();
         let is_spoilt = steps.any(|step| matches!(step.action, Action::Poison { .. }));
         let looks = tokio::spawn(async move {
@@ -85,16 +86,19 @@ impl Inspection {
         Some(Self {
             disks,
             looks: looks.abort_handle(),
+            is_spoilt,
         })
     }
 
     /// Looks once more and ends. In the clusters named, all work is done by now.
     pub(super) async fn end(self, world: &World, at_rest: &[Side]) -> Judgement {
         self.looks.abort();
-        if self.disks.look() {
+        if self.is_spoilt || self.disks.look() {
             let left = self.disks.left_at_rest(world, at_rest).await;
             if !left.is_empty() {
                 *self.disks.found.lock() = Some((self.disks.clock.now_ms(), left));
+            } else if self.is_spoilt {
+                self.disks.look();
             }
         }
         let found = self.disks.found.lock().take();

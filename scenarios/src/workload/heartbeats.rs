@@ -10,7 +10,7 @@ use proto_messages::{
             ScheduleActivityTaskCommandAttributes, command::Attributes as Of,
         },
         common::v1::{ActivityType, Payload, Payloads},
-        enums::v1::CommandType,
+        enums::v1::{CommandType, EventType},
         taskqueue::v1::TaskQueue,
         workflowservice::v1::{
             PollActivityTaskQueueRequest, PollActivityTaskQueueResponse,
@@ -21,7 +21,7 @@ use proto_messages::{
     time::duration_to_proto,
 };
 use scenarios_load::{
-    client::Client,
+    client::{Client, Whose},
     connect::timed,
     script::{ACTIVITY_TYPE, Script},
 };
@@ -104,21 +104,30 @@ impl Beats<'_> {
         if started.await.is_none() {
             return;
         }
-        self.answer_task(schedule(self.id)).await;
+        self.answer_task(schedule(self.id), EventType::ActivityTaskScheduled)
+            .await;
         let mut reported = 0;
         while !self.attempt(&mut reported).await {}
-        self.answer_task(complete()).await;
+        self.answer_task(complete(), EventType::WorkflowExecutionCompleted)
+            .await;
     }
 
-    /// Answers the next workflow task, again and again until an answer is acknowledged.
-    async fn answer_task(&self, command: Command) {
+    /// Answers the next workflow task, again and again until the command has led to its event.
+    async fn answer_task(&self, command: Command, event: EventType) {
         loop {
             match self.try_answer(&command).await {
                 Ok(true) => return,
+                Ok(false) if self.has(event).await => return,
                 Ok(false) => {}
                 Err(_) => tokio::time::sleep(AGAIN).await,
             }
         }
+    }
+
+    /// Whether the history has such an event: a call that failed may have been done, and no task comes then.
+    async fn has(&self, kind: EventType) -> bool {
+        let history = self.client.history(self.id, "", Whose::Any).await;
+        history.is_ok_and(|events| events.iter().any(|event| event.event_type() == kind))
     }
 
     async fn try_answer(&self, command: &Command) -> Result<bool, Status> {
@@ -162,7 +171,7 @@ impl Beats<'_> {
             }
         };
         if task.task_token.is_empty() {
-            return false;
+            return self.has(EventType::ActivityTaskCompleted).await;
         }
         let run = task.workflow_execution.clone().unwrap_or_default().run_id;
         let found = Op::Attempt {
