@@ -63,7 +63,9 @@ impl Followers for Shard {
             timers.arm(at, TimerAction::LoadWindow(self.clone()));
         }
         if !run.rescheduled.is_empty() {
-            shard.queues.moved(run.rescheduled);
+            if let Some(at) = shard.queues.moved(run.rescheduled) {
+                timers.arm(at, TimerAction::LoadWindow(self.clone()));
+            }
             self.mark_dirty();
         }
         // Whatever changed, with or without tasks: what waits for the run looks again.

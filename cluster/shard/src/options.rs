@@ -58,6 +58,8 @@ impl ShardsOptions {
     /// they are there for happens all the time.
     #[must_use]
     pub fn cramped(mut self, random: &Random) -> Self {
+        // Not by the processors of the machine: a seed does the same everywhere.
+        self.lanes = 1;
         let is_drawn = || random.number().is_multiple_of(3);
         if is_drawn() {
             self.near_timer = Duration::from_millis(100);

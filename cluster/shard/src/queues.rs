@@ -55,9 +55,9 @@ impl Queues {
         self.state.lock().committed(tasks)
     }
 
-    /// Notes that the commit that moved tasks to timer rows happened.
-    pub(crate) fn moved(&self, rescheduled: Vec<Rescheduled>) {
-        self.state.lock().moved(rescheduled);
+    /// Notes that the commit that moved tasks to timer rows happened. Returns when to look at later timer rows.
+    pub(crate) fn moved(&self, rescheduled: Vec<Rescheduled>) -> Option<Timestamp> {
+        self.state.lock().moved(rescheduled)
     }
 
     /// Tells the streams how far the shard's writes are durable.

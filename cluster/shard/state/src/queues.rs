@@ -210,8 +210,11 @@ impl QueueState {
         (due, later.and_then(|at| self.timer_rows.look_ahead(at)))
     }
 
-    /// Notes that the commit that moved tasks to timer rows happened.
-    pub fn moved(&mut self, rescheduled: Vec<Rescheduled>) {
+    /// Notes that the commit that moved tasks to timer rows happened. Returns when to look at later timer rows, if no look is
+    /// planned before: a row past the window's edge is trimmed only when the window has come to it.
+    pub fn moved(&mut self, rescheduled: Vec<Rescheduled>) -> Option<Timestamp> {
+        let times = rescheduled.iter().map(|moved| moved.fire_at);
+        let later = times.filter(|at| *at > self.timer_rows.edge()).min();
         for moved in rescheduled {
             let id = moved.task.task_id;
             let mut was_open = self.close(moved.task.task.kind.category(), id);
@@ -228,6 +231,7 @@ impl QueueState {
                 self.timer_rows.end(moved.fire_at, id);
             }
         }
+        later.and_then(|at| self.timer_rows.look_ahead(at))
     }
 
     /// The end of what is durable: the id after the highest one that was committed.

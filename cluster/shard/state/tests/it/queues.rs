@@ -118,8 +118,8 @@ fn only_what_is_done_is_trimmed() {
                 let fire_at = Timestamp::from_nanos(command.number("to").expect("a time"));
                 let moved = vec![Rescheduled { task, fire_at }];
                 state.register(&[], &moved);
-                state.moved(moved);
-                format!("{} not done", state.pending())
+                let look_at = maybe(state.moved(moved).map(Timestamp::nanos));
+                format!("{} not done; look at rows: {look_at}", state.pending())
             }
             "window" => {
                 let until = command.number("until").expect("a time");
