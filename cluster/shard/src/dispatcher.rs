@@ -13,7 +13,7 @@ use std::{
 
 use cluster_shard_state::{Attempts, DueItem, QueuedTask, TimerHeap};
 use parking_lot::Mutex;
-use proto_ids::{RunKey, ShardId, TaskId, Timestamp, maps::HashMap};
+use proto_ids::{RunKey, TaskId, Timestamp, maps::HashMap};
 use tokio::sync::{Notify, Semaphore};
 
 use crate::commit::Committed;
@@ -81,9 +81,10 @@ pub(crate) struct WantedRow<S> {
     pub(crate) tasks: Vec<Arc<QueuedTask>>,
 }
 
-/// Shards by id, each once.
+/// Shards with something to store. Not by id: a shard that was lost must not take the place of its successor, which would
+/// count itself as listed for ever.
 pub(crate) struct DirtyShards<S> {
-    shards: Mutex<HashMap<ShardId, S>>,
+    shards: Mutex<Vec<S>>,
     pub(crate) ready: Notify,
 }
 
@@ -260,8 +261,8 @@ impl<S> WantedRow<S> {
 }
 
 impl<S> DirtyShards<S> {
-    pub(crate) fn push(&self, id: ShardId, shard: S) {
-        self.shards.lock().insert(id, shard);
+    pub(crate) fn push(&self, shard: S) {
+        self.shards.lock().push(shard);
         self.ready.notify_one();
     }
 
@@ -270,6 +271,6 @@ impl<S> DirtyShards<S> {
     }
 
     pub(crate) fn take(&self) -> Vec<S> {
-        self.shards.lock().drain().map(|(_, shard)| shard).collect()
+        std::mem::take(&mut self.shards.lock())
     }
 }

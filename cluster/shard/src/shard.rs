@@ -187,7 +187,7 @@ impl Shard {
     /// Notifies the flusher that there is something to write in the background.
     pub(crate) fn mark_dirty(&self) {
         if !self.0.dirty.swap(true, Ordering::AcqRel) {
-            self.0.dispatcher.dirty.push(self.id(), self.clone());
+            self.0.dispatcher.dirty.push(self.clone());
         }
     }
 
@@ -221,6 +221,8 @@ impl Executable {
         match self.task.task.kind.category() {
             Category::Transfer => dispatcher.transfer.push(self),
             Category::Timer => dispatcher.timer.push(self),
+            // It would take over the tasks that the shard's successor has for the run.
+            Category::Visibility if self.shard.is_lost() => {}
             Category::Visibility => dispatcher.visibility.push(&self.shard, &self.task),
             Category::Replication => {}
         }
