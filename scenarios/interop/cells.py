@@ -160,6 +160,8 @@ async def add_cluster(cell: Cell) -> list[Client]:
 
 async def send_before(cell: Cell) -> None:
     if cell.first.name == TEMPORAL:
+        # Its history service looks at namespaces every two seconds, and tells nobody. Until then it drops what it is to send.
+        await asyncio.sleep(5)
         await operated(cell.first, "force-replication", {
             "Namespace": cell.namespace, "OverallRps": 100, "GetParentInfoRPS": 100, "ConcurrentActivityCount": 4,
             "EnableVerification": True, "TargetClusterName": cell.other.name, "VerifyIntervalInSeconds": 1})
