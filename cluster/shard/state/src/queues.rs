@@ -272,8 +272,12 @@ impl QueueState {
         {
             return false;
         }
-        if task.task.fire_at != Some(fire_at) {
-            self.rescheduled.insert(task.task_id, fire_at);
+        if task.task.fire_at != Some(fire_at)
+            && let Some(other) = self.rescheduled.insert(task.task_id, fire_at)
+            && other != fire_at
+        {
+            // It moved twice before a trim. One row stands for it; the other would never end.
+            self.timer_rows.end(other, task.task_id);
         }
         true
     }

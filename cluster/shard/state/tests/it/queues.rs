@@ -131,6 +131,8 @@ fn only_what_is_done_is_trimmed() {
                 let Placement::TimerRow(fire_at) = placement else {
                     command.unknown()
                 };
+                let moved_to = command.number("at").map(Timestamp::from_nanos);
+                let fire_at = moved_to.unwrap_or(fire_at);
                 match state.take_over_row(&task, fire_at) {
                     true => "armed".to_owned(),
                     false => "known".to_owned(),
