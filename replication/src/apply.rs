@@ -387,7 +387,8 @@ impl Applier {
                 .replicate(&key.namespace_id, &key.workflow_id, take_over);
             return taken.await.map_err(|error| status::txn(error, key));
         }
-        at.shard.delete_run(key).await.map_err(status::shard)?;
+        let deleted = at.shard.delete_run_for_good(key).await;
+        deleted.map_err(status::shard)?;
         Ok(Outcome::Applied)
     }
 }

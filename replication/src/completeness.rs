@@ -108,6 +108,7 @@ pub struct Check {
     dead_letter_runs: Vec<WorkflowExecution>,
     /// Whether all runs were compared.
     compared: bool,
+    has_repeated_deletions: bool,
 }
 
 /// Says that the target had every run at a moment when none could change. Only [`Check::wait_until_complete`] makes one.
@@ -141,6 +142,7 @@ impl Check {
             dead_letters: 0,
             dead_letter_runs: Vec::new(),
             compared: false,
+            has_repeated_deletions: false,
         }
     }
 

@@ -320,6 +320,18 @@ impl Txn {
         Ok(())
     }
 
+    /// Stages the replication task of a run that is gone.
+    pub(crate) fn repeat_deletion(&mut self, run_id: &RunId) {
+        let version = self.namespace.failover_version;
+        let staged = self.stage(run_id);
+        staged.tasks.push(Task {
+            version,
+            fire_at: None,
+            kind: TaskKind::ReplicateDelete,
+        });
+        staged.durability = Durability::Durable;
+    }
+
     /// Reschedules a stored task to a timer row.
     pub(crate) fn reschedule(&mut self, task: Arc<QueuedTask>, fire_at: Timestamp) {
         let run_id = task.run.run_id.clone();

@@ -6,7 +6,8 @@ use futures::{StreamExt, TryStreamExt, stream};
 use proto_messages::{
     meridian::replication::v1::{
         CompareRunsRequest, CompareRunsResponse, FlushBufferedEventsRequest,
-        GetShardReplicationStatusRequest, ListChangedRunsRequest, RunStanding, ShardStatus,
+        GetShardReplicationStatusRequest, ListChangedRunsRequest, RepeatDeletionsRequest,
+        RunStanding, ShardStatus,
     },
     temporal::{
         api::common::v1::WorkflowExecution,
@@ -169,19 +170,38 @@ impl Check {
     }
 
     /// Sends what is lacking again; returns how many runs. One that cannot be read here is left out.
-    pub async fn send_again(&self) -> Result<i64, ComparisonError> {
+    pub async fn send_again(&mut self) -> Result<i64, ComparisonError> {
+        // First, since a switchover waits for deletions once they are on their way, and is refused while runs are lacking.
+        if !std::mem::replace(&mut self.has_repeated_deletions, true) {
+            self.repeat_deletions().await?;
+        }
+        let this = &*self;
         let runs = self
             .open
             .values()
             .map(|open| open.standing.execution.clone());
         let runs: Vec<_> = runs.collect();
         let sent: Vec<bool> = stream::iter(runs)
-            .map(|run| async move { self.send_one(run).await })
+            .map(|run| async move { this.send_one(run).await })
             .buffer_unordered(SENT_AT_ONCE)
             .try_collect()
             .await?;
         let sent = sent.into_iter().filter(|sent| *sent).count();
         Ok(i64::try_from(sent).unwrap_or(i64::MAX))
+    }
+
+    /// A cluster that has missed changes may have missed deletions, which no comparison finds.
+    async fn repeat_deletions(&self) -> Result<(), ComparisonError> {
+        for shard_id in 1..=self.shards.shard_count() {
+            let namespace_id = self.namespace_id.to_string();
+            let request = RepeatDeletionsRequest {
+                shard_id,
+                namespace_id,
+            };
+            let repeated = self.shards.repeat_deletions(request).await;
+            repeated.map_err(|status| here(shard_id, &status))?;
+        }
+        Ok(())
     }
 
     async fn send_one(&self, run: Option<WorkflowExecution>) -> Result<bool, ComparisonError> {

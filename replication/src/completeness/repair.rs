@@ -37,7 +37,9 @@ impl Check {
         self.wait_until_acknowledged().await?;
         self.look_again(|_| true).await?;
         self.compare_open().await?;
-        self.send_again().await?;
+        if !self.open.is_empty() {
+            self.send_again().await?;
+        }
         let lacking = self.open.len() + std::mem::take(&mut self.more_open);
         self.open.clear();
         Ok(lacking as u64)

@@ -11,7 +11,8 @@ use proto_messages::{
         GetShardReplicationStatusRequest, GetShardReplicationStatusResponse,
         ListChangedRunsRequest, ListChangedRunsResponse, ListShardRunsRequest,
         ListShardRunsResponse, ListShardUnreplicatedRequest, ListShardUnreplicatedResponse,
-        UnfreezeNamespaceRequest, UnfreezeNamespaceResponse, UnreplicatedRun,
+        RepeatDeletionsRequest, RepeatDeletionsResponse, UnfreezeNamespaceRequest,
+        UnfreezeNamespaceResponse, UnreplicatedRun,
     },
     temporal::api::common::v1::WorkflowExecution,
     time,
@@ -206,6 +207,17 @@ impl ReplicationApplyService for ReplicationHost {
     ) -> Result<Response<CompareRunsResponse>, Status> {
         let compared = self.compare_runs(request.into_inner()).await;
         compared.map(Response::new)
+    }
+
+    async fn repeat_deletions(
+        &self,
+        request: Request<RepeatDeletionsRequest>,
+    ) -> Result<Response<RepeatDeletionsResponse>, Status> {
+        let request = request.into_inner();
+        let shard = self.shard(request.shard_id).await?;
+        let repeated = shard.repeat_deletions(&request.namespace_id.into()).await;
+        repeated.map_err(status::shard)?;
+        Ok(Response::new(RepeatDeletionsResponse {}))
     }
 
     async fn flush_buffered_events(

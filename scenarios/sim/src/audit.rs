@@ -12,6 +12,7 @@ use cluster_server::is_dead_letters;
 use cluster_shard::{
     reader_name,
     stored::{StoredShard, visibility_of},
+    tombstones,
 };
 use futures::FutureExt;
 use namespaces::Namespace;
@@ -56,6 +57,8 @@ struct Stored<'a> {
     backlog: BTreeSet<(String, i64, i32)>,
     /// Runs of which something was set aside.
     letters: BTreeSet<RunKey>,
+    /// Runs whose deletion a repair tells again.
+    deleted: BTreeSet<RunKey>,
 }
 
 /// Returns what is wrong with what the clusters have stored of a namespace at this moment.
@@ -125,6 +128,10 @@ impl<'a> Stored<'a> {
             let run = task.execution.unwrap_or_default().run_id;
             backlog.insert((run, task.scheduled_event_id, task.attempt));
         }
+        let mut deleted = BTreeSet::new();
+        for shard in shards.keys() {
+            deleted.extend(tombstones(&*store.queue, *shard).await?);
+        }
         let mut letters = BTreeSet::new();
         for queue in store.queue.queue_list("").await? {
             if !is_dead_letters(&queue.name) {
@@ -144,6 +151,7 @@ impl<'a> Stored<'a> {
             shards,
             backlog,
             letters,
+            deleted,
         }))
     }
 
@@ -262,7 +270,8 @@ impl<'a> Stored<'a> {
             let has_it = reader.has(&run.key, last.event_id, last.version);
             let is_kept = || all.iter().any(|s| s.keeps(&run.key, last.event_id, reader));
             let is_kept = || reader.letters.contains(&run.key) || is_kept();
-            let is_deleted = || all.iter().any(|s| s.deletes(&run.key));
+            let is_from_backup = self.cluster.is_incomplete && reader.deleted.contains(&run.key);
+            let is_deleted = || is_from_backup || all.iter().any(|s| s.deletes(&run.key));
             let name = reader.cluster.name;
             (!has_it && !is_kept() && !is_deleted()).then(|| {
                 format!(

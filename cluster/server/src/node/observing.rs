@@ -206,9 +206,10 @@ fn report_dead_letters(found: Vec<QueueInfo>, waiting: &IntGaugeVec, known: &mut
     }
 }
 
-/// Namespace replication keeps its log in a queue, too; that one is never empty and nobody has to look at it.
+/// Logs are kept in queues, too; those are never empty and nobody has to look at them.
 pub fn is_dead_letters(queue: &str) -> bool {
-    queue != namespaces::QUEUE && !queue.starts_with(cluster_audit::COPIES)
+    let logs = [cluster_audit::COPIES, cluster_shard::TOMBSTONES];
+    queue != namespaces::QUEUE && !logs.iter().any(|log| queue.starts_with(log))
 }
 
 /// Which namespaces are active here, their versions, and how long their writes were held back.

@@ -176,8 +176,9 @@ impl Txn {
         let loaded = self.locked.loaded(&staged.run_id);
         let is_kept = !self.touched && staged.only_moves();
         let Some(place) = loaded.filter(|at| !is_kept || is_behind(at)) else {
-            // Only a task's home moves; the run itself may be gone or need not be loaded.
+            // Only tasks are written; the run itself may be gone or need not be loaded.
             let mut write = RunWrite::keep(key, Expected::Any, at);
+            write.tasks = staged.tasks;
             write.rescheduled = staged.rescheduled;
             return Some(write);
         };

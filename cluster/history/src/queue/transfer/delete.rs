@@ -62,7 +62,11 @@ async fn remove(shard: &Shard, run: &RunKey, cause: Cause) -> Outcome {
             Err(_) => return Outcome::Retry(SOON),
         }
     }
-    match shard.delete_run(run).await {
+    let deleted = match cause {
+        Cause::Asked => shard.delete_run_for_good(run).await,
+        Cause::Retention => shard.delete_run(run).await,
+    };
+    match deleted {
         Ok(()) => Outcome::Done,
         Err(error) => {
             tracing::debug!(

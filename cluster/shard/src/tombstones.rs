@@ -1,0 +1,114 @@
+//! The last runs of a shard that clients deleted. A cluster that is restored from a backup, or whose changes were given up,
+//! may have them still, and would go on with them after a failover. No comparison can find them, since the active cluster
+//! may lack a run for worse reasons; so such a cluster is told of the deletions again.
+
+use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt, stream};
+use prost::Message;
+use proto_ids::{NamespaceId, RunKey, ShardId};
+use schema_store::{StoreError, queue::QueueStore};
+
+use crate::{
+    error::{ReadError, ShardError, TxnError},
+    shard::Shard,
+    txn::Txn,
+};
+
+/// How the names of the durable queues begin; the shard follows.
+pub const TOMBSTONES: &str = "tombstones/";
+
+/// Deletions that a shard remembers at least.
+const KEPT: i64 = 10_000;
+/// Deletions between two trims.
+const TRIM_EVERY: i64 = 100;
+/// Deletions that are repeated at once, and so share a commit.
+const AT_ONCE: usize = 64;
+
+#[derive(Message)]
+struct Tombstone {
+    #[prost(string, tag = "1")]
+    namespace_id: String,
+    #[prost(string, tag = "2")]
+    workflow_id: String,
+    #[prost(string, tag = "3")]
+    run_id: String,
+}
+
+fn queue_name(shard: ShardId) -> String {
+    format!("{TOMBSTONES}{shard}")
+}
+
+/// The runs that a shard was about to delete. One may be there still, or again.
+pub async fn tombstones(
+    queues: &dyn QueueStore,
+    shard: ShardId,
+) -> Result<Vec<RunKey>, StoreError> {
+    let rows = queues
+        .queue_read(&queue_name(shard), 0, 2 * KEPT as usize)
+        .await?;
+    let read = rows
+        .into_iter()
+        .filter_map(|row| Tombstone::decode(row.data).ok());
+    let keys = read.map(|t| RunKey::new(t.namespace_id, t.workflow_id, t.run_id));
+    Ok(keys.collect())
+}
+
+impl Shard {
+    /// [`Self::delete_run`] for a run that has to go in all clusters: it leaves a tombstone first.
+    pub async fn delete_run_for_good(&self, key: &RunKey) -> Result<(), ShardError> {
+        match self.read(key, |_| ()).await {
+            Ok(()) => {}
+            Err(ReadError::NotFound) => return Ok(()),
+            Err(ReadError::Shard(error)) => return Err(error),
+        }
+        let deps = &self.0.host.deps;
+        let namespace = deps.registry.by_id(&key.namespace_id);
+        if namespace.is_some_and(|namespace| namespace.is_global) {
+            let tombstone = Tombstone {
+                namespace_id: key.namespace_id.to_string(),
+                workflow_id: key.workflow_id.to_string(),
+                run_id: key.run_id.to_string(),
+            };
+            let (name, data) = (
+                queue_name(self.id()),
+                Bytes::from(tombstone.encode_to_vec()),
+            );
+            let id = deps.store.queue.queue_enqueue(&name, data).await?;
+            if id > KEPT && id % TRIM_EVERY == 0 {
+                deps.store.queue.queue_delete(&name, 0, id - KEPT).await?;
+            }
+        }
+        self.delete_run(key).await
+    }
+
+    /// Tells other clusters again of the deletions in a namespace, if it is active here. Idempotent.
+    pub async fn repeat_deletions(&self, namespace_id: &NamespaceId) -> Result<(), ShardError> {
+        let mut all = tombstones(&*self.0.host.deps.store.queue, self.id()).await?;
+        all.retain(|key| key.namespace_id == *namespace_id);
+        let repeated = stream::iter(all).map(|key| self.repeat_deletion(key));
+        repeated.buffer_unordered(AT_ONCE).try_collect().await
+    }
+
+    async fn repeat_deletion(&self, key: RunKey) -> Result<(), ShardError> {
+        let here = self.0.host.deps.clusters.current_name();
+        let repeat = async |txn: &mut Txn| {
+            let is_ours = txn.namespace().is_replicated() && txn.namespace().is_active_in(&here);
+            if is_ours && txn.peek(&key.run_id).await?.is_none() {
+                txn.repeat_deletion(&key.run_id);
+            }
+            Ok(())
+        };
+        match self
+            .replicate(&key.namespace_id, &key.workflow_id, repeat)
+            .await
+        {
+            // A run that cannot be read is there.
+            Ok(())
+            | Err(TxnError::NamespaceNotFound(_) | TxnError::Decided(ShardError::Corrupt(_))) => {
+                Ok(())
+            }
+            Err(TxnError::Decided(error) | TxnError::Shard(error)) => Err(error),
+            Err(other) => Err(ShardError::Unavailable(other.to_string())),
+        }
+    }
+}
