@@ -74,9 +74,10 @@ pub(super) fn of_seed(drill: &Drill, seed: u64, less: &Reduction) -> (Drill, Vec
 /// Adds to the standard workload whatever else applications do. Each seed takes some of it: that finds more than a little
 /// of everything each time (Groce et al., "Swarm Testing", 2012). A drill that names its mix keeps it.
 fn widen(drill: &mut Drill, random: &Random) {
-    // Schedules rightly leave out the hours that a clock skips, which their judge does not know.
-    let sets_clocks =
-        (drill.steps.iter()).any(|step| matches!(step.action, Action::SetClock { .. }));
+    let is_steady = !drill
+        .steps
+        .iter()
+        .any(|step| upsets_schedules(&step.action));
     let load = &mut drill.workload;
     load.mix_per_second = load.mix_per_second.max(MIX_MIN);
     if !load.mix.is_empty() {
@@ -89,10 +90,20 @@ fn widen(drill: &mut Drill, random: &Random) {
     if is_drawn() {
         load.updates_per_second = load.updates_per_second.max(2.0);
     }
-    if is_drawn() && !sets_clocks {
+    if is_drawn() && is_steady {
         load.schedules = load.schedules.max(1);
     }
     load.heartbeats |= is_drawn();
+}
+
+/// Schedules rightly leave out the hours that a clock skips, and are still catching up when a drill with a slow store ends.
+/// Their judge knows neither.
+fn upsets_schedules(action: &Action) -> bool {
+    match action {
+        Action::SetClock { .. } | Action::HurtStore { slow: Some(_), .. } => true,
+        Action::Switchover { meanwhile, .. } => meanwhile.as_deref().is_some_and(upsets_schedules),
+        _ => false,
+    }
 }
 
 /// Reduces a seed for as long as it still fails: troubles by halves and then one by one, then load, then time.
