@@ -121,6 +121,10 @@ impl Shards {
         tasks.spawn_restarting(TaskKind::Background, "shard-ownership", move || {
             ring.clone().follow_ring()
         });
+        let confirming = shards.clone();
+        tasks.spawn_restarting(TaskKind::Background, "shard-confirmation", move || {
+            confirming.clone().confirm_ownership()
+        });
         tasks.spawn_restarting(TaskKind::Background, "failover-watch", move || {
             namespaces.clone().follow_namespaces()
         });
@@ -313,6 +317,24 @@ impl Shards {
                 }
                 () = host.lost.notified() => {}
                 () = tokio::time::sleep(AGAIN), if missing > 0 => {}
+            }
+        }
+    }
+
+    /// Asks the store at intervals whose the shards are. Another process may have taken this one for dead, had a shard for a
+    /// while and given it back, all while the ring here stayed the same. Only a write would find that out, and until one came
+    /// the timers that the other has left would not fire.
+    async fn confirm_ownership(self) {
+        let host = &self.0.host;
+        loop {
+            tokio::time::sleep(host.options.confirm_every).await;
+            for shard in self.owned() {
+                // When the store does not answer, the next round is soon enough.
+                if let Ok(Some(stored)) = host.deps.store.shard.shard_get(shard.id()).await
+                    && stored.owner != host.deps.membership.me().id
+                {
+                    shard.lose("another process has acquired it");
+                }
             }
         }
     }

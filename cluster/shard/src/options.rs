@@ -51,6 +51,8 @@ pub struct ShardsOptions {
     pub replication_ring: usize,
     /// A task that is not done after this is rescheduled from the outbox to a timer row, so that trimming goes on.
     pub reschedule_after: Duration,
+    /// How often the store is asked whether the shards are still this process's.
+    pub confirm_every: Duration,
 }
 
 impl ShardsOptions {
@@ -124,6 +126,7 @@ impl Default for ShardsOptions {
             panics_max: 70,
             replication_ring: 4_096,
             reschedule_after: Duration::from_secs(120),
+            confirm_every: Duration::from_secs(30),
         }
     }
 }

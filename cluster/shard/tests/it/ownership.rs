@@ -195,3 +195,18 @@ async fn a_hold_outlives_the_process_that_promised_it() {
         .unwrap_err();
     assert_eq!(refused, ShardError::Lost(id));
 }
+
+#[tokio::test]
+async fn an_idle_shard_finds_out_that_another_process_has_had_it() {
+    let mut options = quick();
+    options.confirm_every = Duration::from_millis(20);
+    // No write of its positions may find it out instead.
+    options.write_behind_after = Duration::from_secs(3_600);
+    let world = World::with(options, namespace(), false);
+    let mine = world.shard("w").await;
+    let taken = (world.store.shard).shard_acquire(mine.id(), "other", Default::default());
+    let taken = taken.await.unwrap();
+    let lost = tokio::time::timeout(Duration::from_secs(20), mine.lost());
+    lost.await.expect("it is given up");
+    assert!(world.shard("w").await.range() > taken.range);
+}
