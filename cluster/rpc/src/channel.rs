@@ -65,6 +65,9 @@ pub struct ChannelOptions {
     pub ping_timeout: Duration,
     /// HTTP/2 windows for streams and connections; `None` for the defaults of HTTP/2.
     pub window_bytes: Option<u32>,
+    /// Whether cancelled calls are remembered for good. HTTP/2 forgets them by the machine's clock, which changes the order in
+    /// which the others fail: in simulated time a seed would not do the same again.
+    pub is_simulated: bool,
 }
 
 /// A pool of channels. Cheap to clone.
@@ -112,6 +115,7 @@ impl ChannelOptions {
             ping_every: Duration::from_secs(5),
             ping_timeout: Duration::from_secs(3),
             window_bytes: Some(4 * 1024 * 1024),
+            is_simulated: false,
         }
     }
 
@@ -122,6 +126,7 @@ impl ChannelOptions {
             ping_every: Duration::from_secs(15),
             ping_timeout: Duration::from_secs(10),
             window_bytes: Some(16 * 1024 * 1024),
+            is_simulated: false,
         }
     }
 }
@@ -178,6 +183,10 @@ impl ChannelsInner {
             .keep_alive_while_idle(true)
             .initial_stream_window_size(self.options.window_bytes)
             .initial_connection_window_size(self.options.window_bytes);
+        let endpoint = match self.options.is_simulated {
+            true => endpoint.http2_reset_stream_duration(Duration::MAX),
+            false => endpoint,
+        };
         let to = to.to_string();
         let (endpoint, secured) = match self.security.tls_for(&host)? {
             Some((tls, server_name)) => {

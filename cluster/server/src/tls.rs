@@ -12,7 +12,7 @@ use anyhow::Context;
 use certs::{ClientAuth, ClientTls, Identity, Pem, Protocols, ServerTls, Source, Store};
 use cluster_rpc::{ChannelOptions, Channels, Security};
 use cluster_runtime::{
-    SharedNetwork,
+    Env,
     task::{TaskKind, Tasks},
     telemetry::Metrics,
 };
@@ -171,7 +171,7 @@ impl Certificates {
     }
 
     /// Channels to other clusters, each as its host's trust demands.
-    pub(crate) fn remote_channels(&self, network: &SharedNetwork) -> Channels {
+    pub(crate) fn remote_channels(&self, env: &Env) -> Channels {
         let mut hosts: HashMap<String, Security> = self.remotes.clone().into_iter().collect();
         let otherwise = match hosts.remove(ANY) {
             Some(any) => any,
@@ -185,9 +185,12 @@ impl Certificates {
         let otherwise = Box::new(otherwise);
         let hosts = Arc::new(hosts);
         Channels::new(
-            network.clone(),
+            env.network.clone(),
             Security::ByHost { hosts, otherwise },
-            ChannelOptions::between_clusters(),
+            ChannelOptions {
+                is_simulated: env.is_simulated,
+                ..ChannelOptions::between_clusters()
+            },
         )
     }
 }

@@ -171,6 +171,8 @@ fn channels(target: &Target) -> anyhow::Result<Vec<Channel>> {
                 return Ok(endpoint.connect_lazy());
             };
             let address = address.clone();
+            // HTTP/2 forgets cancelled calls by the machine's clock, which must have no say in a simulation.
+            let endpoint = endpoint.http2_reset_stream_duration(Duration::MAX);
             let connector = tower::service_fn(move |_: Uri| {
                 let (network, address) = (network.clone(), address.clone());
                 async move { network.connect(&address).await.map(TokioIo::new) }

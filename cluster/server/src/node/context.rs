@@ -151,7 +151,7 @@ impl NodeContext {
             clusters,
             manager,
             audit,
-            remote_channels: certificates.remote_channels(&env.network),
+            remote_channels: certificates.remote_channels(&env),
             cluster_token,
             env,
             certificates,

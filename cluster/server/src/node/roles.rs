@@ -136,7 +136,10 @@ fn clients(config: &NodeConfig, context: &NodeContext, membership: &Membership) 
     let channels = Channels::new(
         context.env.network.clone(),
         context.certificates.within.clone(),
-        ChannelOptions::within_cluster(),
+        ChannelOptions {
+            is_simulated: context.env.is_simulated,
+            ..ChannelOptions::within_cluster()
+        },
     );
     Clients {
         history: HistoryClient::routed(membership.clone(), channels.clone(), shards),
