@@ -336,6 +336,9 @@ impl Hands<'_> {
                 .map(|side| reading::histories(side, &pending));
             let read = futures::future::join_all(reads).await;
             pending.retain(|key| !read.iter().all(|h| h.runs.contains_key(key)));
+            // A client may have deleted one since.
+            let kept = reading::runs_of(&self.oracle.calls());
+            pending.retain(|key| kept.contains(key));
             if pending.is_empty() {
                 return Done::Expected(true, format!("{all} runs are on all sides"));
             }

@@ -64,7 +64,8 @@ impl Client {
             connections,
             namespace: namespace.to_owned(),
             queue: queue.to_owned(),
-            identity: format!("meridian-load-client@{}", std::process::id()),
+            // Without the id of the process, whose length would change what a seed does.
+            identity: "meridian-load-client@local".to_owned(),
         }
     }
 

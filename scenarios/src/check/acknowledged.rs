@@ -213,8 +213,17 @@ struct Ended<'a> {
 impl<'a> Ended<'a> {
     fn of(case: &'a Case) -> Self {
         let mut ended = Self::default();
-        let acknowledged = case.calls.iter().filter(|call| call.acknowledged());
-        for call in acknowledged.filter(|_| case.may_vanish) {
+        // A termination whose answer was lost has been done, too; its repetition says so.
+        let is_over = |call: &Call| {
+            call.error
+                .as_ref()
+                .is_some_and(|e| e.contains("already completed"))
+        };
+        let done = case
+            .calls
+            .iter()
+            .filter(|call| call.acknowledged() || is_over(call));
+        for call in done.filter(|_| case.may_vanish) {
             match call.op {
                 Op::WorkflowTask { closing: true, .. } => {
                     ended.runs.insert(&call.run_id);
