@@ -32,9 +32,10 @@ impl Deref for Node {
 impl Identity for Node {
     type Addr = SocketAddr;
 
-    /// A member that was declared dead in error comes back as the next incarnation.
+    /// A member that was declared dead in error comes back as a later incarnation. Later by a second: incarnations begin as
+    /// times, and one that started with a clock behind that of its predecessor is declared dead until it has passed that one.
     fn renew(&self) -> Option<Self> {
-        let incarnation = self.incarnation.saturating_add(1);
+        let incarnation = self.incarnation.saturating_add(1_000_000_000);
         Some(Self::new(Member {
             incarnation,
             ..(*self.0).clone()
