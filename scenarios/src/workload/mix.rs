@@ -164,6 +164,8 @@ impl<'a> Thing<'a> {
             let side = &self.traffic.sides[at];
             let begun = Instant::now();
             let outcome = match side.client.delete(id, run).await {
+                // A cluster that does not have the namespace knows nothing of the run.
+                Err(status) if status.message().starts_with("Namespace") => Err(status),
                 Err(status) if status.code() == Code::NotFound => Ok(()),
                 outcome => outcome,
             };
