@@ -62,7 +62,18 @@ impl MutableState {
             ));
         };
         let started = task.started_event_id != EventId::default();
+        // The attempt that follows a failure has no event until it succeeds.
+        let is_in_history = kept.iter().flat_map(|batch| &batch.events).any(|event| {
+            event.event_id == task.scheduled_event_id.get()
+                && matches!(
+                    event.attributes,
+                    Some(Attributes::WorkflowTaskScheduledEventAttributes(_))
+                )
+        });
         let mut decision = Decision::new(&mut ms, ctx);
+        if !is_in_history {
+            decision.add_workflow_task_scheduled_event()?;
+        }
         if !started {
             decision.start_workflow_task(STARTED_TO_FAIL, SERVER)?;
         }

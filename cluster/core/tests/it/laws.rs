@@ -521,8 +521,23 @@ fn reset_everywhere(run: &Run) {
                 let made = Run::follow(made, run);
                 made.check();
                 assert!(made.ms.execution_info.workflow_task.is_some());
+                assert_started_tasks_were_scheduled(&made);
             }
             Err(refusal) => assert!(matches!(refusal, Refusal::Invalid(_)), "{refusal:?}"),
+        }
+    }
+}
+
+/// No SDK replays a history in which a workflow task starts that has no scheduled event.
+fn assert_started_tasks_were_scheduled(run: &Run) {
+    let mut scheduled = 0;
+    for event in run.events() {
+        match &event.attributes {
+            Some(Attributes::WorkflowTaskScheduledEventAttributes(_)) => scheduled = event.event_id,
+            Some(Attributes::WorkflowTaskStartedEventAttributes(a)) => {
+                assert_eq!(a.scheduled_event_id, scheduled, "{:?}", run.names_from(1));
+            }
+            _ => {}
         }
     }
 }
