@@ -10,7 +10,7 @@ use std::{
     panic::{AssertUnwindSafe, catch_unwind},
     path::{Path, PathBuf},
     process::ExitCode,
-    sync::atomic::{AtomicU64, Ordering},
+    sync::mpsc,
     time::{Duration, Instant},
 };
 
@@ -40,6 +40,9 @@ struct Ended {
     /// How much time passed in it.
     #[serde(skip)]
     simulated: Duration,
+    /// How much time of the machine it took, on one processor.
+    #[serde(skip)]
+    took: Duration,
     #[serde(skip)]
     trace: Option<TraceDigest>,
 }
@@ -70,32 +73,34 @@ pub(crate) fn run(
     less: &Reduction,
     as_json: bool,
 ) -> anyhow::Result<ExitCode> {
-    let drills: Vec<(&PathBuf, Drill)> = files
+    let drills: Vec<Drill> = files
         .iter()
-        .map(|file| Ok((file, Drill::read(file)?)))
+        .map(|file| Drill::read(file))
         .collect::<anyhow::Result<_>>()?;
     let is_single = seeds.start() == seeds.end();
     let mut worst = Verdict::Pass;
     let mut runs = Vec::new();
-    for (file, drill) in drills {
-        let begun = Instant::now();
-        let mut ended = match is_single {
-            true => vec![one(&drill, options, *seeds.start(), less.clone())],
-            false => all(&drill, options, seeds.clone()),
-        };
-        let took = begun.elapsed();
+    let mut tell = |nth: usize, mut ended: Vec<Ended>| {
+        let (file, drill) = (&files[nth], &drills[nth]);
         for run in &mut ended {
             worst = worst.max(run.report.verdict);
             if is_single && !as_json {
                 println!("{}", run.report.text());
             } else if !is_single && run.is_fail() {
-                shrink(&drill, options, run);
+                shrink(drill, options, run);
             }
         }
         match as_json {
             true => runs.append(&mut ended),
-            false => println!("{}", summary(file, &drill, &ended, took)),
+            false => println!("{}", summary(file, drill, &ended)),
         }
+    };
+    if is_single {
+        for (nth, drill) in drills.iter().enumerate() {
+            tell(nth, vec![one(drill, options, *seeds.start(), less.clone())]);
+        }
+    } else {
+        all(&drills, options, seeds, tell);
     }
     if as_json {
         println!("{}", serde_json::to_string_pretty(&runs)?);
@@ -116,37 +121,51 @@ pub(crate) fn first_seed(drill: &Drill, options: &Options) -> Report {
     one(drill, &options, 1, Reduction::default()).report
 }
 
-fn all(drill: &Drill, options: &Options, seeds: RangeInclusive<u64>) -> Vec<Ended> {
+/// Keeps all processors busy with the seeds of one drill after the other. `tell` gets the runs of each drill when they
+/// have ended, in the order of the drills and of the seeds.
+fn all(
+    drills: &[Drill],
+    options: &Options,
+    seeds: RangeInclusive<u64>,
+    mut tell: impl FnMut(usize, Vec<Ended>),
+) {
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
-    let next = AtomicU64::new(*seeds.start());
-    let ended = Mutex::new(Vec::new());
-    let options = quiet(options);
-    let progress = ProgressBar::new(seeds.end().saturating_sub(*seeds.start()) + 1);
-    progress.set_message(drill.name.clone());
+    let each = seeds.clone().count();
+    let seeds_of = |nth| seeds.clone().map(move |seed| (nth, seed));
+    let waiting = Mutex::new((0..drills.len()).flat_map(seeds_of));
+    let next = || waiting.lock().next();
+    let options = &quiet(options);
+    let progress = ProgressBar::new((each * drills.len()) as u64);
     if let Ok(style) =
-        ProgressStyle::with_template("{msg} {bar:30} {pos} of {len} seeds, {eta} left")
+        ProgressStyle::with_template("{bar:30} {pos} of {len} seeds, {eta} left: {msg}")
     {
         progress.set_style(style);
     }
     std::thread::scope(|scope| {
-        for _ in 0..threads {
-            scope.spawn(|| {
-                loop {
-                    let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if seed > *seeds.end() {
-                        return;
-                    }
-                    let run = one(drill, &options, seed, Reduction::default());
-                    ended.lock().push(run);
-                    progress.inc(1);
-                }
+        let (ends, arriving) = mpsc::channel();
+        for ends in vec![ends; threads] {
+            scope.spawn(move || {
+                while let Some((nth, seed)) = next()
+                    && ends
+                        .send((nth, one(&drills[nth], options, seed, Reduction::default())))
+                        .is_ok()
+                {}
             });
+        }
+        let mut ended: Vec<Vec<Ended>> = drills.iter().map(|_| Vec::new()).collect();
+        for (nth, drill) in drills.iter().enumerate() {
+            progress.set_message(drill.name.clone());
+            while ended[nth].len() < each
+                && let Ok((of, run)) = arriving.recv()
+            {
+                ended[of].push(run);
+                progress.inc(1);
+            }
+            ended[nth].sort_by_key(|run| run.seed);
+            progress.suspend(|| tell(nth, std::mem::take(&mut ended[nth])));
         }
     });
     progress.finish_and_clear();
-    let mut ended = ended.into_inner();
-    ended.sort_by_key(|run| run.seed);
-    ended
 }
 
 fn quiet(options: &Options) -> Options {
@@ -173,6 +192,7 @@ fn shrink(drill: &Drill, options: &Options, run: &mut Ended) {
 
 /// One run, whatever comes of it. A panic of any simulated process fails it.
 fn one(drill: &Drill, options: &Options, seed: u64, less: Reduction) -> Ended {
+    let begun = Instant::now();
     let (drill, troubles) = variant::of_seed(drill, seed, &less);
     let options = Options {
         seed: Some(seed),
@@ -224,6 +244,7 @@ fn one(drill: &Drill, options: &Options, seed: u64, less: Reduction) -> Ended {
         less,
         report,
         simulated,
+        took: begun.elapsed(),
         trace,
     }
 }
@@ -252,14 +273,15 @@ fn simulated(drill: &Drill, options: &Options, seed: u64) -> anyhow::Result<Ran>
 }
 
 /// A line for all seeds, and two for each that did not pass.
-fn summary(file: &Path, drill: &Drill, ended: &[Ended], took: Duration) -> String {
+fn summary(file: &Path, drill: &Drill, ended: &[Ended]) -> String {
+    let took: Duration = ended.iter().map(|run| run.took).sum();
     let simulated: Duration = ended.iter().map(|run| run.simulated).sum();
     let bad: Vec<_> = ended
         .iter()
         .filter(|run| run.report.verdict != Verdict::Pass)
         .collect();
     let mut text = format!(
-        "{}: {} of {} seeds passed, {:.0} simulated seconds in {:.1} s",
+        "{}: {} of {} seeds passed, {:.0} simulated seconds in {:.1} s of a processor",
         drill.name,
         ended.len() - bad.len(),
         ended.len(),

@@ -17,6 +17,7 @@ use crate::{
     Findings,
     dice::Dice,
     make::{Heard, Maker},
+    wire::InOrder,
 };
 
 /// Calls at once.
@@ -143,7 +144,7 @@ async fn call_again_and_again(
         if is_in_use && rpc.is_admin && rpc.path.ends_with("Namespace") {
             request.set_field_by_name("namespace", Value::String("spare".into()));
         }
-        let mut bytes = request.encode_to_vec();
+        let mut bytes = request.encode_in_order();
         if maker.dice.once_in(10) {
             maker.dice.spoil(&mut bytes);
         }

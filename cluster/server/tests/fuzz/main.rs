@@ -2,7 +2,8 @@
 //! on serving, and its memory comes back to what it was.
 //!
 //! Inputs are made from a seed: `MERIDIAN_FUZZ_INPUTS` says how many (a few thousand by default), `MERIDIAN_FUZZ_SEED` from
-//! which. What answers say becomes part of later requests, so that a seed leads to like inputs, not to the same.
+//! which. What answers say becomes part of later requests. So a seed leads to the same inputs in a simulation, where a finding
+//! can be had again; on the machine, which adds SQL and threads, it leads to like inputs.
 
 mod calls;
 mod dice;
@@ -11,24 +12,22 @@ mod impostor;
 mod make;
 mod stream;
 mod texts;
+mod wire;
 
 use std::{
     collections::BTreeMap,
-    path::Path,
-    sync::{Arc, LazyLock},
+    path::{Path, PathBuf},
+    sync::LazyLock,
     time::Duration,
 };
 
 use cluster_rpc::{ChannelOptions, Channels, Security};
 use cluster_runtime::{
-    Env,
+    Env, SharedNetwork,
     network::SystemNetwork,
     telemetry::{LogFormat, init_logs},
 };
-use cluster_server::{
-    Node, NodeStore, Role,
-    config::{self, DynamicConfig},
-};
+use cluster_server::{Node, NodeStore, Role, config};
 use parking_lot::Mutex;
 use prost_reflect::DescriptorPool;
 use proto_messages::temporal::api::{
@@ -38,6 +37,7 @@ use proto_messages::temporal::api::{
     workflowservice::v1 as api,
 };
 use proto_services::temporal::api::workflowservice::v1::workflow_service_client::WorkflowServiceClient;
+use scenarios_sim::{ServerPlan, Simulation};
 use tonic::{Code, Status, transport::Channel};
 
 /// Inputs when the environment does not say how many.
@@ -45,6 +45,8 @@ const INPUTS: usize = 2_000;
 /// By how much the process may be larger at the end than after the first part: caches fill, and the allocator keeps some.
 const GROWTH_MB_MAX: usize = 150;
 
+/// Memory and panics are the process's, so its tests take turns.
+static ALONE: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 static PANICS: LazyLock<Mutex<Vec<String>>> = LazyLock::new(Mutex::default);
 
 /// What went wrong, each kind with the first input that led to it; and what RPCs answered.
@@ -97,7 +99,9 @@ fn resident_mb() -> usize {
     kilobytes.unwrap_or(0) / 1024
 }
 
-async fn start(dir: &Path) -> (Node, Channel) {
+/// Writes the server's configuration into the folder.
+fn configure(dir: &Path) -> PathBuf {
+    let (file, settings) = (dir.join("west.yaml"), dir.join("settings.yaml"));
     let text = format!(
         "
 persistence:
@@ -108,15 +112,12 @@ clusterMetadata:
   masterClusterName: west
   currentClusterName: west
   clusterInformation: {{ west: {{ enabled: true, initialFailoverVersion: 1 }} }}
+dynamicConfigClient: {{ filepath: '{}', pollInterval: 60s }}
 ",
-        dir.join("west.db").display()
+        dir.join("west.db").display(),
+        settings.display()
     );
-    let mut config = config::parse(&text, Path::new("west"), &|_| None).expect("a configuration");
-    for at in config.roles.values_mut() {
-        at.grpc.set_port(0);
-        at.membership.set_port(0);
-    }
-    let settings = dir.join("settings.yaml");
+    std::fs::write(&file, text).expect("a configuration");
     std::fs::write(
         &settings,
         "frontend.exposeInternalErrors: [{ value: true }]\nfrontend.WorkflowPauseEnabled: [{ value: true }]\n\
@@ -126,21 +127,7 @@ clusterMetadata:
          history.ReplicationTaskProcessorErrorRetryMaxAttempts: [{ value: 3 }]\n",
     )
     .expect("settings");
-    config.dynamic = Some(DynamicConfig {
-        path: settings,
-        interval: Duration::from_secs(60),
-    });
-    let roles = Role::ALL.into_iter().collect();
-    let node = Node::start(Env::system(), NodeStore::Configured, config, &roles).await;
-    let node = node.expect("starts");
-    let address = node
-        .address(Role::Frontend)
-        .expect("a frontend")
-        .to_string();
-    let options = ChannelOptions::between_clusters();
-    let channels = Channels::new(SystemNetwork::shared(), Security::Plain, options);
-    let channel = channels.get(address).expect("a channel");
-    (node, channel)
+    file
 }
 
 async fn register(to: &Channel, namespace: &str, clusters: &[&str]) {
@@ -213,33 +200,83 @@ async fn serves(to: &Channel) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_input_breaks_the_server() {
+async fn no_input_breaks_a_server_on_sqlite() {
+    let _alone = ALONE.lock().await;
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut config = config::load(&configure(folder.path())).expect("a configuration");
+    for at in config.roles.values_mut() {
+        at.grpc.set_port(0);
+        at.membership.set_port(0);
+    }
+    let roles = Role::ALL.into_iter().collect();
+    let west = Node::start(Env::system(), NodeStore::Configured, config, &roles).await;
+    let west = west.expect("starts");
+    let address = west.address(Role::Frontend).expect("a frontend");
+    let options = ChannelOptions::between_clusters();
+    feed(SystemNetwork::shared(), &address.to_string(), options).await;
+    west.stop().await.expect("stops in good order");
+    assert!(PANICS.lock().is_empty(), "{:#?}", PANICS.lock());
+}
+
+#[test]
+fn no_input_breaks_a_simulated_server() {
+    let _alone = ALONE.blocking_lock();
+    let folder = tempfile::tempdir().expect("a folder");
+    let plan = ServerPlan {
+        name: "west".into(),
+        config: configure(folder.path()),
+        services: Vec::new(),
+    };
+    let fed = scenarios_sim::run(seed(), async {
+        let trace = std::env::var_os("MERIDIAN_FUZZ_TRACE").map(PathBuf::from);
+        let simulation = Simulation::new(seed(), trace.as_deref()).expect("a trace");
+        let mut west = simulation.server(plan, &simulation.disk());
+        west.start().expect("starts");
+        while west.metrics().is_none() {
+            assert!(west.is_running(), "{}", west.last_words());
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        let options = ChannelOptions {
+            is_simulated: true,
+            ..ChannelOptions::between_clusters()
+        };
+        feed(simulation.outside(), "127.0.0.1:7233", options).await;
+        println!("{:x?}", simulation.trace());
+        west.stop(Duration::from_secs(60)).await
+    });
+    fed.expect("a runtime").expect("stops in good order");
+    assert!(PANICS.lock().is_empty(), "{:#?}", PANICS.lock());
+}
+
+fn seed() -> u64 {
+    from_environment("MERIDIAN_FUZZ_SEED", 1) as u64
+}
+
+/// Gives all kinds of input to the frontend at this address.
+async fn feed(network: SharedNetwork, address: &str, options: ChannelOptions) {
     std::panic::set_hook(Box::new(|panic| {
         eprintln!("{panic}");
         PANICS.lock().push(panic.to_string());
     }));
     if let Ok(filter) = std::env::var("RUST_LOG") {
-        init_logs(LogFormat::Pretty, &filter).expect("logs");
+        // The other test may have done it.
+        let _ = init_logs(LogFormat::Pretty, &filter);
     }
     let inputs = from_environment("MERIDIAN_FUZZ_INPUTS", INPUTS);
-    let seed = from_environment("MERIDIAN_FUZZ_SEED", 1) as u64;
-    let (folder, findings) = (
-        tempfile::tempdir().expect("a folder"),
-        Arc::new(Findings::default()),
-    );
-    let (west, to) = start(folder.path()).await;
+    let (seed, findings) = (seed(), Findings::default());
+    let channels = Channels::new(network.clone(), Security::Plain, options);
+    let to = channels.get(address).expect("a channel");
     register(&to, "orders", &[]).await;
     register(&to, "spare", &[]).await;
 
     // Caches fill in the first part.
     calls::calls(&to, "orders", seed, inputs / 4, &findings).await;
-    stream::stream(&to, seed, inputs / 8, &findings).await;
+    stream::stream(&network, &to, seed, inputs / 8, &findings).await;
     let before = resident_mb();
     calls::calls(&to, "orders", seed + 1, inputs / 2, &findings).await;
     texts::texts(seed, inputs / 8, &findings);
     serves(&to).await;
     let after = resident_mb();
-    west.stop().await.expect("stops in good order");
 
     println!("{inputs} inputs from seed {seed}: {before} MB before, {after} MB after");
     for (path, answers) in &*findings.answers.lock() {
@@ -257,7 +294,6 @@ async fn no_input_breaks_the_server() {
         println!("{count} x {kind}\n    {input:.2000}");
     }
     assert!(findings.wrong.lock().is_empty(), "see above");
-    assert!(PANICS.lock().is_empty(), "{:#?}", PANICS.lock());
     assert!(
         after <= before + GROWTH_MB_MAX,
         "{before} MB grew to {after}"

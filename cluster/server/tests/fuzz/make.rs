@@ -5,13 +5,12 @@ use std::collections::{BTreeMap, HashMap};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use prost::Message;
 use prost_reflect::{
     DescriptorPool, DynamicMessage, FieldDescriptor, Kind, MapKey, MessageDescriptor,
     ReflectMessage, Value,
 };
 
-use crate::dice::Dice;
+use crate::{dice::Dice, wire::InOrder};
 
 /// Values of one field that are remembered.
 const REMEMBERED_MAX: usize = 64;
@@ -109,7 +108,9 @@ impl Heard {
         match value {
             Value::Message(message) => self.hear(message, dice),
             Value::List(values) => values.iter().for_each(|v| self.value(name, v, dice)),
-            Value::Map(values) => values.values().for_each(|v| self.value(name, v, dice)),
+            Value::Map(values) => BTreeMap::from_iter(values)
+                .values()
+                .for_each(|v| self.value(name, v, dice)),
             Value::String(_) | Value::Bytes(_) if TOLD.contains(&name) => {
                 let mut heard = self.0.lock();
                 let known = heard.entry(name.to_owned()).or_default();
@@ -382,7 +383,7 @@ impl Maker<'_> {
             .get_message_by_name("temporal.api.history.v1.History");
         let mut history = DynamicMessage::new(history.expect("histories"));
         history.set_field_by_name("events", events);
-        let mut data = history.encode_to_vec();
+        let mut data = history.encode_in_order();
         if self.is_strange() {
             self.dice.spoil(&mut data);
         }

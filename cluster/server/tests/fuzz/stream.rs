@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use cluster_runtime::Tasks;
+use cluster_runtime::{SharedNetwork, Tasks};
 use prost::Message;
 use prost_reflect::{DynamicMessage, Value};
 use proto_messages::{
@@ -37,6 +37,7 @@ use crate::{
     dice::Dice,
     impostor::Impostor,
     make::{Heard, Maker},
+    wire::InOrder,
 };
 
 /// Runs that are told of at a time.
@@ -52,10 +53,16 @@ struct Run {
 }
 
 /// The namespace `shared` is told of by `east`; then it is active here, with whatever that left.
-pub async fn stream(to: &Channel, seed: u64, count: usize, findings: &Findings) {
+pub async fn stream(
+    network: &SharedNetwork,
+    to: &Channel,
+    seed: u64,
+    count: usize,
+    findings: &Findings,
+) {
     let (east, tasks) = (Arc::new(Impostor::default()), Tasks::new("impostor"));
     let request = AddOrUpdateRemoteClusterRequest {
-        frontend_address: east.serve(None, &tasks).await.to_string(),
+        frontend_address: east.serve(network, None, &tasks).await.to_string(),
         enable_remote_cluster_connection: true,
         enable_replication: true,
         ..Default::default()
@@ -82,7 +89,7 @@ pub async fn stream(to: &Channel, seed: u64, count: usize, findings: &Findings) 
     let mut runs = Vec::new();
     for _ in 0..count / 20 {
         let attributes = "temporal.server.api.replication.v1.NamespaceTaskAttributes";
-        let attributes = maker.named(attributes).encode_to_vec();
+        let attributes = maker.named(attributes).encode_in_order();
         let attributes = NamespaceTaskAttributes::decode(&*attributes).unwrap_or_default();
         east.tell(ReplicationTask {
             task_type: ReplicationTaskType::NamespaceTask as i32,
@@ -139,7 +146,8 @@ fn task(maker: &mut Maker<'_>, runs: &mut Vec<Run>, namespace_id: &str) -> Repli
     maker.filled = *maker.dice.pick(&[0, 1, 2, 8]);
     if maker.dice.once_in(4) {
         let made = maker.named("temporal.server.api.replication.v1.ReplicationTask");
-        let mut task = ReplicationTask::from_wire(made.encode_to_vec().into()).unwrap_or_default();
+        let mut task =
+            ReplicationTask::from_wire(made.encode_in_order().into()).unwrap_or_default();
         if let Some(Attributes::HistoryTaskAttributes(_)) = &task.attributes {
             task.task_type = ReplicationTaskType::HistoryV2Task as i32;
         }
@@ -183,7 +191,7 @@ fn task(maker: &mut Maker<'_>, runs: &mut Vec<Run>, namespace_id: &str) -> Repli
         }],
         events: Some(DataBlob {
             encoding_type: 1,
-            data: history.encode_to_vec().into(),
+            data: history.encode_in_order().into(),
         }),
         ..Default::default()
     };
@@ -215,7 +223,7 @@ async fn acknowledge(to: &Channel, maker: &mut Maker<'_>, nth: usize, findings: 
     let of = "temporal.server.api.adminservice.v1.StreamWorkflowReplicationMessagesRequest";
     let acks: Vec<_> = (0..3)
         .filter_map(|_| {
-            let made = maker.named(of).encode_to_vec();
+            let made = maker.named(of).encode_in_order();
             StreamWorkflowReplicationMessagesRequest::from_wire(made.into()).ok()
         })
         .collect();

@@ -531,7 +531,13 @@ async fn with_impostor(dir: &Path) -> (Cluster, Arc<Impostor>, Tasks) {
     west.channel = channel(issue(dir, &Leaf::new("operator")).unwrap().mutual(), &west).await;
     let (impostor, tasks) = (Arc::new(Impostor::default()), Tasks::new("impostor"));
     let east = Store::open(issue(dir, &Leaf::new("east")).unwrap().mutual()).await;
-    let address = impostor.serve(Some(east.unwrap().server()), &tasks).await;
+    let address = impostor
+        .serve(
+            &cluster_runtime::network::SystemNetwork::shared(),
+            Some(east.unwrap().server()),
+            &tasks,
+        )
+        .await;
     let request = operator::AddOrUpdateRemoteClusterRequest {
         frontend_address: address.to_string(),
         enable_remote_cluster_connection: true,

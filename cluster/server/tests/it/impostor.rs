@@ -4,7 +4,7 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use certs::ServerTls;
 use cluster_rpc::{INTERNAL_MESSAGE_BYTES_MAX, Listener, ServeOptions, tuned};
-use cluster_runtime::{Tasks, network::SystemNetwork};
+use cluster_runtime::{SharedNetwork, Tasks};
 use parking_lot::Mutex;
 use proto_messages::temporal::server::api::{
     adminservice::v1::*,
@@ -39,10 +39,15 @@ pub struct Impostor {
 
 impl Impostor {
     /// Serves until the group stops.
-    pub async fn serve(self: &Arc<Self>, tls: Option<ServerTls>, tasks: &Tasks) -> SocketAddr {
+    pub async fn serve(
+        self: &Arc<Self>,
+        network: &SharedNetwork,
+        tls: Option<ServerTls>,
+        tasks: &Tasks,
+    ) -> SocketAddr {
         let at = ([127, 0, 0, 1], 0).into();
-        let network = SystemNetwork::shared();
-        let listener = Listener::bind(&network, at, tls, ServeOptions::public()).await;
+
+        let listener = Listener::bind(network, at, tls, ServeOptions::public()).await;
         let listener = listener.unwrap();
         let at = listener.address();
         let server = tuned!(
