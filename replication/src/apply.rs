@@ -32,7 +32,7 @@ mod admission;
 mod again;
 mod backfill;
 mod pointer;
-mod rebuild;
+pub(crate) mod rebuild;
 mod reopen;
 pub(crate) mod status;
 

@@ -150,6 +150,7 @@ impl MutableState {
         };
         self.execution_info.0.next_event_id = id.next();
         self.execution_info.0.history_size += event.encoded_len() as i64;
+        self.execution_info.0.external_payloads.add(event);
         self.versions.current_mut().extend_to(id, version);
     }
 

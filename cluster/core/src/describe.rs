@@ -2,7 +2,7 @@
 
 use proto_ids::Timestamp;
 use proto_messages::{
-    attributes::SearchAttributeValue,
+    attributes::{self, SearchAttributeValue, TypedSearchAttributes},
     temporal::api::{
         common::v1::{SearchAttributes, WorkerVersionStamp},
         enums::v1::{EventType, WorkflowExecutionStatus},
@@ -67,13 +67,33 @@ impl MutableState {
         all.indexed_fields.extend(self.schedule_paused());
         all
     }
+
+    /// What lists find the run by: its search attributes, and figures that descriptions tell in other ways.
+    pub fn listed_attributes(&self) -> TypedSearchAttributes {
+        let mut all = attributes::decode(&self.search_attributes());
+        let external = self.execution_info.external_payloads;
+        if !self.is_running() && external.count > 0 {
+            all.insert(
+                "TemporalExternalPayloadCount".into(),
+                SearchAttributeValue::Int(external.count),
+            );
+            all.insert(
+                "TemporalExternalPayloadSizeBytes".into(),
+                SearchAttributeValue::Int(external.bytes),
+            );
+        }
+        self.add_schedule_figures(&mut all);
+        all
+    }
 }
 
 fn config(ms: &MutableState) -> view::WorkflowExecutionConfig {
+    // Unset where there is none: the TypeScript SDK tells that from zero.
+    let limit = |d: std::time::Duration| (!d.is_zero()).then(|| duration_to_proto(d));
     view::WorkflowExecutionConfig {
         task_queue: Some(normal_queue(&ms.start.task_queue)),
-        workflow_execution_timeout: Some(duration_to_proto(ms.start.execution_timeout)),
-        workflow_run_timeout: Some(duration_to_proto(ms.start.run_timeout)),
+        workflow_execution_timeout: limit(ms.start.execution_timeout),
+        workflow_run_timeout: limit(ms.start.run_timeout),
         default_workflow_task_timeout: Some(duration_to_proto(ms.start.task_timeout)),
         user_metadata: ms.start.user_metadata.clone(),
     }
@@ -108,6 +128,8 @@ fn info(ms: &MutableState) -> view::WorkflowExecutionInfo {
         task_queue: ms.start.task_queue.clone(),
         state_transition_count: ms.execution_info.state_transition_count,
         history_size_bytes: ms.execution_info.history_size,
+        external_payload_count: ms.execution_info.external_payloads.count,
+        external_payload_size_bytes: ms.execution_info.external_payloads.bytes,
         most_recent_worker_version_stamp: stamp(ms),
         execution_duration: closed
             .then(|| duration_to_proto(ms.execution_info.close_time.since(begun))),

@@ -84,6 +84,8 @@ pub struct ExecutionInfo {
     pub last_completed_started_event_id: EventId,
     /// Bytes of history so far.
     pub history_size: i64,
+    /// What the history refers to and clients keep elsewhere.
+    pub external_payloads: proto_messages::ExternalPayloads,
     /// Transitions so far (durable updates).
     pub state_transition_count: i64,
     /// Task id of the last event: where it stands among the writes of the cluster that made it. Runs whose

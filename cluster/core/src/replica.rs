@@ -66,7 +66,8 @@ fn execution_info(run: &MutableState) -> WorkflowExecutionInfo {
         state_transition_count: execution_info.state_transition_count,
         execution_stats: Some(ExecutionStats {
             history_size: execution_info.history_size,
-            ..ExecutionStats::default()
+            external_payload_count: execution_info.external_payloads.count,
+            external_payload_size: execution_info.external_payloads.bytes,
         }),
         auto_reset_points: execution_info.reset_points.clone(),
         workflow_was_reset: !execution_info.reset_run_id.is_empty(),

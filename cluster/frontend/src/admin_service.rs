@@ -32,6 +32,7 @@ mod clusters;
 mod delete_workflow;
 mod namespaces;
 mod search_attributes;
+mod task_queues;
 
 /// Header by which a peer tells the cluster id (UUID) of its store.
 const CLIENT_STORE: &str = "meridian-client-cluster-uuid";

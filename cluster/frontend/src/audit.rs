@@ -137,6 +137,11 @@ fn target(message: &dyn Any) -> Option<String> {
         admin::MergeDlqTasksRequest: r => queue(r.dlq_key.as_ref());
         admin::AddTasksRequest: r => format!("{} tasks of shard {}", r.tasks.len(), r.shard_id);
         admin::RefreshWorkflowTasksRequest: r => run(&r.namespace_id, r.execution.as_ref());
+        admin::RebuildMutableStateRequest: r => run(&r.namespace, r.execution.as_ref());
+        admin::CloseShardRequest: r => format!("shard {}", r.shard_id);
+        admin::ForceUnloadTaskQueuePartitionRequest: r => format!("{}: {}", r.namespace, r.task_queue_partition.as_ref().map_or("", |p| &p.task_queue));
+        admin::AddSearchAttributesRequest: r => attributes(&r.namespace, r.search_attributes.keys());
+        admin::RemoveSearchAttributesRequest: r => attributes(&r.namespace, r.search_attributes.iter());
         admin::DeleteWorkflowExecutionRequest: r => run(&r.namespace, r.execution.as_ref());
         admin::GenerateLastHistoryReplicationTasksRequest: r => run(&r.namespace, r.execution.as_ref());
     }

@@ -74,6 +74,21 @@ pub(crate) static WORKER_HEARTBEATS: Key<bool> = Key::new(
     true,
     "Whether workers are asked to tell of themselves, and what they tell is kept.",
 );
+pub(crate) static SCHEDULES: Key<bool> = Key::new(
+    "frontend.enableSchedules",
+    true,
+    "Whether calls about schedules are served. Those that exist go on.",
+);
+pub(crate) static RAW_HISTORY: Key<bool> = Key::new(
+    "frontend.sendRawWorkflowHistory",
+    false,
+    "Whether GetWorkflowExecutionHistory answers with encoded events, which SDKs decode.",
+);
+pub(crate) static NO_ORDER_BY: Key<bool> = Key::new(
+    "system.visibilityDisableOrderByClause",
+    true,
+    "Whether lists refuse ORDER BY, with which each page sorts all that the filter finds.",
+);
 pub(crate) static BATCH_API: Key<bool> = Key::new(
     "frontend.enableBatcher",
     true,
@@ -115,6 +130,9 @@ pub(crate) static KEYS: &[&dyn AnyKey] = &[
     &RULES_API,
     &RULES,
     &WORKER_HEARTBEATS,
+    &SCHEDULES,
+    &RAW_HISTORY,
+    &NO_ORDER_BY,
     &BATCH_API,
     &BATCHES,
     &FAIRNESS_WEIGHTS,

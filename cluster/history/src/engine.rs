@@ -90,6 +90,17 @@ impl Engine {
         shard.map_err(|e| error::status(HistoryError::Shard(e), key))
     }
 
+    /// The same for a task that was sent under this range. Who sent it forgets it once it is answered, so the answer must
+    /// not come from an earlier owner that has yet to notice its loss: a start is not written at once, a refusal never.
+    pub async fn shard_since(&self, key: &RunKey, range_id: i64) -> Result<Shard, Status> {
+        let shard = self.shard_of(key).await?;
+        if shard.range().get() < range_id {
+            let confirmed = shard.confirm().await;
+            confirmed.map_err(|e| error::status(HistoryError::Shard(e), key))?;
+        }
+        Ok(shard)
+    }
+
     /// A namespace; one this host does not know yet is looked up.
     pub async fn namespace(&self, id: &NamespaceId) -> Result<Arc<Namespace>, Status> {
         let found = self.deps.registry.resolve_id(id).await;

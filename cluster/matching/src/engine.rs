@@ -1,13 +1,16 @@
 //! All task queues this process has loaded. Loading takes the queue's fence; unloading gives waiting polls
 //! and held tasks back to their callers, who find the new owner.
 
+mod owners;
+
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use cluster_membership::{Membership, Ring, Role};
-use cluster_rpc::{HistoryClient, matching::task_queue_key, status};
+use cluster_membership::{Membership, Role};
+use cluster_rpc::{HistoryClient, MatchingClient, matching::task_queue_key, status};
 use cluster_runtime::{
-    CancellationToken, Env, Metrics, Overload, Settings,
+    CancellationToken, Env, Key, Metrics, Overload, Settings,
+    settings::Setting,
     task::{TaskKind, Tasks},
 };
 use namespaces::Registry;
@@ -21,16 +24,14 @@ use proto_messages::{
     },
 };
 use schema_store::task_queue::{TaskQueueKey, TaskQueueStore};
-use tokio::{
-    sync::{OnceCell, oneshot, watch},
-    time::Instant,
-};
+use tokio::sync::{OnceCell, Semaphore, oneshot};
 use tonic::Status;
 
+use self::owners::Owners;
 use crate::{
     backlog::{self, Backlog},
     metrics::MatchingMetrics,
-    queue::{Queue, WINDOW},
+    queue::{Part, Queue, WINDOW},
     task::{Fate, Origin, Waiting},
     turns,
     workers::Workers,
@@ -41,14 +42,10 @@ use crate::{
 const HOLD: Duration = Duration::from_millis(200);
 /// How often settled backlog is trimmed, queues that moved are unloaded, and idle ones dropped.
 const SWEEP: Duration = Duration::from_secs(1);
+/// Queues that are acquired at once. Each takes a transaction, and commits must not wait behind the thousands of a restart.
+const LOADS_MAX: usize = 8;
 /// A queue that is not used for this long is unloaded.
 const IDLE: Duration = Duration::from_secs(300);
-/// How often it is looked whether others have written to the queues of this process.
-const LOOK: Duration = Duration::from_secs(60);
-/// The same for a while after the owners changed: others may learn of it later than this process.
-const LOOK_SOON: Duration = Duration::from_secs(5);
-/// How long that while is.
-const UNSETTLED: Duration = Duration::from_secs(30);
 
 /// The dependencies of the service.
 pub struct MatchingDeps {
@@ -56,6 +53,8 @@ pub struct MatchingDeps {
     pub store: Arc<dyn TaskQueueStore>,
     /// Where tasks are started.
     pub history: HistoryClient,
+    /// Where the other parts of a task queue are.
+    pub matching: MatchingClient,
     /// The ownership of queues.
     pub membership: Membership,
     /// The wall clock and ids.
@@ -73,14 +72,16 @@ pub struct MatchingDeps {
 }
 
 pub(crate) struct Engine {
-    store: Arc<dyn TaskQueueStore>,
+    pub(crate) store: Arc<dyn TaskQueueStore>,
     pub(crate) history: HistoryClient,
-    membership: Membership,
+    pub(crate) matching: MatchingClient,
+    pub(crate) membership: Membership,
     pub(crate) env: Env,
     registry: Registry,
     overload: Overload,
     tasks: Tasks,
     backlog: Backlog,
+    loading: Semaphore,
     queues: Mutex<HashMap<TaskQueueKey, Arc<OnceCell<Arc<Queue>>>>>,
     /// Callers that wait for a worker's answer to a query, by query id.
     answers: Mutex<HashMap<String, oneshot::Sender<RespondQueryTaskCompletedRequest>>>,
@@ -103,6 +104,7 @@ impl Engine {
         let engine = Arc::new(Self {
             store: store.clone(),
             history: deps.history,
+            matching: deps.matching,
             membership: deps.membership,
             workers: Workers::new(settings.clone(), env.clock.clone()),
             settings,
@@ -111,6 +113,7 @@ impl Engine {
             overload: deps.overload,
             tasks: tasks.clone(),
             backlog,
+            loading: Semaphore::new(LOADS_MAX),
             queues: Mutex::default(),
             answers: Mutex::default(),
             metrics,
@@ -167,14 +170,15 @@ impl Engine {
     pub(crate) async fn queue(
         &self,
         key: TaskQueueKey,
-        sticky: bool,
+        part: Part,
         begins_as: &str,
     ) -> Result<Arc<Queue>, Status> {
         let cell = self.queues.lock().entry(key.clone()).or_default().clone();
         let load = || async {
-            let (range, ack) = if sticky {
+            let (range, ack) = if part != Part::Root {
                 Default::default()
             } else {
+                let _turn = self.loading.acquire().await;
                 let record = self.store.task_queue_acquire(&key).await;
                 let record = record
                     .map_err(|e| status::unavailable(format!("acquire the task queue: {e}")))?;
@@ -183,14 +187,14 @@ impl Engine {
             tracing::debug!(namespace_id = %key.namespace_id, task_queue = %key.name, kind = key.kind, %range, "task queue loaded");
             let queue = Queue::new(
                 key.clone(),
-                sticky,
+                part,
                 self.env.clock.clone(),
                 &self.overload,
                 begins_as,
                 (range, ack),
             );
             let queue = Arc::new(queue);
-            if self.is_fair(&key) {
+            if self.setting(&turns::ENABLED, &key) {
                 queue.take_turns();
             }
             self.configure(&queue);
@@ -201,18 +205,17 @@ impl Engine {
         Ok(queue)
     }
 
-    fn is_fair(&self, key: &TaskQueueKey) -> bool {
-        let namespace = self.registry.by_id(&key.namespace_id);
-        namespace.is_some_and(|namespace| {
-            let (namespace, queue) = (namespace.name.as_str(), key.name.as_str());
-            let fairness = &turns::ENABLED;
-            self.settings.get_for_task_queue(fairness, namespace, queue)
-        })
+    /// What a setting is for a task queue.
+    pub(crate) fn setting<T: Setting>(&self, setting: &'static Key<T>, queue: &TaskQueueKey) -> T {
+        let namespace = self.registry.by_id(&queue.namespace_id);
+        let namespace = namespace.as_ref().map_or("", |n| n.name.as_str());
+        self.settings
+            .get_for_task_queue(setting, namespace, &queue.name)
     }
 
     /// Tells the queue what operators configured.
     fn configure(&self, queue: &Arc<Queue>) {
-        if !queue.sticky {
+        if queue.part == Part::Root {
             queue.configure(self.config_of(queue));
         }
     }
@@ -262,7 +265,7 @@ impl Engine {
         queue: &Arc<Queue>,
         request: AddTaskRequest,
     ) -> Result<AddTaskResponse, Status> {
-        if queue.sticky {
+        if queue.part == Part::Sticky {
             return self.add_sticky(queue, request);
         }
         let (caller, mut fate) = oneshot::channel();
@@ -278,9 +281,12 @@ impl Engine {
                 },
             },
         };
-        self.metrics.spilled(queue);
-        self.backlog.append(queue.clone(), request).await?;
-        self.read_backlog(queue);
+        // From another partition the caller forwards it to the root.
+        if queue.part == Part::Root {
+            self.metrics.spilled(queue);
+            self.backlog.append(queue.clone(), request).await?;
+            self.read_backlog(queue);
+        }
         Ok(AddTaskResponse {
             sync_matched: false,
         })
@@ -434,40 +440,6 @@ impl Engine {
     ) -> bool {
         let waiting = self.answers.lock().remove(id);
         waiting.is_some_and(|w| w.send(answer).is_ok())
-    }
-}
-
-/// Says when queues may have been in other hands.
-struct Owners {
-    ring: watch::Receiver<Arc<Ring>>,
-    changed: Option<Instant>,
-    compared: Instant,
-}
-
-impl Owners {
-    fn new(ring: watch::Receiver<Arc<Ring>>) -> Self {
-        Self {
-            ring,
-            changed: None,
-            compared: Instant::now(),
-        }
-    }
-
-    fn are_to_be_compared(&mut self) -> bool {
-        let now = Instant::now();
-        // The sender lives as long as the engine.
-        let has_changed = self.ring.has_changed().unwrap_or(false);
-        if has_changed {
-            self.ring.mark_unchanged();
-            self.changed = Some(now);
-        }
-        let is_unsettled = self.changed.is_some_and(|at| now - at < UNSETTLED);
-        let every = if is_unsettled { LOOK_SOON } else { LOOK };
-        let is_due = has_changed || now - self.compared >= every;
-        if is_due {
-            self.compared = now;
-        }
-        is_due
     }
 }
 

@@ -13,6 +13,7 @@ mod engine;
 mod fairness;
 pub mod matcher;
 mod metrics;
+mod partition;
 mod queue;
 mod quota;
 mod service;
@@ -30,6 +31,7 @@ pub fn settings() -> impl Iterator<Item = &'static dyn AnyKey> {
     let others = queue::SETTINGS
         .iter()
         .chain(workers::SETTINGS)
+        .chain(partition::SETTINGS)
         .chain(quota::SETTINGS);
     others.copied().chain([fairness])
 }

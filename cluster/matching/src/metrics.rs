@@ -11,7 +11,7 @@ use proto_messages::{
     meridian::matching::v1::AddTaskRequest, temporal::api::enums::v1::TaskQueueType,
 };
 
-use crate::queue::Queue;
+use crate::queue::{Part, Queue};
 
 /// Task queues that have a label of their own.
 const QUEUES_LABELLED: usize = 200;
@@ -113,9 +113,9 @@ impl MatchingMetrics {
     fn with(&self, queue: &Queue, count: impl FnOnce(&[&str])) {
         let namespace = self.registry.by_id(&queue.key.namespace_id);
         let namespace = namespace.as_ref().map_or(UNKNOWN, |n| n.name.as_str());
-        let name = match queue.sticky {
-            true => STICKY,
-            false => self.labelled.label(&queue.key.name),
+        let name = match queue.part {
+            Part::Sticky => STICKY,
+            Part::Root | Part::Child => self.labelled.label(&queue.key.name),
         };
         let kind = match queue.key.kind {
             k if k == TaskQueueType::Workflow as i32 => "Workflow",

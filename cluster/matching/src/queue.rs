@@ -7,12 +7,13 @@ mod advice;
 mod assigned;
 mod meter;
 mod pollers;
+mod precedence;
 mod rates;
 mod traffic;
 mod window;
 
 use std::{
-    collections::{BTreeSet, HashMap},
+    collections::BTreeSet,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -23,9 +24,9 @@ use std::{
 use cluster_runtime::{Overload, clock::SharedClock, overload::QueueBacklog};
 use parking_lot::Mutex;
 use proto_ids::{RangeId, TaskId, Timestamp};
-use proto_messages::temporal::api::taskqueue::v1::{TaskQueueConfig, TaskQueueStats};
+use proto_messages::temporal::api::taskqueue::v1::TaskQueueConfig;
 use schema_store::task_queue::TaskQueueKey;
-use tokio::sync::oneshot;
+use tokio::{sync::oneshot, time::Instant};
 
 use advice::Pace;
 pub(crate) use advice::SETTINGS;
@@ -53,6 +54,9 @@ const FAIR_WINDOW: usize = 20_000;
 /// A queue whose last poller was longer ago than this holds nothing back for one.
 const POLLER_RECENT: Duration = Duration::from_secs(5);
 
+/// Why a task was not started.
+const POLL_GONE: &str = "the poll that had the task went away";
+
 /// A waiting poll.
 #[derive(Debug)]
 pub(crate) struct Poller {
@@ -64,11 +68,22 @@ pub(crate) struct Poller {
     hand: oneshot::Sender<Assigned>,
 }
 
+/// Which part of a task queue something is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Part {
+    /// The root partition, the only part that stores tasks.
+    Root,
+    /// Another partition, where no task waits.
+    Child,
+    /// The queue of one worker.
+    Sticky,
+}
+
 /// One task queue.
 #[derive(Debug)]
 pub(crate) struct Queue {
     pub(crate) key: TaskQueueKey,
-    pub(crate) sticky: bool,
+    pub(crate) part: Part,
     clock: SharedClock,
     behind: Option<QueueBacklog>,
     state: Mutex<State>,
@@ -94,6 +109,8 @@ struct State {
     traffic: Traffic,
     advised: Pace,
     closed: bool,
+    /// When the normal queue last had nothing that goes before the tasks of this sticky one.
+    was_first: Option<Instant>,
     /// When the next pair is tried, while a rate makes both sides wait.
     pumps_at: Option<Timestamp>,
     /// Tasks per second, as the last worker wants it that said so.
@@ -110,7 +127,7 @@ impl Queue {
     /// queue's worker polls beside it; empty when that is not known.
     pub(crate) fn new(
         key: TaskQueueKey,
-        sticky: bool,
+        part: Part,
         clock: SharedClock,
         overload: &Overload,
         begins_as: &str,
@@ -121,7 +138,7 @@ impl Queue {
         let first = TaskId::new((range.get() << RANGE_BITS) + 1);
         Self {
             key,
-            sticky,
+            part,
             clock,
             behind,
             state: Mutex::new(State {
@@ -141,6 +158,7 @@ impl Queue {
                 traffic: Traffic::default(),
                 advised: Pace::default(),
                 closed: false,
+                was_first: None,
                 pumps_at: None,
                 worker_limit: None,
                 config: None,
@@ -206,7 +224,8 @@ impl Queue {
     pub(crate) fn offer(self: &Arc<Self>, task: Waiting) -> Result<Place, Box<Waiting>> {
         let now = self.now();
         let mut state = self.state.lock();
-        let likely = state.matcher.pollers() > 0 || now.since(state.last_poll) < POLLER_RECENT;
+        let likely = state.matcher.pollers() > 0
+            || (self.part == Part::Root && now.since(state.last_poll) < POLLER_RECENT);
         if state.closed || !likely || state.held >= HELD_LIMIT {
             return Err(Box::new(task));
         }
@@ -294,7 +313,7 @@ impl Queue {
                     if let Err(mut back) = poller.hand.send(assigned)
                         && let Some(task) = back.task.take()
                     {
-                        state.give_back(task);
+                        state.give_back(task, POLL_GONE);
                     }
                 }
             }
@@ -316,7 +335,7 @@ impl Queue {
     /// The last id that this process may give; higher ones are another owner's. `None` for a sticky queue, which is in memory.
     pub(crate) fn end_of_range(&self) -> Option<TaskId> {
         let range = self.state.lock().backlog.range;
-        (!self.sticky).then(|| TaskId::new(((range.get() + 1) << RANGE_BITS) - 1))
+        (self.part == Part::Root).then(|| TaskId::new(((range.get() + 1) << RANGE_BITS) - 1))
     }
 
     /// A task became durable. It goes to memory at once when nothing before it is still unread.
@@ -345,7 +364,7 @@ impl Queue {
     pub(crate) fn wants_read(&self) -> Option<TaskId> {
         let state = self.state.lock();
         let backlog = &state.backlog;
-        (!self.sticky
+        (self.part == Part::Root
             && !state.closed
             && backlog.read < backlog.durable
             && backlog.open.len() < state.window() / 2)
@@ -421,28 +440,11 @@ impl Queue {
         }
     }
 
-    /// Size, age and rates by priority, for describe. `unread` tasks are in the store alone.
-    pub(crate) fn stats_by_priority(&self, unread: i64) -> HashMap<i32, TaskQueueStats> {
-        let now = self.now();
-        self.state.lock().stats_by_priority(now, unread)
-    }
-
     /// Where the tasks begin that may be in the store alone, if there are any.
     pub(crate) fn unread_after(&self) -> Option<TaskId> {
         let state = self.state.lock();
         let backlog = &state.backlog;
-        (!self.sticky && backlog.read < backlog.durable).then_some(backlog.read)
-    }
-
-    /// Tasks that wait, durable or held.
-    pub(crate) fn backlog_count(&self) -> i64 {
-        self.state.lock().backlog_count()
-    }
-
-    /// First and last id of the backlog, for describe.
-    pub(crate) fn ids(&self) -> (TaskId, TaskId) {
-        let state = self.state.lock();
-        (state.backlog.ack_level(), state.backlog.durable)
+        (self.part == Part::Root && backlog.read < backlog.durable).then_some(backlog.read)
     }
 }
 
@@ -460,9 +462,10 @@ impl State {
         }
     }
 
-    fn give_back(&mut self, task: Waiting) {
+    /// A task that a poll had and did not start: a held one goes back to its caller, any other to the front.
+    fn give_back(&mut self, task: Waiting, why: &str) {
         if matches!(task.origin, Origin::Held(_)) {
-            self.held += 1;
+            return self.complete(task, Fate::Again(why.to_owned()));
         }
         self.matcher.return_task(task.priority(), task);
     }

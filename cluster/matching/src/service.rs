@@ -2,18 +2,14 @@
 
 use std::{sync::Arc, time::Duration};
 
-use cluster_rpc::{deadline, status};
-use prost::Message;
+use cluster_rpc::{deadline, matching::partition_name, status};
+use proto_ids::TaskId;
 use proto_messages::{
-    meridian::{
-        history::v1::{
-            QueryToken, RecordActivityTaskStartedRequest, RecordWorkflowTaskStartedRequest,
-        },
-        matching::v1::*,
-    },
+    Wire,
+    meridian::matching::v1::*,
     temporal::api::{
         enums::v1::{TaskQueueKind, TaskQueueType},
-        taskqueue::v1::{TaskQueue, TaskQueuePartitionMetadata},
+        taskqueue::v1::TaskQueue,
         workflowservice::v1 as api,
     },
 };
@@ -24,13 +20,17 @@ use tonic::{Request, Response, Status, async_trait};
 
 use crate::{
     engine::{Engine, MatchingDeps},
-    queue::Queue,
+    partition,
+    queue::{Part, Queue},
     quota::Quota,
     task::{Origin, QueryTask, Waiting},
 };
 
 mod describe;
+mod partitions;
 mod poll;
+mod start;
+mod urgent;
 mod workers;
 
 use poll::Poll;
@@ -63,22 +63,17 @@ impl MatchingService {
         namespace_id: &str,
         queue: Option<&TaskQueue>,
         kind: i32,
+        partition: i32,
     ) -> Result<Arc<Queue>, Status> {
         self.quota.admit(namespace_id)?;
-        let queue = queue
-            .filter(|q| !q.name.is_empty())
-            .ok_or_else(|| status::invalid_argument("TaskQueue is not set on request."))?;
-        let key = TaskQueueKey {
-            namespace_id: namespace_id.into(),
-            name: queue.name.clone(),
-            kind,
+        let queue = queue.filter(|q| !q.name.is_empty()).ok_or_else(no_queue)?;
+        let (part, begins_as) = match (queue.kind(), partition) {
+            (TaskQueueKind::Sticky, _) => (Part::Sticky, queue.normal_name.as_str()),
+            (_, 0) => (Part::Root, queue.name.as_str()),
+            _ => (Part::Child, ""),
         };
-        let sticky = queue.kind == TaskQueueKind::Sticky as i32;
-        let begins_as = match sticky {
-            true => &queue.normal_name,
-            false => &queue.name,
-        };
-        self.engine.queue(key, sticky, begins_as).await
+        let key = key_of(namespace_id, Some(queue), kind, partition);
+        self.engine.queue(key, part, begins_as).await
     }
 
     async fn add(
@@ -88,23 +83,47 @@ impl MatchingService {
     ) -> Result<Response<AddTaskResponse>, Status> {
         let request = request.into_inner();
         let queue = self
-            .queue(&request.namespace_id, request.task_queue.as_ref(), kind)
+            .queue(
+                &request.namespace_id,
+                request.task_queue.as_ref(),
+                kind,
+                request.partition,
+            )
             .await?;
-        self.engine.add(&queue, request).await.map(Response::new)
+        let added = self.engine.add(&queue, request).await?;
+        Ok(self.with_partitions(added, &queue, &partition::WRITTEN))
     }
 }
 
-fn poll_until<T>(request: &Request<T>) -> Instant {
+/// An unset type means workflow tasks, as in the public API.
+fn key_of(
+    namespace_id: &str,
+    queue: Option<&TaskQueue>,
+    kind: i32,
+    partition: i32,
+) -> TaskQueueKey {
+    TaskQueueKey {
+        namespace_id: namespace_id.into(),
+        name: partition_name(queue.map_or("", |q| &q.name), partition).into_owned(),
+        kind: kind.max(WORKFLOW),
+    }
+}
+
+fn poll_until<T>(request: &Request<T>, partition: i32) -> Instant {
+    let most = if partition == 0 {
+        LONG_POLL
+    } else {
+        partition::POLL_WAIT
+    };
     let wait = match deadline::timeout_of(request.metadata()) {
-        Some(timeout) => timeout.saturating_sub(RETURN_BUDGET).min(LONG_POLL),
-        None => LONG_POLL,
+        Some(timeout) => timeout.saturating_sub(RETURN_BUDGET).min(most),
+        None => most,
     };
     Instant::now() + wait
 }
 
-/// Whether the start must be durable before the answer: nothing but the backlog row knew of the task.
-fn from_backlog(task: &Waiting) -> bool {
-    matches!(task.origin, Origin::Backlog(_))
+fn no_queue() -> Status {
+    status::invalid_argument("TaskQueue is not set on request.")
 }
 
 #[async_trait]
@@ -127,12 +146,27 @@ impl matching_service_server::MatchingService for MatchingService {
         &self,
         request: Request<PollWorkflowTaskQueueRequest>,
     ) -> Result<Response<api::PollWorkflowTaskQueueResponse>, Status> {
-        let until = poll_until(&request);
-        let request = request.into_inner();
-        let public = request.request.unwrap_or_default();
+        let until = poll_until(&request, request.get_ref().partition);
+        let request = request.get_ref();
+        let public = request.request.as_ref().ok_or_else(no_queue)?;
         let queue = self
-            .queue(&request.namespace_id, public.task_queue.as_ref(), WORKFLOW)
+            .queue(
+                &request.namespace_id,
+                public.task_queue.as_ref(),
+                WORKFLOW,
+                request.partition,
+            )
             .await?;
+        if let Some(own) = queue.may_yield()
+            && let Some(task) = Box::pin(self.more_urgent(own, &queue, public)).await
+        {
+            return Ok(Response::new(task));
+        }
+        let until = match request.before_priority {
+            0 => until,
+            other if queue.next_priority().is_some_and(|own| own < other) => Instant::now(),
+            _ => return Ok(Response::new(Default::default())),
+        };
         let poll = Poll {
             engine: &self.engine,
             queue: &queue,
@@ -143,43 +177,8 @@ impl matching_service_server::MatchingService for MatchingService {
             until,
         };
         while let Some(assigned) = poll.next().await {
-            self.engine.read_backlog(&queue);
-            let Some(task) = assigned.task() else {
-                continue;
-            };
-            let advice = assigned.advice(&self.engine.settings);
-            if task.is_query() {
-                if let Some(query) = assigned.into_query() {
-                    let mut response = self.query_response(&queue, *query);
-                    response.poller_scaling_decision = advice;
-                    return Ok(Response::new(response));
-                }
-                continue;
-            }
-            let start = RecordWorkflowTaskStartedRequest {
-                namespace_id: request.namespace_id.clone(),
-                execution: task.request.execution.clone(),
-                scheduled_event_id: task.request.scheduled_event_id,
-                attempt: task.request.attempt,
-                request_id: self.engine.env.random.uuid().to_string(),
-                durable: from_backlog(task),
-                poll_request: Some(public.clone()),
-                priority: task.request.priority.clone(),
-            };
-            match self
-                .engine
-                .history
-                .record_workflow_task_started(start)
-                .await
-            {
-                Ok(mut response) => {
-                    self.engine.polled(&queue, task);
-                    assigned.done();
-                    response.backlog_count_hint = queue.backlog_count();
-                    response.poller_scaling_decision = advice;
-                    return Ok(Response::new(response));
-                }
-                Err(refusal) => poll.refused(assigned, &refusal).await,
+            if let Some(task) = Box::pin(poll.start_workflow_task(assigned, public)).await {
+                return Ok(self.with_partitions(task, &queue, &partition::READ));
             }
         }
         self.engine.metrics.empty(&queue);
@@ -190,11 +189,16 @@ impl matching_service_server::MatchingService for MatchingService {
         &self,
         request: Request<PollActivityTaskQueueRequest>,
     ) -> Result<Response<api::PollActivityTaskQueueResponse>, Status> {
-        let until = poll_until(&request);
-        let request = request.into_inner();
-        let public = request.request.unwrap_or_default();
+        let until = poll_until(&request, request.get_ref().partition);
+        let request = request.get_ref();
+        let public = request.request.as_ref().ok_or_else(no_queue)?;
         let queue = self
-            .queue(&request.namespace_id, public.task_queue.as_ref(), ACTIVITY)
+            .queue(
+                &request.namespace_id,
+                public.task_queue.as_ref(),
+                ACTIVITY,
+                request.partition,
+            )
             .await?;
         let limit = public
             .task_queue_metadata
@@ -210,34 +214,8 @@ impl matching_service_server::MatchingService for MatchingService {
             until,
         };
         while let Some(assigned) = poll.next().await {
-            self.engine.read_backlog(&queue);
-            let Some(task) = assigned.task() else {
-                continue;
-            };
-            let advice = assigned.advice(&self.engine.settings);
-            let start = RecordActivityTaskStartedRequest {
-                namespace_id: request.namespace_id.clone(),
-                execution: task.request.execution.clone(),
-                scheduled_event_id: task.request.scheduled_event_id,
-                attempt: task.request.attempt,
-                stamp: task.request.stamp,
-                request_id: self.engine.env.random.uuid().to_string(),
-                durable: from_backlog(task),
-                poll_request: Some(public.clone()),
-            };
-            match self
-                .engine
-                .history
-                .record_activity_task_started(start)
-                .await
-            {
-                Ok(mut response) => {
-                    self.engine.polled(&queue, task);
-                    assigned.done();
-                    response.poller_scaling_decision = advice;
-                    return Ok(Response::new(response));
-                }
-                Err(refusal) => poll.refused(assigned, &refusal).await,
+            if let Some(task) = Box::pin(poll.start_activity_task(assigned, public)).await {
+                return Ok(self.with_partitions(task, &queue, &partition::READ));
             }
         }
         self.engine.metrics.empty(&queue);
@@ -253,9 +231,14 @@ impl matching_service_server::MatchingService for MatchingService {
         let until = Instant::now() + until;
         let request = request.into_inner();
         let queue = self
-            .queue(&request.namespace_id, request.task_queue.as_ref(), WORKFLOW)
+            .queue(
+                &request.namespace_id,
+                request.task_queue.as_ref(),
+                WORKFLOW,
+                0,
+            )
             .await?;
-        if queue.sticky && !queue.has_worker() {
+        if queue.part == Part::Sticky && !queue.has_worker() {
             return Err(status::sticky_worker_unavailable());
         }
         let query = request.request.and_then(|r| r.query).unwrap_or_default();
@@ -303,11 +286,12 @@ impl matching_service_server::MatchingService for MatchingService {
         request: Request<CancelOutstandingPollRequest>,
     ) -> Result<Response<Empty>, Status> {
         let request = request.into_inner();
-        let key = TaskQueueKey {
-            namespace_id: request.namespace_id.into(),
-            name: request.task_queue.unwrap_or_default().name,
-            kind: request.task_queue_type.max(WORKFLOW),
-        };
+        let key = key_of(
+            &request.namespace_id,
+            request.task_queue.as_ref(),
+            request.task_queue_type,
+            0,
+        );
         if let Some(queue) = self.engine.loaded(&key) {
             queue.cancel(|p| p.poller_id == request.poller_id);
         }
@@ -320,7 +304,7 @@ impl matching_service_server::MatchingService for MatchingService {
     ) -> Result<Response<api::DescribeTaskQueueResponse>, Status> {
         let request = request.into_inner();
         let public = request.request.unwrap_or_default();
-        self.describe(&request.namespace_id, public)
+        self.describe(&request.namespace_id, public, request.partition)
             .await
             .map(Response::new)
     }
@@ -329,14 +313,51 @@ impl matching_service_server::MatchingService for MatchingService {
         &self,
         request: Request<ListTaskQueuePartitionsRequest>,
     ) -> Result<Response<api::ListTaskQueuePartitionsResponse>, Status> {
-        let public = request.into_inner().request.unwrap_or_default();
-        let partition = TaskQueuePartitionMetadata {
-            key: public.task_queue.unwrap_or_default().name,
-            owner_host_name: self.engine.address(),
-        };
+        let request = request.into_inner();
+        let queue = request.request.unwrap_or_default().task_queue;
+        let of = |kind| self.partitions(&key_of(&request.namespace_id, queue.as_ref(), kind, 0));
         Ok(Response::new(api::ListTaskQueuePartitionsResponse {
-            activity_task_queue_partitions: vec![partition.clone()],
-            workflow_task_queue_partitions: vec![partition],
+            activity_task_queue_partitions: of(ACTIVITY),
+            workflow_task_queue_partitions: of(WORKFLOW),
+        }))
+    }
+
+    async fn unload_partition(
+        &self,
+        request: Request<UnloadPartitionRequest>,
+    ) -> Result<Response<UnloadPartitionResponse>, Status> {
+        let request = request.into_inner();
+        let (queue, kind) = (request.task_queue.as_ref(), request.task_queue_type);
+        let loaded = self.engine.loaded(&key_of(
+            &request.namespace_id,
+            queue,
+            kind,
+            request.partition,
+        ));
+        if let Some(queue) = &loaded {
+            self.engine.unload(queue, "an operator asked for it");
+        }
+        Ok(Response::new(UnloadPartitionResponse {
+            was_loaded: loaded.is_some(),
+        }))
+    }
+
+    async fn read_backlog(
+        &self,
+        request: Request<ReadBacklogRequest>,
+    ) -> Result<Response<ReadBacklogResponse>, Status> {
+        let request = request.into_inner();
+        let (queue, kind) = (request.task_queue.as_ref(), request.task_queue_type);
+        let key = key_of(&request.namespace_id, queue, kind, 0);
+        let (after, limit) = (TaskId::new(request.after_task_id), request.limit as usize);
+        let rows = self.engine.store.task_queue_read(&key, after, limit).await;
+        let rows = rows.map_err(|e| status::unavailable(format!("read the backlog: {e}")))?;
+        let tasks = rows.into_iter().map(|row| BacklogTask {
+            task_id: row.task_id.get(),
+            task: AddTaskRequest::from_wire(row.data).ok(),
+        });
+        Ok(Response::new(ReadBacklogResponse {
+            tasks: tasks.collect(),
         }))
     }
 
@@ -402,27 +423,6 @@ impl matching_service_server::MatchingService for MatchingService {
     ) -> Result<Response<api::DescribeWorkerResponse>, Status> {
         self.worker_described(request.into_inner())
             .map(Response::new)
-    }
-}
-
-impl MatchingService {
-    /// The answer to a poll that carries a query: the execution and its history, the query, and where to answer.
-    fn query_response(
-        &self,
-        queue: &Queue,
-        query: QueryTask,
-    ) -> api::PollWorkflowTaskQueueResponse {
-        let token = QueryToken {
-            namespace_id: queue.key.namespace_id.to_string(),
-            task_queue: queue.key.name.clone(),
-            task_id: query.id,
-            owner: self.engine.address(),
-        };
-        api::PollWorkflowTaskQueueResponse {
-            task_token: token.encode_to_vec().into(),
-            query: Some(query.query),
-            ..query.task
-        }
     }
 }
 

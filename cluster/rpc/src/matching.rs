@@ -2,6 +2,8 @@
 //! key in the matching ring is `namespace_id:task_queue_name:type`. A sticky queue goes by its own name. What is
 //! known of the workers of a namespace has the namespace's id for a key.
 
+mod partitions;
+
 use std::sync::Arc;
 
 use cluster_membership::{Membership, Role};
@@ -22,6 +24,9 @@ use crate::{
     status,
 };
 
+use partitions::{Attempt, Partitions};
+pub use partitions::{PARTITIONS_HEADER, partition_name};
+
 const WORKFLOW: i32 = TaskQueueType::Workflow as i32;
 const ACTIVITY: i32 = TaskQueueType::Activity as i32;
 
@@ -30,7 +35,13 @@ const ACTIVITY: i32 = TaskQueueType::Activity as i32;
 /// Requests may be given bare or as a [`tonic::Request`] whose `grpc-timeout` then reaches the callee,
 /// as long polls need. Dropping a call's future cancels it at the callee.
 #[derive(Clone)]
-pub struct MatchingClient(Arc<Route<dyn MatchingService>>);
+pub struct MatchingClient {
+    route: Arc<Route<dyn MatchingService>>,
+    /// Where tasks may go.
+    written: Arc<Partitions>,
+    /// Where polls may go.
+    read: Arc<Partitions>,
+}
 
 /// The key in the matching ring of a task queue.
 pub fn task_queue_key(namespace_id: &str, name: &str, task_queue_type: i32) -> String {
@@ -40,27 +51,31 @@ pub fn task_queue_key(namespace_id: &str, name: &str, task_queue_type: i32) -> S
 impl MatchingClient {
     /// For a process that is the whole cluster.
     pub fn local() -> Self {
-        Self(Arc::new(Route::local(Role::Matching)))
+        Self::new(Route::local(Role::Matching))
     }
 
     /// For one of several processes.
     pub fn routed(membership: Membership, channels: Channels) -> Self {
-        Self(Arc::new(Route::routed(
-            Role::Matching,
-            membership,
-            channels,
-        )))
+        Self::new(Route::routed(Role::Matching, membership, channels))
+    }
+
+    fn new(route: Route<dyn MatchingService>) -> Self {
+        Self {
+            route: Arc::new(route),
+            written: Arc::default(),
+            read: Arc::default(),
+        }
     }
 
     /// Names the service in this process; once, when it is built.
     pub fn set_local(&self, service: Arc<dyn MatchingService>) {
-        self.0.set_local(service);
+        self.route.set_local(service);
     }
 
     /// Tells every matching member that a worker has stopped, since its polls may wait anywhere.
     /// Members that do not answer are left out.
     pub async fn shutdown_worker(&self, request: ShutdownWorkerRequest) {
-        let calls = self.0.call_each(request, |target, request| async move {
+        let calls = self.route.call_each(request, |target, request| async move {
             match target {
                 Target::Local(service) => service.shutdown_worker(request).await,
                 Target::Remote(channel) => client(channel).shutdown_worker(request).await,
@@ -81,6 +96,7 @@ fn key(
     namespace_id: &str,
     queue: Option<&TaskQueue>,
     task_queue_type: i32,
+    partition: i32,
 ) -> Result<String, Status> {
     let queue = queue
         .filter(|q| !q.name.is_empty())
@@ -88,7 +104,7 @@ fn key(
     // An unset type means workflow tasks, as in the public API.
     Ok(task_queue_key(
         namespace_id,
-        &queue.name,
+        &partition_name(&queue.name, partition),
         task_queue_type.max(WORKFLOW),
     ))
 }
@@ -99,7 +115,7 @@ macro_rules! by_key {
         impl MatchingClient {$(
             #[doc = concat!("`", stringify!($method), "` at the owner of the task queue or the namespace's workers.")]
             pub async fn $method(&self, request: impl IntoRequest<$request>) -> Result<$answer, Status> {
-                let call = self.0.call(|$r: &$request| $key, request.into_request(), |target, request| async move {
+                let call = self.route.call(|$r: &$request| $key, request.into_request(), |target, request| async move {
                     match target {
                         Target::Local(service) => service.$method(request).await,
                         Target::Remote(channel) => client(channel).$method(request).await,
@@ -111,29 +127,69 @@ macro_rules! by_key {
     };
 }
 
-by_key! {
+/// The same for tasks and polls, which may try another partition before the root: with the partitions that they use, their
+/// queue and its type, and which answer of another partition spares the way to the root.
+macro_rules! by_partition {
+    ($($method:ident($request:ident) -> $answer:ty, $partitions:ident, |$r:ident| $queue:expr, $kind:ident, $is_matched:expr;)*) => {
+        impl MatchingClient {$(
+            #[doc = concat!("`", stringify!($method), "` at a partition of the task queue.")]
+            pub fn $method(&self, request: impl IntoRequest<$request>) -> impl Future<Output = Result<$answer, Status>> {
+                // Thousands of polls wait in this future: what is large or rare is boxed.
+                let request = Box::new(request.into_request());
+                async move {
+                    let key = |$r: &$request, partition| key(&$r.namespace_id, $queue, $kind, partition);
+                    let call = |attempt: Attempt| {
+                        let key = move |r: &$request| key(r, attempt.partition);
+                        self.route.call_copies(key, &request, move |target, mut request| {
+                            request.get_mut().partition = attempt.partition;
+                            attempt.shorten(&mut request);
+                            async move {
+                                match target {
+                                    Target::Local(service) => service.$method(request).await,
+                                    Target::Remote(channel) => Box::pin(client(channel).$method(request)).await,
+                                }
+                            }
+                        })
+                    };
+                    let root = key(request.get_ref(), 0)?;
+                    self.$partitions.call(root, call, $is_matched).await
+                }
+            }
+        )*}
+    };
+}
+
+by_partition! {
     add_workflow_task(AddTaskRequest) -> AddTaskResponse,
-        |r| key(&r.namespace_id, r.task_queue.as_ref(), WORKFLOW);
+        written, |r| r.task_queue.as_ref(), WORKFLOW, |a| a.sync_matched;
     add_activity_task(AddTaskRequest) -> AddTaskResponse,
-        |r| key(&r.namespace_id, r.task_queue.as_ref(), ACTIVITY);
+        written, |r| r.task_queue.as_ref(), ACTIVITY, |a| a.sync_matched;
     poll_workflow_task_queue(PollWorkflowTaskQueueRequest) -> api::PollWorkflowTaskQueueResponse,
-        |r| key(&r.namespace_id, r.request.as_ref().and_then(|q| q.task_queue.as_ref()), WORKFLOW);
+        read, |r| r.request.as_ref().and_then(|q| q.task_queue.as_ref()), WORKFLOW, |a| !a.task_token.is_empty();
     poll_activity_task_queue(PollActivityTaskQueueRequest) -> api::PollActivityTaskQueueResponse,
-        |r| key(&r.namespace_id, r.request.as_ref().and_then(|q| q.task_queue.as_ref()), ACTIVITY);
+        read, |r| r.request.as_ref().and_then(|q| q.task_queue.as_ref()), ACTIVITY, |a| !a.task_token.is_empty();
+}
+
+by_key! {
+    unload_partition(UnloadPartitionRequest) -> UnloadPartitionResponse,
+        |r| key(&r.namespace_id, r.task_queue.as_ref(), r.task_queue_type, r.partition);
+    read_backlog(ReadBacklogRequest) -> ReadBacklogResponse,
+        |r| key(&r.namespace_id, r.task_queue.as_ref(), r.task_queue_type, 0);
     query_workflow(QueryWorkflowRequest) -> QueryWorkflowResponse,
-        |r| key(&r.namespace_id, r.task_queue.as_ref(), WORKFLOW);
+        |r| key(&r.namespace_id, r.task_queue.as_ref(), WORKFLOW, 0);
     respond_query_task_completed(RespondQueryTaskCompletedRequest) -> Empty,
-        |r| key(&r.namespace_id, r.task_queue.as_ref(), WORKFLOW);
+        |r| key(&r.namespace_id, r.task_queue.as_ref(), WORKFLOW, 0);
     cancel_outstanding_poll(CancelOutstandingPollRequest) -> Empty,
-        |r| key(&r.namespace_id, r.task_queue.as_ref(), r.task_queue_type);
+        |r| key(&r.namespace_id, r.task_queue.as_ref(), r.task_queue_type, 0);
     describe_task_queue(DescribeTaskQueueRequest) -> api::DescribeTaskQueueResponse,
         |r| key(
             &r.namespace_id,
             r.request.as_ref().and_then(|q| q.task_queue.as_ref()),
             r.request.as_ref().map_or(WORKFLOW, |q| q.task_queue_type),
+            r.partition(),
         );
     list_task_queue_partitions(ListTaskQueuePartitionsRequest) -> api::ListTaskQueuePartitionsResponse,
-        |r| key(&r.namespace_id, r.request.as_ref().and_then(|q| q.task_queue.as_ref()), WORKFLOW);
+        |r| key(&r.namespace_id, r.request.as_ref().and_then(|q| q.task_queue.as_ref()), WORKFLOW, 0);
     record_worker_heartbeat(RecordWorkerHeartbeatRequest) -> Empty, |r| Ok(r.namespace_id.clone());
     list_workers(ListWorkersRequest) -> api::ListWorkersResponse, |r| Ok(r.namespace_id.clone());
     count_workers(CountWorkersRequest) -> api::CountWorkersResponse, |r| Ok(r.namespace_id.clone());

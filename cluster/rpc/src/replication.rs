@@ -210,6 +210,8 @@ by_shard! {
         |c, r| c.of_workflow(&r.namespace_id, r.execution.as_ref());
     admin add_tasks(AddTasksRequest) -> AddTasksResponse,
         |c, r| c.of_shard(r.shard_id);
+    admin close_shard(CloseShardRequest) -> CloseShardResponse,
+        |c, r| c.of_shard(r.shard_id);
     admin get_shard(GetShardRequest) -> GetShardResponse,
         |c, r| c.of_shard(r.shard_id);
     admin list_history_tasks(ListHistoryTasksRequest) -> ListHistoryTasksResponse,
@@ -236,6 +238,7 @@ macro_rules! by_named_workflow {
 }
 
 by_named_workflow! {
+    rebuild_mutable_state(RebuildMutableStateRequest) -> RebuildMutableStateResponse;
     describe_mutable_state(DescribeMutableStateRequest) -> DescribeMutableStateResponse;
     generate_last_history_replication_tasks(GenerateLastHistoryReplicationTasksRequest) -> GenerateLastHistoryReplicationTasksResponse;
 }

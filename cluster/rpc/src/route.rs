@@ -5,6 +5,7 @@
 use std::{
     error::Error,
     future::Future,
+    pin::pin,
     sync::{Arc, OnceLock},
     time::Duration,
 };
@@ -85,6 +86,20 @@ impl<S: ?Sized> Route<S> {
         T: Clone,
         F: Future<Output = Result<Response<R>, Status>>,
     {
+        self.call_copies(key, &request, op).await
+    }
+
+    /// The same with a request that stays the caller's.
+    pub(crate) async fn call_copies<T, R, F>(
+        &self,
+        key: impl Fn(&T) -> Result<String, Status>,
+        request: &Request<T>,
+        op: impl Fn(Target<S>, Request<T>) -> F,
+    ) -> Result<Response<R>, Status>
+    where
+        T: Clone,
+        F: Future<Output = Result<Response<R>, Status>>,
+    {
         let limit = if self.is_alone() {
             RETRY_ALONE_WITHIN
         } else {
@@ -94,13 +109,13 @@ impl<S: ?Sized> Route<S> {
         let once = || async {
             let (owner, target) = self.target(|| key(request.get_ref()))?;
             // The clone keeps the request for another attempt.
-            let made = op(target, again(&request));
+            let made = pin!(op(target, again(request)));
             match owner {
                 None => made.await,
                 Some(owner) => tokio::select! {
                     biased;
                     answer = made => answer.map_err(lost_on_the_way),
-                    () = self.gone(&owner) => Err(status::unavailable(format!(
+                    () = Box::pin(self.gone(&owner)) => Err(status::unavailable(format!(
                         "{} member {} left while it was called", self.role, owner.id
                     ))),
                 },

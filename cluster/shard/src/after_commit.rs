@@ -106,5 +106,6 @@ impl Followers for Shard {
 
     fn positions_not_written(&self) {
         self.0.queues.forget_written();
+        self.mark_dirty();
     }
 }

@@ -18,6 +18,7 @@ use proto_ids::{
     maps::HashMap,
     mutant::{self, Mutant},
 };
+use tokio::time::Instant;
 
 use crate::{
     commit::{Driver, Lane},
@@ -36,6 +37,10 @@ const PARALLEL: usize = 16;
 
 /// Pause before shards that could not be acquired are tried again.
 const AGAIN: Duration = Duration::from_millis(500);
+
+/// The least time between two acquisitions of a shard. Two processes that see different rings take it from each other
+/// until they agree; this way each gets work done in between, and the store is spared.
+const ACQUISITIONS_APART: Duration = Duration::from_millis(200);
 
 /// Starts what drives the queues of all shards.
 fn start_queues(host: &Arc<Host>, dispatcher: &Arc<Dispatcher<Shard>>) {
@@ -76,7 +81,8 @@ struct ShardsInner {
 #[derive(Default)]
 struct Slot {
     shard: RwLock<Option<Shard>>,
-    acquiring: tokio::sync::Mutex<()>,
+    /// Held while it is acquired; tells when that was done last.
+    acquiring: tokio::sync::Mutex<Option<Instant>>,
 }
 
 impl Shards {
@@ -198,6 +204,12 @@ impl Shards {
         join_all(self.owned().into_iter().map(|shard| self.release(shard))).await;
     }
 
+    /// Gives a shard up in good order. It is acquired again, without what was in memory alone.
+    pub async fn close(&self, shard: Shard) {
+        self.release(shard).await;
+        self.0.host.lost.notify_one();
+    }
+
     pub(crate) fn host(&self) -> &Arc<Host> {
         &self.0.host
     }
@@ -238,9 +250,12 @@ impl Shards {
 
     async fn acquire(&self, id: ShardId) -> Result<Shard, ShardError> {
         let slot = self.slot(id)?;
-        let _alone = slot.acquiring.lock().await;
+        let mut acquired = slot.acquiring.lock().await;
         if let Some(shard) = self.live(id)? {
             return Ok(shard);
+        }
+        if let Some(last) = *acquired {
+            tokio::time::sleep_until(last + ACQUISITIONS_APART).await;
         }
         self.is_mine(id)
             .map_err(|owner| ShardError::NotOwner { shard: id, owner })?;
@@ -262,6 +277,7 @@ impl Shards {
             .shard
             .shard_acquire(id, me, host.now())
             .await?;
+        *acquired = Some(Instant::now());
         // The previous owner may have promised that a namespace is held back: what was stored before now counts.
         if !mutant::is(Mutant::HoldForgotten) {
             host.deps.registry.catch_up().await?;
@@ -330,11 +346,7 @@ impl Shards {
             tokio::time::sleep(host.options.confirm_every).await;
             for shard in self.owned() {
                 // When the store does not answer, the next round is soon enough.
-                if let Ok(Some(stored)) = host.deps.store.shard.shard_get(shard.id()).await
-                    && stored.owner != host.deps.membership.me().id
-                {
-                    shard.lose("another process has acquired it");
-                }
+                let _ = shard.confirm().await;
             }
         }
     }

@@ -117,6 +117,17 @@ impl Shard {
         self.0.lost.cancelled().await;
     }
 
+    /// Asks the store whether the shard is still this one's, and loses it if not. Otherwise only a write finds that out.
+    pub async fn confirm(&self) -> Result<(), ShardError> {
+        let deps = &self.0.host.deps;
+        if let Some(stored) = deps.store.shard.shard_get(self.id()).await?
+            && stored.owner != deps.membership.me().id
+        {
+            self.lose("another process has acquired it");
+        }
+        self.check()
+    }
+
     pub(crate) fn is_lost(&self) -> bool {
         self.0.ownership.lock().stage() == Stage::Lost
     }

@@ -63,6 +63,13 @@ pub const RESERVED: [(&str, IndexedValueType); 6] = [
     ("TemporalExternalPayloadSizeBytes", Int),
 ];
 
+/// What filters find schedules by, unless the namespace has a custom attribute of the name. Nobody sets or is shown them.
+pub const OF_SCHEDULES: [(&str, IndexedValueType); 3] = [
+    ("ScheduleNextActionTime", Datetime),
+    ("ScheduleRunningWorkflowCount", Int),
+    ("ScheduleBufferedStartsCount", Int),
+];
+
 /// The fields that hold the custom search attributes of each namespace: as many of each type as Temporal has columns for.
 pub const CUSTOM: [(&str, IndexedValueType); 28] = [
     ("Bool01", Bool),

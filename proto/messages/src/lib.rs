@@ -7,10 +7,12 @@
 mod wire;
 pub mod attributes;
 pub mod batch;
+mod external;
 mod names;
 pub mod schedule;
 pub mod time;
 
+pub use external::ExternalPayloads;
 pub use names::camel;
 pub use prost::DecodeError;
 pub use wire::Wire;

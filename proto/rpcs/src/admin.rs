@@ -38,13 +38,13 @@ pub(crate) const RPCS: &[Rpc] = &[
 
     // Runs and shards.
     served("DescribeMutableState",                ADMIN_WORKFLOW),
-    later ("RebuildMutableState",                 ADMIN_WORKFLOW),
+    served("RebuildMutableState",                 ADMIN_WORKFLOW).audited(),
     served("GenerateLastHistoryReplicationTasks", ADMIN_WORKFLOW).audited(),
     served("RefreshWorkflowTasks",                ADMIN_SHARD).audited(),
     served("DeleteWorkflowExecution",             ADMIN).audited(),
     later ("ImportWorkflowExecution",             ADMIN_WORKFLOW),
     served("GetShard",                            ADMIN_SHARD),
-    later ("CloseShard",                          ADMIN_SHARD),
+    served("CloseShard",                          ADMIN_SHARD).audited(),
     served("ListHistoryTasks",                    ADMIN_SHARD),
     later ("RemoveTask",                          ADMIN_SHARD),
     later ("DescribeHistoryHost",                 ADMIN),
@@ -52,13 +52,13 @@ pub(crate) const RPCS: &[Rpc] = &[
     later ("MigrateSchedule",                     ADMIN),
 
     // Task queues.
-    later ("DescribeTaskQueuePartition",          ADMIN),
-    later ("ForceUnloadTaskQueuePartition",       ADMIN),
-    later ("GetTaskQueueTasks",                   ADMIN),
-    later ("GetTaskQueueUserData",                ADMIN),
+    served("DescribeTaskQueuePartition",          ADMIN),
+    served("ForceUnloadTaskQueuePartition",       ADMIN).audited(),
+    served("GetTaskQueueTasks",                   ADMIN),
+    served("GetTaskQueueUserData",                ADMIN),
 
     // Search attributes, as older command lines manage them.
-    later ("AddSearchAttributes",                 ADMIN),
-    later ("RemoveSearchAttributes",              ADMIN),
+    served("AddSearchAttributes",                 ADMIN).audited(),
+    served("RemoveSearchAttributes",              ADMIN).audited(),
     served("GetSearchAttributes",                 ADMIN),
 ];

@@ -1,15 +1,19 @@
-//! Another branch wins: the run's state is made anew from that branch's events. State that no event
+//! Another branch wins, or an operator asks for it: the run's state is made anew from a branch's events. State that no event
 //! records and that belongs to the run on every branch (reapplied events, the request that started it) is carried over.
 
-use cluster_core::{EventBatch, MutableState, version::BranchToken};
-use cluster_shard::{ReadError, ShardError, Txn};
+use cluster_core::{EventBatch, MutableState, NonHistoryState, version::BranchToken};
+use cluster_shard::{ReadError, Shard, ShardError, Txn};
 use proto_ids::{EventId, RunId, RunKey};
 use proto_messages::temporal::api::history::v1::HistoryEvent;
 use replication_ndc::{
     Plan, Target, batch_decision::fork_token, branch::losing_range, reapply::is_reappliable,
 };
+use tonic::Status;
 
-use super::absorb::{ApplyError, keep_tasks, loaded};
+use super::{
+    absorb::{ApplyError, keep_tasks, loaded},
+    status,
+};
 use crate::wire;
 
 /// Batches read at once.
@@ -68,6 +72,47 @@ pub(super) async fn switch(
     }
     txn.write_branch_events(run_id, &branch, vec![batch])?;
     Ok(lost)
+}
+
+/// Makes a run's state anew from its own history, in this cluster. FAILED_PRECONDITION while it holds events that were
+/// acknowledged and are not in its history yet.
+pub(crate) async fn from_history(shard: &Shard, key: &RunKey) -> Result<(), Status> {
+    let key = shard
+        .read(key, |run| run.key.clone())
+        .await
+        .map_err(status::read)?;
+    let rebuild = async |txn: &mut Txn| {
+        let context = txn.decision_context();
+        let limits = context.borrowed().limits;
+        let before = loaded(txn, &key.run_id).await?.clone();
+        if !before.buffered.is_empty() {
+            return Ok(false);
+        }
+        let branch = before.versions.current().branch.clone();
+        let until = before.execution_info.next_event_id;
+        let batches = read(txn, &key, &branch, EventId::new(1), until).await?;
+        let (mut run, _) = MutableState::replay(key.clone(), branch, batches, limits)?;
+        run.versions = before.versions.clone();
+        run.sync_non_history(NonHistoryState {
+            callbacks: before.settled_callbacks(),
+            ..NonHistoryState::default()
+        });
+        run.carry_over(before);
+        let mut tasks = run.pending_tasks(limits);
+        keep_tasks(&run, &mut tasks);
+        txn.replace(run, tasks)?;
+        Ok(true)
+    };
+    match shard
+        .replicate(&key.namespace_id, &key.workflow_id, rebuild)
+        .await
+    {
+        Ok(true) => Ok(()),
+        Ok(false) => Err(cluster_rpc::status::failed_precondition(
+            "the run has events that wait for its workflow task to end, and would lose them; try again when it has ended",
+        )),
+        Err(error) => Err(status::txn(error, &key)),
+    }
 }
 
 /// The events of a branch from `first` on and below `until`, cut there.

@@ -17,9 +17,9 @@ use proto_messages::{
 use proto_services::temporal::server::api::adminservice::v1::admin_service_server::AdminService;
 use tonic::{Request, Response, Status, Streaming, codegen::BoxStream};
 
-use super::ReplicationHost;
+use super::{ReplicationHost, run_key};
 use crate::{
-    apply::status,
+    apply::{rebuild, status},
     dlq::CATEGORY,
     route::{End, StreamKey},
     sender::ShardSource,
@@ -115,6 +115,26 @@ impl AdminService for ReplicationHost {
         self.send_again(request.into_inner())
             .await
             .map(Response::new)
+    }
+
+    async fn rebuild_mutable_state(
+        &self,
+        request: Request<RebuildMutableStateRequest>,
+    ) -> Result<Response<RebuildMutableStateResponse>, Status> {
+        let request = request.into_inner();
+        let namespace = self.namespace_named(&request.namespace)?;
+        let key = run_key(namespace.id.as_str(), request.execution.as_ref())?;
+        rebuild::from_history(&self.shard_of(&key).await?, &key).await?;
+        Ok(Response::new(RebuildMutableStateResponse {}))
+    }
+
+    async fn close_shard(
+        &self,
+        request: Request<CloseShardRequest>,
+    ) -> Result<Response<CloseShardResponse>, Status> {
+        let shard = self.shard(request.into_inner().shard_id).await?;
+        self.deps.shards.close(shard).await;
+        Ok(Response::new(CloseShardResponse {}))
     }
 
     async fn get_shard(

@@ -259,6 +259,34 @@ impl<'a> Stored<'a> {
                     || is_in_backlog(scheduled_event_id, attempt)
                     || tasks.any(|task| given(&task.task.kind))
             }
+            // Heartbeats have put their deadline behind it, and their timer arms it when it fires.
+            TaskKind::ActivityTimeout {
+                scheduled_event_id,
+                attempt,
+                timeout: Timeout::StartToClose,
+            } if run
+                .activities
+                .get(&scheduled_event_id)
+                .is_some_and(|a| a.armed.heartbeat && !a.armed.start_to_close) =>
+            {
+                is_stored(&TaskKind::ActivityTimeout {
+                    scheduled_event_id,
+                    attempt,
+                    timeout: Timeout::Heartbeat,
+                })
+            }
+            // It is armed once, under whichever attempt, and holds for all.
+            TaskKind::ActivityTimeout {
+                scheduled_event_id,
+                attempt,
+                timeout: timeout @ Timeout::ScheduleToClose,
+            } => (1..=attempt).any(|attempt| {
+                is_stored(&TaskKind::ActivityTimeout {
+                    scheduled_event_id,
+                    attempt,
+                    timeout,
+                })
+            }),
             _ => is_stored(&wanted.kind),
         }
     }

@@ -52,7 +52,7 @@ const CALL: Duration = Duration::from_secs(5);
 /// How long a poll waits.
 const POLL: Duration = Duration::from_secs(10);
 
-/// How long one workflow may take.
+/// How long one workflow may take once the load, and with it all trouble, is over.
 const PATIENCE: Duration = Duration::from_secs(90);
 
 /// Pause after a failed call.
@@ -63,27 +63,25 @@ const ACTIVITY: &str = "beats";
 
 /// One workflow after the other until told to stop.
 pub(super) async fn run(traffic: Arc<Traffic>, n: usize, home: usize) {
-    for k in 0u64.. {
-        if traffic.stop.is_cancelled() {
-            return;
+    let all = async {
+        let mut ids = Vec::new();
+        while !traffic.stop.is_cancelled() {
+            let id = format!("heartbeat-{n}-{}", ids.len());
+            Beats::new(&traffic, home, &id).through().await;
+            ids.push(id);
         }
-        let id = format!("heartbeat-{n}-{k}");
-        let beats = Beats {
-            client: Client::new(
-                traffic.sides[home].client.connections().clone(),
-                NAMESPACE,
-                &id,
-            ),
-            traffic: &traffic,
-            home,
-            id: &id,
-        };
-        if tokio::time::timeout(PATIENCE, beats.through())
-            .await
-            .is_err()
-        {
-            tracing::warn!(workflow_id = id, "a workflow with heartbeats does not end");
+        for id in &ids {
+            Beats::new(&traffic, home, id).end_again().await;
         }
+    };
+    let given_up = async {
+        traffic.stop.cancelled().await;
+        tokio::time::sleep(PATIENCE).await;
+    };
+    tokio::select! {
+        biased;
+        () = all => {}
+        () = given_up => tracing::warn!(n, "a workflow with heartbeats does not end"),
     }
 }
 
@@ -95,7 +93,25 @@ struct Beats<'a> {
     id: &'a str,
 }
 
-impl Beats<'_> {
+impl<'a> Beats<'a> {
+    fn new(traffic: &'a Traffic, home: usize, id: &'a str) -> Self {
+        let connections = traffic.sides[home].client.connections().clone();
+        Self {
+            client: Client::new(connections, NAMESPACE, id),
+            traffic,
+            home,
+            id,
+        }
+    }
+
+    /// A forced failover may have taken back its end, and it has no other worker.
+    async fn end_again(&self) {
+        let ended = EventType::WorkflowExecutionCompleted;
+        if !self.has(ended).await && self.client.signal(self.id, "again", self.id).await.is_ok() {
+            self.answer_task(complete(), ended).await;
+        }
+    }
+
     async fn through(&self) {
         let on_queue =
             |side: &Side| Client::new(side.client.connections().clone(), NAMESPACE, self.id);

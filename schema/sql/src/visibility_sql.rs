@@ -85,23 +85,48 @@ impl Statement {
             });
         }
         if let Some(after) = after {
-            let close = statement.bind(Value::Int(after.close));
-            let start = statement.bind(Value::Int(after.start));
-            let run = statement.bind(Value::Text(after.run_id.as_str().to_owned()));
-            // The first condition follows from the second; it is what an index can use.
-            statement.push(&format!(
-                " AND close_key <= {close} AND (close_key < {close} OR (close_key = {close} AND \
-                 (start_time < {start} OR (start_time = {start} AND run_id > {run}))))"
-            ));
+            statement.after(after);
         }
         let limit = i64::try_from(page_size)
             .unwrap_or(i64::MAX)
             .saturating_add(1);
         let limit = statement.bind(Value::Int(limit));
+        statement.push(" ORDER BY ");
+        for sort in &query.order_by {
+            let direction = if sort.is_descending { "DESC" } else { "ASC" };
+            statement.push(&format!(
+                "{} {direction} NULLS LAST, ",
+                sql_of(dialect, sort.column)
+            ));
+        }
         statement.push(&format!(
-            " ORDER BY close_key DESC, start_time DESC, run_id LIMIT {limit}"
+            "close_key DESC, start_time DESC, run_id LIMIT {limit}"
         ));
         statement
+    }
+
+    /// Keeps the rows behind a position: those that are behind it by its first key, or equal in that and behind it by the rest.
+    fn after(&mut self, position: &Position) {
+        for (sort, value) in &position.keys {
+            let column = sql_of(self.dialect, sort.column);
+            let behind = if sort.is_descending { "<" } else { ">" };
+            self.push(&format!(" AND ({column} IS NULL"));
+            if let Some(value) = value {
+                let value = self.bind(value.clone());
+                self.push(&format!(
+                    " OR {column} {behind} {value} OR {column} = {value}"
+                ));
+            }
+        }
+        let close = self.bind(Value::Int(position.close));
+        let start = self.bind(Value::Int(position.start));
+        let run = self.bind(Value::Text(position.run_id.as_str().to_owned()));
+        // The first condition follows from the second; it is what an index can use.
+        self.push(&format!(
+            " AND close_key <= {close} AND (close_key < {close} OR (close_key = {close} AND \
+             (start_time < {start} OR (start_time = {start} AND run_id > {run}))))"
+        ));
+        self.push(&")".repeat(position.keys.len()));
     }
 
     /// Counts by division if the query groups so, else by status; both as text. A group may come more than once, and has
@@ -157,6 +182,40 @@ impl Statement {
         if let Some(filter) = &query.filter {
             self.push(" AND ");
             self.expr(filter);
+            self.bound_close(filter);
+        }
+    }
+
+    /// Repeats what a filter demands of every row's close time in the form that the indexes have, without a null for open runs.
+    fn bound_close(&mut self, expr: &Expr) {
+        let mut bound = |sign: &str, value: &Value| {
+            let place = self.bind(value.clone());
+            self.push(&format!(" AND close_key {sign} {place}"));
+        };
+        match expr {
+            Expr::Compare {
+                column: Column::CloseTime,
+                op,
+                value,
+            } => match op {
+                Op::Lt | Op::Le => bound("<=", value),
+                Op::Gt | Op::Ge => bound(">=", value),
+                Op::Eq => bound("=", value),
+                Op::Ne | Op::StartsWith => {}
+            },
+            Expr::Between {
+                column: Column::CloseTime,
+                low,
+                high,
+            } => {
+                bound(">=", low);
+                bound("<=", high);
+            }
+            Expr::And(a, b) => {
+                self.bound_close(a);
+                self.bound_close(b);
+            }
+            _ => {}
         }
     }
 

@@ -7,6 +7,7 @@ use proto_messages::{
         command::v1::{ContinueAsNewWorkflowExecutionCommandAttributes, command::Attributes as C},
         common::v1::WorkerVersionStamp,
         enums::v1::{CommandType, IndexedValueType},
+        history::v1::history_event::Attributes,
         workflowservice::v1::RespondWorkflowTaskCompletedRequest,
     },
     time::from_proto,
@@ -104,4 +105,20 @@ fn reset_points_of_earlier_runs_end_with_their_histories() {
         .map(|p| (p.build_id, p.expire_time.as_ref().map(from_proto)))
         .collect();
     assert_eq!(found, ended[1..], "the first run is gone");
+}
+
+#[test]
+#[expect(deprecated, reason = "SDKs tell their build so, and read it so")]
+fn a_build_that_is_told_as_a_checksum_is_where_a_replay_looks_for_it() {
+    let mut run = Run::new();
+    run.poll();
+    run.must(run.completion_of(RespondWorkflowTaskCompletedRequest {
+        binary_checksum: "1.0".into(),
+        ..Default::default()
+    }));
+    let Some(Attributes::WorkflowTaskCompletedEventAttributes(completed)) = &run.last().attributes
+    else {
+        panic!("{:?}", run.last())
+    };
+    assert_eq!(completed.worker_version.as_ref().unwrap().build_id, "1.0");
 }

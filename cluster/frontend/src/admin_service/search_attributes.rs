@@ -1,7 +1,11 @@
-//! GetSearchAttributes of the admin service, as older command lines ask.
+//! Search attributes by way of the admin service, as older command lines manage them.
 
-use proto_messages::temporal::server::api::adminservice::v1::{
-    GetSearchAttributesRequest, GetSearchAttributesResponse,
+use proto_messages::temporal::{
+    api::operatorservice::v1 as operator,
+    server::api::adminservice::v1::{
+        AddSearchAttributesRequest, AddSearchAttributesResponse, GetSearchAttributesRequest,
+        GetSearchAttributesResponse, RemoveSearchAttributesRequest, RemoveSearchAttributesResponse,
+    },
 };
 use tonic::Status;
 
@@ -23,5 +27,27 @@ impl ServeHere for GetSearchAttributesRequest {
             system_attributes: attributes::system(),
             ..Default::default()
         })
+    }
+}
+
+impl ServeHere for AddSearchAttributesRequest {
+    async fn serve(self, host: &Host) -> Result<AddSearchAttributesResponse, Status> {
+        let request = operator::AddSearchAttributesRequest {
+            namespace: self.namespace,
+            search_attributes: self.search_attributes,
+        };
+        request.serve(host).await?;
+        Ok(AddSearchAttributesResponse {})
+    }
+}
+
+impl ServeHere for RemoveSearchAttributesRequest {
+    async fn serve(self, host: &Host) -> Result<RemoveSearchAttributesResponse, Status> {
+        let request = operator::RemoveSearchAttributesRequest {
+            namespace: self.namespace,
+            search_attributes: self.search_attributes,
+        };
+        request.serve(host).await?;
+        Ok(RemoveSearchAttributesResponse {})
     }
 }

@@ -105,7 +105,7 @@ impl Host {
             let target = named_active.take().or(active).filter(|_| may_forward);
             let call = self.call(incoming, row, namespace.clone());
             let ended = match &target {
-                Some(cluster) => self.forward(cluster, &call, rpc, may_forward).await,
+                Some(cluster) => Box::pin(self.forward(cluster, &call, rpc, may_forward)).await,
                 None => self.serve_long_poll(&call, rpc, may_forward, false).await,
             };
             let refused = match ended {
@@ -193,8 +193,13 @@ impl Host {
         }
         // A task may be on its way to this very poll: it is asked to end rather than dropped.
         let end = async {
-            rpc.end_poll(self, call).await;
-            serve.await
+            // Again and again: it may not have come to the root of its queue yet.
+            loop {
+                rpc.end_poll(self, call).await;
+                if let Ok(answered) = timeout(PAUSE, &mut serve).await {
+                    return answered;
+                }
+            }
         };
         match timeout(END_POLL_GRACE, end).await {
             Ok(Ok(answer)) if !answer.is_empty() => Ended::Answered(Ok(answer)),

@@ -1,9 +1,11 @@
 //! GetWorkflowExecutionHistory and its reverse.
 
 use proto_messages::{
+    Wire,
     meridian::history::v1 as history,
     temporal::api::{
-        enums::v1::{EventType, HistoryEventFilterType},
+        common::v1::DataBlob,
+        enums::v1::{EncodingType, EventType, HistoryEventFilterType},
         history::v1::{
             HistoryEvent, WorkflowExecutionContinuedAsNewEventAttributes, history_event::Attributes,
         },
@@ -58,6 +60,14 @@ impl Serve for GetWorkflowExecutionHistoryRequest {
         }
         let aliases = &call.namespace.custom_search_attribute_aliases;
         attributes::name_in_history(aliases, answer.history.as_mut());
+        if limits.is_on(&limits::RAW_HISTORY)
+            && let Some(history) = answer.history.as_mut().filter(|h| !h.events.is_empty())
+        {
+            answer.raw_history.push(DataBlob {
+                encoding_type: EncodingType::Proto3.into(),
+                data: std::mem::take(history).to_wire(),
+            });
+        }
         Ok(answer)
     }
 

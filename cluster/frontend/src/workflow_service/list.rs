@@ -39,7 +39,15 @@ impl Serve for ListWorkflowExecutionsRequest {
         host: &Host,
         call: &Call,
     ) -> Result<ListWorkflowExecutionsResponse, Status> {
-        let query = parse(&self.query, &call.namespace.custom_search_attribute_aliases)?;
+        let aliases = &call.namespace.custom_search_attribute_aliases;
+        let query = match host
+            .limits(call.namespace.name.as_str())
+            .is_on(&limits::NO_ORDER_BY)
+        {
+            true => parse(&self.query, aliases)?,
+            false => Query::parse_ordered(&self.query, aliases)
+                .map_err(|e| status::invalid_argument(e.to_string()))?,
+        };
         let page = read(host, call, &query, self.page_size, self.next_page_token).await?;
         Ok(ListWorkflowExecutionsResponse {
             executions: page.executions,

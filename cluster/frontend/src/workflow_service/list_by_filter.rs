@@ -150,7 +150,7 @@ fn all(conditions: Vec<Expr>) -> Query {
     let both = |a, b| Expr::And(Box::new(a), Box::new(b));
     Query {
         filter: conditions.into_iter().reduce(both),
-        group_by: None,
         without_divisions: true,
+        ..Query::default()
     }
 }

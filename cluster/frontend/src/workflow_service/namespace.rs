@@ -205,7 +205,7 @@ pub(crate) fn described(host: &Host, namespace: &Namespace) -> DescribeNamespace
     let limits = host.limits(namespace.name.as_str());
     let of = |key| i64::try_from(limits.get(key)).unwrap_or(i64::MAX);
     let mut info = namespace.info();
-    info.supports_schedules = const { capability("supports_schedules") };
+    info.supports_schedules = limits.is_on(&limits::SCHEDULES);
     info.capabilities = Some(Capabilities {
         eager_workflow_start: limits.is_on(&limits::EAGER_START),
         workflow_task_completion_pagination: limits.is_on(&limits::COMPLETION_PAGES),

@@ -33,6 +33,7 @@ impl Serve for PollActivityTaskQueueRequest {
             namespace_id: call.namespace_id(),
             request: Some(self),
             poller_id: call.poller_id.clone(),
+            ..Default::default()
         };
         let answer = host
             .matching

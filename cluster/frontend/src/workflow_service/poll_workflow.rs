@@ -41,6 +41,7 @@ impl Serve for PollWorkflowTaskQueueRequest {
             namespace_id: call.namespace_id(),
             request: Some(self),
             poller_id: call.poller_id.clone(),
+            ..Default::default()
         };
         let mut answer = host
             .matching

@@ -39,9 +39,20 @@ const FIRST_TOKEN: i64 = 1;
 /// Most times that ListScheduleMatchingTimes answers with.
 const TIMES_MAX: usize = 1_000;
 
+/// The limits of a namespace that may use schedules.
+pub(super) fn enabled<'a>(host: &'a Host, call: &'a Call) -> Result<Limits<'a>, Status> {
+    let limits = host.limits(call.namespace.name.as_str());
+    match limits.is_on(&crate::limits::SCHEDULES) {
+        true => Ok(limits),
+        false => Err(status::permission_denied(
+            "Schedules are disabled on this namespace.",
+        )),
+    }
+}
+
 impl Serve for CreateScheduleRequest {
     async fn serve(mut self, host: &Host, call: &Call) -> Result<CreateScheduleResponse, Status> {
-        let limits = host.limits(call.namespace.name.as_str());
+        let limits = enabled(host, call)?;
         validate::schedule_id(&self.schedule_id, limits)?;
         validate::length("RequestId", &self.request_id, limits)?;
         validate::length("Identity", &self.identity, limits)?;
@@ -132,7 +143,7 @@ fn execution(schedule_id: &str) -> Option<WorkflowExecution> {
 
 impl Serve for DescribeScheduleRequest {
     async fn serve(self, host: &Host, call: &Call) -> Result<DescribeScheduleResponse, Status> {
-        let limits = host.limits(call.namespace.name.as_str());
+        let limits = enabled(host, call)?;
         validate::schedule_id(&self.schedule_id, limits)?;
         let request = history::DescribeScheduleRequest {
             namespace_id: call.namespace_id(),
@@ -155,7 +166,7 @@ impl Serve for DescribeScheduleRequest {
 
 impl Serve for UpdateScheduleRequest {
     async fn serve(mut self, host: &Host, call: &Call) -> Result<UpdateScheduleResponse, Status> {
-        let limits = host.limits(call.namespace.name.as_str());
+        let limits = enabled(host, call)?;
         validate::schedule_id(&self.schedule_id, limits)?;
         validate::length("RequestId", &self.request_id, limits)?;
         validate::length("Identity", &self.identity, limits)?;
@@ -185,7 +196,7 @@ impl Serve for UpdateScheduleRequest {
 
 impl Serve for PatchScheduleRequest {
     async fn serve(mut self, host: &Host, call: &Call) -> Result<PatchScheduleResponse, Status> {
-        let limits = host.limits(call.namespace.name.as_str());
+        let limits = enabled(host, call)?;
         validate::schedule_id(&self.schedule_id, limits)?;
         validate::length("RequestId", &self.request_id, limits)?;
         validate::length("Identity", &self.identity, limits)?;
@@ -205,7 +216,7 @@ impl Serve for PatchScheduleRequest {
 
 impl Serve for DeleteScheduleRequest {
     async fn serve(self, host: &Host, call: &Call) -> Result<DeleteScheduleResponse, Status> {
-        let limits = host.limits(call.namespace.name.as_str());
+        let limits = enabled(host, call)?;
         validate::schedule_id(&self.schedule_id, limits)?;
         validate::length("Identity", &self.identity, limits)?;
         let request = history::TerminateWorkflowExecutionRequest {
@@ -232,6 +243,7 @@ impl Serve for ListScheduleMatchingTimesRequest {
         host: &Host,
         call: &Call,
     ) -> Result<ListScheduleMatchingTimesResponse, Status> {
+        enabled(host, call)?;
         let (Some(start), Some(end)) = (&self.start_time, &self.end_time) else {
             return Err(status::invalid_argument("missing or invalid query"));
         };

@@ -16,7 +16,7 @@ use proto_messages::{
 use schema_store::visibility::query::{Column, Expr, Op, Query, Value};
 use tonic::Status;
 
-use super::list;
+use super::{list, schedule::enabled};
 use crate::{
     edge::{Call, Serve},
     frontend::Host,
@@ -29,6 +29,7 @@ const PAUSED: &str = "TemporalSchedulePaused";
 
 impl Serve for ListSchedulesRequest {
     async fn serve(self, host: &Host, call: &Call) -> Result<ListSchedulesResponse, Status> {
+        enabled(host, call)?;
         let query = schedules(list::parse(
             &self.query,
             &call.namespace.custom_search_attribute_aliases,
@@ -44,6 +45,7 @@ impl Serve for ListSchedulesRequest {
 
 impl Serve for CountSchedulesRequest {
     async fn serve(self, host: &Host, call: &Call) -> Result<CountSchedulesResponse, Status> {
+        enabled(host, call)?;
         let aliases = &call.namespace.custom_search_attribute_aliases;
         let query = schedules(list::parse_any(&self.query, aliases)?);
         let counted = host.visibility.visibility_count(&call.namespace.id, &query);

@@ -30,7 +30,7 @@ pub async fn started(
 ) -> Result<public::PollActivityTaskQueueResponse, Status> {
     let key = run_key(&request.namespace_id, request.execution.as_ref())?;
     let namespace = engine.namespace(&key.namespace_id).await?;
-    let shard = engine.shard_of(&key).await?;
+    let shard = engine.shard_since(&key, request.range_id).await?;
     let scheduled = EventId::new(request.scheduled_event_id);
     let durable = request.durable;
     let core_request = StartActivity {

@@ -41,16 +41,21 @@ pub async fn record_completed(
             child: child.clone(),
             event: event.clone(),
         };
-        match change::apply_request(&shard, &key, core_request.into()).await {
-            Ok(_) => return Ok(Empty {}),
-            Err(error @ (UpdateError::Refused(Refusal::Closed(_)) | UpdateError::NotFound)) => {
-                let Some(next) = taken_over_by(&shard, &key, initiated, &child).await? else {
-                    return Err(error::status(error.into(), &key));
-                };
-                key.run_id = next;
-            }
-            Err(error) => return Err(error::status(error.into(), &key)),
+        let Err(error) = change::apply_request(&shard, &key, core_request.into()).await else {
+            return Ok(Empty {});
+        };
+        if matches!(
+            error,
+            UpdateError::Refused(Refusal::Closed(_)) | UpdateError::NotFound
+        ) && let Some(next) = taken_over_by(&shard, &key, initiated, &child).await?
+        {
+            key.run_id = next;
+            continue;
         }
+        // The child takes a refusal for final, and an earlier owner of the shard may never have heard of it.
+        let confirmed = shard.confirm().await;
+        confirmed.map_err(|e| error::status(HistoryError::Shard(e), &key))?;
+        return Err(error::status(error.into(), &key));
     }
     Err(error::status(HistoryError::NoRun, &key))
 }

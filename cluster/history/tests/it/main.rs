@@ -9,6 +9,7 @@ mod crowd;
 mod failover;
 mod history;
 mod lifecycle;
+mod owners;
 mod queries;
 mod resets;
 mod schedules;

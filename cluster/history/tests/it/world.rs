@@ -156,7 +156,7 @@ impl World {
         let clusters = Clusters::fixed(cluster("here", 1), vec![cluster("there", 2)]);
         let at = ([127, 0, 0, 1], 1).into();
         let membership = Membership::alone(Member {
-            id: "me".into(),
+            id: Env::system().random.uuid().to_string(),
             gossip: at,
             roles: vec![(Role::Matching, at), (Role::History, at)],
             incarnation: 1,
@@ -195,6 +195,7 @@ impl World {
         }));
         matching.set_local(MatchingService::new(MatchingDeps {
             store: store.store().task_queue,
+            matching: matching.clone(),
             history: history.clone(),
             membership,
             overload: Default::default(),
@@ -303,7 +304,7 @@ impl World {
                 identity: "worker".into(),
                 ..Default::default()
             }),
-            poller_id: "poller".into(),
+            ..Default::default()
         };
         let polled = self.matching.poll_workflow_task_queue(call);
         let polled = tokio::time::timeout(Duration::from_secs(15), polled).await;
@@ -318,7 +319,7 @@ impl World {
                 identity: "worker".into(),
                 ..Default::default()
             }),
-            poller_id: "poller".into(),
+            ..Default::default()
         };
         let polled = self.matching.poll_activity_task_queue(call);
         let polled = tokio::time::timeout(Duration::from_secs(15), polled).await;

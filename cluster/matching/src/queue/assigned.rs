@@ -2,7 +2,7 @@
 
 use std::{sync::Weak, time::Duration};
 
-use super::Queue;
+use super::{POLL_GONE, Queue};
 use crate::task::{Fate, Origin, QueryTask, Waiting};
 
 /// A task given to one poll. Dropping it unsettled gives the task back.
@@ -40,11 +40,7 @@ impl Assigned {
         let (Some(task), Some(queue)) = (self.task.take(), self.queue.upgrade()) else {
             return;
         };
-        let mut state = queue.state.lock();
-        match &task.origin {
-            Origin::Held(_) => state.complete(task, Fate::Again(why.to_owned())),
-            _ => state.give_back(task),
-        }
+        queue.state.lock().give_back(task, why);
     }
 }
 
@@ -53,7 +49,7 @@ impl Drop for Assigned {
         if let (Some(task), Some(queue)) = (self.task.take(), self.queue.upgrade()) {
             let now = queue.now();
             let mut state = queue.state.lock();
-            state.give_back(task);
+            state.give_back(task, POLL_GONE);
             queue.pump(&mut state, now);
         }
     }

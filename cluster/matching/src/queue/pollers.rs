@@ -5,7 +5,7 @@ use std::time::Duration;
 use proto_ids::{Timestamp, maps::HashMap};
 use proto_messages::temporal::api::taskqueue::v1::PollerInfo;
 
-use super::{Poller, Queue};
+use super::{Part, Poller, Queue};
 
 /// A sticky queue without a poller for this long is taken to have lost its worker.
 const STICKY_POLLER_RECENT: Duration = Duration::from_secs(10);
@@ -77,7 +77,7 @@ impl Queue {
     /// Ends the waiting polls of a worker that has stopped. Nobody else polls a sticky queue: it is lost at once.
     pub(crate) fn expel(&self, worker_key: &str) {
         let is_left = self.cancel(|p| p.worker_key == worker_key) > 0;
-        if is_left && self.sticky {
+        if is_left && self.part == Part::Sticky {
             self.forget_pollers();
         }
     }

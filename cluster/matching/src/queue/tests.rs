@@ -19,7 +19,7 @@ fn queue_at(clock: Arc<ManualClock>, sticky: bool) -> Arc<Queue> {
     let overload = Overload::default();
     Arc::new(Queue::new(
         key,
-        sticky,
+        if sticky { Part::Sticky } else { Part::Root },
         clock,
         &overload,
         "q",
@@ -116,4 +116,18 @@ async fn a_poll_learns_whether_more_or_fewer_are_needed() {
     add();
     clock.advance(Duration::from_millis(300));
     assert_eq!(advised(poll()).await, Some(1));
+}
+
+/// Its caller knows it by its first place in the line, and would wait for the next poll, which a standby never has.
+#[tokio::test]
+async fn a_held_task_whose_poll_goes_away_returns_to_its_caller() {
+    let queue = queue(false);
+    let poll = queue.poll("", "", "worker", None);
+    let (caller, mut fate) = oneshot::channel();
+    queue
+        .offer(Waiting::new(Default::default(), Origin::Held(caller)))
+        .unwrap();
+    drop(poll);
+    assert!(matches!(fate.try_recv(), Ok(Fate::Again(_))));
+    assert_eq!(queue.backlog_count(), 0);
 }

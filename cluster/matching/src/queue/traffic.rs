@@ -2,8 +2,11 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use proto_ids::Timestamp;
-use proto_messages::{temporal::api::taskqueue::v1::TaskQueueStats, time::duration_to_proto};
+use proto_ids::{TaskId, Timestamp};
+use proto_messages::{
+    temporal::api::{enums::v1::RateLimitSource, taskqueue::v1::TaskQueueStats},
+    time::duration_to_proto,
+};
 
 use super::{POLLER_RECENT, Queue, State, meter::RateMeter};
 use crate::task::{DEFAULT_PRIORITY, Waiting};
@@ -41,11 +44,12 @@ impl Traffic {
 
     /// Whether so many times more tasks come than go.
     pub(super) fn grows(&mut self, ratio: f64, now: Timestamp) -> bool {
-        let added: f64 = {
-            let rates = self.added.values_mut();
-            rates.map(|meter| f64::from(meter.read(now))).sum()
-        };
-        added > ratio * self.per_second(now)
+        self.added_per_second(now) > ratio * self.per_second(now)
+    }
+
+    fn added_per_second(&mut self, now: Timestamp) -> f64 {
+        let rates = self.added.values_mut();
+        rates.map(|meter| f64::from(meter.read(now))).sum()
     }
 
     /// Tasks taken in a second lately.
@@ -65,6 +69,35 @@ impl Waits {
 }
 
 impl Queue {
+    /// Size, age and rates by priority, for describe. `unread` tasks are in the store alone.
+    pub(crate) fn stats_by_priority(&self, unread: i64) -> HashMap<i32, TaskQueueStats> {
+        let now = self.now();
+        self.state.lock().stats_by_priority(now, unread)
+    }
+
+    /// Tasks that wait, durable or held.
+    pub(crate) fn backlog_count(&self) -> i64 {
+        self.state.lock().backlog_count()
+    }
+
+    /// First and last id of the backlog, for describe.
+    pub(crate) fn ids(&self) -> (TaskId, TaskId) {
+        let state = self.state.lock();
+        (state.backlog.ack_level(), state.backlog.durable)
+    }
+
+    /// Whether at least so many tasks come in a second, and all of them go on at once with polls to spare.
+    pub(crate) fn flows_freely(&self, per_second: f64) -> bool {
+        let is_unlimited = self.effective_limit().1 == RateLimitSource::System;
+        let now = self.now();
+        let mut state = self.state.lock();
+        is_unlimited
+            && !state.matcher.keys.are_limited()
+            && state.matcher.pollers() > 0
+            && state.backlog_count() == 0
+            && state.traffic.added_per_second(now) >= per_second
+    }
+
     /// Looks again whether it is behind: workers that left say nothing.
     pub(crate) fn look(&self) {
         let now = self.now();

@@ -10,8 +10,11 @@ use tonic::Status;
 
 use cluster_rpc::status;
 
-use super::{ACTIVITY, MatchingService, WORKFLOW};
-use crate::queue::{Queue, total};
+use super::{ACTIVITY, DescribeTaskQueueRequest, MatchingService, WORKFLOW};
+use crate::{
+    partition,
+    queue::{Queue, total},
+};
 
 /// Under this name the unversioned queue stands among the versions.
 const UNVERSIONED: &str = "";
@@ -22,18 +25,35 @@ impl MatchingService {
         &self,
         namespace_id: &str,
         api_request: api::DescribeTaskQueueRequest,
+        partition: Option<i32>,
     ) -> Result<api::DescribeTaskQueueResponse, Status> {
         if api_request.api_mode() == DescribeTaskQueueMode::Enhanced {
             return self.describe_versions(namespace_id, api_request).await;
         }
         let kind = api_request.task_queue_type.max(WORKFLOW);
         let queue = self
-            .queue(namespace_id, api_request.task_queue.as_ref(), kind)
+            .queue(
+                namespace_id,
+                api_request.task_queue.as_ref(),
+                kind,
+                partition.unwrap_or(0),
+            )
             .await?;
-        let by_priority = match api_request.report_stats {
+        let mut by_priority = match api_request.report_stats {
             true => queue.stats_by_priority(self.engine.unread(&queue).await?),
             false => Default::default(),
         };
+        if api_request.report_stats && partition.is_none() && self.may_have_children(&queue) {
+            let children = 1..self.partition_count(&partition::READ, &queue.key);
+            let children = children
+                .map(|nth| self.described_by_owner(namespace_id, api_request.clone(), Some(nth)));
+            for child in futures::future::try_join_all(children).await? {
+                for (priority, stats) in child.stats_by_priority_key {
+                    let sum = by_priority.entry(priority).or_default();
+                    *sum = total([&*sum, &stats]);
+                }
+            }
+        }
         let (limit, source) = queue.effective_limit();
         Ok(api::DescribeTaskQueueResponse {
             pollers: queue.pollers(),
@@ -54,6 +74,21 @@ impl MatchingService {
                 .then(|| status_of(&queue)),
             ..Default::default()
         })
+    }
+
+    /// Asks the host that has the part in question: to load it here would take it from that one.
+    async fn described_by_owner(
+        &self,
+        namespace_id: &str,
+        request: api::DescribeTaskQueueRequest,
+        partition: Option<i32>,
+    ) -> Result<api::DescribeTaskQueueResponse, Status> {
+        let request = DescribeTaskQueueRequest {
+            namespace_id: namespace_id.to_owned(),
+            request: Some(request),
+            partition,
+        };
+        self.engine.matching.describe_task_queue(request).await
     }
 
     #[expect(
@@ -92,19 +127,19 @@ impl MatchingService {
             unversioned.task_reachability = BuildIdTaskReachability::Reachable as i32;
         }
         for kind in kinds {
-            let queue = self.queue(namespace_id, queue, kind).await?;
+            let of_kind = api::DescribeTaskQueueRequest {
+                task_queue: queue.cloned(),
+                task_queue_type: kind,
+                report_stats: api_request.report_stats,
+                ..Default::default()
+            };
+            let described = self.described_by_owner(namespace_id, of_kind, None).await?;
             let info = TaskQueueTypeInfo {
                 pollers: match api_request.report_pollers {
-                    true => queue.pollers(),
+                    true => described.pollers,
                     false => Vec::new(),
                 },
-                stats: match api_request.report_stats {
-                    true => {
-                        let unread = self.engine.unread(&queue).await?;
-                        Some(total(queue.stats_by_priority(unread).values()))
-                    }
-                    false => None,
-                },
+                stats: described.stats,
             };
             unversioned.types_info.insert(kind, info);
         }

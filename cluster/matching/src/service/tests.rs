@@ -1,10 +1,14 @@
 //! The service over the memory store, with a history that starts whatever it is asked to.
 
+mod precedence;
+
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use cluster_membership::{Member, Membership, Role};
-use cluster_rpc::HistoryClient;
+use cluster_rpc::{HistoryClient, MatchingClient};
 use cluster_runtime::{Env, Metrics, Settings, SystemClock, Tasks};
+use prost::Message;
+use proto_messages::meridian::history::v1::{QueryToken, RecordWorkflowTaskStartedRequest};
 use proto_messages::temporal::api::{
     common::v1::{Priority, WorkflowExecution},
     enums::v1::DescribeTaskQueueMode,
@@ -64,7 +68,9 @@ fn world(store: &MemoryStore) -> World {
     client.set_local(history.clone());
     let at = ([127, 0, 0, 1], 1).into();
     let tasks = Tasks::new("test");
+    let others = MatchingClient::local();
     let matching = MatchingService::new(MatchingDeps {
+        matching: others.clone(),
         store: store.store().task_queue,
         history: client,
         membership: Membership::alone(Member {
@@ -80,6 +86,7 @@ fn world(store: &MemoryStore) -> World {
         metrics: Metrics::new(),
         tasks: tasks.clone(),
     });
+    others.set_local(matching.clone());
     World {
         matching,
         history,
@@ -124,6 +131,7 @@ impl World {
                 ..Default::default()
             }),
             poller_id: "poll".into(),
+            ..Default::default()
         };
         let polled = self
             .matching
@@ -295,6 +303,7 @@ async fn polls_of_a_worker_that_has_stopped_end_empty() {
                 ..Default::default()
             }),
             poller_id: "poll".into(),
+            ..Default::default()
         };
         let polled = world
             .matching
@@ -323,6 +332,7 @@ async fn polls_of_a_worker_that_has_stopped_end_empty() {
     assert_eq!(poll("stays").await.as_deref(), Some("w"));
 
     let describe = DescribeTaskQueueRequest {
+        partition: None,
         namespace_id: NAMESPACE.into(),
         request: Some(api::DescribeTaskQueueRequest {
             task_queue: queue("q", TaskQueueKind::Normal),
@@ -437,6 +447,7 @@ async fn describe_tells_what_waits_since_when_and_how_fast_it_comes() {
     }
     let describe = async |public: api::DescribeTaskQueueRequest| {
         let request = DescribeTaskQueueRequest {
+            partition: None,
             namespace_id: NAMESPACE.into(),
             request: Some(api::DescribeTaskQueueRequest {
                 task_queue: queue("q", TaskQueueKind::Normal),
@@ -527,6 +538,7 @@ async fn describe_counts_what_an_earlier_owner_left() {
     let world = world(&store);
     let counted = async || {
         let request = DescribeTaskQueueRequest {
+            partition: None,
             namespace_id: NAMESPACE.into(),
             request: Some(api::DescribeTaskQueueRequest {
                 task_queue: queue("q", TaskQueueKind::Normal),

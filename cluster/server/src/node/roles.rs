@@ -88,6 +88,7 @@ pub(super) async fn run(
         let service = MatchingService::new(MatchingDeps {
             store: context.store.task_queue.clone(),
             history: clients.history.clone(),
+            matching: clients.matching.clone(),
             membership: membership.clone(),
             overload: context.overload.clone(),
             env: context.env.clone(),

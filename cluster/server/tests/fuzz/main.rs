@@ -122,6 +122,7 @@ dynamicConfigClient: {{ filepath: '{}', pollInterval: 60s }}
         &settings,
         "frontend.exposeInternalErrors: [{ value: true }]\nfrontend.WorkflowPauseEnabled: [{ value: true }]\n\
          worker.protectedNamespaces: [{ value: [orders, shared] }]\n\
+         system.visibilityDisableOrderByClause: [{ value: false }]\n\
          frontend.workflowRulesAPIsEnabled: [{ value: true }]\n\
          history.enableWorkflowTaskCompletionPagination: [{ value: true }]\n\
          history.ReplicationTaskProcessorErrorRetryMaxAttempts: [{ value: 3 }]\n",

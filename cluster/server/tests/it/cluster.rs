@@ -197,6 +197,19 @@ impl Cluster {
         serve(self.name, self.store.clone(), config, [Role::Frontend]).await
     }
 
+    /// One more matching host, with a frontend, for a cluster that is not alone.
+    pub async fn another_matching_host(&self, change: impl FnOnce(&mut NodeConfig)) -> Self {
+        let mut config = configuration(self.name);
+        change(&mut config);
+        serve(
+            self.name,
+            self.store.clone(),
+            config,
+            [Role::Frontend, Role::Matching],
+        )
+        .await
+    }
+
     pub fn workflows(&self) -> WorkflowServiceClient {
         WorkflowServiceClient::new(self.channel.clone())
     }
@@ -218,6 +231,27 @@ impl Cluster {
         request.execution.get_or_insert_default().workflow_id = workflow_id.into();
         let described = self.workflows().describe_workflow_execution(request).await;
         described.unwrap().into_inner()
+    }
+
+    /// Waits until so many workflow tasks wait in the queue.
+    pub async fn wait_for_backlog(&self, task_queue: Option<TaskQueue>, tasks: i64) {
+        let request = api::DescribeTaskQueueRequest {
+            namespace: "orders".into(),
+            task_queue,
+            report_stats: true,
+            ..Default::default()
+        };
+        until("tasks wait", async || {
+            let described = self.workflows().describe_task_queue(request.clone()).await;
+            described
+                .unwrap()
+                .into_inner()
+                .stats
+                .unwrap()
+                .approximate_backlog_count
+                == tasks
+        })
+        .await;
     }
 
     pub fn operator(&self) -> OperatorServiceClient {

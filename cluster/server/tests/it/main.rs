@@ -1,5 +1,6 @@
 //! Clusters as clients, operators and peer clusters see them: real nodes on real sockets, each over a store in memory.
 
+mod admin;
 mod attributes;
 mod audit;
 mod authorization;
@@ -15,8 +16,10 @@ mod http;
 mod impostor;
 mod monitoring;
 mod operating;
+mod partitions;
 mod peers;
 mod quotas;
 mod schedules;
+mod switches;
 mod workers;
 mod workflow_rules;

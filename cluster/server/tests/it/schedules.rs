@@ -156,6 +156,9 @@ async fn schedules_are_made_found_changed_and_deleted() {
         listed(&west, "TemporalSchedulePaused = true", 1).await,
         ["b"]
     );
+    let query = "ScheduleNextActionTime > '2024-01-01T00:00:00Z' AND ScheduleRunningWorkflowCount = 0 \
+        AND ScheduleBufferedStartsCount = 0 AND TemporalSchedulePaused = false";
+    assert_eq!(listed(&west, query, 1).await, ["a"]);
     let query = "ScheduleId = 'a' OR ScheduleId STARTS_WITH 'x'";
     assert_eq!(listed(&west, query, 1).await, ["a"]);
 

@@ -335,7 +335,7 @@ impl<S: Owner + Followers> Driver<S> {
     }
 }
 
-/// Positions that will not be stored; the shard computes them anew when something moves again.
+/// Positions that will not be stored; the shard computes them anew.
 fn give_up<S: Followers>(progress: &mut Vec<Progress<S>>, which: impl Fn(&Progress<S>) -> bool) {
     progress.retain(|p| {
         let goes = which(p);

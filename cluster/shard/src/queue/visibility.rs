@@ -10,7 +10,7 @@ use cluster_runtime::{CancellationToken, retry};
 use cluster_shard_state::{FailedBatch, RowBatch};
 use futures::{FutureExt, future::join_all};
 use proto_ids::{RunKey, maps::HashMap};
-use proto_messages::{Wire, attributes};
+use proto_messages::Wire;
 use schema_store::{
     StoreError,
     visibility::{VisibilityRecord, VisibilityWrite},
@@ -348,7 +348,7 @@ pub(crate) fn record_of(ms: &MutableState, version: i64) -> VisibilityRecord {
             .listed_memo()
             .map(|memo| memo.to_wire())
             .unwrap_or_default(),
-        search_attributes: attributes::decode(&ms.search_attributes()),
+        search_attributes: ms.listed_attributes(),
     }
 }
 

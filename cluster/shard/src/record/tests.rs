@@ -163,6 +163,7 @@ fn execution_info(v: &mut Values) -> ExecutionInfo {
         next_event_id: v.event(),
         last_completed_started_event_id: v.event(),
         history_size: v.n(),
+        external_payloads: Default::default(),
         state_transition_count: v.n(),
         last_update_time: v.at(),
         close_time: v.at(),

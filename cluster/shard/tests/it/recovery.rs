@@ -170,9 +170,9 @@ impl Observer for Unheard {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_deleted_visibility_file_is_filled_from_the_runs() {
     let folder = tempfile::tempdir().unwrap();
-    let open = || {
+    let open = |name: &str| {
         let sqlite = schema_sql::Sqlite {
-            path: folder.path().join("store.db"),
+            path: folder.path().join(name),
             ephemeral: false,
             readers: 2,
         };
@@ -191,7 +191,7 @@ async fn a_deleted_visibility_file_is_filled_from_the_runs() {
             false,
         )
     };
-    let world = over(open().await.unwrap());
+    let world = over(open("store.db").await.unwrap());
     world.start("w").await.unwrap();
     let listed = async |world: &World| {
         let (ns, run_id) = (NS.into(), key("w").run_id);
@@ -203,18 +203,12 @@ async fn a_deleted_visibility_file_is_filled_from_the_runs() {
     }
     world.shards.drain().await;
     assert!(world.tasks.shutdown(Duration::from_secs(5)).await);
-    drop(world);
-    for end in ["", "-wal", "-shm"] {
-        let _ = std::fs::remove_file(folder.path().join(format!("store.db-visibility{end}")));
+    // A copy without it: tasks that were left in memory keep the first store open, and locked, until the process ends.
+    for end in ["", "-wal"] {
+        let file = |name: &str| folder.path().join(format!("{name}{end}"));
+        std::fs::copy(file("store.db"), file("copy.db")).unwrap();
     }
-    // Another thread may still be letting go of the last task, and of the store with it.
-    let store = loop {
-        match open().await {
-            Ok(store) => break store,
-            Err(_) => tokio::time::sleep(Duration::from_millis(5)).await,
-        }
-    };
-    let world = over(store);
+    let world = over(open("copy.db").await.unwrap());
     while !listed(&world).await {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }

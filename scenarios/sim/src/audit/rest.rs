@@ -69,7 +69,8 @@ impl Stored<'_> {
                 .await?;
             let outbox = outbox.iter().map(|row| ("outbox", row.last_task_id));
             for (queue, id) in outbox.chain(timers.iter().map(|row| ("timer", row.task_id))) {
-                let task = part.tasks.iter().find(|task| task.task_id == id);
+                let task = part.tasks.iter().filter(|task| task.task_id <= id);
+                let task = task.max_by_key(|task| task.task_id);
                 let task = task.map(|task| format!(": {:?} of {}", task.task.kind, task.run));
                 let task = task.unwrap_or_default();
                 faults.push(format!(

@@ -31,7 +31,9 @@ impl VisibilityStore for Visibility {
     ) -> Result<VisibilityPage, StoreError> {
         query.check_list()?;
         let page_size = page_size.max(1);
-        let after = after.as_deref().map(Position::decode).transpose()?;
+        let after = after
+            .map(|token| Position::decode(&token, &query.order_by))
+            .transpose()?;
         let statement = Statement::list(
             DIALECT,
             namespace_id.as_str(),
@@ -48,7 +50,7 @@ impl VisibilityStore for Visibility {
         let next = records
             .last()
             .filter(|_| more)
-            .map(|last| Position::of(last).encode());
+            .map(|last| Position::of(last, &query.order_by).encode());
         Ok(VisibilityPage { records, next })
     }
 

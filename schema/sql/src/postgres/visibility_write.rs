@@ -67,7 +67,7 @@ impl Visibility {
             .bind(numbers(|r| i64::from(r.status)))
             .bind(numbers(|r| r.start_time.nanos()))
             .bind(numbers(|r| r.execution_time.nanos()))
-            .bind(numbers(|r| Position::of(r).close))
+            .bind(numbers(|r| Position::of(r, &[]).close))
             .bind(numbers(|r| r.history_length))
             .bind(numbers(|r| r.history_size))
             .bind(numbers(|r| r.state_transition_count))

@@ -80,7 +80,7 @@ fn put(rows: &mut Rows, record: &VisibilityRecord) {
         .int(i64::from(record.status))
         .int(record.start_time.nanos())
         .int(record.execution_time.nanos())
-        .int(Position::of(record).close)
+        .int(Position::of(record, &[]).close)
         .int(record.history_length)
         .int(record.history_size)
         .int(record.state_transition_count)

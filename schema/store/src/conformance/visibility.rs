@@ -50,7 +50,7 @@ pub(super) async fn write(store: &Store, records: &[VisibilityRecord]) {
 
 pub(super) fn parse(query: &str) -> Query {
     let aliases = CUSTOM.map(|(field, name)| (field.to_owned(), name.to_owned()));
-    Query::parse(query, &aliases.into_iter().collect()).expect(query)
+    Query::parse_ordered(query, &aliases.into_iter().collect()).expect(query)
 }
 
 pub(super) async fn runs(store: &Store, query: &str) -> String {
@@ -66,6 +66,16 @@ pub(super) async fn runs(store: &Store, query: &str) -> String {
         .iter()
         .map(|record| record.run_id.as_str())
         .collect();
+    let (namespace_id, mut after) = ("ns".into(), None);
+    for record in &page.records {
+        let single = store
+            .visibility
+            .visibility_list(&namespace_id, &parsed, 1, after);
+        let single = single.await.expect(query);
+        assert_eq!(single.records, std::slice::from_ref(record), "{query}");
+        after = single.next;
+    }
+    assert!(after.is_none(), "{query}");
     let count = store
         .visibility
         .visibility_count(&"ns".into(), &parsed)

@@ -38,11 +38,13 @@ impl VisibilityStore for MemoryStore {
         after: Option<Bytes>,
     ) -> Result<VisibilityPage, StoreError> {
         query.check_list()?;
-        let after = after.as_deref().map(Position::decode).transpose()?;
+        let after = after
+            .map(|token| Position::decode(&token, &query.order_by))
+            .transpose()?;
         let state = self.state();
         let mut found: Vec<(Position, &VisibilityRecord)> = state
             .matching(namespace_id, query)
-            .map(|record| (Position::of(record), record))
+            .map(|record| (Position::of(record, &query.order_by), record))
             .filter(|(position, _)| after.as_ref().is_none_or(|after| position > after))
             .collect();
         found.sort_by(|(a, _), (b, _)| a.cmp(b));

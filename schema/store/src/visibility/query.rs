@@ -44,9 +44,20 @@ pub struct Query {
     pub filter: Option<Expr>,
     /// `GROUP BY`, for counts: told for each value of this column.
     pub group_by: Option<Column>,
+    /// `ORDER BY`, for lists. Rows that it does not tell apart keep the usual order.
+    pub order_by: Vec<Sort>,
     /// Whether runs of a namespace division stay away: those that schedules, batches and the server itself have for their own
     /// work. So it is with every filter that does not name `TemporalNamespaceDivision`; the default query has them all.
     pub without_divisions: bool,
+}
+
+/// One key of an order. Rows without a value come last in both directions, as with Temporal on Elasticsearch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Sort {
+    /// A column with a single value.
+    pub column: Column,
+    /// `DESC`.
+    pub is_descending: bool,
 }
 
 /// A condition.

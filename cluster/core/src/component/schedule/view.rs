@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use cluster_calendar::{Spec, fill_defaults};
 use proto_ids::Timestamp;
 use proto_messages::{
-    attributes::SearchAttributeValue,
+    attributes::{OF_SCHEDULES, SearchAttributeValue, TypedSearchAttributes},
     meridian::record::v1::Schedule,
     schedule,
     temporal::api::{
@@ -13,7 +13,7 @@ use proto_messages::{
         schedule::v1::{ScheduleListInfo, schedule_action::Action},
         workflowservice::v1::DescribeScheduleResponse,
     },
-    time::to_proto,
+    time::{from_proto, to_proto},
 };
 
 use super::{plan, state};
@@ -68,6 +68,24 @@ impl MutableState {
         let info = schedule::payload(&listed(self, schedule));
         memo.fields.insert(schedule::LIST_INFO.to_owned(), info);
         Some(Cow::Owned(memo))
+    }
+
+    /// Adds what only lists of schedules are filtered by.
+    pub(crate) fn add_schedule_figures(&self, to: &mut TypedSearchAttributes) {
+        use SearchAttributeValue as V;
+        let Some(schedule) = self.schedule.as_deref() else {
+            return;
+        };
+        let [next, running, buffered] = OF_SCHEDULES.map(|(name, _)| name.to_owned());
+        if let Some(at) = upcoming(self, schedule, 1).first() {
+            to.insert(next, V::Datetime(from_proto(at)));
+        }
+        let workflows = schedule
+            .info
+            .as_ref()
+            .map_or(0, |info| info.running_workflows.len());
+        to.insert(running, V::Int(workflows as i64));
+        to.insert(buffered, V::Int(schedule.buffered.len() as i64));
     }
 
     /// The search attribute that tells whether a schedule is paused; `None` for other runs.

@@ -3,6 +3,7 @@
 
 use proto_ids::EventId;
 use proto_messages::temporal::api::{
+    common::v1::WorkerVersionStamp,
     deployment::v1::{WorkerDeploymentOptions, WorkerDeploymentVersion},
     enums::v1::{TimeoutType, VersioningBehavior, WorkerVersioningMode, WorkflowTaskFailedCause},
     failure::v1::Failure,
@@ -213,8 +214,14 @@ fn write_completed(
         scheduled_event_id: task.scheduled_event_id.get(),
         started_event_id: task.started_event_id.get(),
         identity: request.identity.clone(),
+        // To a server without versioning SDKs tell their build as a checksum, and in a replay look for it in the stamp.
+        worker_version: request.worker_version_stamp.take().or_else(|| {
+            (!request.binary_checksum.is_empty()).then(|| WorkerVersionStamp {
+                build_id: request.binary_checksum.clone(),
+                use_versioning: false,
+            })
+        }),
         binary_checksum: std::mem::take(&mut request.binary_checksum),
-        worker_version: request.worker_version_stamp.take(),
         sdk_metadata: request.sdk_metadata.take(),
         metering_metadata: request.metering_metadata.take(),
         versioning_behavior: behavior,

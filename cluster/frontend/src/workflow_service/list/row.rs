@@ -12,7 +12,10 @@ use proto_messages::{
 use schema_store::visibility::VisibilityRecord;
 
 /// Converts a row. A memo that cannot be decoded is left out rather than failing the page.
-pub(super) fn info(row: VisibilityRecord, aliases: &Aliases) -> WorkflowExecutionInfo {
+pub(super) fn info(mut row: VisibilityRecord, aliases: &Aliases) -> WorkflowExecutionInfo {
+    for (name, _) in attributes::OF_SCHEDULES {
+        row.search_attributes.remove(name);
+    }
     let mut search_attributes = attributes::encode(&row.search_attributes);
     aliases.to_names(&mut search_attributes);
     let at = |t: proto_ids::Timestamp| (!t.is_zero()).then(|| time::to_proto(t));

@@ -30,7 +30,7 @@ pub async fn started(
     request: RecordWorkflowTaskStartedRequest,
 ) -> Result<PollWorkflowTaskQueueResponse, Status> {
     let key = api::run_key(&request.namespace_id, request.execution.as_ref())?;
-    let shard = engine.shard_of(&key).await?;
+    let shard = engine.shard_since(&key, request.range_id).await?;
     let poll = request.poll_request.unwrap_or_default();
     let queue = poll.task_queue.clone().unwrap_or_default();
     let durable = request.durable;

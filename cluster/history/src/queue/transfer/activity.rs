@@ -31,7 +31,10 @@ pub async fn dispatch(
             .flatten()
     };
     let request = match shard.read(&task.run, look).await {
-        Ok(Some(request)) => request,
+        Ok(Some(request)) => AddTaskRequest {
+            range_id: shard.range().get(),
+            ..request
+        },
         Ok(None) => return Outcome::Done,
         Err(error) => return after_read(error),
     };
@@ -55,5 +58,6 @@ fn request(ms: &MutableState, scheduled: EventId) -> Option<AddTaskRequest> {
         schedule_to_start_timeout: (!timeout.is_zero()).then(|| duration_to_proto(timeout)),
         created_time: Some(to_proto(activity.attempt_scheduled_time)),
         priority: poll::priority(ms.start.priority.as_ref(), activity.priority.as_ref()),
+        ..Default::default()
     })
 }

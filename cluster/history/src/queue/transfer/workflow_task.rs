@@ -36,6 +36,7 @@ pub async fn dispatch(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask) -> 
         Err(error) => return after_read(error),
     };
     let mut request = wanted.request;
+    request.range_id = shard.range().get();
     if wanted.sticky {
         match deps.matching.add_workflow_task(request.clone()).await {
             Ok(_) => return Outcome::Done,

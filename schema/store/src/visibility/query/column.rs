@@ -95,7 +95,8 @@ impl Column {
         }
         let find = |wanted: &str| {
             let column = NAMES.iter().find(|(name, _)| *name == wanted);
-            let attribute = || Self::among(attributes::known(), wanted);
+            let attribute =
+                || Self::among(attributes::known().chain(attributes::OF_SCHEDULES), wanted);
             column.map(|(_, column)| *column).or_else(attribute)
         };
         let bare = name.strip_prefix("Temporal");

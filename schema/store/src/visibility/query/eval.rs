@@ -146,7 +146,7 @@ impl Column {
     }
 
     /// The single value of a row; `None` is null.
-    fn of(self, record: &VisibilityRecord) -> Option<Value> {
+    pub(crate) fn of(self, record: &VisibilityRecord) -> Option<Value> {
         let text = |text: &str| Some(Value::Text(text.to_owned()));
         let unless_empty = |text: &str| (!text.is_empty()).then(|| Value::Text(text.to_owned()));
         let closed = !record.close_time.is_zero();

@@ -8,7 +8,7 @@ use proto_messages::{
 };
 
 use super::{
-    Column, Expr, Kind, Op, Query, QueryError, Value, column,
+    Column, Expr, Kind, Op, Query, QueryError, Sort, Value, column,
     lexer::{Placed, Token, tokens},
     literal::{self, Literal},
 };
@@ -22,12 +22,23 @@ const CONDITIONS_MAX: usize = 256;
 /// Most values in all IN lists of one filter.
 const VALUES_MAX: usize = 4096;
 
+/// Most keys of an order.
+const SORTS_MAX: usize = 8;
 /// Longest filter.
 const LENGTH_MAX: usize = 256 * 1024;
 
 impl Query {
     /// Parses a list filter of a namespace with these custom attributes. An empty one matches all workflows.
     pub fn parse(text: &str, aliases: &Aliases) -> Result<Self, QueryError> {
+        Self::parse_with(text, aliases, false)
+    }
+
+    /// The same, which may end in `ORDER BY`.
+    pub fn parse_ordered(text: &str, aliases: &Aliases) -> Result<Self, QueryError> {
+        Self::parse_with(text, aliases, true)
+    }
+
+    fn parse_with(text: &str, aliases: &Aliases, may_order: bool) -> Result<Self, QueryError> {
         if text.len() > LENGTH_MAX {
             return Err(QueryError(format!(
                 "query is longer than {LENGTH_MAX} bytes"
@@ -52,7 +63,7 @@ impl Query {
             values: 0,
             is_schedule: false,
         };
-        let mut query = parser.query()?;
+        let mut query = parser.query(may_order)?;
         query.without_divisions = !parser.names_division;
         // People end SQL with it.
         parser.sign(";");
@@ -79,7 +90,7 @@ struct Parser<'a> {
 }
 
 impl Parser<'_> {
-    fn query(&mut self) -> Result<Query, QueryError> {
+    fn query(&mut self, may_order: bool) -> Result<Query, QueryError> {
         let mut query = Query::default();
         let is_clause = |word: &str| {
             ["ORDER", "GROUP", "LIMIT", "HAVING"]
@@ -95,6 +106,10 @@ impl Parser<'_> {
             self.expect_word("BY")?;
             query.group_by = Some(self.group()?);
         }
+        if may_order && self.word("ORDER") {
+            self.expect_word("BY")?;
+            query.order_by = self.order()?;
+        }
         for clause in ["HAVING", "ORDER", "LIMIT"] {
             if self.word(clause) {
                 let clause = if clause == "ORDER" {
@@ -108,6 +123,30 @@ impl Parser<'_> {
             }
         }
         Ok(query)
+    }
+
+    fn order(&mut self) -> Result<Vec<Sort>, QueryError> {
+        let mut order = Vec::new();
+        while order.len() < SORTS_MAX {
+            let column = self.column()?;
+            if column.is_list() {
+                return Err(QueryError(format!(
+                    "unable to sort by {}, which has many values; use an attribute of type Keyword",
+                    self.written
+                )));
+            }
+            let is_descending = !self.word("ASC") && self.word("DESC");
+            order.push(Sort {
+                column,
+                is_descending,
+            });
+            if !self.sign(",") {
+                return Ok(order);
+            }
+        }
+        Err(QueryError(format!(
+            "'ORDER BY' clause has more than {SORTS_MAX} fields"
+        )))
     }
 
     fn group(&mut self) -> Result<Column, QueryError> {

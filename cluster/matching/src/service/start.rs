@@ -1,0 +1,116 @@
+//! A poll has a task in hand: history is asked to start it. Callers box these futures, which are several times as large as a
+//! poll that waits.
+
+use prost::Message;
+use proto_messages::{
+    meridian::history::v1::{
+        QueryToken, RecordActivityTaskStartedRequest, RecordWorkflowTaskStartedRequest,
+    },
+    temporal::api::workflowservice::v1 as api,
+};
+use tonic::Status;
+
+use super::poll::Poll;
+use crate::{
+    queue::Assigned,
+    task::{Origin, QueryTask, Waiting},
+};
+
+/// Whether the start must be durable before the answer: nothing but the backlog row knew of the task.
+fn from_backlog(task: &Waiting) -> bool {
+    matches!(task.origin, Origin::Backlog(_))
+}
+
+impl Poll<'_> {
+    /// The answer to the poll; `None` when it has to wait for another task.
+    pub(super) async fn start_workflow_task(
+        &self,
+        assigned: Assigned,
+        public: &api::PollWorkflowTaskQueueRequest,
+    ) -> Option<api::PollWorkflowTaskQueueResponse> {
+        self.engine.read_backlog(self.queue);
+        let task = assigned.task()?;
+        let advice = assigned.advice(&self.engine.settings);
+        let mut response = if task.is_query() {
+            self.query_response(*assigned.into_query()?)
+        } else {
+            let start = RecordWorkflowTaskStartedRequest {
+                namespace_id: self.queue.key.namespace_id.to_string(),
+                execution: task.request.execution.clone(),
+                scheduled_event_id: task.request.scheduled_event_id,
+                attempt: task.request.attempt,
+                request_id: self.engine.env.random.uuid().to_string(),
+                durable: from_backlog(task),
+                range_id: task.request.range_id,
+                poll_request: Some(public.clone()),
+                priority: task.request.priority.clone(),
+            };
+            let started = self
+                .engine
+                .history
+                .record_workflow_task_started(start)
+                .await;
+            let mut response = self.settle(assigned, started).await?;
+            response.backlog_count_hint = self.queue.backlog_count();
+            response
+        };
+        response.poller_scaling_decision = advice;
+        Some(response)
+    }
+
+    /// The same for an activity.
+    pub(super) async fn start_activity_task(
+        &self,
+        assigned: Assigned,
+        public: &api::PollActivityTaskQueueRequest,
+    ) -> Option<api::PollActivityTaskQueueResponse> {
+        self.engine.read_backlog(self.queue);
+        let task = assigned.task()?;
+        let advice = assigned.advice(&self.engine.settings);
+        let start = RecordActivityTaskStartedRequest {
+            namespace_id: self.queue.key.namespace_id.to_string(),
+            execution: task.request.execution.clone(),
+            scheduled_event_id: task.request.scheduled_event_id,
+            attempt: task.request.attempt,
+            stamp: task.request.stamp,
+            request_id: self.engine.env.random.uuid().to_string(),
+            durable: from_backlog(task),
+            range_id: task.request.range_id,
+            poll_request: Some(public.clone()),
+        };
+        let started = self
+            .engine
+            .history
+            .record_activity_task_started(start)
+            .await;
+        let mut response = self.settle(assigned, started).await?;
+        response.poller_scaling_decision = advice;
+        Some(response)
+    }
+
+    async fn settle<T>(&self, assigned: Assigned, started: Result<T, Status>) -> Option<T> {
+        match &started {
+            Ok(_) => {
+                self.engine.polled(self.queue, assigned.task()?);
+                assigned.done();
+            }
+            Err(refusal) => self.refused(assigned, refusal).await,
+        }
+        started.ok()
+    }
+
+    /// The answer to a poll that carries a query: the execution and its history, the query, and where to answer.
+    fn query_response(&self, query: QueryTask) -> api::PollWorkflowTaskQueueResponse {
+        let token = QueryToken {
+            namespace_id: self.queue.key.namespace_id.to_string(),
+            task_queue: self.queue.key.name.clone(),
+            task_id: query.id,
+            owner: self.engine.address(),
+        };
+        api::PollWorkflowTaskQueueResponse {
+            task_token: token.encode_to_vec().into(),
+            query: Some(query.query),
+            ..query.task
+        }
+    }
+}

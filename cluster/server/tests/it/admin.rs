@@ -1,0 +1,173 @@
+//! What Temporal's debugging tool does to runs, shards and task queues.
+
+use proto_messages::temporal::{
+    api::{
+        common::v1::{Payload, Payloads, payload::ExternalPayloadDetails},
+        workflowservice::v1 as api,
+    },
+    server::api::{adminservice::v1::*, taskqueue::v1::TaskQueuePartition},
+};
+use tonic::Code;
+
+use crate::cluster::*;
+
+#[tokio::test]
+async fn a_run_is_the_same_after_its_state_is_rebuilt_and_its_shard_closed() {
+    let west = start("west", |_| {}).await;
+    register(&west, "orders", &[]).await;
+    let task = west.first_task("a").await;
+    let external = Payload {
+        external_payloads: vec![ExternalPayloadDetails { size_bytes: 700 }; 2],
+        ..Default::default()
+    };
+    let signal = api::SignalWorkflowExecutionRequest {
+        namespace: "orders".into(),
+        workflow_execution: task.workflow_execution.clone(),
+        signal_name: "paid".into(),
+        input: Some(Payloads {
+            payloads: vec![external],
+        }),
+        ..Default::default()
+    };
+    west.workflows()
+        .signal_workflow_execution(signal)
+        .await
+        .unwrap();
+    let rebuild = RebuildMutableStateRequest {
+        namespace: "orders".into(),
+        execution: task.workflow_execution,
+    };
+    let refused = west.admin().rebuild_mutable_state(rebuild.clone()).await;
+    assert_eq!(
+        refused.unwrap_err().code(),
+        Code::FailedPrecondition,
+        "the signal is buffered"
+    );
+
+    let completion = api::RespondWorkflowTaskCompletedRequest {
+        namespace: "orders".into(),
+        task_token: task.task_token,
+        commands: vec![activity("pack")],
+        ..Default::default()
+    };
+    west.workflows()
+        .respond_workflow_task_completed(completion)
+        .await
+        .unwrap();
+    let before = west.describe("a").await;
+    west.admin().rebuild_mutable_state(rebuild).await.unwrap();
+    for shard_id in 1..=4 {
+        let range = async || {
+            west.admin()
+                .get_shard(GetShardRequest { shard_id })
+                .await
+                .unwrap()
+                .into_inner()
+                .shard_info
+                .unwrap()
+                .range_id
+        };
+        let old = range().await;
+        west.admin()
+            .close_shard(CloseShardRequest { shard_id })
+            .await
+            .unwrap();
+        assert!(range().await > old);
+    }
+    let after = west.describe("a").await;
+    assert_eq!(
+        after
+            .execution_config
+            .as_ref()
+            .unwrap()
+            .workflow_run_timeout,
+        None
+    );
+    assert_eq!(after.pending_activities, before.pending_activities);
+    let [before, mut after] = [before, after].map(|run| run.workflow_execution_info.unwrap());
+    assert_eq!(
+        (
+            after.external_payload_count,
+            after.external_payload_size_bytes
+        ),
+        (2, 1_400)
+    );
+    assert!(after.state_transition_count > before.state_transition_count);
+    after.state_transition_count = before.state_transition_count;
+    assert_eq!(after, before);
+    let next = west
+        .workflows()
+        .poll_workflow_task_queue(within(poll_request(), 30_000))
+        .await;
+    assert_eq!(next.unwrap().into_inner().started_event_id, 8);
+    stop([west]).await;
+}
+
+#[tokio::test]
+async fn a_backlog_is_read_in_pages_and_outlives_its_partition() {
+    let west = start("west", |_| {}).await;
+    register(&west, "orders", &[]).await;
+    for (id, tasks) in [("a", 1), ("b", 2), ("c", 3)] {
+        west.workflows()
+            .start_workflow_execution(start_request(id))
+            .await
+            .unwrap();
+        west.wait_for_backlog(poll_request().task_queue, tasks)
+            .await;
+    }
+    let root = Some(TaskQueuePartition {
+        task_queue: "orders".into(),
+        ..Default::default()
+    });
+    for was_loaded in [true, false] {
+        let unload = ForceUnloadTaskQueuePartitionRequest {
+            namespace: "orders".into(),
+            task_queue_partition: root.clone(),
+        };
+        let unloaded = west.admin().force_unload_task_queue_partition(unload).await;
+        assert_eq!(unloaded.unwrap().into_inner().was_loaded, was_loaded);
+    }
+    let mut read = GetTaskQueueTasksRequest {
+        namespace: "orders".into(),
+        task_queue: "orders".into(),
+        batch_size: 2,
+        ..Default::default()
+    };
+    for expected in ["ab", "c"] {
+        let page = west
+            .admin()
+            .get_task_queue_tasks(read.clone())
+            .await
+            .unwrap()
+            .into_inner();
+        let ids = page
+            .tasks
+            .into_iter()
+            .map(|task| task.data.unwrap().workflow_id);
+        assert_eq!(ids.collect::<String>(), expected);
+        read.next_page_token = page.next_page_token;
+    }
+    assert!(read.next_page_token.is_empty());
+    west.wait_for_backlog(poll_request().task_queue, 3).await;
+    let describe = DescribeTaskQueuePartitionRequest {
+        namespace: "orders".into(),
+        task_queue_partition: root,
+    };
+    let described = west
+        .admin()
+        .describe_task_queue_partition(describe)
+        .await
+        .unwrap()
+        .into_inner();
+    let info = described.versions_info_internal[""]
+        .physical_task_queue_info
+        .clone();
+    assert_eq!(
+        info.unwrap()
+            .task_queue_stats
+            .unwrap()
+            .approximate_backlog_count,
+        3
+    );
+    stop([west]).await;
+}
