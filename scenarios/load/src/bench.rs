@@ -5,6 +5,7 @@
 //! counts latency from the *intended* start, so that a slow server cannot hide by slowing its client.
 
 mod args;
+mod beside;
 mod drive;
 mod metrics;
 mod observe;

@@ -74,6 +74,11 @@ impl Client {
         &self.connections
     }
 
+    /// The task queue of its workflows.
+    pub fn queue(&self) -> &str {
+        &self.queue
+    }
+
     /// The namespace it works in.
     pub fn namespace(&self) -> &str {
         &self.namespace

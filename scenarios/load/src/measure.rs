@@ -27,6 +27,10 @@ pub enum Timed {
     SignalRpc,
     /// An update, from the call to its result.
     UpdateRpc,
+    /// A query, from the call to its answer.
+    QueryRpc,
+    /// A page of a list, from its intended time.
+    ListRpc,
     /// From the intended start to the result seen by a long poll.
     StartToResult,
     /// How late a timer fired by the server's own record.
@@ -39,13 +43,15 @@ pub enum Timed {
 
 impl Timed {
     /// All of them, in the order of a report.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 12] = [
         Self::StartRpc,
         Self::StartToFirstTask,
         Self::RespondRpc,
         Self::ActivityRespondRpc,
         Self::SignalRpc,
         Self::UpdateRpc,
+        Self::QueryRpc,
+        Self::ListRpc,
         Self::StartToResult,
         Self::TimerLateness,
         Self::TimerToWorker,
@@ -56,6 +62,8 @@ impl Timed {
     pub fn name(self) -> &'static str {
         match self {
             Self::StartRpc => "start call",
+            Self::QueryRpc => "query call",
+            Self::ListRpc => "list call",
             Self::StartToFirstTask => "start to first task",
             Self::RespondRpc => "respond call",
             Self::ActivityRespondRpc => "activity respond call",

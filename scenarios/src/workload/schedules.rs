@@ -102,7 +102,12 @@ impl Ticking<'_> {
             let outcome = match *op {
                 ScheduleOp::Create => {
                     client
-                        .create_schedule(id, &Script::default().input(0))
+                        .create_schedule(
+                            id,
+                            &Script::default().input(0),
+                            Duration::from_secs(1),
+                            Duration::ZERO,
+                        )
                         .await
                 }
                 ScheduleOp::Pause => change(ScheduleChange::Pause).await,

@@ -71,12 +71,36 @@ pub struct BenchArgs {
     /// W6: updates sent to each workflow, one after the other.
     #[arg(long, default_value_t = 20)]
     pub updates: u32,
+    /// W6: queries sent to each workflow, one after the other.
+    #[arg(long, default_value_t = 20)]
+    pub queries: u32,
     /// W7: timers in each workflow, their lengths spread evenly over --timer-range.
     #[arg(long, default_value_t = 10)]
     pub timers: u32,
     /// W7: shortest and longest timer in milliseconds.
     #[arg(long, num_args = 2, value_names = ["MIN", "MAX"], default_values_t = [10, 100])]
     pub timer_range: Vec<u64>,
+    /// W8: runs of each chain. Servers allow one a second unless history.workflowIdReuseMinimalInterval is 0.
+    #[arg(long, default_value_t = 1_000)]
+    pub runs: usize,
+    /// W8: schedules. Servers allow 30 starts a second unless worker.schedulerNamespaceStartWorkflowRPS is raised.
+    #[arg(long, default_value_t = 1_000)]
+    pub schedules: u32,
+    /// W8: how often each schedule starts a workflow.
+    #[arg(long, default_value = "1s", value_parser = proto_ids::duration_argument)]
+    pub every: Duration,
+    /// W11: namespaces. They are registered, as NAMESPACE-0 and so on, and stay.
+    #[arg(long, default_value_t = 1_000)]
+    pub namespaces: usize,
+    /// W11: task queues in all, each with one poll for workflow tasks and one for activities.
+    #[arg(long, default_value_t = 10_000)]
+    pub queues: usize,
+    /// Lists workflows by this filter beside the load; repeat for filters that take turns.
+    #[arg(long, value_name = "FILTER")]
+    pub list: Vec<String>,
+    /// Lists a second.
+    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=100_000))]
+    pub list_rate: u32,
     /// R1: a frontend of the cluster that writes are replicated to.
     #[arg(long)]
     pub standby_address: Option<String>,
@@ -136,9 +160,21 @@ pub enum Workload {
     /// W6: updates, each accepted and completed.
     #[value(name = "w6", alias = "updates")]
     Updates,
+    /// W6: queries of a run that its worker holds.
+    #[value(name = "w6-queries", alias = "queries")]
+    Queries,
     /// W7: timers.
     #[value(name = "w7", alias = "timers")]
     Timers,
+    /// W8: chains of runs that continue as new; each run counts.
+    #[value(name = "w8", alias = "chain")]
+    Chain,
+    /// W8: workflows that schedules start.
+    #[value(name = "w8-schedules", alias = "schedules")]
+    Schedules,
+    /// W11: one activity, in many namespaces and task queues; compare with W2 and --no-sticky.
+    #[value(name = "w11", alias = "breadth")]
+    Breadth,
     /// R1: how long until a write shows on the standby cluster.
     #[value(name = "r1", alias = "replication")]
     ReplicationLag,
@@ -153,7 +189,11 @@ impl Workload {
             Self::Sequence => "W3 sequence",
             Self::Signals => "W5 signals",
             Self::Updates => "W6 updates",
+            Self::Queries => "W6 queries",
             Self::Timers => "W7 timers",
+            Self::Chain => "W8 chain",
+            Self::Schedules => "W8 schedules",
+            Self::Breadth => "W11 breadth",
             Self::ReplicationLag => "R1 replication lag",
         }
     }
@@ -161,8 +201,10 @@ impl Workload {
     /// The script of its workflows.
     pub(super) fn script(self, args: &BenchArgs) -> Script {
         let steps = match self {
-            Self::Simple => vec![],
-            Self::OneActivity => vec![Step::Activities(1)],
+            Self::Simple | Self::Schedules => vec![],
+            Self::Queries => vec![Step::Signals(1)],
+            Self::Chain => vec![Step::Continue; args.runs.saturating_sub(1)],
+            Self::OneActivity | Self::Breadth => vec![Step::Activities(1)],
             Self::Sequence => vec![Step::Activities(args.activities)],
             Self::Signals => vec![Step::Signals(args.signals)],
             Self::Updates => vec![Step::Updates(args.updates)],
@@ -190,6 +232,10 @@ impl BenchArgs {
         anyhow::ensure!(
             self.timer_range[0] <= self.timer_range[1],
             "--timer-range needs the shorter length first"
+        );
+        anyhow::ensure!(
+            self.namespaces > 0 && self.queues > 0,
+            "--namespaces and --queues must be at least 1"
         );
         anyhow::ensure!(!self.duration.is_zero(), "--duration must be above 0");
         Ok(())

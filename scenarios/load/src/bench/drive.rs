@@ -12,11 +12,12 @@ use std::{
 use proto_messages::temporal::api::{
     common::v1::Payloads,
     enums::v1::{EventType, UpdateWorkflowExecutionLifecycleStage as Stage},
+    history::v1::{HistoryEvent, history_event::Attributes},
 };
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::{BenchArgs, Window, Workload, observe::Observer, report::Section};
+use super::{BenchArgs, Window, Workload, beside, observe::Observer, report::Section};
 use crate::{
     client::{Client, Whose},
     measure::{Recorder, Timed},
@@ -32,12 +33,14 @@ const DRAIN: Duration = Duration::from_secs(10);
 
 /// State that all starters share.
 struct Drive {
-    client: Client,
+    /// One for each task queue; workflows go to them in turn.
+    clients: Vec<Client>,
     observer: Arc<Observer>,
     recorder: Arc<Recorder>,
     input: Payloads,
     signals: u32,
     updates: u32,
+    queries: u32,
     verify_every: u64,
     prefix: String,
     next: AtomicU64,
@@ -52,36 +55,46 @@ pub(super) async fn drive(
     client: Client,
     queue: &str,
 ) -> anyhow::Result<Section> {
-    let observer = Arc::new(Observer::new(window.recorder.clone()));
-    let options = WorkerOptions {
-        workflow_pollers: args.workflow_pollers,
-        activity_pollers: args.activity_pollers,
-        sticky: (!args.no_sticky).then_some(Duration::from_secs(10)),
-        ..WorkerOptions::new(&args.namespace, queue, "meridian-bench-worker")
+    let is_scheduled = workload == Workload::Schedules;
+    let observer = Arc::new(Observer::new(window.recorder.clone(), is_scheduled));
+    let clients = match workload {
+        Workload::Breadth => beside::breadth(args, &client).await?,
+        _ => vec![client.clone()],
     };
-    let worker = Worker::start(client.connections().clone(), options, observer.clone());
+    let workers: Vec<_> = clients
+        .iter()
+        .map(|client| worker(args, workload, client, &observer))
+        .collect();
+    let only_in = |wanted, count| if workload == wanted { count } else { 0 };
     let drive = Arc::new(Drive {
-        client,
+        clients,
         observer,
         recorder: window.recorder.clone(),
         input: workload.script(args).input(args.input_bytes),
-        signals: if workload == Workload::Signals {
-            args.signals
-        } else {
-            0
-        },
-        updates: if workload == Workload::Updates {
-            args.updates
-        } else {
-            0
-        },
+        signals: only_in(Workload::Signals, args.signals) + only_in(Workload::Queries, 1),
+        updates: only_in(Workload::Updates, args.updates),
+        queries: only_in(Workload::Queries, args.queries),
         verify_every: args.verify_every,
         prefix: queue.to_owned(),
         next: AtomicU64::new(0),
         stop: CancellationToken::new(),
     });
     let mut starters = JoinSet::new();
+    let lists = beside::list(
+        args.list.clone(),
+        args.list_rate,
+        client.clone(),
+        window.recorder.clone(),
+    );
+    let lists = drive.stop.clone().run_until_cancelled_owned(lists);
+    starters.spawn(async { lists.await.unwrap_or_default() });
     match args.rate {
+        _ if is_scheduled => {
+            if let Err(error) = beside::create_schedules(args, &client, &drive.input).await {
+                beside::delete_schedules(args, &client).await?;
+                return Err(error);
+            }
+        }
         Some(rate) => {
             starters.spawn(drive.clone().open_loop(rate));
         }
@@ -100,9 +113,36 @@ pub(super) async fn drive(
             .suspend(|| eprintln!("some workflows were still open {DRAIN:?} after the run"));
     }
     starters.abort_all();
-    worker.stop().await;
+    if is_scheduled {
+        beside::delete_schedules(args, &client).await?;
+    }
+    futures::future::join_all(workers.into_iter().map(Worker::stop)).await;
     window.progress.finish_and_clear();
     Ok(Section::new(args, &window, &before, &after))
+}
+
+/// A worker for the client's task queue.
+fn worker(
+    args: &BenchArgs,
+    workload: Workload,
+    client: &Client,
+    observer: &Arc<Observer>,
+) -> Worker {
+    let (workflow_pollers, activity_pollers, is_sticky) = match workload {
+        Workload::Breadth => (1, 1, false),
+        _ => (
+            args.workflow_pollers,
+            args.activity_pollers,
+            !args.no_sticky,
+        ),
+    };
+    let options = WorkerOptions {
+        workflow_pollers,
+        activity_pollers,
+        sticky: is_sticky.then_some(Duration::from_secs(10)),
+        ..WorkerOptions::new(client.namespace(), client.queue(), "meridian-bench-worker")
+    };
+    Worker::start(client.connections().clone(), options, observer.clone())
 }
 
 impl Drive {
@@ -141,8 +181,9 @@ impl Drive {
         let n = self.next.fetch_add(1, Ordering::Relaxed);
         let id = format!("{}-{n}", self.prefix);
         self.observer.starting(&id, intended);
-        let started = self.client.start(&id, &id, &self.input).await;
-        let run = match started {
+        let client = &self.clients[n as usize % self.clients.len()];
+        let started = client.start(&id, &id, &self.input).await;
+        let mut run = match started {
             Ok(run) => run,
             Err(status) => {
                 self.observer.not_started(&id);
@@ -152,14 +193,14 @@ impl Drive {
             }
         };
         self.recorder.time(Timed::StartRpc, intended.elapsed());
-        if !self.feed(&id).await {
+        if !self.feed(client, &id).await {
             return false;
         }
-        match self.client.closing_event(&id, &run, Whose::Any).await {
+        match self.last_event(client, &id, &mut run).await {
             Ok(event) if event.event_type() == EventType::WorkflowExecutionCompleted => {
                 self.recorder.time(Timed::StartToResult, intended.elapsed());
                 self.recorder.completed();
-                self.verify(n, &id, &run).await;
+                self.verify(client, n, &id, &run).await;
                 true
             }
             Ok(event) => {
@@ -175,12 +216,39 @@ impl Drive {
         }
     }
 
-    /// Sends a workflow the signals and updates that it waits for; false when a call failed.
-    async fn feed(&self, id: &str) -> bool {
+    /// Follows a workflow to the end of its last run, and counts the runs before it.
+    async fn last_event(
+        &self,
+        client: &Client,
+        id: &str,
+        run: &mut String,
+    ) -> Result<HistoryEvent, tonic::Status> {
+        loop {
+            let event = client.closing_event(id, run, Whose::Any).await?;
+            let Some(Attributes::WorkflowExecutionContinuedAsNewEventAttributes(next)) =
+                &event.attributes
+            else {
+                return Ok(event);
+            };
+            run.clone_from(&next.new_execution_run_id);
+            self.recorder.completed();
+        }
+    }
+
+    /// Sends a workflow its queries, and the signals and updates that it waits for; false when a call failed.
+    async fn feed(&self, client: &Client, id: &str) -> bool {
+        for _ in 0..self.queries {
+            let begun = Instant::now();
+            if let Err(status) = client.query_signals(id).await {
+                self.recorder.failed("QueryWorkflow", status.code());
+                return false;
+            }
+            self.recorder.time(Timed::QueryRpc, begun.elapsed());
+        }
         for k in 0..self.signals {
             let begun = Instant::now();
             let request = format!("{id}-{k}");
-            match self.client.signal(id, "load", &request).await {
+            match client.signal(id, "load", &request).await {
                 Ok(()) => self.recorder.time(Timed::SignalRpc, begun.elapsed()),
                 Err(status) => {
                     self.recorder
@@ -192,9 +260,7 @@ impl Drive {
         for k in 0..self.updates {
             let begun = Instant::now();
             let update = format!("{k}");
-            let updated = self
-                .client
-                .update(id, &update, Duration::ZERO, Stage::Completed);
+            let updated = client.update(id, &update, Duration::ZERO, Stage::Completed);
             let ended = updated.await.map(|updated| updated.stage);
             match ended {
                 Ok(Stage::Completed) => self.recorder.time(Timed::UpdateRpc, begun.elapsed()),
@@ -208,11 +274,11 @@ impl Drive {
         true
     }
 
-    async fn verify(&self, n: u64, id: &str, run: &str) {
+    async fn verify(&self, client: &Client, n: u64, id: &str, run: &str) {
         if self.verify_every == 0 || !n.is_multiple_of(self.verify_every) {
             return;
         }
-        if let Err(error) = self.client.verify_completed(id, run).await {
+        if let Err(error) = client.verify_completed(id, run).await {
             tracing::warn!(
                 workflow_id = id,
                 error = format!("{error:#}"),

@@ -17,13 +17,16 @@ use crate::{
 pub(super) struct Observer {
     recorder: Arc<Recorder>,
     starts: Mutex<HashMap<String, Instant>>,
+    /// Whether runs count as done when their worker closes them, as nobody waits for their results.
+    counts_runs: bool,
 }
 
 impl Observer {
-    pub(super) fn new(recorder: Arc<Recorder>) -> Self {
+    pub(super) fn new(recorder: Arc<Recorder>, counts_runs: bool) -> Self {
         Self {
             recorder,
             starts: Mutex::default(),
+            counts_runs,
         }
     }
 
@@ -48,8 +51,18 @@ impl WorkerObserver for Observer {
                         .time(Timed::StartToFirstTask, intended.elapsed());
                 }
             }
-            WorkerEvent::WorkflowTaskAnswered { took, outcome, .. } => match outcome {
-                Ok(()) => self.recorder.time(Timed::RespondRpc, took),
+            WorkerEvent::WorkflowTaskAnswered {
+                took,
+                outcome,
+                closing,
+                ..
+            } => match outcome {
+                Ok(()) => {
+                    self.recorder.time(Timed::RespondRpc, took);
+                    if closing && self.counts_runs {
+                        self.recorder.completed();
+                    }
+                }
                 Err(status) => self
                     .recorder
                     .failed("RespondWorkflowTaskCompleted", status.code()),

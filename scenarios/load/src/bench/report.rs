@@ -66,6 +66,9 @@ impl Section {
         Self {
             workload: window.workload.title(),
             load: match args.rate {
+                _ if window.workload == Workload::Schedules => {
+                    format!("{} of them, every {:?}", args.schedules, args.every)
+                }
                 Some(rate) => format!("open loop, {rate}/s"),
                 None => format!("closed loop, {} in flight", args.in_flight),
             },

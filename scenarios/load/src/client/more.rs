@@ -1,4 +1,4 @@
-//! Calls beside the common ones: signal with start, query, delete.
+//! Calls beside the common ones: signal with start, query, list, delete.
 
 use bytes::Bytes;
 use proto_messages::temporal::api::{
@@ -6,8 +6,8 @@ use proto_messages::temporal::api::{
     enums::v1::WorkflowIdReusePolicy,
     query::v1::WorkflowQuery,
     workflowservice::v1::{
-        DeleteWorkflowExecutionRequest, QueryWorkflowRequest,
-        SignalWithStartWorkflowExecutionRequest,
+        DeleteWorkflowExecutionRequest, ListWorkflowExecutionsRequest, QueryWorkflowRequest,
+        RegisterNamespaceRequest, SignalWithStartWorkflowExecutionRequest,
     },
 };
 use tonic::Status;
@@ -62,6 +62,38 @@ impl Client {
         let text = String::from_utf8(told.unwrap_or_default().to_vec()).unwrap_or_default();
         text.parse()
             .map_err(|_| Status::data_loss(format!("{text:?} is no number of signals")))
+    }
+
+    /// Lists the first hundred runs that a filter finds; how many came.
+    pub async fn first_page(&self, filter: &str) -> Result<usize, Status> {
+        let request = ListWorkflowExecutionsRequest {
+            namespace: self.namespace.clone(),
+            query: filter.to_owned(),
+            page_size: 100,
+            ..Default::default()
+        };
+        let mut api = self.connections.api();
+        let page = api
+            .list_workflow_executions(timed(request, CALL_TIMEOUT))
+            .await?;
+        Ok(page.into_inner().executions.len())
+    }
+
+    /// Registers its namespace, with a retention of a day, unless it exists.
+    pub async fn register_namespace(&self) -> Result<(), Status> {
+        let request = RegisterNamespaceRequest {
+            namespace: self.namespace.clone(),
+            workflow_execution_retention_period: Some(prost_types::Duration {
+                seconds: 86_400,
+                nanos: 0,
+            }),
+            ..Default::default()
+        };
+        let mut api = self.connections.api();
+        match api.register_namespace(timed(request, CALL_TIMEOUT)).await {
+            Err(status) if status.code() != tonic::Code::AlreadyExists => Err(status),
+            _ => Ok(()),
+        }
     }
 
     /// Deletes a run and its history, ending it first if it is open.

@@ -1,4 +1,4 @@
-//! Schedules that start a workflow each second.
+//! Schedules that start a workflow at intervals.
 
 use std::time::Duration;
 
@@ -41,9 +41,15 @@ pub enum ScheduleChange {
 }
 
 impl Client {
-    /// Creates a schedule that starts a workflow each second; whether others are open does not matter. The workflows are
+    /// Creates a schedule that starts a workflow at intervals; whether others are open does not matter. The workflows are
     /// called after the schedule and the moment.
-    pub async fn create_schedule(&self, id: &str, input: &Payloads) -> Result<(), Status> {
+    pub async fn create_schedule(
+        &self,
+        id: &str,
+        input: &Payloads,
+        interval: Duration,
+        phase: Duration,
+    ) -> Result<(), Status> {
         let workflow = NewWorkflowExecutionInfo {
             workflow_id: id.to_owned(),
             workflow_type: Some(workflow_type()),
@@ -52,8 +58,8 @@ impl Client {
             ..Default::default()
         };
         let every = IntervalSpec {
-            interval: Some(duration_to_proto(Duration::from_secs(1))),
-            phase: None,
+            interval: Some(duration_to_proto(interval)),
+            phase: (!phase.is_zero()).then(|| duration_to_proto(phase)),
         };
         let request = CreateScheduleRequest {
             namespace: self.namespace.clone(),
