@@ -4,7 +4,6 @@ import argparse
 import asyncio
 import json
 import sys
-import time
 from pathlib import Path
 
 import servers
@@ -20,38 +19,13 @@ async def record(address: str, only: str) -> dict:
     import logging
     import uuid
 
-    from google.protobuf.duration_pb2 import Duration
-    from temporalio.api.enums.v1 import IndexedValueType
-    from temporalio.api.operatorservice.v1 import AddSearchAttributesRequest
-    from temporalio.api.workflowservice.v1 import RegisterNamespaceRequest
-    from temporalio.client import Client
-    from temporalio.service import RPCError
-
     import steps
     from cases import activities, cli, ending, families, looking, schedules, sdk, starting, tasks  # noqa: F401
 
     # The SDK's worker tells about every failure, and here they are wanted.
     logging.disable()
     namespace = "compat-" + uuid.uuid4().hex[:8]
-    registration = RegisterNamespaceRequest(
-        namespace=namespace, workflow_execution_retention_period=Duration(seconds=86400))
-    types = {name: IndexedValueType.Value("INDEXED_VALUE_TYPE_" + kind) for name, kind in ATTRIBUTES.items()}
-    end = time.monotonic() + 30
-    client = None
-    while True:
-        try:
-            if client is None:
-                client = await Client.connect(address, namespace=namespace, identity="hand")
-                await client.workflow_service.register_namespace(registration)
-            await client.operator_service.add_search_attributes(
-                AddSearchAttributesRequest(namespace=namespace, search_attributes=types))
-            break
-        except (RPCError, RuntimeError):  # the server, or the namespace, is not known everywhere yet
-            if time.monotonic() > end:
-                raise
-            await asyncio.sleep(0.2)
-    # What a process has remembered about the namespace has to pass.
-    await asyncio.sleep(2)
+    client = await servers.with_namespace(address, namespace, ATTRIBUTES)
 
     names = [name for name in steps.CASES if only in name]
     at_once = asyncio.Semaphore(12)
@@ -63,22 +37,12 @@ async def record(address: str, only: str) -> dict:
     return dict(zip(names, await asyncio.gather(*map(play, names))))
 
 
-def commands() -> tuple[list[str], list[str]]:
-    """How Temporal Server and Meridian are started, but for their ports."""
-    settings = ["system.forceSearchAttributesCacheRefreshOnRead=true", "frontend.namespaceRPS.visibility=1000"]
-    settings += [f"{switch}=true" for switch in SWITCHES]
-    theirs = [servers.temporal_server(), *(part for setting in settings for part in ["-set", setting])]
-    ours = CACHE / "settings.yaml"
-    ours.write_text(json.dumps({switch: [{"value": True}] for switch in SWITCHES}))
-    return theirs, [servers.meridian(), "up", "--clusters", "1", "--ephemeral", "--settings", str(ours)]
-
-
-def served(name: str, command: list[str], port: int, only: str) -> Path:
+def served(name: str, port: int, only: str) -> Path:
     """Starts a server, records the cases, stops it."""
     print(f"{name} on port {port}", flush=True)
     log = CACHE / f"{name}.log"
     log.unlink(missing_ok=True)
-    server = servers.started(command, log, port)
+    server = servers.started(servers.command(name, dict.fromkeys(SWITCHES, True), port), log, port)
     try:
         return write(CACHE / f"{name}.json", f"127.0.0.1:{port}", only)
     finally:
@@ -112,12 +76,7 @@ def main() -> None:
     if arguments.command == "compare":
         files = [arguments.temporal, arguments.meridian]
     else:
-        temporal, meridian = commands()
-        theirs, ours = arguments.port, arguments.port + 100
-        files = [
-            served("temporal", [*temporal, "-port", str(theirs)], theirs, arguments.only),
-            served("meridian", [*meridian, "--port-base", str(ours)], ours, arguments.only),
-        ]
+        files = [served("temporal", arguments.port, arguments.only), served("meridian", arguments.port + 100, arguments.only)]
     sys.exit(0 if report(*(json.loads(file.read_text()) for file in files), whole=not arguments.only) else 1)
 
 

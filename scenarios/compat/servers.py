@@ -1,7 +1,9 @@
 """The two servers that are compared, and that replicate with one another: what they need, and how they are built."""
 
+import asyncio
 import functools
 import hashlib
+import json
 import os
 import shutil
 import socket
@@ -61,6 +63,50 @@ def meridian() -> str:
         subprocess.run(["cargo", "build", "--bin", "meridian"], cwd=ROOT, check=True)
         binary = str(Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "debug/meridian")
     return binary
+
+
+def command(server: str, settings: dict, port: int) -> list[str]:
+    """How one cluster of "temporal" or "meridian" is started, which keeps nothing."""
+    if server == "temporal":
+        settings = {"system.forceSearchAttributesCacheRefreshOnRead": True, "frontend.namespaceRPS.visibility": 1000} | settings
+        return [temporal_server(), "-port", str(port), *(f"-set={key}={json.dumps(value)}" for key, value in settings.items())]
+    file = CACHE / f"settings-{port}.yaml"
+    CACHE.mkdir(parents=True, exist_ok=True)
+    file.write_text(json.dumps({key: [{"value": value}] for key, value in settings.items()}))
+    return [meridian(), "up", "--clusters", "1", "--ephemeral", "--settings", str(file), "--port-base", str(port)]
+
+
+async def with_namespace(address: str, namespace: str, attributes: dict[str, str]):
+    """A client of a namespace that has these search attributes, by their types. The namespace may be there already."""
+    from google.protobuf.duration_pb2 import Duration
+    from temporalio.api.enums.v1 import IndexedValueType
+    from temporalio.api.operatorservice.v1 import AddSearchAttributesRequest
+    from temporalio.api.workflowservice.v1 import RegisterNamespaceRequest
+    from temporalio.client import Client
+    from temporalio.service import RPCError, RPCStatusCode
+
+    registration = RegisterNamespaceRequest(
+        namespace=namespace, workflow_execution_retention_period=Duration(seconds=86400))
+    types = {name: IndexedValueType.Value("INDEXED_VALUE_TYPE_" + kind) for name, kind in attributes.items()}
+    end = time.monotonic() + 30
+    while True:
+        try:
+            client = await Client.connect(address, namespace=namespace, identity="hand")
+            try:
+                await client.workflow_service.register_namespace(registration)
+            except RPCError as error:
+                if error.status != RPCStatusCode.ALREADY_EXISTS:
+                    raise
+            await client.operator_service.add_search_attributes(
+                AddSearchAttributesRequest(namespace=namespace, search_attributes=types))
+            break
+        except (RPCError, RuntimeError):  # the server, or the namespace, is not known everywhere yet
+            if time.monotonic() > end:
+                raise
+            await asyncio.sleep(0.2)
+    # What a process has remembered about the namespace has to pass.
+    await asyncio.sleep(2)
+    return client
 
 
 def started(command: list[str], log: Path, port: int) -> subprocess.Popen:

@@ -29,7 +29,7 @@ VARIES = {
     "taskToken", "nextPageToken", "historySizeBytes", "historySize", "executionDuration", "stateTransitionCount", "conflictToken",
     "binaryChecksum", "taskId", "nextPollToken",
 }
-# What readers cannot tell from an absent field.
+# What most readers cannot tell from an absent field.
 NOTHING = ("0s", "0001-01-01T00:00:00Z", {}, [])
 # Lists without an order, and what to sort them by.
 UNORDERED = {

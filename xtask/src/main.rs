@@ -1,15 +1,25 @@
-//! `cargo xtask layers|tidy`: checks of the project's own rules.
+//! `cargo xtask layers|tidy|compat`: checks of the project's own rules, and the suites of SDKs.
 
-use std::process::ExitCode;
+use std::process::{Command, ExitCode};
+
+use anyhow::Context;
 
 fn main() -> anyhow::Result<ExitCode> {
     let root = xtask::root();
     let findings = match std::env::args().nth(1).as_deref() {
         Some("layers") => xtask::layers::check(&root)?,
         Some("tidy") => xtask::tidy::check(&root)?,
+        Some("compat") => {
+            let ended = Command::new("python3")
+                .arg(root.join("scenarios/compat/suites.py"))
+                .args(std::env::args().skip(2))
+                .status()
+                .context("run python3")?;
+            return Ok(ExitCode::from(u8::from(!ended.success())));
+        }
         _ => {
             eprintln!(
-                "usage: cargo xtask layers|tidy\n  layers  compare the crate graph, and the files of crates, with .ci/layers.toml\n  tidy    module docs, file lengths, unfinished code"
+                "usage: cargo xtask layers|tidy|compat\n  layers  compare the crate graph, and the files of crates, with .ci/layers.toml\n  tidy    module docs, file lengths, unfinished code\n  compat  run the suite of an SDK against Temporal Server and Meridian (--help)"
             );
             return Ok(ExitCode::from(2));
         }

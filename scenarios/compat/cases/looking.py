@@ -40,6 +40,19 @@ async def lists_and_counts(t):
 
 
 @case
+async def external_payloads(t):
+    def kept_elsewhere(*sizes):
+        return payload("reference") | {"externalPayloads": [{"sizeBytes": size} for size in sizes]}
+
+    await t.start(input={"payloads": [kept_elsewhere(1, 20)]}, memo={"fields": {"big": kept_elsewhere(300)}})
+    await t.call("DescribeWorkflowExecution", **t.execution())
+    cause = {"applicationFailureInfo": {"details": {"payloads": [kept_elsewhere(4000)]}}}
+    await t.turn(command("FailWorkflowExecution", failure={"message": "no", "cause": cause}))
+    await t.call("DescribeWorkflowExecution", **t.execution())
+    await t.until(lambda answer: answer.get("executions"), "ListWorkflowExecutions", query="TemporalExternalPayloadSizeBytes = 4321")
+
+
+@case
 async def histories_in_parts(t):
     run = await t.start()
     await t.signal("one")
