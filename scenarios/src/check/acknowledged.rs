@@ -208,6 +208,8 @@ struct Ended<'a> {
     runs: BTreeSet<&'a str>,
     /// Ended from outside, whichever run was open.
     workflows: BTreeSet<&'a str>,
+    /// Closed by their workers. Their children have ended before, if only by a timeout, of which no worker hears.
+    parents: BTreeSet<&'a str>,
 }
 
 impl<'a> Ended<'a> {
@@ -227,6 +229,7 @@ impl<'a> Ended<'a> {
             match call.op {
                 Op::WorkflowTask { closing: true, .. } => {
                     ended.runs.insert(&call.run_id);
+                    ended.parents.insert(&call.workflow_id);
                     if case.loss == Loss::AccountedFor {
                         ended.workflows.insert(&call.workflow_id);
                     }
@@ -247,7 +250,10 @@ impl<'a> Ended<'a> {
         }
         let mut runs = case.clusters.iter().flat_map(|cluster| cluster.runs.keys());
         let (id, run) = (call.workflow_id.as_str(), call.run_id.as_str());
-        let has_ended = self.runs.contains(run) || self.workflows.contains(id);
+        let parent = id.rsplit_once("-child-").map(|(parent, _)| parent);
+        let has_ended = self.runs.contains(run)
+            || self.workflows.contains(id)
+            || parent.is_some_and(|parent| self.parents.contains(parent));
         match run.is_empty() {
             // One side may have deleted what the other one never got.
             _ if case.loss == Loss::AccountedFor => has_ended,
