@@ -63,8 +63,6 @@ const WINDOW: Duration = Duration::from_millis(100);
 const PATIENCE: u32 = 3;
 /// Pause between two looks at how late a task gets its turn.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
-/// Part of the time in use from which on there is none to spare.
-const BUSY: f64 = 0.65;
 /// The delay that timers of a millisecond cannot distinguish from none.
 const NO_DELAY: Duration = Duration::from_millis(5);
 /// Pause between two lines about refused calls.
@@ -355,9 +353,8 @@ impl Overload {
         let mut busy = Busy::new();
         loop {
             let delay = self.window().await;
-            let share = busy.share();
-            inner.watched.busy.set(share);
-            inner.is_busy.store(share > BUSY, Ordering::Relaxed);
+            inner.watched.busy.set(busy.share());
+            inner.is_busy.store(busy.lately(), Ordering::Relaxed);
             inner.standing.store(nanos(delay), Ordering::Relaxed);
             let most = inner.settings.get(&DELAY_MAX);
             inner
@@ -381,7 +378,7 @@ impl Overload {
                 self.say(delay);
             }
             let is_idle = !inner.called.swap(false, Ordering::Relaxed);
-            if is_idle && delay < NO_DELAY && inner.shares.are_whole() {
+            if is_idle && !busy.lately() && delay < NO_DELAY && inner.shares.are_whole() {
                 self.say(delay);
                 inner.asleep.store(true, Ordering::SeqCst);
                 if !inner.called.load(Ordering::SeqCst) {

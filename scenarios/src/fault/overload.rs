@@ -47,6 +47,9 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// A refusal that takes longer was not made at once.
 const REFUSED_WITHIN: Duration = Duration::from_secs(1);
 
+/// Part of what the flood began that has to be finished when it ends. Unlike a rate, it is the same on a machine whose speed varies.
+const FINISHED_MIN_PERCENT: usize = 80;
+
 /// Log lines that the flood may bring: enough to tell of it, too few to fill a disk.
 const WARNINGS_MAX: usize = 500;
 
@@ -79,6 +82,8 @@ pub(super) struct Starts {
 pub(super) struct Seen {
     peak: f64,
     goodput: f64,
+    /// Runs that were closed during the flood.
+    finished: usize,
     memory_mb: u64,
     warnings: usize,
     /// Workers' answers that were refused for want of resources.
@@ -120,6 +125,7 @@ pub(super) async fn run(
     let seen = Seen {
         peak,
         goodput: finished(&calls, steady_ms, until_ms) as f64 / seconds,
+        finished: finished(&calls, from_ms, until_ms),
         memory_mb: memory.await.unwrap_or(u64::MAX) / 1024,
         warnings: cluster.warnings() - warned_before,
         answers_refused: calls
@@ -290,6 +296,13 @@ fn judge(plan: &Plan, seen: &Seen) -> Done {
             ),
         ),
         (
+            100 * seen.finished >= FINISHED_MIN_PERCENT * starts.accepted,
+            format!(
+                "finished by the end of the flood: {} of {}",
+                seen.finished, starts.accepted
+            ),
+        ),
+        (
             seen.memory_mb <= plan.memory_max_mb,
             format!(
                 "memory: {} MB of at most {}",
@@ -360,6 +373,7 @@ mod tests {
         Seen {
             peak: 100.0,
             goodput: 80.0,
+            finished: 1,
             memory_mb: 400,
             starts,
             ..Seen::default()
@@ -391,7 +405,8 @@ mod tests {
     #[test]
     fn each_way_to_give_in_fails() {
         assert!(holds(&good()));
-        let changes: [fn(&mut Seen); 9] = [
+        let changes: [fn(&mut Seen); 10] = [
+            |s| s.finished = 0,
             |s| s.goodput = 79.9,
             |s| s.peak = 0.0,
             |s| s.memory_mb = 401,
