@@ -16,14 +16,14 @@ use proto_messages::{
     meridian::replication::v1::{ApplyRequest, ApplyResponse, Outcome},
     temporal::server::api::replication::v1::SyncActivityTaskAttributes,
 };
-use replication_ndc::{Missing, branch};
+use replication_ndc::Missing;
 use tonic::Status;
 use tracing::Instrument;
 
 use crate::{
     namespaces::Refresher,
     remotes::Remotes,
-    wire::{IncomingHistory, IncomingTask, Kind, current_items},
+    wire::{IncomingHistory, IncomingTask, Kind},
 };
 
 mod absorb;
@@ -34,9 +34,8 @@ mod backfill;
 mod pointer;
 pub(crate) mod rebuild;
 mod reopen;
+mod state;
 pub(crate) mod status;
-
-pub(crate) use activity::TRANSIENT_EVENT;
 
 use absorb::{ApplyError, Work};
 use activity::Taken;
@@ -139,28 +138,11 @@ impl Applier {
         let key = incoming.key;
         let mut progress = Progress::default();
         let outcome = match incoming.kind {
-            Kind::History(history) => self.history(at, &key, history, &mut progress).await?,
-            Kind::Reach { items } => self.reach(at, &key, &items, &mut progress).await?,
-            Kind::Closed(state) => {
-                let info = state.execution_info.as_ref();
-                let histories = info.and_then(|i| i.version_histories.as_ref());
-                let items = current_items(histories.unwrap_or(&Default::default()))
-                    .map_err(|e| Status::invalid_argument(e.to_string()))?;
-                self.reach(at, &key, &items, &mut progress).await?
-            }
+            Kind::History(history) => self.history(at, &key, *history, &mut progress).await?,
             Kind::Activity(attributes) => {
                 self.activity(at, &key, &attributes, &mut progress).await?
             }
-            Kind::State { events, activities } => {
-                let outcome = match events {
-                    Ok(history) => self.history(at, &key, history, &mut progress).await?,
-                    Err(items) => self.reach(at, &key, &items, &mut progress).await?,
-                };
-                for attributes in activities {
-                    self.activity(at, &key, &attributes, &mut progress).await?;
-                }
-                outcome
-            }
+            Kind::State(state) => Box::pin(self.state(at, &key, *state, &mut progress)).await?,
             Kind::Delete => self.delete(at, &key).await?,
             Kind::Nothing | Kind::Unknown(_) => Outcome::Skipped,
         };
@@ -190,6 +172,7 @@ impl Applier {
             batches,
             new_run,
             non_history,
+            is_pulled: false,
         };
         for _ in 0..ROUNDS_MAX {
             match self.round(at, &mut work, progress).await? {
@@ -301,48 +284,6 @@ impl Applier {
         Err(Status::unavailable(
             "the run changes faster than events can be pulled",
         ))
-    }
-
-    /// Has the events of a branch up to its end.
-    async fn reach(
-        &self,
-        at: &ApplyTarget,
-        key: &RunKey,
-        items: &[cluster_core::VersionItem],
-        progress: &mut Progress,
-    ) -> Result<Outcome, Status> {
-        branch::check(items).map_err(|e| Status::invalid_argument(e.to_string()))?;
-        let Some(last) = items.last().copied() else {
-            return Ok(Outcome::Skipped);
-        };
-        let before = cluster_core::VersionItem {
-            event_id: last.event_id.next(),
-            ..last
-        };
-        let shared = at
-            .shard
-            .read(key, |run| {
-                let branches = run.versions.histories.iter();
-                branches
-                    .filter_map(|local| branch::lowest_common_ancestor(&local.items, items))
-                    .max_by_key(|item| item.event_id)
-            })
-            .await;
-        let after = match shared {
-            Ok(shared) => shared,
-            Err(cluster_shard::ReadError::NotFound) => None,
-            Err(error) => return Err(status::read(error)),
-        };
-        if after == Some(last) {
-            return Ok(Outcome::Duplicate);
-        }
-        match self
-            .close(at, key, Missing { after, before }, progress)
-            .await?
-        {
-            Pulled::All => Ok(Outcome::Applied),
-            Pulled::Gone => Ok(Outcome::Skipped),
-        }
     }
 
     async fn activity(

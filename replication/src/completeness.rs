@@ -99,9 +99,12 @@ pub struct Check {
     /// Up to where changes were looked at, by shard.
     seen: BTreeMap<i32, i64>,
     checked: u64,
+    checked_closed: i64,
     open: BTreeMap<Key, Open>,
     /// Further runs it was not found to have.
     more_open: usize,
+    /// The closed runs among those.
+    more_closed: i64,
     /// Runs with buffered events, and how many.
     buffered: BTreeMap<Key, i32>,
     dead_letters: i64,
@@ -136,8 +139,10 @@ impl Check {
             watch: random.uuid().to_string(),
             seen: BTreeMap::new(),
             checked: 0,
+            checked_closed: 0,
             open: BTreeMap::new(),
             more_open: 0,
+            more_closed: 0,
             buffered: BTreeMap::new(),
             dead_letters: 0,
             dead_letter_runs: Vec::new(),
@@ -181,6 +186,7 @@ impl Check {
         let page = self.shards.list_shard_runs(page).await;
         let page = page.map_err(|s| here(place.shard_id, &s))?;
         self.checked += page.runs.len() as u64;
+        self.checked_closed += told::closed(&page.runs);
         self.take(page.runs).await?;
         place.after = page.next;
         place.after_namespace_id = page.next_namespace_id;
@@ -398,6 +404,7 @@ impl Check {
             self.open.insert(key, open);
         } else {
             self.more_open += 1;
+            self.more_closed += told::closed([&open.standing]);
         }
     }
 
@@ -443,6 +450,9 @@ impl Check {
             differences,
             dead_letters: self.dead_letters,
             sent_again: 0,
+            checked_closed_runs: self.checked_closed,
+            lacking_closed_runs: self.more_closed
+                + told::closed(self.open.values().map(|open| &open.standing)),
             buffered_runs: i64::try_from(buffered_runs).unwrap_or(i64::MAX),
         }
     }

@@ -9,17 +9,16 @@ use std::{
     time::Duration,
 };
 
-use cluster_rpc::ReplicationClient;
 use namespaces::Clusters;
 use prometheus::IntGaugeVec;
 use proto_ids::ClusterName;
 use proto_messages::{
     Wire,
-    meridian::replication::v1::{ApplyRequest, DeadLetter, DeadLetterStatus},
+    meridian::replication::v1::{DeadLetter, DeadLetterStatus},
     temporal::server::api::{
         adminservice::v1::{
-            AddTasksRequest, GetDlqTasksRequest, GetDlqTasksResponse, ListQueuesResponse,
-            add_tasks_request, list_queues_response::QueueInfo,
+            GetDlqTasksRequest, GetDlqTasksResponse, ListQueuesResponse,
+            list_queues_response::QueueInfo,
         },
         common::v1::{HistoryDlqKey, HistoryDlqTask, HistoryDlqTaskMetadata, HistoryTask},
         enums::v1::ReplicationTaskType,
@@ -33,6 +32,10 @@ use schema_store::{
 use tonic::Status;
 
 use crate::wire;
+
+mod replay;
+
+pub use replay::Replayed;
 
 /// The task category of replication, as the tools number it.
 pub const CATEGORY: i32 = 3;
@@ -61,17 +64,6 @@ pub struct DlqEntry {
     pub id: i64,
     /// The dead letter.
     pub entry: DeadLetter,
-}
-
-/// How a replay went.
-#[derive(Clone, Debug, Default)]
-pub struct Replayed {
-    /// Entries whose effect is durable; they left the queue.
-    pub done: i64,
-    /// The last place looked at.
-    pub last_id: i64,
-    /// Entries that failed again, with the reason; they stay.
-    pub failed: Vec<(i64, String)>,
 }
 
 impl ReplicationDlq {
@@ -220,67 +212,6 @@ impl ReplicationDlq {
         }
     }
 
-    /// Replays entries of one shard (0: of all) up to and including `through`, in order.
-    pub async fn replay(
-        &self,
-        source: &str,
-        shard: i32,
-        through: i64,
-        client: &ReplicationClient,
-    ) -> Result<Replayed, StoreError> {
-        let mut replayed = Replayed::default();
-        loop {
-            let page = self.read(source, replayed.last_id, 100).await?;
-            let is_last = page.len() < 100;
-            for DlqEntry { id, entry } in page {
-                if id > through {
-                    return Ok(replayed);
-                }
-                replayed.last_id = id;
-                if shard != 0 && entry.shard_id != shard {
-                    continue;
-                }
-                // A task that could not be decoded may be readable to a newer release.
-                let task = match entry.undecoded_task.is_empty() {
-                    true => entry.task,
-                    false => match ReplicationTask::from_wire(entry.undecoded_task) {
-                        Ok(task) => Some(task),
-                        Err(error) => {
-                            let reason = format!("the task cannot be decoded: {error}");
-                            replayed.failed.push((id, reason));
-                            continue;
-                        }
-                    },
-                };
-                let played = match source == self.own.as_str() {
-                    true => send_again(client, entry.source_shard_id, task).await,
-                    false => {
-                        let request = ApplyRequest {
-                            shard_id: entry.shard_id,
-                            source_cluster: entry.source_cluster,
-                            source_shard_id: entry.source_shard_id,
-                            task,
-                            replay: true,
-                        };
-                        client.apply(request).await.map(|_| ())
-                    }
-                };
-                match played {
-                    Ok(()) => {
-                        self.queues
-                            .queue_delete(&self.queue_name(source), id, id)
-                            .await?;
-                        replayed.done += 1;
-                    }
-                    Err(status) => replayed.failed.push((id, status.message().to_owned())),
-                }
-            }
-            if is_last {
-                return Ok(replayed);
-            }
-        }
-    }
-
     /// Counts entries of all queues by the clusters between which they are and by namespace; none where there
     /// are too many to be looked through.
     pub async fn count(&self) -> Result<Option<Vec<DeadLetterStatus>>, StoreError> {
@@ -405,24 +336,6 @@ impl ReplicationDlq {
             next_page_token: token.into(),
         })
     }
-}
-
-/// Puts a row that was set aside into its shard's stream again.
-async fn send_again(
-    client: &ReplicationClient,
-    shard_id: i32,
-    task: Option<ReplicationTask>,
-) -> Result<(), Status> {
-    let raw = task.and_then(|task| task.raw_task_info).unwrap_or_default();
-    let task = add_tasks_request::Task {
-        category_id: CATEGORY,
-        blob: Some(wire::blob(raw.to_wire())),
-    };
-    let request = AddTasksRequest {
-        shard_id,
-        tasks: vec![task],
-    };
-    client.add_tasks(request).await.map(|_| ())
 }
 
 /// The source cluster a key names; the category has to be replication.

@@ -44,6 +44,12 @@ impl<K: Clone + Eq + Hash, T> KeyedQueue<K, T> {
         self.ready.pop_front()
     }
 
+    /// The same among the items of a kind.
+    pub fn take_if(&mut self, is_wanted: impl Fn(&T) -> bool) -> Option<(K, T)> {
+        let at = self.ready.iter().position(|(_, item)| is_wanted(item))?;
+        self.ready.remove(at)
+    }
+
     /// The item taken for this key is finished; the next one of the key becomes ready.
     pub fn finish(&mut self, key: &K) {
         let Some(waiting) = self.busy.get_mut(key) else {

@@ -34,6 +34,7 @@ pub(crate) struct Sent {
 #[derive(Clone)]
 pub(crate) struct Sending {
     pub(crate) refused_acks: IntCounterVec,
+    pub(crate) stuck: IntCounterVec,
     pub(crate) unsent_rows: IntGaugeVec,
     pub(crate) skipped: IntCounterVec,
 }
@@ -51,7 +52,8 @@ impl Sending {
                 "Times a replication task could not be sent and was set aside.",
                 &["remote_cluster"],
             ),
-            unsent_rows: m.gauges(
+            stuck: m.counters("replication_stream_stuck", "Streams that were ended since they made no progress while tasks waited.", &["remote_cluster"]),
+unsent_rows: m.gauges(
                 "meridian_replication_set_aside_tasks",
                 "Tasks that could not be sent to a remote cluster, which lacks them; -1 when not known.",
                 &["remote_cluster"],

@@ -27,11 +27,14 @@ use crate::{
     watermark::Mark,
 };
 
+mod connection;
+mod dead_letters;
 mod lanes;
 mod received;
 mod reconnects;
 mod stream;
 
+pub use dead_letters::RETRY_EVERY;
 pub use lanes::{Lanes, Mode};
 
 use reconnects::Reconnects;
@@ -49,7 +52,7 @@ const HELD_LONG: Duration = Duration::from_secs(10);
 pub static OUTSTANDING_MAX: Key<usize> = Key::new(
     "history.ReplicationReceiverMaxOutstandingTaskCount",
     500,
-    "Tasks of one replication stream that may wait or be applied before it is no longer read.",
+    "Tasks of one replication stream that may wait or be applied before it is no longer read, or their lane is paused.",
 );
 
 /// Tasks of one stream that are applied side by side; those of one workflow id never are.
@@ -71,6 +74,13 @@ pub static APPLY_ATTEMPTS_MAX: Key<u32> = Key::new(
     "history.ReplicationTaskProcessorErrorRetryMaxAttempts",
     80,
     "Attempts to apply one replication task before it becomes a dead letter.",
+);
+
+/// How long a stream is kept open.
+pub static LIFETIME: Key<Duration> = Key::new(
+    "history.ReplicationStreamMaxLifetime",
+    Duration::ZERO,
+    "After how long a replication stream is ended in good order and opened anew, so that proxies can drain; 0 means never.",
 );
 
 /// The dependencies of pullers.
@@ -156,6 +166,10 @@ impl Pullers {
         let meter = pullers.0.meters.dead_letters.clone();
         tasks.spawn_restarting(TaskKind::Background, "dead-letter-count", move || {
             dlq.clone().keep_measuring(clusters.clone(), meter.clone())
+        });
+        let deps = deps.clone();
+        tasks.spawn_restarting(TaskKind::Background, "dead-letter-retry", move || {
+            dead_letters::keep_trying(deps.clone())
         });
         let reconciler = pullers.clone();
         tasks.spawn_restarting(TaskKind::Background, "replication-pullers", move || {
@@ -311,7 +325,7 @@ async fn keep_open(stream: stream::PullStream, reconnects: Reconnects) {
             status.last_error = Some(ended.to_string());
             std::mem::take(&mut status.connected)
         };
-        if begun.elapsed() > HELD_LONG {
+        if begun.elapsed() > HELD_LONG || matches!(ended, stream::Ended::Recycled) {
             pauses.reset();
         }
         refused = if was_connected { 0 } else { refused + 1 };

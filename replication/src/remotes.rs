@@ -6,7 +6,8 @@ use std::{sync::Arc, time::Duration};
 use cluster_rpc::{Channels, ClusterToken, INTERNAL_MESSAGE_BYTES_MAX};
 use cluster_runtime::{Key, Settings};
 use namespaces::{ClusterInfo, Clusters};
-use proto_ids::ClusterName;
+use proto_ids::{ClusterName, NamespaceId};
+use proto_messages::meridian::replication::v1::CompareRunsRequest;
 use proto_services::{
     meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient,
     temporal::{
@@ -98,6 +99,20 @@ impl Remotes {
                 .metadata(self.token()?)
                 .max_decoding_message_size(INTERNAL_MESSAGE_BYTES_MAX),
         )
+    }
+
+    /// Asks whether a cluster is a Temporal Server, which lacks this server's own service. One that does not answer counts as none.
+    pub async fn is_temporal(&self, cluster: &ClusterName, shared: &NamespaceId) -> bool {
+        let Ok(mut client) = self.extension(cluster) else {
+            return false;
+        };
+        let asked = client
+            .compare_runs(request(CompareRunsRequest {
+                namespace_id: shared.to_string(),
+                ..Default::default()
+            }))
+            .await;
+        asked.is_err_and(|status| status.code() == tonic::Code::Unimplemented)
     }
 
     /// The public API of a cluster.

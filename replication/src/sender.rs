@@ -11,10 +11,7 @@
 //! Nothing is believed that cannot be true: an acknowledgement counts up to what was sent, and for the store
 //! that it was sent to. A row that cannot be sent becomes a dead letter and is logged, not passed over.
 
-use std::{
-    sync::{Arc, atomic::AtomicI64},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use cluster_runtime::{CancellationToken, Key, Metrics, Settings, SharedClock, TaskKind, Tasks};
 use futures::{Stream, StreamExt, stream::BoxStream};
@@ -31,8 +28,12 @@ use tracing::Instrument;
 
 use crate::{metrics::Sending, route::StreamKey};
 
+mod acks;
 mod aside;
+pub(crate) mod by_state;
 mod hydrate;
+mod lane;
+mod merge;
 mod shard;
 mod source;
 mod stream;
@@ -52,7 +53,7 @@ pub static IDLE_MESSAGE_EVERY: Key<Duration> = Key::new(
 pub static ACK_EVERY: Key<Duration> = Key::new(
     "history.ReplicationStreamSyncStatusDuration",
     Duration::from_secs(1),
-    "How often a replication stream is acknowledged at least.",
+    "How often a replication stream is acknowledged at least while tasks wait; an idle one a quarter as often.",
 );
 
 /// Tasks per second that one replication stream sends; 0 means no limit.
@@ -60,6 +61,41 @@ pub static TASKS_PER_SECOND: Key<f64> = Key::new(
     "history.ReplicationStreamSenderHighPriorityQPS",
     0.0,
     "Tasks per second that one replication stream sends; 0 means no limit.",
+);
+
+/// The same for its lane of low priority.
+pub static LOW_TASKS_PER_SECOND: Key<f64> = Key::new(
+    "history.ReplicationStreamSenderLowPriorityQPS",
+    0.0,
+    "Tasks per second that the lane of low priority of one replication stream sends; 0 means no limit.",
+);
+
+/// Whether streams have two lanes.
+pub static TIERED: Key<bool> = Key::new(
+    "history.EnableReplicationTaskTieredProcessing",
+    false,
+    "Whether closed runs that are sent again go in a lane of low priority, and receivers can pause either lane.",
+);
+
+/// Whether rows of a run are sent together.
+pub static MULTIPLE_BATCHES: Key<bool> = Key::new(
+    "history.ReplicationMultipleBatches",
+    true,
+    "Whether event batches of a run that wait one behind the other go to another Meridian as one task, which is applied in one commit.",
+);
+
+/// Whether state is sent.
+pub static BY_STATE: Key<bool> = Key::new(
+    "history.enableTransitionHistory",
+    false,
+    "Whether other clusters are sent the state of runs with their events, for a Temporal Server to take over. Both forms are always received.",
+);
+
+/// How long a stream may stand still. Longer than receivers try one task, or none would ever become a dead letter.
+pub static STUCK_AFTER: Key<Duration> = Key::new(
+    "history.replicationStreamStuckAfter",
+    Duration::from_secs(900),
+    "How long a replication stream may make no progress while tasks wait, before it is ended and opened anew; 0 means for ever.",
 );
 
 /// Missed acknowledgements after which a client counts as gone.
@@ -77,6 +113,8 @@ pub struct Peer {
     pub incarnation: String,
     /// How many shards it has; tasks are sent to the one of them that the workflow belongs to.
     pub shard_count: i32,
+    /// Whether it is a Temporal Server, which takes all of a task for a duplicate that begins with the start of a run that it has.
+    pub is_temporal: bool,
 }
 
 /// A message to the client, or why the stream ends.
@@ -149,8 +187,7 @@ impl Senders {
             settings: self.0.settings.clone(),
             clusters: self.0.clusters.clone(),
             meters: self.0.meters.clone(),
-            sent: AtomicI64::new(0),
-            pacer: Default::default(),
+            lanes: lane::Lane::all(&self.0.settings),
         };
         let name = format!("send-{}-{}", key.server.shard, key.client.cluster);
         let span = tracing::info_span!("send", remote_cluster = %stream.peer.name,

@@ -24,12 +24,13 @@ use crate::{
     metrics::{Sending, Sent},
     namespaces::Refresher,
     remotes::Remotes,
-    sender::{Senders, UnsentRows},
+    sender::{Senders, ShardSource, UnsentRows},
 };
 
 mod admin;
 mod aside;
 mod compare;
+mod import;
 mod internal;
 mod peer;
 mod raw_history;
@@ -120,6 +121,22 @@ impl ReplicationHost {
             aside::keep_trying(tried.clone(), meters.clone())
         });
         host
+    }
+
+    fn source(&self, shard: Shard) -> ShardSource {
+        let HostDeps {
+            registry,
+            clusters,
+            settings,
+            ..
+        } = &self.deps;
+        ShardSource::new(
+            shard,
+            registry.clone(),
+            clusters.current_name(),
+            self.aside.clone(),
+            settings.clone(),
+        )
     }
 
     fn now(&self) -> Timestamp {

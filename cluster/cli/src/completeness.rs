@@ -24,6 +24,9 @@ pub(crate) struct Found {
     pub reason: String,
     pub checked_runs: i64,
     pub lacking_runs: i64,
+    /// The closed ones among either.
+    pub checked_closed_runs: i64,
+    pub lacking_closed_runs: i64,
     /// Runs that lack nothing but events that wait for the end of a workflow task.
     pub buffered_runs: i64,
     pub dead_letters: i64,
@@ -87,8 +90,11 @@ impl Found {
                 format!("complete ({} runs compared){buffered}", self.checked_runs)
             }
             lacking => format!(
-                "INCOMPLETE: {lacking} of {} runs{}{buffered}",
-                self.checked_runs,
+                "INCOMPLETE: lacks {} of {} open and {} of {} closed runs{}{buffered}",
+                lacking - self.lacking_closed_runs,
+                self.checked_runs - self.checked_closed_runs,
+                self.lacking_closed_runs,
+                self.checked_closed_runs,
                 and_letters(self.dead_letters)
             ),
         }
@@ -156,6 +162,8 @@ impl From<Completeness> for Found {
             reason: found.unknown,
             checked_runs: found.checked_runs,
             lacking_runs: found.lacking_runs,
+            checked_closed_runs: found.checked_closed_runs,
+            lacking_closed_runs: found.lacking_closed_runs,
             buffered_runs: found.buffered_runs,
             dead_letters: found.dead_letters,
             sent_again: found.sent_again,

@@ -214,13 +214,17 @@ impl<'a> Check<'a> {
         ))
     }
 
-    /// Refuses a namespace other than the run's own.
-    pub(crate) fn own_namespace(
+    /// Refuses a namespace that the run may not act on.
+    pub(crate) fn namespace(
         &self,
         cause: WorkflowTaskFailedCause,
         namespace: &str,
     ) -> Result<(), CommandError> {
-        if namespace.is_empty() || namespace == self.ctx.limits.namespace {
+        let limits = self.ctx.limits;
+        if namespace.is_empty()
+            || namespace == limits.namespace
+            || limits.other_namespace(namespace).is_some()
+        {
             return Ok(());
         }
         Err(CommandError::new(
@@ -305,10 +309,31 @@ impl Write<'_, '_> {
 
     /// Search attributes as events have them: by field, where the command has names.
     pub(crate) fn fields(&self, named: Option<SearchAttributes>) -> Option<SearchAttributes> {
+        self.fields_in("", named)
+    }
+
+    /// The same for a run in the namespace that a command names.
+    pub(crate) fn fields_in(
+        &self,
+        namespace: &str,
+        named: Option<SearchAttributes>,
+    ) -> Option<SearchAttributes> {
         let mut attributes = named?;
-        let aliases = &self.decision.ctx.limits.search_attribute_aliases;
+        let (_, aliases) = self.decision.ctx.limits.aliases_of(namespace);
         aliases.to_fields(&mut attributes);
         Some(attributes)
+    }
+
+    /// Name and id of the namespace that a command means.
+    pub(crate) fn namespace(&self, named: &str) -> (String, String) {
+        let limits = self.decision.ctx.limits;
+        match limits.other_namespace(named) {
+            Some(other) => (other.name.clone(), other.id.clone()),
+            None => (
+                limits.namespace.clone(),
+                self.decision.ms.key.namespace_id.to_string(),
+            ),
+        }
     }
 
     /// Writes the command's event, with what the worker attached to the command.

@@ -104,6 +104,8 @@ pub struct Limits {
     pub buffered_events_limit: usize,
     /// Completion callbacks of one run (2,000).
     pub callbacks_limit: usize,
+    /// Those of one update (32).
+    pub update_callbacks_limit: usize,
     /// Bytes of one payload-carrying field (2 MiB).
     pub blob_size_error: usize,
     /// Bytes of a failure kept in state while an activity is tried again (4 KiB).
@@ -141,10 +143,40 @@ pub struct Limits {
     pub workflow_task_heartbeat_timeout: Duration,
     /// The names of the namespace's custom search attributes: commands have names, events the fields behind them.
     pub search_attribute_aliases: Aliases,
+    /// Other namespaces that commands may name.
+    pub other_namespaces: Vec<OtherNamespace>,
     /// The namespace's workflow rules.
     pub workflow_rules: Vec<Rule>,
     /// Whether the namespace replicates to other clusters: replication tasks are derived only then.
     pub replicated: bool,
+}
+
+/// A namespace in which a run of another one may start children, signal and cancel.
+#[derive(Clone, Debug)]
+pub struct OtherNamespace {
+    /// Its name.
+    pub name: String,
+    /// Its id.
+    pub id: String,
+    /// The names of its custom search attributes.
+    pub search_attribute_aliases: Aliases,
+}
+
+impl Limits {
+    /// The namespace that a command names, if that is another one that it may name.
+    pub(crate) fn other_namespace(&self, name: &str) -> Option<&OtherNamespace> {
+        self.other_namespaces
+            .iter()
+            .find(|other| other.name == name)
+    }
+
+    /// The namespace that a command means, and the names of its custom search attributes.
+    pub(crate) fn aliases_of(&self, name: &str) -> (&str, &Aliases) {
+        match self.other_namespace(name) {
+            Some(other) => (&other.name, &other.search_attribute_aliases),
+            None => (&self.namespace, &self.search_attribute_aliases),
+        }
+    }
 }
 
 /// Values for the unset fields of a retry policy.
@@ -193,6 +225,7 @@ impl Default for Limits {
             updates_limit: 2_000,
             buffered_events_limit: 100,
             callbacks_limit: 2_000,
+            update_callbacks_limit: 32,
             blob_size_error: 2 << 20,
             activity_failure_size_error: 4 << 10,
             buffered_events_size_limit: 2 << 20,
@@ -211,6 +244,7 @@ impl Default for Limits {
             eager_activities: false,
             workflow_task_heartbeat_timeout: Duration::from_secs(1_800),
             search_attribute_aliases: Aliases::default(),
+            other_namespaces: Vec::new(),
             workflow_rules: Vec::new(),
             replicated: false,
         }

@@ -189,17 +189,22 @@ impl<'a> Decision<'a> {
         });
     }
 
-    /// Sends the events that closed the run to other clusters once more, for what goes with them and no event tells.
+    /// Sends the run's last events to other clusters once more, for what goes with them and no event tells.
     pub(crate) fn replicate_end(&mut self) {
         if !self.ctx.limits.replicated {
             return;
         }
+        let info = &self.ms.execution_info;
+        let first_event_id = match self.ms.is_running() {
+            true => EventId::new(info.next_event_id.get() - 1),
+            false => info.close_batch_first_event_id,
+        };
         self.applied.tasks.push(Task {
             version: self.ms.last_version(),
             fire_at: None,
             kind: TaskKind::ReplicateHistory {
-                first_event_id: self.ms.execution_info.close_batch_first_event_id,
-                next_event_id: self.ms.execution_info.next_event_id,
+                first_event_id,
+                next_event_id: info.next_event_id,
                 new_run_id: None,
             },
         });

@@ -33,12 +33,13 @@ mod message;
 mod pending_tasks;
 mod replica;
 mod reset;
+mod snapshot;
 mod sync;
 mod transition_history;
 mod view;
 
 pub use component::start::Start;
-pub use context::{DecisionContext, IdSeed, Limits};
+pub use context::{DecisionContext, IdSeed, Limits, OtherNamespace};
 pub use item::ItemKey;
 pub use limits::{RESETTER, SERVER};
 pub use message::{MessageAnswer, MessageEnd};
@@ -46,9 +47,11 @@ pub use mutable_state::MutableState;
 pub use record::{ItemRow, RecordError};
 pub use request::Request;
 pub use reset::Reset;
+pub use snapshot::{NoSnapshot, TRANSIENT_EVENT};
 pub use sync::NonHistoryState;
 pub use task::{Task, TaskKind};
 pub use transition::{
     Applied, Corrupt, Delta, Durability, EventBatch, NewRun, Refusal, Reply, Transition,
 };
 pub use version::{BranchToken, VersionHistories, VersionHistory, VersionItem};
+pub use view::WORKFLOW_ARCHETYPE;

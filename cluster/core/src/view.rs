@@ -44,3 +44,6 @@ pub(crate) fn normal_queue(name: &str) -> TaskQueue {
         ..Default::default()
     }
 }
+
+/// By what Temporal Server tells workflows from other executions: FarmHash's Fingerprint32 of `workflow.workflow`.
+pub const WORKFLOW_ARCHETYPE: u32 = 2_918_170_192;

@@ -138,6 +138,8 @@ fn target(message: &dyn Any) -> Option<String> {
         admin::AddTasksRequest: r => format!("{} tasks of shard {}", r.tasks.len(), r.shard_id);
         admin::RefreshWorkflowTasksRequest: r => run(&r.namespace_id, r.execution.as_ref());
         admin::RebuildMutableStateRequest: r => run(&r.namespace, r.execution.as_ref());
+        admin::ImportWorkflowExecutionRequest: r => run(&r.namespace, r.execution.as_ref());
+        admin::StartAdminBatchOperationRequest: r => format!("{}: {}", r.namespace, r.job_id);
         admin::CloseShardRequest: r => format!("shard {}", r.shard_id);
         admin::ForceUnloadTaskQueuePartitionRequest: r => format!("{}: {}", r.namespace, r.task_queue_partition.as_ref().map_or("", |p| &p.task_queue));
         admin::AddSearchAttributesRequest: r => attributes(&r.namespace, r.search_attributes.keys());

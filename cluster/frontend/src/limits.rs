@@ -39,6 +39,11 @@ pub(crate) static CALLBACK_ADDRESSES: Key<Vec<CallbackAddress>> = Key::new(
     Vec::new(),
     "Where completion callbacks may lead: a Pattern for host and port each, in which * stands for any text, and AllowInsecure where http will do.",
 );
+pub(crate) static UPDATE_CALLBACKS: Key<bool> = Key::new(
+    "history.enableUpdateCallbacks",
+    false,
+    "Whether updates may have completion callbacks.",
+);
 pub(crate) static VISIBILITY_PAGE: Key<usize> = Key::new(
     "frontend.visibilityMaxPageSize",
     1_000,
@@ -99,6 +104,11 @@ pub(crate) static BATCHES: Key<usize> = Key::new(
     1,
     "Batch jobs of a namespace that run at a time.",
 );
+pub(crate) static ADMIN_BATCHES: Key<usize> = Key::new(
+    "frontend.MaxConcurrentAdminBatchOperationPerNamespace",
+    1,
+    "Batch jobs of the admin service that run at a time in a namespace.",
+);
 pub(crate) static FAIRNESS_WEIGHTS: Key<usize> = Key::new(
     "matching.maxFairnessKeyWeightOverrides",
     1_000,
@@ -123,6 +133,7 @@ pub(crate) static KEYS: &[&dyn AnyKey] = &[
     &CALLBACK_URL,
     &CALLBACK_HEADER,
     &CALLBACK_ADDRESSES,
+    &UPDATE_CALLBACKS,
     &VISIBILITY_PAGE,
     &HISTORY_PAGE,
     &OPEN_ERRORS,
@@ -135,6 +146,7 @@ pub(crate) static KEYS: &[&dyn AnyKey] = &[
     &NO_ORDER_BY,
     &BATCH_API,
     &BATCHES,
+    &ADMIN_BATCHES,
     &FAIRNESS_WEIGHTS,
     &PROTECTED_NAMESPACES,
     &NAMESPACE_DELETE_DELAY,

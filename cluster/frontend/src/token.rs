@@ -7,14 +7,14 @@ use tonic::Status;
 
 /// A task token.
 pub(crate) fn task(token: &[u8]) -> Result<TaskToken, Status> {
-    read(token, |t: &TaskToken| {
+    read(token, TaskToken::read(token).ok(), |t| {
         are_ids(&[&t.namespace_id, &t.workflow_id, &t.run_id, &t.activity_id])
     })
 }
 
 /// The token of a query task.
 pub(crate) fn query(token: &[u8]) -> Result<QueryToken, Status> {
-    read(token, |t: &QueryToken| {
+    read(token, QueryToken::decode(token).ok(), |t| {
         are_ids(&[&t.namespace_id, &t.task_queue])
     })
 }
@@ -32,12 +32,11 @@ fn is_id(id: &str) -> bool {
 /// Bytes of an id in a token, whatever the limits of requests are.
 const ID_MAX: usize = 4_096;
 
-fn read<T: Message + Default>(token: &[u8], is_ours: fn(&T) -> bool) -> Result<T, Status> {
+fn read<T>(token: &[u8], decoded: Option<T>, is_ours: fn(&T) -> bool) -> Result<T, Status> {
     if token.is_empty() {
         return Err(status::invalid_argument("Task token not set on request."));
     }
-    T::decode(token)
-        .ok()
+    decoded
         .filter(is_ours)
         .ok_or_else(|| status::invalid_argument("Invalid TaskToken."))
 }

@@ -15,7 +15,7 @@ mod schedule;
 mod start;
 mod versioning;
 
-pub(crate) use batch::{after_reset, batch, name_of};
+pub(crate) use batch::{admin_batch, after_reset, batch, name_of};
 pub(crate) use blob::{blob, fits, memo};
 pub(crate) use callback::callbacks;
 pub(crate) use execution::{execution, run_id, workflow_id};

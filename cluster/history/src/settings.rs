@@ -95,11 +95,19 @@ pub static NAMESPACE_RATE: Key<f64> = Key::new(
     "Calls per second of one namespace on one history host; 0 means no limit.",
 );
 
+/// Commands that name another namespace.
+pub static CROSS_NAMESPACE: Key<bool> = Key::new(
+    "system.enableCrossNamespaceCommands",
+    false,
+    "Whether workflows may start children, signal and cancel in other namespaces, neither of which has another cluster.",
+);
+
 /// All of them.
 pub static SETTINGS: &[&dyn AnyKey] = &[
     &HOST_RATE,
     &NAMESPACE_RATE,
     &LONG_POLL,
+    &CROSS_NAMESPACE,
     &BUFFERED_QUERIES,
     &QUERY_TIMEOUT,
     &PAGES_SIZE,

@@ -45,17 +45,16 @@ pub fn check_started(ms: &MutableState, token: &TaskToken) -> Result<(), Refusal
     }
 }
 
-/// The token of a started activity attempt.
+/// The token of a started activity attempt. It names no version, which Temporal Server would hold against it after a failover.
 pub fn activity(ms: &MutableState, activity: &ActivityInfo) -> Bytes {
     encode(&TaskToken {
         scheduled_event_id: activity.scheduled_event_id.get(),
         attempt: activity.attempt,
-        stamp: activity.stamp,
+        stamp: Some(activity.stamp),
         activity_id: activity.activity_id.clone(),
         activity_type: activity.activity_type.name.clone(),
         workflow_type: ms.start.workflow_type.name.clone(),
         started_time: Some(to_proto(activity.started_time)),
-        version: activity.version.get(),
         ..run(&ms.key)
     })
 }
@@ -65,7 +64,7 @@ pub fn read_task(namespace_id: &str, token: &Bytes) -> Result<(RunKey, TaskToken
     if token.is_empty() {
         return Err(status::invalid_argument("Task token not set on request."));
     }
-    let token = TaskToken::decode(token.clone())
+    let token = TaskToken::read(token)
         .map_err(|_| status::invalid_argument("Error deserializing task token."))?;
     if token.workflow_id.is_empty() {
         return Err(status::invalid_argument(

@@ -4,7 +4,6 @@
 use std::{borrow::Cow, sync::Arc};
 
 use cluster_membership::{Membership, Role};
-use prost::Message;
 use proto_ids::{NamespaceId, ShardId, WorkflowId};
 use proto_messages::{
     meridian::history::v1::*,
@@ -101,7 +100,7 @@ fn of(execution: &Option<WorkflowExecution>) -> Option<Cow<'_, str>> {
 }
 
 fn of_token(token: &[u8]) -> Option<Cow<'_, str>> {
-    TaskToken::decode(token)
+    TaskToken::read(token)
         .ok()
         .map(|t| Cow::from(t.workflow_id))
 }

@@ -238,6 +238,7 @@ macro_rules! by_named_workflow {
 }
 
 by_named_workflow! {
+    import_workflow_execution(ImportWorkflowExecutionRequest) -> ImportWorkflowExecutionResponse;
     rebuild_mutable_state(RebuildMutableStateRequest) -> RebuildMutableStateResponse;
     describe_mutable_state(DescribeMutableStateRequest) -> DescribeMutableStateResponse;
     generate_last_history_replication_tasks(GenerateLastHistoryReplicationTasksRequest) -> GenerateLastHistoryReplicationTasksResponse;

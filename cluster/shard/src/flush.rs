@@ -16,7 +16,7 @@ use crate::{
     commit::{Progress, Unit},
     dispatcher::Dispatcher,
     host::Host,
-    limits, regenerate,
+    regenerate,
     shard::{Shard, key_of},
     txn::{Mode, Txn},
 };
@@ -114,14 +114,7 @@ impl Shard {
             regenerate::run(self);
             return self.mark_dirty();
         }
-        let gone = self
-            .0
-            .queues
-            .shorten_replication(limits::tasks_kept(&host.deps.settings));
-        if gone > 0 {
-            tracing::warn!(shard = %self.id(), tasks = gone, "too many changes wait for another cluster; the oldest go, \
-                and it is compared and sent what it lacks when it returns");
-        }
+        self.bound_replication();
         let due = self.0.last_flush.lock().elapsed() >= host.options.progress_every;
         let moved = self.0.queues.has_moved(remotes);
         if due && moved {

@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use cluster_core::Limits;
 use cluster_runtime::{AnyKey, Key, Settings};
+use cluster_shard_state::TailLimit;
 use namespaces::{Namespace, limits};
 use parking_lot::Mutex;
 use proto_ids::{NamespaceId, maps::HashMap};
@@ -38,18 +39,24 @@ keys! {
     UPDATES: usize = "history.maxTotalUpdates", 2_000, "Updates of one run; continue-as-new is suggested at nine tenths of them.";
     UPDATES_IN_FLIGHT: usize = "history.maxInFlightUpdates", 10, "Updates of one run that have no outcome yet.";
     UPDATES_IN_FLIGHT_SIZE: usize = "history.maxInFlightUpdatePayloads", 20 << 20, "Bytes of the updates of one run that its worker has not accepted yet.";
+    UPDATE_CALLBACKS: usize = "system.maxCallbacksPerUpdateID", 32, "Completion callbacks of one update.";
     TASK_TIMEOUT: Duration = "history.defaultWorkflowTaskTimeout", Duration::from_secs(10), "Workflow task timeout when none is asked for.";
     TASK_HEARTBEAT: Duration = "history.workflowTaskHeartbeatTimeout", Duration::from_secs(1_800), "How long workflow tasks may only keep themselves alive.";
     TASK_RETRY_MAX: Duration = "history.workflowTaskRetryMaxInterval", Duration::from_secs(600), "Longest pause before a failed workflow task is tried again.";
     RESET_POINTS: usize = "history.historyMaxAutoResetPoints", 20, "Reset points kept per run.";
     MIN_INTERVAL: Duration = "history.workflowIdReuseMinimalInterval", Duration::from_secs(1), "Shortest time between runs that keep continuing as new.";
     TASKS_KEPT: usize = "history.replicationTasksKeptMax", 1_000_000, "Replication tasks that a shard keeps for clusters that do not take them; a cluster that is further behind is compared, and sent what it lacks.";
+    TASKS_KEPT_FOR: Duration = "history.replicationTasksKeptFor", Duration::ZERO, "How long a shard keeps replication tasks for clusters that do not take them; 0 means as long as there is room.";
     EAGER: bool = "system.enableActivityEagerExecution", true, "Whether activities may be handed back with the completion that scheduled them.";
 }
 
-/// How many replication tasks a shard keeps for clusters that do not take them.
-pub(crate) fn tasks_kept(settings: &Settings) -> usize {
-    settings.get(&TASKS_KEPT).max(1)
+/// What a shard keeps for clusters that do not take it.
+pub(crate) fn tail(settings: &Settings) -> TailLimit {
+    let age = Some(settings.get(&TASKS_KEPT_FOR)).filter(|age| !age.is_zero());
+    TailLimit {
+        tasks: settings.get(&TASKS_KEPT).max(1),
+        age: age.unwrap_or(Duration::MAX),
+    }
 }
 
 /// Limits by namespace.
@@ -115,6 +122,7 @@ impl NamespaceLimits {
             signals_limit: s.get_for_namespace(&SIGNALS, name),
             buffered_events_limit: s.get_for_namespace(&BUFFERED, name),
             callbacks_limit: s.get_for_namespace(&limits::CALLBACKS, name),
+            update_callbacks_limit: s.get_for_namespace(&UPDATE_CALLBACKS, name),
             updates_limit: s.get_for_namespace(&UPDATES, name),
             updates_in_flight_limit: s.get_for_namespace(&UPDATES_IN_FLIGHT, name),
             updates_in_flight_size_limit: s.get_for_namespace(&UPDATES_IN_FLIGHT_SIZE, name),

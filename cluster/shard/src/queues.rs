@@ -7,7 +7,7 @@ use bytes::Bytes;
 use cluster_shard_state::{Placement, QueueState, QueuedTask, Remote, Rescheduled};
 use parking_lot::Mutex;
 use proto_ids::{ShardId, TaskId, Timestamp};
-use tokio::{sync::watch, time::Instant};
+use tokio::sync::watch;
 
 use crate::record;
 
@@ -104,12 +104,6 @@ impl Queues {
     /// Whether positions moved since they were written last, or rows can go.
     pub(crate) fn has_moved(&self, remotes: &[Remote]) -> bool {
         self.state.lock().has_moved(remotes)
-    }
-
-    /// Gives up the oldest replication tasks beyond `max`; how many.
-    pub(crate) fn shorten_replication(&self, max: usize) -> usize {
-        let now = Instant::now().into_std();
-        self.state.lock().replication.shorten(max, now)
     }
 
     /// Returns what may be written now, if anything moved. The caller has to store all write-behind state of

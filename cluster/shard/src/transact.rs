@@ -1,5 +1,7 @@
 //! Transactions on a shard, as drivers make them. A result is returned when it is durable.
 
+use std::time::Duration;
+
 use cluster_core::{DecisionContext, MutableState, Refusal, Reply, Transition};
 use cluster_shard_state::WorkflowKey;
 use proto_ids::{EventId, NamespaceId, RunId, RunKey, WorkflowId};
@@ -50,6 +52,27 @@ impl Shard {
     ) -> Result<T, TxnError<E>> {
         self.run_txn(key_of(namespace_id, workflow_id), Mode::Replicating, f)
             .await
+    }
+
+    /// [`Self::read`] of a run with its id, without the exception: write-behind state is stored before this returns.
+    pub async fn read_stored<T>(
+        &self,
+        key: &RunKey,
+        f: impl FnOnce(&MutableState) -> T,
+    ) -> Result<T, ReadError> {
+        let look = async |txn: &mut Txn| {
+            let seen = txn.peek(&key.run_id).await?.map(f);
+            txn.stage_write_behind(Duration::ZERO);
+            Ok(seen)
+        };
+        match self
+            .replicate(&key.namespace_id, &key.workflow_id, look)
+            .await
+        {
+            Ok(seen) => seen.ok_or(ReadError::NotFound),
+            Err(TxnError::Decided(error) | TxnError::Shard(error)) => Err(ReadError::Shard(error)),
+            Err(other) => Err(ShardError::Unavailable(other.to_string()).into()),
+        }
     }
 
     async fn run_txn<T, E>(

@@ -232,6 +232,16 @@ pub fn check_remote(topology: &Topology, remote: &ClusterInfo) -> Result<(), Ref
             "Cannot add remote cluster as global namespace is not supported",
         ));
     }
+    let mut others = topology.clusters.values().filter(|c| c.name != remote.name);
+    if let Some(known) =
+        others.find(|c| !c.cluster_id.is_empty() && c.cluster_id == remote.cluster_id)
+    {
+        return Err(Refusal::Invalid(format!(
+            "Cannot add remote cluster {}: its store is that of cluster {}, or a copy of it. Give a new cluster an empty \
+             store; of one that was renamed, remove the old name first",
+            remote.name, known.name
+        )));
+    }
     let taken = topology.clusters.values().any(|c| {
         c.name != remote.name && c.initial_failover_version == remote.initial_failover_version
     });

@@ -12,6 +12,9 @@ pub const WORKFLOW_TYPE: &str = "temporal-sys-batch-workflow-protobuf";
 /// Their value of the search attribute TemporalNamespaceDivision.
 pub const DIVISION: &str = "TemporalBatcher";
 
+/// The same of the admin service's jobs. They make tasks anew, for which a request has no operation: theirs names none.
+pub const ADMIN_DIVISION: &str = "TemporalAdminBatcher";
+
 /// The field of the memo that names the type of the operation.
 const TYPE: &str = "batch_operation_type";
 
@@ -19,7 +22,8 @@ const TYPE: &str = "batch_operation_type";
 const REASON: &str = "batch_operation_reason";
 
 /// The names of the types in memos.
-const TYPES: [(&str, Type); 12] = [
+const TYPES: [(&str, Type); 13] = [
+    ("refresh_tasks", Type::Unspecified),
     ("terminate", Type::TerminateWorkflow),
     ("cancel", Type::CancelWorkflow),
     ("signal", Type::SignalWorkflow),

@@ -7,10 +7,12 @@
 mod wire;
 pub mod attributes;
 pub mod batch;
+mod command;
 mod external;
 mod names;
 pub mod schedule;
 pub mod time;
+mod token;
 
 pub use external::ExternalPayloads;
 pub use names::camel;

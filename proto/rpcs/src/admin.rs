@@ -42,13 +42,13 @@ pub(crate) const RPCS: &[Rpc] = &[
     served("GenerateLastHistoryReplicationTasks", ADMIN_WORKFLOW).audited(),
     served("RefreshWorkflowTasks",                ADMIN_SHARD).audited(),
     served("DeleteWorkflowExecution",             ADMIN).audited(),
-    later ("ImportWorkflowExecution",             ADMIN_WORKFLOW),
+    served("ImportWorkflowExecution",             ADMIN_WORKFLOW).audited(),
     served("GetShard",                            ADMIN_SHARD),
     served("CloseShard",                          ADMIN_SHARD).audited(),
     served("ListHistoryTasks",                    ADMIN_SHARD),
     later ("RemoveTask",                          ADMIN_SHARD),
     later ("DescribeHistoryHost",                 ADMIN),
-    later ("StartAdminBatchOperation",            ADMIN),
+    served("StartAdminBatchOperation",            ADMIN).audited(),
     later ("MigrateSchedule",                     ADMIN),
 
     // Task queues.

@@ -37,6 +37,8 @@ pub(super) struct Work {
     pub new_run: Option<NewRun>,
     /// State of the run outside history.
     pub non_history: NonHistoryState,
+    /// They are a past that was asked for, and no news of a stream.
+    pub is_pulled: bool,
 }
 
 /// The result of a transaction.
@@ -95,6 +97,11 @@ pub(super) async fn absorb(
 ) -> Result<Absorbed, ApplyError> {
     let mut absorbed = Absorbed::default();
     for batch in &work.batches {
+        if !work.is_pulled && absorbed.events > 0 && absorbed.batches + 1 == work.batches.len() {
+            // The last batch may close the run. One that has lost its place becomes a zombie before that, as it would if the
+            // batches came one by one; or nobody would get its signals.
+            pointer::update_current_run(txn, &work.key.run_id, here).await?;
+        }
         let done = take_batch(txn, work, batch, here, &mut absorbed).await?;
         if !done {
             break;
@@ -140,7 +147,7 @@ pub(super) async fn absorb(
 }
 
 /// Takes over state of a run outside history.
-async fn take_non_history(
+pub(super) async fn take_non_history(
     txn: &mut Txn,
     run_id: &RunId,
     non_history: NonHistoryState,

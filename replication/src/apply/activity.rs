@@ -18,9 +18,6 @@ use replication_ndc::{Admission, activity};
 use super::absorb::{ApplyError, keep_tasks, loaded};
 use crate::wire;
 
-/// The started event of an attempt that runs without one being written yet, as Temporal numbers it.
-pub(crate) const TRANSIENT_EVENT: i64 = -124;
-
 /// The result of syncing an activity's state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Taken {

@@ -19,7 +19,7 @@ use tonic::Status;
 use super::Applier;
 use crate::{
     namespaces::Refreshed,
-    wire::{IncomingHistory, IncomingTask, Kind, current_items},
+    wire::{IncomingHistory, IncomingTask, Kind},
 };
 
 /// Event ids beyond this are invalid; below it they can be counted with.
@@ -52,21 +52,14 @@ impl Claim {
         match &incoming.kind {
             Kind::History(history) => claim.history(history)?,
             Kind::Activity(activity) => claim.activity(activity)?,
-            Kind::Reach { items } => claim.items(items)?,
-            Kind::State { events, activities } => {
-                match events {
-                    Ok(history) => claim.history(history)?,
-                    Err(items) => claim.items(items)?,
+            Kind::State(state) => {
+                claim.items(&state.items)?;
+                if let Some(history) = &state.events {
+                    claim.history(history)?;
                 }
-                for activity in activities {
+                for activity in &state.activities {
                     claim.activity(activity)?;
                 }
-            }
-            Kind::Closed(state) => {
-                let info = state.execution_info.as_ref();
-                let histories = info.and_then(|info| info.version_histories.as_ref());
-                let items = current_items(histories.unwrap_or(&Default::default()));
-                claim.items(&items.map_err(|e| Status::invalid_argument(e.to_string()))?)?;
             }
             Kind::Delete | Kind::Nothing | Kind::Unknown(_) => {}
         }

@@ -86,6 +86,16 @@ impl Applier {
         key: &RunKey,
         lost: &[HistoryEvent],
     ) -> Result<(), Status> {
+        // A Temporal Server gets what was written here from the stream, and forgets what it was given when its run continues as new.
+        let here = self.here();
+        let is_temporal = self
+            .deps()
+            .remotes
+            .is_temporal(active, &key.namespace_id)
+            .await;
+        let lost = lost
+            .iter()
+            .filter(|event| !(is_temporal && here.wrote(event.version.into())));
         let delivered = shard
             .read(key, |run| run.execution_info.reapplied.clone())
             .await;

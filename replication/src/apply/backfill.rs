@@ -2,8 +2,11 @@
 //! they were written, page by page, and each page is applied before the next is asked for, so that a long
 //! history needs little memory.
 
-use cluster_core::EventBatch;
-use cluster_shard::ReadError;
+use std::sync::Arc;
+
+use cluster_core::{EventBatch, VersionItem};
+use cluster_shard::{ReadError, Shard};
+use namespaces::Namespace;
 use proto_ids::{ClusterName, RunKey};
 use proto_messages::temporal::{
     api::common::v1::WorkflowExecution,
@@ -42,7 +45,7 @@ impl Applier {
         progress: &mut Progress,
     ) -> Result<Pulled, Status> {
         let source = &at.source;
-        tracing::info!(
+        tracing::debug!(
             remote_cluster = %source,
             run = %key,
             after = missing.after.map_or(0, |item| item.event_id.get()),
@@ -64,6 +67,32 @@ impl Applier {
                 return Ok(Pulled::All);
             }
         }
+    }
+
+    /// Applies a branch that an operator brings.
+    pub(crate) async fn import(
+        &self,
+        shard: Shard,
+        namespace: Arc<Namespace>,
+        key: RunKey,
+        items: Vec<VersionItem>,
+        batches: Vec<EventBatch>,
+    ) -> Result<(), Status> {
+        let at = ApplyTarget {
+            source: self.here().name,
+            namespace,
+            shard,
+        };
+        let work = Work {
+            key,
+            items,
+            batches,
+            new_run: None,
+            is_pulled: true,
+            non_history: Default::default(),
+        };
+        self.absorb_pulled(&at, work, &mut Progress::default())
+            .await
     }
 
     /// Whether a run that is not here is gone at its source, too: it was deleted, and what was set aside of it must not
@@ -134,6 +163,7 @@ fn work_of(
         items,
         batches,
         new_run: None,
+        is_pulled: true,
         non_history: page
             .run_state
             .as_ref()

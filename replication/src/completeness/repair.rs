@@ -42,6 +42,7 @@ impl Check {
         }
         let lacking = self.open.len() + std::mem::take(&mut self.more_open);
         self.open.clear();
+        self.more_closed = 0;
         Ok(lacking as u64)
     }
 }

@@ -1,8 +1,8 @@
 //! The result of a comparison, for people.
 
 use proto_messages::{
-    meridian::replication::v1::{Completeness, RunDifference, run_difference::Kind},
-    temporal::api::common::v1::WorkflowExecution,
+    meridian::replication::v1::{Completeness, RunDifference, RunStanding, run_difference::Kind},
+    temporal::api::{common::v1::WorkflowExecution, enums::v1::WorkflowExecutionStatus},
 };
 
 use super::Key;
@@ -10,6 +10,14 @@ use super::Key;
 /// Whether nothing is lacking, as far as is known, once buffered events have their place in history.
 pub fn is_complete(found: &Completeness) -> bool {
     found.unknown.is_empty() && found.lacking_runs == 0 && found.dead_letters == 0
+}
+
+/// How many of them are closed.
+pub(super) fn closed<'a>(runs: impl IntoIterator<Item = &'a RunStanding>) -> i64 {
+    use WorkflowExecutionStatus::{Paused, Running};
+    runs.into_iter()
+        .map(|run| i64::from(!matches!(run.status(), Running | Paused) && run.damaged.is_empty()))
+        .sum()
 }
 
 /// A run that lacks nothing but buffered events.

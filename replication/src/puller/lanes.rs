@@ -1,5 +1,5 @@
-//! The lanes of a receiver, and what it acknowledges. A sender either keeps one lane of tasks, or (a Temporal
-//! Server with tiered processing) two, of high and low priority, each with watermarks of its own. The first
+//! The lanes of a receiver, and what it acknowledges. A sender either keeps one lane of tasks, or (with
+//! tiered processing) two, of high and low priority, each with watermarks of its own. The first
 //! message settles which; a sender that changes its mind closes the stream, so a mix is a fault. Pure.
 
 use proto_ids::{TaskId, Timestamp};
@@ -30,6 +30,8 @@ pub struct Lanes {
     first: Watermark,
     /// The low one.
     low: Watermark,
+    /// Tasks of either that are not done.
+    undone: [usize; 2],
 }
 
 /// The lane on which a task came.
@@ -77,25 +79,52 @@ impl Lanes {
             time: at(message.exclusive_high_watermark_time.as_ref()),
         };
         let incoming = self.lane(lane).arrive(tasks, high)?;
+        if incoming == Reception::New {
+            self.undone[lane as usize] += message.replication_tasks.len();
+        }
         Ok((lane, incoming))
     }
 
     /// A task is done.
     pub fn finish(&mut self, lane: Lane, id: TaskId) {
         self.lane(lane).finish(id);
+        let undone = &mut self.undone[lane as usize];
+        *undone = undone.saturating_sub(1);
     }
 
-    /// The position that may be acknowledged; none before every lane has brought a message.
-    pub fn ack(&self) -> Option<SyncReplicationState> {
-        let first = self.first.low();
-        match self.mode? {
-            Mode::Single => first.map(|mark| state(mark, None)),
-            Mode::Tiered => {
-                let (high, low) = (first?, self.low.low()?);
-                let lower = if high.id <= low.id { high } else { low };
-                Some(state(lower, Some((high, low))))
-            }
-        }
+    /// Whether the stream is to be read, when so many tasks of a lane may wait. One lane is slowed down by not being read. Two are
+    /// paused each by itself, and there is room for what is on its way until the sender has heard that.
+    pub fn has_room(&self, most: usize) -> bool {
+        let times = if self.mode == Some(Mode::Tiered) {
+            8
+        } else {
+            1
+        };
+        self.undone.iter().sum::<usize>() < most.saturating_mul(times)
+    }
+
+    /// The position that may be acknowledged; none before every lane has brought a message. A lane with more than `most` tasks that are
+    /// not done is paused.
+    pub fn ack(&self, most: usize) -> Option<SyncReplicationState> {
+        let overall = self.low_mark()?;
+        let lane = |marks: &Watermark, lane: Lane| {
+            let mark = marks.low().filter(|_| self.mode == Some(Mode::Tiered))?;
+            let command = match self.undone[lane as usize] > most {
+                true => ReplicationFlowControlCommand::Pause,
+                false => ReplicationFlowControlCommand::Resume,
+            };
+            Some(ReplicationState {
+                inclusive_low_watermark: mark.id.get(),
+                inclusive_low_watermark_time: Some(time::to_proto(mark.time)),
+                flow_control_command: command.into(),
+            })
+        };
+        Some(SyncReplicationState {
+            inclusive_low_watermark: overall.id.get(),
+            inclusive_low_watermark_time: Some(time::to_proto(overall.time)),
+            high_priority_state: lane(&self.first, Lane::First),
+            low_priority_state: lane(&self.low, Lane::Low),
+        })
     }
 
     /// The lower of the low marks.
@@ -124,21 +153,6 @@ impl Lanes {
     }
 }
 
-fn state(overall: Mark, lanes: Option<(Mark, Mark)>) -> SyncReplicationState {
-    let lane = |mark: Mark| ReplicationState {
-        inclusive_low_watermark: mark.id.get(),
-        inclusive_low_watermark_time: Some(time::to_proto(mark.time)),
-        // A stream is slowed down by not being read; the sender's own flow control is not needed.
-        flow_control_command: ReplicationFlowControlCommand::Resume as i32,
-    };
-    SyncReplicationState {
-        inclusive_low_watermark: overall.id.get(),
-        inclusive_low_watermark_time: Some(time::to_proto(overall.time)),
-        high_priority_state: lanes.map(|(high, _)| lane(high)),
-        low_priority_state: lanes.map(|(_, low)| lane(low)),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -162,25 +176,44 @@ mod tests {
     #[test]
     fn one_line_acknowledges_one_pair() {
         let mut lanes = Lanes::default();
-        assert_eq!(lanes.ack(), None);
+        assert_eq!(lanes.ack(2), None);
         lanes.arrive(&message(0, &[4], 5)).unwrap();
-        let ack = lanes.ack().unwrap();
+        let ack = lanes.ack(2).unwrap();
         assert_eq!(
             (ack.inclusive_low_watermark, ack.high_priority_state),
             (4, None)
         );
         lanes.finish(Lane::First, 4.into());
-        assert_eq!(lanes.ack().unwrap().inclusive_low_watermark, 5);
+        assert_eq!(lanes.ack(2).unwrap().inclusive_low_watermark, 5);
         assert_eq!(lanes.arrive(&message(1, &[], 9)), Err(LaneError::Mixed));
+    }
+
+    #[test]
+    fn a_lane_with_too_many_tasks_is_paused_and_the_other_is_read() {
+        use ReplicationFlowControlCommand::{Pause, Resume};
+        let commands = |lanes: &Lanes| {
+            let ack = lanes.ack(2).unwrap();
+            [ack.high_priority_state, ack.low_priority_state]
+                .map(|lane| lane.unwrap().flow_control_command())
+        };
+        let mut lanes = Lanes::default();
+        lanes.arrive(&message(1, &[7, 8], 9)).unwrap();
+        lanes.arrive(&message(10, &[1, 2, 3], 4)).unwrap();
+        assert_eq!(
+            (commands(&lanes), lanes.has_room(2)),
+            ([Resume, Pause], true)
+        );
+        lanes.finish(Lane::Low, 3.into());
+        assert_eq!(commands(&lanes), [Resume, Resume]);
     }
 
     #[test]
     fn two_lines_acknowledge_once_both_have_spoken() {
         let mut lanes = Lanes::default();
         lanes.arrive(&message(1, &[7], 8)).unwrap();
-        assert_eq!(lanes.ack(), None);
+        assert_eq!(lanes.ack(2), None);
         lanes.arrive(&message(10, &[], 3)).unwrap();
-        let ack = lanes.ack().unwrap();
+        let ack = lanes.ack(2).unwrap();
         assert_eq!(ack.inclusive_low_watermark, 3);
         assert_eq!(ack.high_priority_state.unwrap().inclusive_low_watermark, 7);
         assert_eq!(ack.low_priority_state.unwrap().inclusive_low_watermark, 3);

@@ -1,5 +1,4 @@
-//! One stream as its receiver sees it. One task owns all of it: it reads messages as long as there is room,
-//! keeps as many tasks being applied as is allowed, and acknowledges on time whatever applying does.
+//! One stream as its receiver sees it: how it is opened, and what becomes of each task.
 //!
 //! Invariant: a task counts as done only when its effect is durable here, or it is safe among the dead
 //! letters.
@@ -15,56 +14,31 @@ use std::{
 use bytes::Bytes;
 use cluster_rpc::INTERNAL_MESSAGE_BYTES_MAX;
 use cluster_runtime::retry;
-use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use parking_lot::Mutex;
-use proto_ids::{
-    ClusterName, NamespaceId, TaskId, Timestamp, WorkflowId,
-    mutant::{self, Mutant},
-};
+use proto_ids::{ClusterName, NamespaceId, TaskId, Timestamp, WorkflowId};
 use proto_messages::{
-    meridian::replication::v1::{
-        ApplyRequest, ApplyResponse, DeadLetter, EncodedReplicationMessages,
-        EncodedReplicationResponse, Outcome,
-    },
-    temporal::server::api::{
-        adminservice::v1::{
-            StreamWorkflowReplicationMessagesRequest,
-            stream_workflow_replication_messages_request::Attributes as Ack,
-        },
-        common::v1::HistoryDlqKey,
-        replication::v1::{ReplicationTask, SyncReplicationState},
-    },
+    meridian::replication::v1::{ApplyRequest, ApplyResponse, DeadLetter, Outcome},
+    temporal::server::api::{common::v1::HistoryDlqKey, replication::v1::ReplicationTask},
     time,
 };
 use proto_services::stream_encoded_replication_messages;
-use tokio::{
-    sync::mpsc,
-    time::{Instant, MissedTickBehavior},
-};
+use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Status};
 
 use super::{
-    APPLY_AT_ONCE, APPLY_ATTEMPTS_MAX, APPLY_TIMEOUT, Lanes, OUTSTANDING_MAX, PullStatus,
-    PullerDeps,
+    APPLY_ATTEMPTS_MAX, APPLY_TIMEOUT, PullStatus, PullerDeps,
+    connection::Connection,
     lanes::Lane,
-    received::{self, Undecoded, Unusable},
+    received::{Undecoded, Unusable},
 };
 use crate::{
     dlq,
-    keyed_queue::KeyedQueue,
     metrics::Received,
     remotes::{add_store, add_version_headers},
     route::StreamKey,
-    sender,
-    watermark::Reception,
     wire,
 };
-
-/// Progress is acknowledged at once, but not more often than this.
-const PROMPT_ACK_EVERY: Duration = Duration::from_millis(20);
-/// Idle messages of the sender that may be missed before the stream counts as dead.
-const MISSED_MESSAGES_MAX: u32 = 3;
 
 const APPLY_RETRY: retry::Policy = retry::Policy {
     initial: Duration::from_millis(50),
@@ -100,6 +74,8 @@ pub(super) enum Ended {
     Closed,
     #[error("no message came for too long")]
     Silent,
+    #[error("the stream has reached its lifetime")]
+    Recycled,
     #[error(transparent)]
     LaneError(#[from] super::lanes::LaneError),
     #[error(transparent)]
@@ -107,36 +83,27 @@ pub(super) enum Ended {
 }
 
 impl Ended {
-    /// Whether the shard moved or its host stopped in good order: no reason to look.
+    /// Whether it ended in good order, by its age or since the shard moved: no reason to look.
     pub(super) fn is_move(&self) -> bool {
-        matches!(self, Self::Status(s) if cluster_rpc::status::is_shard_ownership_lost(s))
+        matches!(self, Self::Recycled)
+            || matches!(self, Self::Status(s) if cluster_rpc::status::is_shard_ownership_lost(s))
     }
 }
 
-type WorkflowKey = (NamespaceId, WorkflowId);
+pub(super) type WorkflowKey = (NamespaceId, WorkflowId);
 
-struct Waiting {
-    lane: Lane,
-    task: ReplicationTask,
-    undecoded: Option<Undecoded>,
+/// A task that waits for its turn.
+pub(super) struct Waiting {
+    pub lane: Lane,
+    pub task: ReplicationTask,
+    pub undecoded: Option<Undecoded>,
 }
 
 /// A task that is done.
-struct Done {
-    key: WorkflowKey,
-    lane: Lane,
-    id: TaskId,
-}
-
-/// One connection's state.
-struct Connection<'a> {
-    stream: &'a PullStream,
-    lanes: Lanes,
-    keyed_queue: KeyedQueue<WorkflowKey, Waiting>,
-    applying: FuturesUnordered<BoxFuture<'a, Done>>,
-    acks: mpsc::Sender<StreamWorkflowReplicationMessagesRequest>,
-    acked: Option<SyncReplicationState>,
-    acked_at: Instant,
+pub(super) struct Done {
+    pub key: WorkflowKey,
+    pub lane: Lane,
+    pub id: TaskId,
 }
 
 impl PullStream {
@@ -159,20 +126,11 @@ impl PullStream {
         let opened =
             stream_encoded_replication_messages(channel, INTERNAL_MESSAGE_BYTES_MAX, request);
         let messages = opened.await?.into_inner();
-        let mut connection = Connection {
-            stream: self,
-            lanes: Lanes::default(),
-            keyed_queue: KeyedQueue::default(),
-            applying: FuturesUnordered::new(),
-            acks,
-            acked: None,
-            acked_at: Instant::now(),
-        };
-        connection.work(messages).await
+        Connection::new(self, acks).work(messages).await
     }
 
     /// Applies one task, however long it takes; what cannot be applied becomes a dead letter.
-    async fn process(&self, key: WorkflowKey, waiting: Waiting) -> Done {
+    pub async fn process(&self, key: WorkflowKey, waiting: Waiting) -> Done {
         let Waiting {
             lane,
             task,
@@ -314,128 +272,6 @@ impl PullStream {
         };
         // The policy has no end.
         let _ = retry::retry(&DEAD_LETTER_RETRY, |_| true, put).await;
-    }
-}
-
-impl<'a> Connection<'a> {
-    async fn work(
-        &mut self,
-        mut messages: tonic::Streaming<EncodedReplicationResponse>,
-    ) -> Result<std::convert::Infallible, Ended> {
-        let settings = &self.stream.deps.settings;
-        let mut tick = tokio::time::interval(settings.get(&sender::ACK_EVERY));
-        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut heard = Instant::now();
-        loop {
-            let has_room = self.keyed_queue.len() < settings.get(&OUTSTANDING_MAX);
-            let silence = settings.get(&sender::IDLE_MESSAGE_EVERY) * MISSED_MESSAGES_MAX;
-            let prompt = self.prompt_ack_at();
-            // Acknowledgements first: messages that keep coming do not hold them up.
-            tokio::select! {
-                biased;
-                _ = tick.tick() => self.ack()?,
-                () = sleep_until(prompt) => self.ack()?,
-                Some(done) = self.applying.next() => self.finish(done),
-                message = messages.message(), if has_room => {
-                    heard = Instant::now();
-                    if let Some(message) = message?.ok_or(Ended::Closed)?.messages {
-                        self.receive(message)?;
-                    }
-                }
-                () = tokio::time::sleep_until(heard + silence), if has_room => {
-                    return Err(Ended::Silent);
-                }
-            }
-            if !has_room {
-                // Not reading is our own doing; the sender's silence begins when we read again.
-                heard = Instant::now();
-            }
-            self.start_ready();
-            self.show();
-        }
-    }
-
-    fn receive(&mut self, message: EncodedReplicationMessages) -> Result<(), Ended> {
-        let (message, undecoded) = received::decode(message)?;
-        let (lane, incoming) = self.lanes.arrive(&message)?;
-        if incoming == Reception::Repeated {
-            return Ok(());
-        }
-        let tasks = message.replication_tasks.into_iter().zip(undecoded);
-        for (task, undecoded) in tasks {
-            if mutant::is(Mutant::AckBeforeDurable) {
-                self.lanes.finish(lane, TaskId::new(task.source_task_id));
-            }
-            let run = wire::run_key(&task);
-            let waiting = Waiting {
-                lane,
-                task,
-                undecoded,
-            };
-            let key = (run.namespace_id, run.workflow_id);
-            self.keyed_queue.push(key, waiting);
-        }
-        Ok(())
-    }
-
-    fn start_ready(&mut self) {
-        let at_once = self.stream.deps.settings.get(&APPLY_AT_ONCE).max(1);
-        while self.applying.len() < at_once {
-            let Some((key, waiting)) = self.keyed_queue.take() else {
-                break;
-            };
-            self.applying
-                .push(Box::pin(self.stream.process(key, waiting)));
-        }
-    }
-
-    fn finish(&mut self, done: Done) {
-        self.keyed_queue.finish(&done.key);
-        self.lanes.finish(done.lane, done.id);
-    }
-
-    /// When progress that was not acknowledged yet has to be.
-    fn prompt_ack_at(&self) -> Option<Instant> {
-        let current = self.lanes.low_mark()?.id.get();
-        let acked = self
-            .acked
-            .as_ref()
-            .map(|state| state.inclusive_low_watermark);
-        (acked != Some(current)).then(|| self.acked_at + PROMPT_ACK_EVERY)
-    }
-
-    fn ack(&mut self) -> Result<(), Ended> {
-        let Some(state) = self.lanes.ack() else {
-            return Ok(());
-        };
-        let request = StreamWorkflowReplicationMessagesRequest {
-            attributes: Some(Ack::SyncReplicationState(state)),
-        };
-        match self.acks.try_send(request) {
-            Ok(()) => {
-                self.acked = Some(state);
-            }
-            // The connection is slow; the next acknowledgement says the same and more.
-            Err(mpsc::error::TrySendError::Full(_)) => {}
-            Err(mpsc::error::TrySendError::Closed(_)) => return Err(Ended::Closed),
-        }
-        self.acked_at = Instant::now();
-        Ok(())
-    }
-
-    fn show(&self) {
-        let mut status = self.stream.status.lock();
-        status.low = self.lanes.low_mark();
-        status.high = self.lanes.high_mark();
-        status.connected = status.high.is_some();
-        status.pending = self.keyed_queue.len();
-    }
-}
-
-async fn sleep_until(at: Option<Instant>) {
-    match at {
-        Some(at) => tokio::time::sleep_until(at).await,
-        None => std::future::pending().await,
     }
 }
 

@@ -1,7 +1,7 @@
 //! Makes a message of a queue row, from what the shard holds now.
 
 use cluster_core::{
-    MutableState, TaskKind, VersionHistories, VersionHistory, VersionItem,
+    MutableState, TRANSIENT_EVENT, TaskKind, VersionHistories, VersionHistory, VersionItem,
     component::activity::{ActivityInfo, Pause},
 };
 use cluster_rpc::INTERNAL_MESSAGE_BYTES_MAX;
@@ -11,7 +11,7 @@ use proto_messages::{
     Wire,
     meridian::replication::v1::{ActivityChanges, RunState},
     temporal::server::api::{
-        enums::v1::{ReplicationTaskType, TaskPriority, TaskType},
+        enums::v1::{ReplicationTaskType, TaskType},
         persistence::v1::ReplicationTaskInfo,
         replication::v1::{
             HistoryTaskAttributes, ReplicationTask, SyncActivityTaskAttributes,
@@ -23,10 +23,7 @@ use proto_messages::{
 use replication_ndc::branch;
 
 use super::source::SourceError;
-use crate::{
-    apply::TRANSIENT_EVENT,
-    wire::{self, state},
-};
+use crate::wire::{self, state};
 
 /// Batches one row may stand for.
 const BATCHES_MAX: usize = 100;
@@ -97,19 +94,27 @@ pub(super) async fn message(
             )));
         }
     };
-    let made = made.map(|(task_type, attributes)| ReplicationTask {
-        task_type: task_type as i32,
-        source_task_id: row.task_id.get(),
-        attributes,
-        visibility_time: Some(time::to_proto(row.at)),
-        priority: TaskPriority::Unspecified as i32,
-        raw_task_info: Some(raw(row)),
-        ..ReplicationTask::default()
-    });
+    let made = made.map(|(task_type, attributes)| task(row, task_type, attributes));
     if let Some(task) = &made {
         fits(task).map_err(SourceError::Stuck)?;
     }
     Ok(made)
+}
+
+/// The task of a row with this content.
+pub(super) fn task(
+    row: &QueuedTask,
+    task_type: ReplicationTaskType,
+    attributes: Option<Attributes>,
+) -> ReplicationTask {
+    ReplicationTask {
+        task_type: task_type as i32,
+        source_task_id: row.task_id.get(),
+        attributes,
+        visibility_time: Some(time::to_proto(row.at)),
+        raw_task_info: Some(raw(row)),
+        ..ReplicationTask::default()
+    }
 }
 
 /// Whether the receivers can decode the message: otherwise it would break there every time it is sent.
@@ -217,7 +222,7 @@ async fn history(
 }
 
 /// The first batch of the run that continues another one, and what no event tells of it.
-async fn first_batch(
+pub(super) async fn first_batch(
     shard: &Shard,
     key: &RunKey,
     run_id: &RunId,
@@ -244,7 +249,7 @@ fn holder(versions: &VersionHistories, event: VersionItem) -> Option<&VersionHis
         .find(|history| branch::contains(&history.items, event))
 }
 
-fn present<T>(read: Result<T, ReadError>) -> Result<Option<T>, SourceError> {
+pub(super) fn present<T>(read: Result<T, ReadError>) -> Result<Option<T>, SourceError> {
     match read {
         Ok(value) => Ok(Some(value)),
         Err(ReadError::NotFound) => Ok(None),
@@ -303,6 +308,7 @@ pub(super) fn raw(row: &QueuedTask) -> ReplicationTaskInfo {
         version: row.task.version.get(),
         task_id: row.task_id.get(),
         visibility_time: Some(time::to_proto(row.at)),
+        archetype_id: cluster_core::WORKFLOW_ARCHETYPE,
         ..ReplicationTaskInfo::default()
     };
     let task_type = match &row.task.kind {

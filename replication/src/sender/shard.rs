@@ -1,35 +1,47 @@
 //! A shard of this process as the source of streams.
 
 use async_trait::async_trait;
+use cluster_runtime::Settings;
 use cluster_shard::{AckRefused, QueuedTask, Reader, Shard, ShardError};
 use namespaces::Registry;
 use proto_ids::{ClusterName, ShardId, TaskId};
 use proto_messages::temporal::server::api::replication::v1::ReplicationTask;
 
 use super::{
+    BY_STATE,
     aside::UnsentRows,
+    by_state::{self, Progress},
     hydrate,
     source::{ReaderId, SourceError, TaskSource},
 };
 
 /// A shard's replication queue, with what is needed to make messages of its rows.
-#[derive(Clone)]
 pub struct ShardSource {
     shard: Shard,
     registry: Registry,
     /// The cluster of this process.
     own: ClusterName,
     aside: UnsentRows,
+    settings: Settings,
+    progress: Progress,
 }
 
 impl ShardSource {
-    /// Over a shard that this process owns.
-    pub fn new(shard: Shard, registry: Registry, own: ClusterName, aside: UnsentRows) -> Self {
+    /// Over a shard that this process owns, for one stream.
+    pub fn new(
+        shard: Shard,
+        registry: Registry,
+        own: ClusterName,
+        aside: UnsentRows,
+        settings: Settings,
+    ) -> Self {
         Self {
             shard,
             own,
             registry,
             aside,
+            settings,
+            progress: Progress::default(),
         }
     }
 }
@@ -95,6 +107,15 @@ impl TaskSource for ShardSource {
             return Ok(None);
         };
         let is_active = namespace.is_active_in(&self.own);
+        if self
+            .settings
+            .get_for_namespace(&BY_STATE, namespace.name.as_str())
+            && let Some(task) =
+                Box::pin(by_state::message(&self.shard, row, &self.progress)).await?
+        {
+            return Ok(Some(task));
+        }
+        self.progress.forget(&row.run);
         hydrate::message(&self.shard, row, is_active).await
     }
 

@@ -1,34 +1,23 @@
-//! One stream's two loops. Acknowledgements are read while messages are sent: neither may wait for the
+//! One stream's loops, one for each lane. Acknowledgements are read while messages are sent: neither may wait for the
 //! other, or a slow receiver would look dead.
 
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicI64, Ordering},
-    },
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
-use cluster_runtime::{
-    Settings, SharedClock,
-    rate::{Pacer, Rate},
-    retry,
-};
+use cluster_runtime::{Settings, SharedClock, retry};
 use cluster_shard::{QueuedTask, reader_name};
-use futures::{StreamExt, stream, stream::BoxStream};
-use namespaces::Clusters;
-use proto_ids::{
-    ShardId, TaskId, Timestamp,
-    mutant::{self, Mutant},
+use futures::{
+    future::{join_all, select_all},
+    stream::BoxStream,
 };
+use namespaces::Clusters;
+use proto_ids::{ShardId, TaskId, Timestamp};
 use proto_messages::{
     temporal::server::api::{
         adminservice::v1::{
             StreamWorkflowReplicationMessagesResponse,
-            stream_workflow_replication_messages_request::Attributes as Ack,
             stream_workflow_replication_messages_response::Attributes,
         },
-        replication::v1::{ReplicationTask, SyncReplicationState, WorkflowReplicationMessages},
+        replication::v1::{ReplicationTask, WorkflowReplicationMessages},
     },
     time,
 };
@@ -36,19 +25,17 @@ use tokio::{sync::mpsc, time::Instant};
 use tonic::Status;
 
 use super::{
-    ACK_EVERY, IDLE_MESSAGE_EVERY, Inbound, MISSED_ACKS_MAX, Outbound, Peer, ReaderId, SourceError,
-    TaskSource,
+    IDLE_MESSAGE_EVERY, Inbound, MULTIPLE_BATCHES, Outbound, Peer, ReaderId, SourceError,
+    TaskSource, lane::Lane, merge::merge,
 };
 use crate::{metrics::Sending, remotes, route::StreamKey, watermark::Mark};
 
 /// Rows read at once.
-const PAGE: usize = 100;
+const PAGE: usize = 500;
 /// Rows made into messages at once; they are sent in order all the same.
 const HYDRATE_AHEAD: usize = 16;
 /// How often marks without tasks are sent while the queue grows.
 const MARK_EVERY: Duration = Duration::from_millis(20);
-/// Rows in a row that need not be sent, after which the position of the stream is sent to the client.
-const SKIPPED_MAX: u32 = 1_000;
 
 const HYDRATE_RETRY: retry::Policy = retry::Policy {
     initial: Duration::from_millis(100),
@@ -68,13 +55,12 @@ pub(super) struct SendStream {
     pub settings: Settings,
     pub clusters: Clusters,
     pub meters: Sending,
-    /// The highest mark the client was sent. It may acknowledge that much.
-    pub sent: AtomicI64,
-    pub pacer: Pacer,
+    pub lanes: Vec<Lane>,
 }
 
-/// How far a stream is.
-struct Sent {
+/// How far a lane is.
+struct Sent<'a> {
+    lane: &'a Lane,
     /// Everything below was looked at.
     end: TaskId,
     /// The mark that was sent to the client last.
@@ -83,12 +69,7 @@ struct Sent {
     at: Instant,
 }
 
-impl Sent {
-    fn report(&mut self, mark: TaskId) {
-        self.reported = Some(mark);
-        self.at = Instant::now();
-    }
-
+impl Sent<'_> {
     /// When the next mark is due if no task comes before.
     fn next_mark(&self, silence: Duration) -> Instant {
         let is_reported = self.reported == Some(self.end);
@@ -96,20 +77,13 @@ impl Sent {
     }
 }
 
-/// The client went away, which is no error of the stream.
-struct Gone;
-
-enum End {
+/// Why a stream ends.
+pub(super) enum End {
+    /// The client went away, which is no error of the stream.
     Gone,
     /// By decision of an operator or of the shard's owner: no reason to look.
     Closed(Status),
     Failed(Status),
-}
-
-impl From<Gone> for End {
-    fn from(Gone: Gone) -> Self {
-        Self::Gone
-    }
 }
 
 impl SendStream {
@@ -159,68 +133,6 @@ impl SendStream {
         }
     }
 
-    async fn take_acks(&self, mut acks: BoxStream<'static, Inbound>) -> End {
-        let mut patience = None;
-        loop {
-            let next = match patience {
-                None => acks.next().await,
-                Some(patience) => match tokio::time::timeout(patience, acks.next()).await {
-                    Ok(next) => next,
-                    Err(_) => {
-                        return End::Failed(Status::deadline_exceeded(
-                            "no acknowledgement came in time",
-                        ));
-                    }
-                },
-            };
-            let state = match next {
-                Some(Ok(request)) => request.attributes,
-                Some(Err(_)) | None => return End::Gone,
-            };
-            if let Some(Ack::SyncReplicationState(state)) = state
-                && let Err(status) = self.take_ack(&state)
-            {
-                return End::Failed(status);
-            }
-            patience = Some(self.settings.get(&ACK_EVERY) * MISSED_ACKS_MAX);
-        }
-    }
-
-    fn take_ack(&self, state: &SyncReplicationState) -> Result<(), Status> {
-        if state.high_priority_state.is_some() || state.low_priority_state.is_some() {
-            return Err(Status::invalid_argument(
-                "the acknowledgement is by priority, the stream is not",
-            ));
-        }
-        let below = TaskId::new(state.inclusive_low_watermark);
-        let sent = TaskId::new(self.sent.load(Ordering::Acquire));
-        if below > sent {
-            return Err(self.refused(format!(
-                "task {below} is acknowledged, and only those below {sent} were sent"
-            )));
-        }
-        let below = match mutant::is(Mutant::AckBeyondSent) {
-            true => self.source.end(),
-            false => below,
-        };
-        let taken = self.source.ack(&self.reader(), below);
-        taken.map_err(|refused| self.refused(refused.to_string()))
-    }
-
-    /// An impossible acknowledgement by the peer.
-    fn refused(&self, why: String) -> Status {
-        let labels = &[self.peer.name.as_str()];
-        self.meters.refused_acks.with_label_values(labels).inc();
-        tracing::warn!(
-            remote_cluster = %self.peer.name,
-            shard = %self.key.server.shard,
-            remote_shard = %self.key.client.shard,
-            reason = why,
-            "an acknowledgement is refused"
-        );
-        Status::invalid_argument(why)
-    }
-
     /// Returns when this cluster must not send to the other one any more.
     async fn until_disabled(&self) -> End {
         let mut directory = self.clusters.watch();
@@ -247,7 +159,6 @@ impl SendStream {
     }
 
     async fn send_all(&self) -> End {
-        let end = self.source.end();
         // A reader that was never here, or has a new store, begins with the oldest row that is left. What was
         // acknowledged last may have been lost with a crash.
         let reader = self.source.open(&self.reader());
@@ -261,8 +172,16 @@ impl SendStream {
                 "the reader has not got what was trimmed before it came; it needs a resync"
             );
         }
-        let begin = reader.acked;
+        let lanes = self.lanes.iter();
+        select_all(lanes.map(|lane| Box::pin(self.send_lane(lane, reader.acked))))
+            .await
+            .0
+    }
+
+    async fn send_lane(&self, lane: &Lane, begin: TaskId) -> End {
+        let end = self.source.end();
         let mut sent = Sent {
+            lane,
             end: begin.min(end),
             reported: None,
             at: Instant::now(),
@@ -295,86 +214,84 @@ impl SendStream {
 
     /// Sends what is in the queue up to `end`, and how far that is, unless that was said a moment ago: a
     /// queue that grows by what the client does not need says so at intervals only.
-    async fn send_range(&self, sent: &mut Sent, end: TaskId) -> Result<(), End> {
-        let mut skipped = 0;
-        while sent.end < end {
-            let rows = self
-                .source
-                .read(sent.end, end, PAGE)
-                .await
-                .map_err(failed)?;
-            let next = match rows.last() {
-                Some(last) if rows.len() == PAGE => last.task_id.next(),
-                _ => end,
-            };
-            let mut messages = stream::iter(rows)
-                .map(|row| self.message(row))
-                .buffered(HYDRATE_AHEAD);
-            while let Some(made) = messages.next().await {
-                let (row, task) = made?;
-                let high = Mark {
-                    id: row.task_id.next(),
-                    time: row.at,
-                };
-                skipped = if task.is_some() { 0 } else { skipped + 1 };
-                if task.is_some() || skipped >= SKIPPED_MAX {
-                    self.pace().await;
-                    self.send(task.into_iter().collect(), high).await?;
-                    sent.report(high.id);
-                    skipped = 0;
-                }
+    async fn send_range(&self, sent: &mut Sent<'_>, end: TaskId) -> Result<(), End> {
+        loop {
+            if sent.end < end {
+                // An idle stream does not pay for what a busy one needs.
+                Box::pin(self.send_page(sent, end)).await?;
             }
-            sent.end = next;
+            let is_due = sent.reported.is_none() || sent.at.elapsed() >= MARK_EVERY;
+            if sent.reported != Some(sent.end) && is_due {
+                self.send_mark(sent).await?;
+            }
+            if sent.end >= end {
+                return Ok(());
+            }
         }
-        let is_new = sent.reported.is_none() || sent.at.elapsed() >= MARK_EVERY;
-        if sent.reported != Some(sent.end) && is_new {
-            self.send_mark(sent).await?;
+    }
+
+    async fn send_page(&self, sent: &mut Sent<'_>, end: TaskId) -> Result<(), End> {
+        let mut rows = self
+            .source
+            .read(sent.end, end, PAGE)
+            .await
+            .map_err(failed)?;
+        let next = match rows.last() {
+            Some(last) if rows.len() == PAGE => last.task_id.next(),
+            _ => end,
+        };
+        rows.retain(|row| sent.lane.carries(row) && self.is_for_client(row));
+        if self.settings.get(&MULTIPLE_BATCHES) && !self.peer.is_temporal {
+            rows = merge(rows);
         }
+        for rows in rows.chunks(HYDRATE_AHEAD) {
+            // All are made before one is sent: one that is half made may hold the lock of its workflow, and sending waits for the peer.
+            let tasks = join_all(rows.iter().map(|row| self.message(row))).await;
+            for (row, task) in rows.iter().zip(tasks) {
+                let Some(mut task) = task? else { continue };
+                task.set_priority(sent.lane.priority);
+                sent.lane.turn(&self.settings).await;
+                self.send(
+                    sent,
+                    vec![task],
+                    Mark {
+                        id: row.task_id.next(),
+                        time: row.at,
+                    },
+                )
+                .await?;
+            }
+        }
+        sent.end = next;
         Ok(())
     }
 
-    /// Waits for the turn of the next task.
-    async fn pace(&self) {
-        let rate = Rate::per_second(self.settings.get(&super::TASKS_PER_SECOND));
-        let wait = self.pacer.reserve(rate);
-        if !wait.is_zero() {
-            tokio::time::sleep(wait).await;
-        }
+    async fn send_mark(&self, sent: &mut Sent<'_>) -> Result<(), End> {
+        let mark = Mark {
+            id: sent.end,
+            time: self.now(),
+        };
+        self.send(sent, Vec::new(), mark).await
     }
 
-    async fn send_mark(&self, sent: &mut Sent) -> Result<(), End> {
-        self.send(
-            Vec::new(),
-            Mark {
-                id: sent.end,
-                time: self.now(),
-            },
-        )
-        .await?;
-        sent.report(sent.end);
-        Ok(())
+    fn is_for_client(&self, row: &QueuedTask) -> bool {
+        let run = &row.run;
+        ShardId::for_workflow(&run.namespace_id, &run.workflow_id, self.peer.shard_count)
+            == self.key.client.shard
     }
 
-    async fn message(&self, row: QueuedTask) -> Result<(QueuedTask, Option<ReplicationTask>), End> {
-        let shard = ShardId::for_workflow(
-            &row.run.namespace_id,
-            &row.run.workflow_id,
-            self.peer.shard_count,
-        );
-        if shard != self.key.client.shard {
-            return Ok((row, None));
-        }
+    async fn message(&self, row: &QueuedTask) -> Result<Option<ReplicationTask>, End> {
         let task = retry::retry(
             &HYDRATE_RETRY,
             |error| matches!(error, SourceError::Unavailable(_)),
-            || self.source.hydrate(&row, self.peer.name.as_str()),
+            || self.source.hydrate(row, self.peer.name.as_str()),
         );
         match task.await {
-            Ok(task) => Ok((row, task)),
+            Ok(task) => Ok(task),
             // One row that cannot be sent must not stop all others, and nobody may think that it was sent.
             Err(SourceError::Stuck(reason)) => {
-                self.unsent_rows(&row, &reason).await?;
-                Ok((row, None))
+                self.unsent_rows(row, &reason).await?;
+                Ok(None)
             }
             Err(error) => Err(failed(error)),
         }
@@ -390,23 +307,29 @@ impl SendStream {
             .map_err(failed)
     }
 
-    async fn send(&self, tasks: Vec<ReplicationTask>, high: Mark) -> Result<(), End> {
+    async fn send(
+        &self,
+        sent: &mut Sent<'_>,
+        tasks: Vec<ReplicationTask>,
+        high: Mark,
+    ) -> Result<(), End> {
         let messages = WorkflowReplicationMessages {
             replication_tasks: tasks,
             exclusive_high_watermark: high.id.get(),
             exclusive_high_watermark_time: Some(time::to_proto(high.time)),
-            priority: 0,
+            priority: sent.lane.priority.into(),
         };
-        self.sent.fetch_max(high.id.get(), Ordering::AcqRel);
+        sent.lane.note_sent(high.id);
         let response = StreamWorkflowReplicationMessagesResponse {
             attributes: Some(Attributes::Messages(messages)),
         };
-        self.out.send(Ok(response)).await.map_err(|_| Gone)?;
+        self.out.send(Ok(response)).await.map_err(|_| End::Gone)?;
+        (sent.reported, sent.at) = (Some(high.id), Instant::now());
         Ok(())
     }
 
     /// Under what the shard keeps how far this client is.
-    fn reader(&self) -> ReaderId {
+    pub(super) fn reader(&self) -> ReaderId {
         ReaderId {
             name: reader_name(self.peer.name.as_str(), self.key.client.shard),
             incarnation: self.peer.incarnation.clone(),

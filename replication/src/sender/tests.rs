@@ -13,6 +13,7 @@ use proto_messages::temporal::server::api::{
         stream_workflow_replication_messages_request::Attributes as Ack,
         stream_workflow_replication_messages_response::Attributes,
     },
+    enums::v1::ReplicationFlowControlCommand::{Pause, Resume},
     replication::v1::{ReplicationState, ReplicationTask, SyncReplicationState},
 };
 use tokio::sync::watch;
@@ -27,6 +28,8 @@ struct Queue {
     aside: Mutex<Vec<(i64, String)>>,
     /// Where set-aside rows go is out of reach.
     aside_is_down: watch::Sender<bool>,
+    /// The lock of the workflow "slow".
+    workflow: tokio::sync::Mutex<()>,
 }
 
 impl Queue {
@@ -36,6 +39,7 @@ impl Queue {
             end: watch::Sender::new(end),
             acked: Mutex::default(),
             aside: Mutex::default(),
+            workflow: Default::default(),
             aside_is_down: watch::Sender::new(false),
         })
     }
@@ -47,7 +51,10 @@ impl Queue {
             task: Task {
                 version: 1.into(),
                 fire_at: None,
-                kind: TaskKind::SyncWorkflowState,
+                kind: match workflow {
+                    "urgent" => TaskKind::ReplicateDelete,
+                    _ => TaskKind::SyncWorkflowState,
+                },
             },
             at: Timestamp::from_millis(id),
         };
@@ -89,6 +96,11 @@ impl TaskSource for Queue {
     ) -> Result<Option<ReplicationTask>, SourceError> {
         match row.run.workflow_id.as_str() {
             "gone" => Ok(None),
+            "slow" => {
+                let _locked = self.workflow.lock().await;
+                tokio::time::sleep(Duration::from_millis(1)).await;
+                Ok(Some(ReplicationTask::default()))
+            }
             "stuck" => Err(SourceError::Stuck("no history".to_owned())),
             _ => Ok(Some(ReplicationTask {
                 source_task_id: row.task_id.get(),
@@ -151,6 +163,7 @@ struct World {
     senders: Senders,
     clusters: Clusters,
     metrics: Metrics,
+    settings: Settings,
     tasks: Tasks,
     queue: Arc<Queue>,
 }
@@ -184,11 +197,12 @@ impl World {
         let clusters = clusters.unwrap();
         clusters.upsert(east(shard_count, true)).await.unwrap();
         let settings = Settings::new();
-        let senders = Senders::new(clock, settings, clusters.clone(), &metrics, &tasks);
+        let senders = Senders::new(clock, settings.clone(), clusters.clone(), &metrics, &tasks);
         Self {
             senders,
             clusters,
             metrics,
+            settings,
             tasks,
             queue: Queue::new(end),
         }
@@ -200,6 +214,7 @@ impl World {
             name: "east".into(),
             incarnation: "store-1".to_owned(),
             shard_count,
+            is_temporal: false,
         };
         let inbound = ReceiverStream::new(inbound);
         let messages = self.senders.open(KEY, peer, self.queue.clone(), inbound);
@@ -252,7 +267,7 @@ impl Client {
             .unwrap()
         {
             Attributes::Messages(m) => {
-                assert_eq!(m.priority, 0);
+                assert!(m.replication_tasks.iter().all(|t| t.priority == m.priority));
                 let ids = m
                     .replication_tasks
                     .iter()
@@ -424,4 +439,73 @@ async fn an_open_stream_ends_when_replication_is_disabled() {
     world.clusters.upsert(east(1, false)).await.unwrap();
     let ended = client.end().await;
     assert_eq!(ended.code(), tonic::Code::FailedPrecondition, "{ended}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_that_does_not_read_keeps_no_workflow_locked() {
+    let world = World::new(1).await;
+    (1..200).for_each(|id| world.queue.push(id, "slow"));
+    let _client = world.open(1);
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert!(world.queue.workflow.try_lock().is_ok());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_paused_lane_holds_its_own_tasks_and_the_mark_that_is_kept() {
+    let world = World::new(5).await;
+    world
+        .settings
+        .publish(Settings::of([(TIERED.name(), true)]).published());
+    let mut client = world.open(1);
+    assert_eq!(
+        [client.next().await, client.next().await],
+        [(vec![], 5), (vec![], 5)]
+    );
+    let lane = |inclusive_low_watermark, flow_control_command| {
+        Some(ReplicationState {
+            inclusive_low_watermark,
+            flow_control_command,
+            ..Default::default()
+        })
+    };
+    let lanes = |high, command| SyncReplicationState {
+        inclusive_low_watermark: high,
+        high_priority_state: lane(high, Resume.into()),
+        low_priority_state: lane(5, command),
+        ..Default::default()
+    };
+    client.ack(lanes(5, Pause.into())).await;
+    tokio::time::sleep(Duration::from_millis(1)).await;
+    world.queue.push(5, "closed");
+    world.queue.push(6, "urgent");
+    assert_eq!(client.next().await, (vec![6], 7));
+    assert!(
+        tokio::time::timeout(Duration::from_secs(5), client.next())
+            .await
+            .is_err()
+    );
+    client.ack(lanes(7, Resume.into())).await;
+    assert_eq!(client.next().await, (vec![5], 6));
+    assert_eq!(world.queue.acked(), Some(5.into()));
+    client.ack_below(5).await;
+    assert_eq!(client.end().await.code(), tonic::Code::InvalidArgument);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stream_that_stands_still_is_ended_when_tasks_wait() {
+    let world = World::new(5).await;
+    world
+        .settings
+        .publish(Settings::of([(STUCK_AFTER.name(), "3s")]).published());
+    let mut client = world.open(1);
+    client.next().await;
+    for second in 0..8 {
+        if second == 5 {
+            world.queue.push(5, "a");
+        }
+        client.ack_below(5).await;
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+    assert_eq!(client.next().await, (vec![5], 6));
+    assert!(client.end().await.message().contains("has stood at task 5"));
 }

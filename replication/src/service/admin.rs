@@ -22,7 +22,6 @@ use crate::{
     apply::{rebuild, status},
     dlq::CATEGORY,
     route::{End, StreamKey},
-    sender::ShardSource,
 };
 
 #[tonic::async_trait]
@@ -34,11 +33,7 @@ impl AdminService for ReplicationHost {
         let key = StreamKey::from_headers(request.metadata())?;
         let peer = self.peer(&key, request.metadata()).await?;
         let shard = self.shard(key.server.shard.get()).await?;
-        let (registry, own) = (
-            self.deps.registry.clone(),
-            self.deps.clusters.current_name(),
-        );
-        let source = Arc::new(ShardSource::new(shard, registry, own, self.aside.clone()));
+        let source = Arc::new(self.source(shard));
         Ok(Response::new(self.senders.open(
             key,
             peer,
@@ -67,12 +62,19 @@ impl AdminService for ReplicationHost {
 
     async fn sync_workflow_state(
         &self,
-        _: Request<SyncWorkflowStateRequest>,
+        request: Request<SyncWorkflowStateRequest>,
     ) -> Result<Response<SyncWorkflowStateResponse>, Status> {
-        // Without details: a peer then asks for the equivalent tasks instead.
-        Err(statuses::failed_precondition(
-            "state based replication is not enabled",
-        ))
+        self.state_since(request.into_inner())
+            .await
+            .map(Response::new)
+    }
+
+    async fn import_workflow_execution(
+        &self,
+        request: Request<ImportWorkflowExecutionRequest>,
+    ) -> Result<Response<ImportWorkflowExecutionResponse>, Status> {
+        let token = self.import(request.into_inner()).await?;
+        Ok(Response::new(ImportWorkflowExecutionResponse { token }))
     }
 
     async fn add_tasks(

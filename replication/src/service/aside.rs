@@ -9,7 +9,7 @@ use proto_messages::temporal::server::api::persistence::v1::ReplicationTaskInfo;
 use tonic::{Code, Status};
 
 use super::{ReplicationHost, runs};
-use crate::{metrics::Sending, sender::ShardSource};
+use crate::metrics::Sending;
 
 /// How often rows are tried again.
 const AGAIN_EVERY: Duration = Duration::from_secs(30);
@@ -64,11 +64,7 @@ impl ReplicationHost {
         let Some(row) = runs::row_of(id, raw) else {
             return Ok(false);
         };
-        let (registry, own) = (
-            self.deps.registry.clone(),
-            self.deps.clusters.current_name(),
-        );
-        let source = ShardSource::new(shard.clone(), registry, own, self.aside.clone());
+        let source = self.source(shard.clone());
         if !source.can_send(&row, cluster.as_str()).await {
             return Ok(false);
         }

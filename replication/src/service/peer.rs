@@ -83,6 +83,7 @@ impl ReplicationHost {
             name: client.name.clone(),
             incarnation,
             shard_count: theirs,
+            is_temporal: store_id.is_none(),
         })
     }
 

@@ -1,25 +1,28 @@
 //! Single runs, for tools and peers: look at one, send one again, make its tasks again, put tasks into a
 //! shard's queue.
 
-use cluster_core::{MutableState, Task, TaskKind};
+use cluster_core::{MutableState, NoSnapshot, Task, TaskKind};
 use cluster_shard::{DlqEntry, QueuedTask, ShardError, TaskDlq, Txn};
 use proto_ids::{RunId, RunKey, TaskId};
 use proto_messages::temporal::server::api::{
     adminservice::v1::{
         AddTasksRequest, DescribeMutableStateRequest, DescribeMutableStateResponse,
         GenerateLastHistoryReplicationTasksRequest, GenerateLastHistoryReplicationTasksResponse,
-        ReapplyEventsRequest, RefreshWorkflowTasksRequest,
+        ReapplyEventsRequest, RefreshWorkflowTasksRequest, SyncWorkflowStateRequest,
+        SyncWorkflowStateResponse,
     },
     enums::v1::TaskType,
     persistence::v1::ReplicationTaskInfo,
 };
 use proto_messages::{Wire, time};
+use replication_ndc::branch;
 use tonic::Status;
 
 use super::{ReplicationHost, run_key};
 use crate::{
     apply::status,
     dlq::CATEGORY,
+    sender::{BY_STATE, by_state::Snapshot},
     wire::{self, state},
 };
 
@@ -54,6 +57,62 @@ impl ReplicationHost {
             cache_mutable_state: Some(found.clone()),
             database_mutable_state: Some(found),
         })
+    }
+
+    /// What a peer lacks of a run's state.
+    pub(super) async fn state_since(
+        &self,
+        request: SyncWorkflowStateRequest,
+    ) -> Result<SyncWorkflowStateResponse, Status> {
+        let key = run_key(&request.namespace_id, request.execution.as_ref())?;
+        // Without details: a peer then asks for the equivalent tasks instead.
+        let events_only =
+            || cluster_rpc::status::failed_precondition("state based replication is not enabled");
+        let namespace = self.deps.registry.by_id(&key.namespace_id);
+        if !namespace.is_some_and(|n| {
+            self.deps
+                .settings
+                .get_for_namespace(&BY_STATE, n.name.as_str())
+        }) {
+            return Err(events_only());
+        }
+        if uuid::Uuid::parse_str(key.run_id.as_str()).is_err() {
+            return Err(Status::invalid_argument("Invalid RunId."));
+        }
+        let shard = self.shard_of(&key).await?;
+        let run = match shard
+            .read_stored(&key, Snapshot::of)
+            .await
+            .map_err(status::read)?
+        {
+            Ok(run) => run,
+            Err(NoSnapshot::EventsOnly) => return Err(events_only()),
+            Err(NoSnapshot::Buffered) => {
+                return Err(cluster_rpc::status::workflow_not_ready(
+                    "workflow has buffered events",
+                ));
+            }
+        };
+        let theirs = request.version_histories.unwrap_or_default().histories;
+        let shared = theirs.iter().filter_map(|theirs| {
+            let items = wire::items_from_wire(&theirs.items);
+            branch::check(&items).ok()?;
+            branch::lowest_common_ancestor(&items, &run.history.items)
+        });
+        let from = shared
+            .map(|last| last.event_id.next())
+            .max()
+            .unwrap_or(run.next_event_id());
+        match run
+            .artifact(&shard, request.versioned_transition, from)
+            .await
+        {
+            Ok(None) => Err(Status::unavailable("the run is being deleted")),
+            Ok(versioned_transition_artifact) => Ok(SyncWorkflowStateResponse {
+                versioned_transition_artifact,
+            }),
+            Err(error) => Err(Status::unavailable(error.to_string())),
+        }
     }
 
     pub(super) async fn send_again(

@@ -1,29 +1,24 @@
-//! A task as it arrives, taken apart and checked. State-based tasks of a Temporal Server peer are read for
-//! the events and activities they carry: events alone bring a run to the same place, and what an event does
-//! not tell (attempts, heartbeats) is in the activities.
+//! A task as it arrives, taken apart and checked.
 
 use cluster_core::{EventBatch, NonHistoryState, VersionItem};
 use proto_ids::{EventId, RunId, RunKey, TaskId};
-use proto_messages::meridian::replication::v1::{ActivityChanges, RunState};
-use proto_messages::temporal::api::{
-    activity::v1::ActivityOptions, common::v1::RetryPolicy, taskqueue::v1::TaskQueue,
-};
+use proto_messages::meridian::replication::v1::RunState;
 use proto_messages::temporal::server::api::{
     enums::v1::ReplicationTaskType,
     history::v1::VersionHistories,
-    persistence::v1::{
-        ActivityInfo, WorkflowExecutionInfo, WorkflowExecutionState, WorkflowMutableState,
-    },
     replication::v1::{
         HistoryTaskAttributes, NewRunInfo, ReplicationTask, SyncActivityTaskAttributes,
-        SyncVersionedTransitionTaskAttributes, replication_task::Attributes,
-        versioned_transition_artifact::StateAttributes,
+        replication_task::Attributes,
     },
 };
 
 use super::{
     Malformed, batch_from_blob, batches_from_blobs, items_from_wire, non_history_from_wire,
 };
+
+mod state;
+
+pub use state::IncomingState;
 
 /// A replication task from another cluster.
 #[derive(Clone, Debug)]
@@ -40,23 +35,11 @@ pub struct IncomingTask {
 #[derive(Clone, Debug)]
 pub enum Kind {
     /// Apply events.
-    History(IncomingHistory),
+    History(Box<IncomingHistory>),
     /// Take over an activity's in-flight state.
     Activity(Box<SyncActivityTaskAttributes>),
-    /// Have at least these events of this branch; no events came along.
-    Reach {
-        /// The branch at its source.
-        items: Vec<VersionItem>,
-    },
-    /// Apply events, then take over the in-flight state of activities.
-    State {
-        /// The events, or how far they have to reach.
-        events: Result<IncomingHistory, Vec<VersionItem>>,
-        /// The activities.
-        activities: Vec<SyncActivityTaskAttributes>,
-    },
-    /// A closed run, whole: have its events up to the end of its current branch.
-    Closed(Box<WorkflowMutableState>),
+    /// Have the events up to a state, then take over what they do not tell.
+    State(Box<IncomingState>),
     /// Delete the run.
     Delete,
     /// Without meaning in a stream.
@@ -97,7 +80,7 @@ impl IncomingTask {
             (
                 Ok(ReplicationTaskType::HistoryV2Task),
                 Some(Attributes::HistoryTaskAttributes(a)),
-            ) => Kind::History(IncomingHistory::read(a)?),
+            ) => Kind::History(IncomingHistory::read(a)?.into()),
             (
                 Ok(ReplicationTaskType::SyncActivityTask),
                 Some(Attributes::SyncActivityTaskAttributes(a)),
@@ -105,29 +88,19 @@ impl IncomingTask {
             (
                 Ok(ReplicationTaskType::SyncWorkflowStateTask),
                 Some(Attributes::SyncWorkflowStateTaskAttributes(a)),
-            ) => {
-                let state = a.workflow_state.clone();
-                Kind::Closed(Box::new(state.ok_or_else(|| absent("workflow state"))?))
-            }
+            ) => Kind::State(state::of_closed(a)?.into()),
             (
                 Ok(ReplicationTaskType::BackfillHistoryTask),
                 Some(Attributes::BackfillHistoryTaskAttributes(a)),
-            ) => Kind::History(IncomingHistory {
-                items: items_from_wire(&a.event_version_history),
-                batches: at_least_one(batches_from_blobs(&a.event_batches)?)?,
-                new_run: new_run(a.new_run_info.as_ref())?,
-                non_history: NonHistoryState::default(),
-            }),
+            ) => Kind::State(state::of_backfill(a)?.into()),
             (
                 Ok(ReplicationTaskType::VerifyVersionedTransitionTask),
                 Some(Attributes::VerifyVersionedTransitionTaskAttributes(a)),
-            ) => Kind::Reach {
-                items: items_from_wire(&a.event_version_history),
-            },
+            ) => Kind::State(IncomingState::at(items_from_wire(&a.event_version_history)).into()),
             (
                 Ok(ReplicationTaskType::SyncVersionedTransitionTask),
                 Some(Attributes::SyncVersionedTransitionTaskAttributes(a)),
-            ) => state(a)?,
+            ) => Kind::State(state::of_transition(a)?.into()),
             (Ok(ReplicationTaskType::DeleteExecutionTask), _) => Kind::Delete,
             (
                 Ok(
@@ -136,8 +109,9 @@ impl IncomingTask {
                 ),
                 _,
             ) => Kind::Nothing,
-            // State machines of this kind do not exist here; the events of their changes come by themselves.
-            (Ok(ReplicationTaskType::SyncHsmTask), _) => Kind::Nothing,
+            (Ok(ReplicationTaskType::SyncHsmTask), Some(Attributes::SyncHsmAttributes(a))) => {
+                Kind::State(state::of_machines(a)?.into())
+            }
             _ => Kind::Unknown(task.task_type),
         };
         Ok(Self {
@@ -214,137 +188,13 @@ fn non_history(sent_state: Option<&RunState>) -> NonHistoryState {
     sent_state.map(non_history_from_wire).unwrap_or_default()
 }
 
-/// State of the run itself in a peer's message.
-fn non_history_of(
-    info: &WorkflowExecutionInfo,
-    state: Option<&WorkflowExecutionState>,
-) -> NonHistoryState {
-    NonHistoryState {
-        create_request_id: state
-            .map(|state| state.create_request_id.clone())
-            .unwrap_or_default(),
-        cancel_request_id: info.cancel_request_id.clone(),
-        reset_run_id: RunId::new(&info.reset_run_id),
-        ..NonHistoryState::default()
-    }
-}
-
-fn state(a: &SyncVersionedTransitionTaskAttributes) -> Result<Kind, Malformed> {
-    let artifact = a
-        .versioned_transition_artifact
-        .as_ref()
-        .ok_or_else(|| absent("transition artifact"))?;
-    let (info, run, activities) = match artifact.state_attributes.as_ref() {
-        Some(StateAttributes::SyncWorkflowStateMutationAttributes(mutation)) => {
-            let state = mutation
-                .state_mutation
-                .as_ref()
-                .ok_or_else(|| absent("mutation"))?;
-            let (info, run) = (&state.execution_info, &state.execution_state);
-            (info.as_ref(), run.as_ref(), &state.updated_activity_infos)
-        }
-        Some(StateAttributes::SyncWorkflowStateSnapshotAttributes(snapshot)) => {
-            let state = snapshot.state.as_ref().ok_or_else(|| absent("snapshot"))?;
-            let (info, run) = (&state.execution_info, &state.execution_state);
-            (info.as_ref(), run.as_ref(), &state.activity_infos)
-        }
-        None => return Err(absent("state")),
-    };
-    let info = info.ok_or_else(|| absent("execution info"))?;
-    let histories = info
-        .version_histories
-        .as_ref()
-        .ok_or_else(|| absent("version histories"))?;
-    let items = current_items(histories)?;
-    let activities = activities
-        .values()
-        .map(|activity| activity_attributes(a, info, activity, histories))
-        .collect();
-    let batches = batches_from_blobs(&artifact.event_batches)?;
-    let events = if batches.is_empty() {
-        Err(items)
-    } else {
-        let new_run = new_run(artifact.new_run_info.as_ref())?;
-        Ok(IncomingHistory {
-            items,
-            batches,
-            new_run,
-            non_history: non_history_of(info, run),
-        })
-    };
-    Ok(Kind::State { events, activities })
-}
-
 /// Items of the current branch.
-pub(crate) fn current_items(histories: &VersionHistories) -> Result<Vec<VersionItem>, Malformed> {
+fn current_items(histories: &VersionHistories) -> Result<Vec<VersionItem>, Malformed> {
     usize::try_from(histories.current_version_history_index)
         .ok()
         .and_then(|current| histories.histories.get(current))
         .map(|current| items_from_wire(&current.items))
         .ok_or_else(|| absent("current version history"))
-}
-
-fn activity_attributes(
-    a: &SyncVersionedTransitionTaskAttributes,
-    info: &WorkflowExecutionInfo,
-    activity: &ActivityInfo,
-    histories: &VersionHistories,
-) -> SyncActivityTaskAttributes {
-    let current = usize::try_from(histories.current_version_history_index).unwrap_or(0);
-    SyncActivityTaskAttributes {
-        namespace_id: a.namespace_id.clone(),
-        workflow_id: a.workflow_id.clone(),
-        run_id: a.run_id.clone(),
-        version: activity.version,
-        scheduled_event_id: activity.scheduled_event_id,
-        scheduled_time: activity.scheduled_time,
-        started_event_id: activity.started_event_id,
-        started_time: activity.started_time,
-        last_heartbeat_time: activity.last_heartbeat_update_time,
-        details: activity.last_heartbeat_details.clone(),
-        attempt: activity.attempt,
-        last_failure: activity.retry_last_failure.clone(),
-        last_worker_identity: activity.retry_last_worker_identity.clone(),
-        version_history: histories.histories.get(current).cloned(),
-        base_execution_info: info.base_execution_info.clone(),
-        first_scheduled_time: activity.first_scheduled_time,
-        last_attempt_complete_time: activity.last_attempt_complete_time,
-        stamp: activity.stamp,
-        paused: activity.paused,
-        start_version: activity.start_version,
-        changes: Some(changes_of(activity)),
-        ..SyncActivityTaskAttributes::default()
-    }
-}
-
-/// What operators changed of an activity. A whole state does not tell how often.
-fn changes_of(activity: &ActivityInfo) -> ActivityChanges {
-    let policy = activity.has_retry_policy.then(|| RetryPolicy {
-        initial_interval: activity.retry_initial_interval,
-        backoff_coefficient: activity.retry_backoff_coefficient,
-        maximum_interval: activity.retry_maximum_interval,
-        maximum_attempts: activity.retry_maximum_attempts,
-        non_retryable_error_types: activity.retry_non_retryable_error_types.clone(),
-    });
-    ActivityChanges {
-        count: 0,
-        pause_info: activity.pause_info.clone(),
-        activity_reset: activity.activity_reset,
-        reset_heartbeats: activity.reset_heartbeats,
-        options: Some(ActivityOptions {
-            task_queue: Some(TaskQueue {
-                name: activity.task_queue.clone(),
-                ..TaskQueue::default()
-            }),
-            schedule_to_close_timeout: activity.schedule_to_close_timeout,
-            schedule_to_start_timeout: activity.schedule_to_start_timeout,
-            start_to_close_timeout: activity.start_to_close_timeout,
-            heartbeat_timeout: activity.heartbeat_timeout,
-            retry_policy: policy,
-            priority: activity.priority.clone(),
-            start_delay: None,
-        }),
-    }
 }
 
 /// The run a task is about, from its attributes or, where it has none, from its raw form.

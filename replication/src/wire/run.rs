@@ -72,8 +72,8 @@ fn callbacks_to_wire(settled: SettledCallbacks) -> Option<wire::SettledCallbacks
         last_failure: callback.last_failure,
     };
     (!settled.callbacks.is_empty()).then(|| wire::SettledCallbacks {
-        event_id: settled.closed_by.event_id.get(),
-        version: settled.closed_by.version.get(),
+        event_id: settled.last_event.event_id.get(),
+        version: settled.last_event.version.get(),
         callbacks: settled.callbacks.into_iter().map(callback).collect(),
     })
 }
@@ -86,7 +86,7 @@ fn callbacks_from_wire(settled: &wire::SettledCallbacks) -> SettledCallbacks {
         last_failure: callback.last_failure.clone(),
     };
     SettledCallbacks {
-        closed_by: VersionItem {
+        last_event: VersionItem {
             event_id: settled.event_id.into(),
             version: settled.version.into(),
         },

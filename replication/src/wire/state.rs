@@ -2,7 +2,12 @@
 
 use cluster_core::MutableState;
 use proto_messages::temporal::server::api::{
-    history::v1::VersionHistories, persistence::v1::WorkflowMutableState,
+    history::v1::VersionHistories,
+    persistence::v1::{VersionedTransition, WorkflowMutableState, WorkflowMutableStateMutation},
+    replication::v1::{
+        SyncWorkflowStateMutationAttributes, SyncWorkflowStateSnapshotAttributes,
+        versioned_transition_artifact::StateAttributes,
+    },
 };
 
 use super::history_to_wire;
@@ -16,4 +21,74 @@ pub fn to_wire(run: &MutableState) -> WorkflowMutableState {
         histories: run.versions.histories.iter().map(history_to_wire).collect(),
     });
     replica
+}
+
+/// What has changed of a state since a transition; all of it where that cannot be told.
+pub fn since(state: WorkflowMutableState, known: Option<VersionedTransition>) -> StateAttributes {
+    match known.filter(|known| is_known_since(&state, known)) {
+        Some(known) => StateAttributes::SyncWorkflowStateMutationAttributes(
+            SyncWorkflowStateMutationAttributes {
+                exclusive_start_versioned_transition: Some(known),
+                state_mutation: Some(mutation(state, known.transition_count)),
+            },
+        ),
+        None => StateAttributes::SyncWorkflowStateSnapshotAttributes(
+            SyncWorkflowStateSnapshotAttributes { state: Some(state) },
+        ),
+    }
+}
+
+/// Whether every change is known since a transition of the latest version. Not of callbacks, which a receiver that derived them
+/// from events has under other paths: only a snapshot removes those.
+fn is_known_since(state: &WorkflowMutableState, known: &VersionedTransition) -> bool {
+    let Some(info) = state
+        .execution_info
+        .as_ref()
+        .filter(|_| state.chasm_nodes.is_empty())
+    else {
+        return false;
+    };
+    let oldest = info
+        .sub_state_machine_tombstone_batches
+        .first()
+        .and_then(|batch| batch.versioned_transition);
+    oldest
+        .zip(info.transition_history.last())
+        .is_some_and(|(oldest, latest)| {
+            latest.namespace_failover_version == known.namespace_failover_version
+                && (oldest.transition_count..=latest.transition_count)
+                    .contains(&known.transition_count)
+        })
+}
+
+fn mutation(state: WorkflowMutableState, since: i64) -> WorkflowMutableStateMutation {
+    let is_new = |at: Option<VersionedTransition>| at.is_none_or(|at| at.transition_count > since);
+    macro_rules! changed {
+        ($items:expr) => {
+            $items
+                .into_iter()
+                .filter(|(_, item)| is_new(item.last_update_versioned_transition))
+                .collect()
+        };
+    }
+    let mut info = state.execution_info.unwrap_or_default();
+    let mut tombstones = std::mem::take(&mut info.sub_state_machine_tombstone_batches);
+    tombstones.retain(|batch| is_new(batch.versioned_transition));
+    WorkflowMutableStateMutation {
+        updated_activity_infos: changed!(state.activity_infos),
+        updated_timer_infos: changed!(state.timer_infos),
+        updated_child_execution_infos: changed!(state.child_execution_infos),
+        updated_request_cancel_infos: changed!(state.request_cancel_infos),
+        updated_signal_infos: changed!(state.signal_infos),
+        updated_update_infos: changed!(std::mem::take(&mut info.update_infos)),
+        signal_requested_ids: match is_new(info.signal_request_ids_last_update_versioned_transition)
+        {
+            true => state.signal_requested_ids,
+            false => Vec::new(),
+        },
+        sub_state_machine_tombstone_batches: tombstones,
+        execution_info: Some(info),
+        execution_state: state.execution_state,
+        ..Default::default()
+    }
 }

@@ -32,7 +32,7 @@ use proto_services::{
 };
 use replication::{
     dlq::ReplicationDlq,
-    puller::{APPLY_ATTEMPTS_MAX, PullerDeps, Pullers},
+    puller::{APPLY_ATTEMPTS_MAX, LIFETIME, PullerDeps, Pullers, RETRY_EVERY},
     remotes::Remotes,
     route::StreamKey,
 };
@@ -175,6 +175,10 @@ fn cluster(name: &str, number: i64, address: String) -> ClusterInfo {
 }
 
 async fn world() -> World {
+    world_with(Settings::of([(APPLY_ATTEMPTS_MAX.name(), 1)])).await
+}
+
+async fn world_with(settings: Settings) -> World {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let at = listener.local_addr().unwrap();
     let (sender, opened) = mpsc::channel(4);
@@ -209,7 +213,7 @@ async fn world() -> World {
         replication: replication.clone(),
         dead_letters: dlq.clone(),
         clock: SystemClock::shared(),
-        settings: Settings::of([(APPLY_ATTEMPTS_MAX.name(), 1)]),
+        settings,
         metrics: Metrics::new(),
         tasks: tasks.clone(),
     });
@@ -359,4 +363,46 @@ async fn a_task_is_given_up_only_while_others_get_through() {
     let entries = world.dlq.read("east", 0, 10).await.unwrap();
     assert!(entries[0].entry.attempts > 1);
     assert_eq!(entries[0].entry.reason, "Unavailable: the store is away");
+}
+
+#[tokio::test]
+async fn a_stream_that_has_reached_its_lifetime_acknowledges_all_that_it_applied() {
+    let mut world = world_with(Settings::of([(LIFETIME.name(), "200ms")])).await;
+    let mut stream = world.opened.recv().await.unwrap();
+    let (mut next, mut acked) = (1, 0);
+    loop {
+        stream.send(vec![task(next, "busy")], next + 1).await;
+        next += 1;
+        let Some(ack) = stream.acks.message().await.unwrap() else {
+            break;
+        };
+        let Ack::SyncReplicationState(state) = ack.attributes.unwrap();
+        acked = state.inclusive_low_watermark;
+    }
+    drop(stream);
+    world.opened.recv().await.unwrap();
+    assert_eq!(*world.applier.order.lock(), Vec::from_iter(1..acked));
+}
+
+#[tokio::test]
+async fn dead_letters_are_tried_again_unless_their_sender_had_no_right() {
+    let world = world_with(Settings::of([(RETRY_EVERY.name(), "10ms")])).await;
+    for (id, reason) in [
+        (1, "PermissionDenied: not shared"),
+        (2, "DataLoss: mended since"),
+    ] {
+        let letter = proto_messages::meridian::replication::v1::DeadLetter {
+            source_cluster: "east".into(),
+            shard_id: 1,
+            task: Some(task(id, "free")),
+            reason: reason.into(),
+            ..Default::default()
+        };
+        world.dlq.put(&letter).await.unwrap();
+    }
+    crate::world::until("one is left", || async {
+        world.dlq.read("east", 0, 10).await.unwrap().len() == 1
+    })
+    .await;
+    assert_eq!(*world.applier.order.lock(), [2]);
 }

@@ -7,22 +7,31 @@ use cluster_core::{
         close::Terminate,
     },
 };
+use cluster_runtime::Settings;
 use proto_messages::{
-    meridian::replication::v1::{GetShardHistoryDigestsRequest, HistoryDigest},
+    meridian::replication::v1::{ApplyRequest, GetShardHistoryDigestsRequest, HistoryDigest},
     temporal::api::{
         command::v1::{
-            Command, ScheduleActivityTaskCommandAttributes,
-            command::Attributes as CommandAttributes,
+            Command, RequestCancelActivityTaskCommandAttributes,
+            ScheduleActivityTaskCommandAttributes, command::Attributes as CommandAttributes,
         },
         common::v1::{ActivityType, Payloads, WorkflowExecution},
         enums::v1::{CommandType, WorkflowExecutionStatus},
         history::v1::history_event::Attributes,
         taskqueue::v1::TaskQueue,
     },
+    temporal::server::api::{
+        adminservice::v1::SyncWorkflowStateRequest,
+        enums::v1::ReplicationTaskType,
+        replication::v1::{
+            BackfillHistoryTaskAttributes, ReplicationTask, replication_task,
+            versioned_transition_artifact::StateAttributes,
+        },
+    },
 };
 
 use futures::FutureExt;
-use replication::digest::same;
+use replication::{digest::same, sender::BY_STATE, wire};
 
 use crate::world::{Cluster, NAMESPACE, World, key, outline, until};
 
@@ -253,7 +262,138 @@ async fn of_two_runs_of_one_workflow_id_one_stays() {
 
 #[tokio::test]
 async fn chains_activities_and_deletes_cross_too() {
+    chains_activities_and_deletes(World::new(1, 1).await).await;
+    chains_activities_and_deletes(by_state().await).await;
+}
+
+#[tokio::test]
+async fn what_a_backfill_names_and_does_not_bring_is_fetched() {
     let world = World::new(1, 1).await;
+    world.west.start("wf", RUN).await;
+    let first = world.west.history("wf", RUN).await;
+    world.west.signal("wf", RUN, "left out").await;
+    let items = world
+        .west
+        .read("wf", RUN, |run| {
+            wire::items_to_wire(&run.versions.current().items)
+        })
+        .await;
+    let backfill = BackfillHistoryTaskAttributes {
+        namespace_id: NAMESPACE.into(),
+        workflow_id: "wf".into(),
+        run_id: RUN.into(),
+        event_version_history: items.unwrap(),
+        event_batches: vec![wire::events_to_blob(&first)],
+        new_run_info: None,
+    };
+    let task = ReplicationTask {
+        task_type: ReplicationTaskType::BackfillHistoryTask.into(),
+        attributes: Some(replication_task::Attributes::BackfillHistoryTaskAttributes(
+            backfill,
+        )),
+        ..Default::default()
+    };
+    let request = ApplyRequest {
+        shard_id: 1,
+        source_cluster: "west".into(),
+        task: Some(task),
+        ..Default::default()
+    };
+    world.east.client.apply(request).await.unwrap();
+    assert_eq!(signals(&world.east.history("wf", RUN).await), ["left out"]);
+}
+
+async fn by_state() -> World {
+    let world = World::new(1, 1).await;
+    world
+        .west
+        .settings
+        .publish(Settings::of([(BY_STATE.name(), true)]).published());
+    world
+}
+
+#[tokio::test]
+async fn a_peer_that_asks_for_state_gets_what_it_lacks() {
+    let west = by_state().await.west;
+    let mut wanted = SyncWorkflowStateRequest {
+        namespace_id: NAMESPACE.into(),
+        execution: Some(WorkflowExecution {
+            workflow_id: "wf".into(),
+            run_id: RUN.into(),
+        }),
+        ..Default::default()
+    };
+    let ask = async |wanted: &SyncWorkflowStateRequest| {
+        let answer = west.client.sync_workflow_state(wanted.clone()).await;
+        answer.map(|answer| answer.versioned_transition_artifact.unwrap())
+    };
+    assert_eq!(
+        ask(&wanted).await.unwrap_err().code(),
+        tonic::Code::NotFound
+    );
+    west.start("wf", RUN).await;
+    west.start_task("wf", RUN, 2).await;
+    west.signal("wf", RUN, "buffered").await;
+    assert_eq!(
+        ask(&wanted).await.unwrap_err().message(),
+        "workflow has buffered events"
+    );
+    west.complete_task(
+        "wf",
+        RUN,
+        3,
+        ["ends", "stays"].map(schedule_activity).into(),
+    )
+    .await;
+    let Some(StateAttributes::SyncWorkflowStateSnapshotAttributes(whole)) =
+        ask(&wanted).await.unwrap().state_attributes
+    else {
+        panic!("no snapshot");
+    };
+    let info = whole.state.unwrap().execution_info.unwrap();
+    wanted.versioned_transition = info.transition_history.last().copied();
+    wanted.version_histories = info.version_histories;
+
+    west.start_task("wf", RUN, 8).await;
+    let cancel = Command {
+        command_type: CommandType::RequestCancelActivityTask.into(),
+        attributes: Some(
+            CommandAttributes::RequestCancelActivityTaskCommandAttributes(
+                RequestCancelActivityTaskCommandAttributes {
+                    scheduled_event_id: 5,
+                },
+            ),
+        ),
+        ..Default::default()
+    };
+    west.complete_task("wf", RUN, 9, vec![schedule_activity("new"), cancel])
+        .await;
+    let artifact = ask(&wanted).await.unwrap();
+    assert_eq!(
+        wire::batch_from_blob(&artifact.event_batches[0])
+            .unwrap()
+            .first_event_id(),
+        9.into()
+    );
+    let Some(StateAttributes::SyncWorkflowStateMutationAttributes(changed)) =
+        artifact.state_attributes
+    else {
+        panic!("no mutation");
+    };
+    let changed = changed.state_mutation.unwrap();
+    assert_eq!(
+        Vec::from_iter(changed.updated_activity_infos.into_keys()),
+        [11]
+    );
+    assert_eq!(
+        changed.sub_state_machine_tombstone_batches[0]
+            .state_machine_tombstones
+            .len(),
+        1
+    );
+}
+
+async fn chains_activities_and_deletes(world: World) {
     let pulling = world.connect().await;
     world.west.start("wf", RUN).await;
     world.west.start_task("wf", RUN, 2).await;
@@ -267,7 +407,7 @@ async fn chains_activities_and_deletes_cross_too() {
     let activity = ActivityRef::Token {
         scheduled_event_id: 5.into(),
         attempt: 1,
-        stamp: 0,
+        stamp: Some(0),
     };
     let start = StartActivity {
         scheduled_event_id: 5.into(),

@@ -77,6 +77,8 @@ pub struct Cluster {
     pub tasks_aside: TaskDlq,
     pub remotes: Remotes,
     pub faults: Arc<Faults>,
+    /// Those of its senders.
+    pub settings: Settings,
     shard_store: Arc<dyn ShardStore>,
     membership: Membership,
     tasks: Tasks,
@@ -137,6 +139,7 @@ async fn cluster(
 ) -> Cluster {
     let at = listener.local_addr().unwrap();
     let tasks = Tasks::new(own.name.to_string());
+    let settings = Settings::new();
     let mut store = memory_store().store();
     let faults = Faults::before(&mut store);
     let shard_store = store.shard.clone();
@@ -202,7 +205,7 @@ async fn cluster(
         refresher: Refresher::new(remotes.clone(), manager.clone()),
         dead_letters: dlq.clone(),
         clock: env.clock.clone(),
-        settings: Settings::new(),
+        settings: settings.clone(),
         metrics: Metrics::new(),
         tasks: tasks.clone(),
         address: at.to_string(),
@@ -247,6 +250,7 @@ async fn cluster(
         tasks_aside,
         remotes,
         faults,
+        settings,
         shard_store,
         membership,
         tasks,

@@ -76,17 +76,24 @@ impl Check<'_> {
         command: &str,
         attributes: Option<&SearchAttributes>,
     ) -> Result<(), CommandError> {
+        self.search_attributes_in("", command, attributes)
+    }
+
+    /// The same for a run in the namespace that a command names.
+    pub(crate) fn search_attributes_in(
+        &self,
+        namespace: &str,
+        command: &str,
+        attributes: Option<&SearchAttributes>,
+    ) -> Result<(), CommandError> {
         const BAD: WorkflowTaskFailedCause = WorkflowTaskFailedCause::BadSearchAttributes;
         let Some(attributes) = attributes else {
             return Ok(());
         };
         let limits = self.ctx.limits;
-        attributes::check(
-            attributes,
-            &limits.search_attribute_aliases,
-            &limits.namespace,
-        )
-        .map_err(|text| CommandError::new(BAD, text))?;
+        let (namespace, aliases) = limits.aliases_of(namespace);
+        attributes::check(attributes, aliases, namespace)
+            .map_err(|text| CommandError::new(BAD, text))?;
         let count = attributes.indexed_fields.len();
         if count > limits.search_attributes_limit {
             let most = limits.search_attributes_limit;

@@ -6,11 +6,13 @@ mod options;
 mod record;
 mod request;
 mod state;
+mod sync;
 
 use proto_messages::temporal::{
     api::enums::v1::EventType, server::api::persistence::v1::WorkflowMutableState,
 };
 
+pub(crate) use self::attach::record_updated;
 pub use self::{
     attach::Attach, options::UpdateWorkflowOptions, request::Signal, state::SignalRequestIds,
 };

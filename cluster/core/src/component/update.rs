@@ -15,7 +15,7 @@ mod state;
 use proto_messages::temporal::api::enums::v1::{EventType, WorkflowTaskFailedCause as Cause};
 pub use proto_messages::temporal::api::update::v1::Request;
 
-pub(crate) use self::reapply::{admitted_again, is_taken};
+pub(crate) use self::reapply::{admitted_again, callbacks_in, is_taken};
 pub use self::{
     in_flight::InFlightUpdates,
     stage::UpdateStage,

@@ -12,7 +12,7 @@ use proto_messages::temporal::api::history::v1::{
 use super::Decide;
 use crate::{
     Refusal, Reply,
-    component::{close, schedule, signal, update},
+    component::{callback, close, schedule, signal, update},
     decision::Decision,
     event::{Attributes, event_time},
     limits::{RESETTER, SERVER},
@@ -31,7 +31,7 @@ pub fn is_reappliable(event: &HistoryEvent) -> bool {
             a.identity != SERVER && a.identity != RESETTER
         }
         Some(Attributes::WorkflowExecutionOptionsUpdatedEventAttributes(a)) => {
-            !a.attached_request_id.is_empty()
+            !a.attached_request_id.is_empty() || !a.workflow_update_options.is_empty()
         }
         _ => update::is_taken(event),
     }
@@ -101,6 +101,7 @@ pub(crate) fn reapply_event(
     event: HistoryEvent,
 ) -> Result<bool, Refusal> {
     let update = update::admitted_again(decision.ms, &event);
+    let callbacks = update::callbacks_in(&event);
     let taken_at = event_time(&event);
     let attributes = match event.attributes {
         Some(Attributes::WorkflowExecutionSignaledEventAttributes(mut a)) => {
@@ -121,7 +122,10 @@ pub(crate) fn reapply_event(
         }
         _ => match update {
             Some(admitted) => admitted,
-            None => return Ok(false),
+            None => {
+                return callback::repeat_for_updates(decision, callbacks.as_slice())
+                    .map(|()| false);
+            }
         },
     };
     let mut again = decision.event(attributes);

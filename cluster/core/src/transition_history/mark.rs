@@ -12,7 +12,7 @@ impl MutableState {
     pub(crate) fn tracked_state(&self) -> TrackedState {
         let info = &self.execution_info;
         let is_new = info.last_completed_started_event_id == EventId::default();
-        let task = info.workflow_task.as_ref();
+        let task = self.stored_workflow_task();
         TrackedState {
             execution_state: (info.status, is_new),
             workflow_task: task.map(|t| (t.scheduled_event_id, t.started_event_id, t.attempt)),

@@ -16,6 +16,17 @@ impl TransitionHistory {
         found.map(|(version, _)| to_wire(*version, transition))
     }
 
+    /// The last transition; `None` when the state has changed since.
+    pub(crate) fn latest(&self) -> Option<VersionedTransition> {
+        let last = self.last.last().filter(|_| !self.is_broken);
+        last.map(|(version, last)| to_wire(*version, *last))
+    }
+
+    /// The transition that stands for changes without a number: later than all that came before them.
+    pub(crate) fn after_break(&self) -> Option<VersionedTransition> {
+        self.versioned(self.break_point + 1)
+    }
+
     pub(crate) fn replicate(&self, to: &mut WorkflowMutableState) {
         let history = self.last.iter();
         let history = history.map(|(version, last)| to_wire(*version, *last));

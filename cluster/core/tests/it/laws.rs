@@ -17,6 +17,7 @@ use cluster_core::{
         external_cancel::ExternalCanceled,
         external_signal::ExternalSignaled,
         signal::Signal,
+        update::UpdateStage,
         workflow_task::{FailWorkflowTask, ResetSticky, StartWorkflowTask},
     },
     request::Reapply,
@@ -38,6 +39,7 @@ use proto_messages::temporal::api::{
     history::v1::{
         HistoryEvent, WorkflowExecutionCompletedEventAttributes, history_event::Attributes,
     },
+    protocol::v1::Message,
     taskqueue::v1::{StickyExecutionAttributes, TaskQueue},
     workflowservice::v1::RespondWorkflowTaskCompletedRequest,
 };
@@ -48,6 +50,7 @@ use crate::script::{
     ACTIVITY_TIMEOUTS, Run, USER_TIMERS, activity, command, duration, failure, finish, payloads,
     schedule, start_of, start_request, timer,
 };
+use crate::updates;
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -62,6 +65,10 @@ enum Step {
         heartbeat: bool,
     },
     FailTask,
+    /// An update and a request, each by a number.
+    Update(u8, u8),
+    /// Completes the workflow task with answers to updates: the bits say which are refused, and which completed.
+    Answer(u8),
     StartActivity(usize),
     Heartbeat(usize),
     CompleteActivity(usize),
@@ -130,6 +137,8 @@ fn step() -> impl Strategy<Value = Step> {
             |(commands, sticky, inline, heartbeat)| Step::Complete { commands, sticky, inline, heartbeat }
         ),
         3 => Just(Step::FailTask),
+        5 => (0..3u8, 0..3u8).prop_map(|(update, request)| Step::Update(update, request)),
+        5 => any::<u8>().prop_map(Step::Answer),
         5 => (0..4usize).prop_map(Step::StartActivity),
         2 => (0..4usize).prop_map(Step::Heartbeat),
         4 => (0..4usize).prop_map(Step::CompleteActivity),
@@ -245,6 +254,17 @@ fn to_command(act: &Act, run: &Run) -> Command {
     }
 }
 
+fn answers(run: &Run, update: u8, bits: u8) -> Vec<Message> {
+    let id = update.to_string();
+    let end = (bits & 1 == 1).then(|| updates::complete(&id));
+    match run.ms.update_stage(&id) {
+        UpdateStage::Admitted if bits & 3 == 2 => vec![updates::reject(&id)],
+        UpdateStage::Admitted => [updates::accept(&id)].into_iter().chain(end).collect(),
+        UpdateStage::Accepted => end.into_iter().collect(),
+        _ => Vec::new(),
+    }
+}
+
 fn token(run: &Run, n: usize) -> ActivityRef {
     nth(
         run.ms
@@ -258,7 +278,7 @@ fn token(run: &Run, n: usize) -> ActivityRef {
         |(scheduled_event_id, attempt, stamp)| ActivityRef::Token {
             scheduled_event_id,
             attempt,
-            stamp,
+            stamp: Some(stamp),
         },
     )
 }
@@ -322,6 +342,19 @@ fn take(step: &Step, run: &mut Run) -> Option<Result<(), Refusal>> {
                 ..Default::default()
             }))
         }
+        Step::Update(update, request) => run.ask(updates::calling_back(
+            &update.to_string(),
+            &request.to_string(),
+        )),
+        Step::Answer(bits) => run.ask(
+            run.completion_of(RespondWorkflowTaskCompletedRequest {
+                messages: (0..3)
+                    .flat_map(|n| answers(run, n, *bits >> (2 * n)))
+                    .collect(),
+                identity,
+                ..Default::default()
+            }),
+        ),
         Step::FailTask => run.ask(FailWorkflowTask {
             scheduled_event_id: task.scheduled_event_id,
             started_event_id: task.started_event_id,

@@ -367,7 +367,7 @@ impl Run {
         ActivityRef::Token {
             scheduled_event_id: a.scheduled_event_id,
             attempt: a.attempt,
-            stamp: a.stamp,
+            stamp: Some(a.stamp),
         }
     }
 
@@ -406,7 +406,7 @@ impl Run {
         self
     }
 
-    /// What is stored of a run is the run.
+    /// What is stored of a run is the run, but for what lives in memory only.
     pub fn check_stored(&self) {
         let all = Delta {
             replaced: true,
@@ -416,7 +416,12 @@ impl Run {
         let rows = rows.map(|row| (row.kind, row.id, row.value.expect("is there")));
         let (info, start) = (self.ms.encode_execution_info(), self.ms.encode_start());
         let read = MutableState::from_records(self.ms.key.clone(), &info, &start, rows);
-        assert_eq!(read.as_ref(), Ok(&self.ms));
+        let (read, mut stored) = (read.expect("is read"), self.ms.clone());
+        stored.updates_in_flight = Default::default();
+        let mut info = (*stored.execution_info).clone();
+        info.workflow_task.take_if(|task| task.speculative);
+        stored.execution_info = info.into();
+        assert!(read == stored, "{}", difference(&read, &stored));
     }
 
     /// The laws of every decision.

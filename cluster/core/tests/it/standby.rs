@@ -86,7 +86,7 @@ fn a_heartbeat_after_the_clock_went_back_is_the_later_one() {
             activity: ActivityRef::Token {
                 scheduled_event_id: scheduled,
                 attempt: 1,
-                stamp: 0,
+                stamp: Some(0),
             },
             details: payloads(&step.to_string()),
             identity: "w".into(),
@@ -162,4 +162,18 @@ fn an_attempt_that_ran_on_the_losing_side_and_waits_on_the_winning_one_has_its_t
     let applied = ms.sync_activity(state, &run.limits).expect("it wins");
     let mut kinds = applied.tasks.iter().map(|task| &task.kind);
     assert!(kinds.any(|kind| matches!(kind, TaskKind::ActivityRetry { attempt: 2, .. })));
+}
+
+#[test]
+fn request_ids_in_a_state_count_on_its_own_branch_only() {
+    let mut run = Run::new();
+    run.signal("paid");
+    let own = run.ms.versions.current().items.to_vec();
+    let mut lost = own.clone();
+    lost[0].version = 99.into();
+    for (branch, counts) in [(lost, false), (own, true)] {
+        run.ms
+            .sync_signal_request_ids(&branch, vec!["told".into()], &run.limits);
+        assert_eq!(run.ms.signal_request_ids.contains("told"), counts);
+    }
 }

@@ -10,7 +10,7 @@ use prost::Name;
 use proto_ids::Timestamp;
 use proto_messages::temporal::api::{
     command::v1::{Command, ProtocolMessageCommandAttributes, command::Attributes as C},
-    enums::v1::{CommandType, WorkflowTaskFailedCause as Cause},
+    enums::v1::{CallbackState, CommandType, WorkflowTaskFailedCause as Cause},
     history::v1::history_event::Attributes as A,
     protocol::v1::Message,
     update::v1::{Acceptance, Input, Meta, Outcome, Rejection, Request as UpdateRequest, Response},
@@ -33,6 +33,15 @@ fn update(id: &str) -> UpdateRequest {
     }
 }
 
+/// A request for an update with one callback.
+pub fn calling_back(id: &str, request_id: &str) -> UpdateRequest {
+    UpdateRequest {
+        request_id: request_id.into(),
+        completion_callbacks: vec![Default::default()],
+        ..update(id)
+    }
+}
+
 fn message<M: prost::Message + Name>(id: &str, update_id: &str, body: &M) -> Message {
     Message {
         id: id.into(),
@@ -45,7 +54,7 @@ fn message<M: prost::Message + Name>(id: &str, update_id: &str, body: &M) -> Mes
     }
 }
 
-fn accept(id: &str) -> Message {
+pub fn accept(id: &str) -> Message {
     let body = Acceptance {
         accepted_request_message_id: format!("{id}/request"),
         accepted_request_sequencing_event_id: 5,
@@ -54,7 +63,7 @@ fn accept(id: &str) -> Message {
     message(&format!("{id}/accept"), id, &body)
 }
 
-fn complete(id: &str) -> Message {
+pub fn complete(id: &str) -> Message {
     let body = Response {
         meta: Some(Meta {
             update_id: id.into(),
@@ -65,7 +74,7 @@ fn complete(id: &str) -> Message {
     message(&format!("{id}/complete"), id, &body)
 }
 
-fn reject(id: &str) -> Message {
+pub fn reject(id: &str) -> Message {
     message(&format!("{id}/reject"), id, &Rejection::default())
 }
 
@@ -86,6 +95,14 @@ fn answering(messages: Vec<Message>) -> RespondWorkflowTaskCompletedRequest {
 }
 
 impl Run {
+    /// The requests whose callbacks are due.
+    fn due(&self) -> Vec<&str> {
+        let all = self.ms.callbacks.values();
+        all.filter(|c| c.state == CallbackState::Scheduled)
+            .map(|c| c.request_id.as_str())
+            .collect()
+    }
+
     fn answer(&mut self, messages: Vec<Message>) -> &mut Self {
         let request = self.completion_of(answering(messages));
         self.must(request)
@@ -457,7 +474,9 @@ fn a_reset_admits_the_updates_that_the_lost_part_took() {
     let mut run = idle();
     run.must(update("done")).must(update("refused")).poll();
     run.answer(vec![accept("done"), complete("done"), reject("refused")]);
-    run.must(update("open")).poll().answer(vec![accept("open")]);
+    run.must(calling_back("open", "a"))
+        .poll()
+        .answer(vec![accept("open")]);
     let (kept, later): (Vec<_>, Vec<_>) = run
         .history
         .iter()
@@ -502,6 +521,7 @@ fn a_reset_admits_the_updates_that_the_lost_part_took() {
         UpdateStage::Completed { .. }
     ));
     assert_eq!(next.ms.update_stage("open"), UpdateStage::Unknown);
+    assert_eq!(next.due(), ["a"], "it is told of the refusal");
 }
 
 #[test]
@@ -513,4 +533,57 @@ fn an_update_does_not_outlive_a_failover() {
     run.signal("s");
     assert_eq!(run.poll().carried(), [""; 0]);
     assert_eq!(run.ms.update_stage("a"), UpdateStage::Unknown);
+}
+
+#[test]
+fn each_request_attaches_its_callbacks_once_until_the_update_has_ended() {
+    let mut run = idle();
+    run.must(calling_back("u", "a"))
+        .must(calling_back("u", "a"));
+    let early = run.ask(calling_back("u", "b"));
+    assert!(
+        matches!(
+            early,
+            Err(Refusal::Limit {
+                exhausted: true,
+                ..
+            })
+        ),
+        "{early:?}"
+    );
+    run.must(calling_back("v", "c"))
+        .must(calling_back("w", "refused"))
+        .poll();
+    run.answer(vec![accept("u"), accept("v"), reject("w")]);
+    run.must(calling_back("u", "b"))
+        .must(calling_back("u", "b"))
+        .must(calling_back("u", "a"));
+    assert_eq!((run.ms.callbacks.len(), run.due().len()), (3, 0));
+    run.limits.update_callbacks_limit = 2;
+    assert!(matches!(
+        run.ask(calling_back("u", "third")),
+        Err(Refusal::Precondition(_))
+    ));
+    run.signal("go").poll().answer(vec![complete("u")]);
+    run.must(calling_back("u", "late"));
+    assert_eq!(run.due(), ["a", "b"]);
+    run.must(Terminate::default()).check_stored();
+    assert_eq!(run.due(), ["a", "b", "c"]);
+}
+
+#[test]
+fn a_worker_cannot_bring_callbacks_of_its_own() {
+    let acceptance = Acceptance {
+        accepted_request_message_id: "u/request".into(),
+        accepted_request_sequencing_event_id: 5,
+        accepted_request: Some(calling_back("u", "a")),
+    };
+    let mut run = idle();
+    run.signal("go")
+        .poll()
+        .answer(vec![message("u/accept", "u", &acceptance)]);
+    assert_eq!(
+        (run.ms.update_stage("u"), run.ms.callbacks.len()),
+        (UpdateStage::Accepted, 0)
+    );
 }

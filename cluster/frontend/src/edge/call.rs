@@ -21,6 +21,8 @@ pub(crate) struct Call {
     pub(crate) poller_id: String,
     /// The caller's headers.
     pub(crate) headers: Arc<MetadataMap>,
+    /// The caller, where calls are authorized.
+    pub(crate) caller: Option<Caller>,
 }
 
 /// A call as it came in.

@@ -150,6 +150,7 @@ impl Host {
             deadline: incoming.deadline,
             poller_id,
             headers: incoming.headers.clone(),
+            caller: incoming.caller.clone(),
         }
     }
 

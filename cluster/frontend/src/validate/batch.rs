@@ -12,6 +12,7 @@ use proto_messages::temporal::api::{
     workflow::v1::{PostResetOperation, post_reset_operation::Variant},
     workflowservice::v1::{StartBatchOperationRequest, start_batch_operation_request::Operation},
 };
+use proto_messages::temporal::server::api::adminservice::v1::StartAdminBatchOperationRequest;
 
 use super::{
     Checked, blob, execution::run_id, identifier, length, links, refuse, task_queue, workflow_id,
@@ -56,6 +57,36 @@ pub(crate) fn batch(request: &mut StartBatchOperationRequest, limits: Limits<'_>
         target(n, execution, operation, limits)?;
     }
     self::operation(operation, limits)
+}
+
+/// Checks a request of the admin service.
+pub(crate) fn admin_batch(
+    request: &StartAdminBatchOperationRequest,
+    limits: Limits<'_>,
+) -> Checked {
+    let (has_query, has_list) = (
+        !request.visibility_query.is_empty(),
+        !request.executions.is_empty(),
+    );
+    if request.operation.is_none()
+        || request.reason.is_empty()
+        || request.namespace.is_empty()
+        || !(has_query || has_list)
+    {
+        return refuse(
+            "must provide required parameters: Operation, Reason, Namespace, AND one of (Query OR Executions)",
+        );
+    }
+    identifier("JobId", &request.job_id, limits)?;
+    length("Reason", &request.reason, limits)?;
+    length("Identity", &request.identity, limits)?;
+    if has_query && has_list {
+        return refuse("batch query and executions are mutually exclusive");
+    }
+    request
+        .executions
+        .iter()
+        .try_for_each(|listed| super::execution(Some(listed), limits).map(drop))
 }
 
 fn target(n: usize, execution: &Execution, operation: &Operation, limits: Limits<'_>) -> Checked {

@@ -1,6 +1,7 @@
 //! Batch jobs: one operation on many workflows. Behind each is a run whose workflow id is the job's.
 
 use cluster_rpc::status;
+use namespaces::Namespace;
 use proto_messages::{
     attributes::SearchAttributeValue,
     batch,
@@ -23,13 +24,16 @@ use proto_messages::{
             start_batch_operation_request::Operation,
         },
     },
+    temporal::server::api::adminservice::v1::{
+        StartAdminBatchOperationRequest, StartAdminBatchOperationResponse,
+    },
 };
 use schema_store::visibility::query::{Column, Expr, Op, Query, Value};
 use tonic::Status;
 
 use super::list;
 use crate::{
-    edge::{Call, Serve},
+    edge::{Call, Serve, ServeHere},
     frontend::Host,
     limits, refusal, validate,
 };
@@ -54,33 +58,69 @@ impl Serve for StartBatchOperationRequest {
         }
         let limits = host.limits(call.namespace.name.as_str());
         validate::batch(&mut self, limits)?;
-        let aliases = &call.namespace.custom_search_attribute_aliases;
-        if let Err(fault) = list::parse(&self.visibility_query, aliases) {
-            let fault = fault.message();
-            let fault = fault.strip_prefix("invalid query: ").unwrap_or(fault);
-            return Err(status::invalid_argument(format!(
-                "invalid visibility query: {fault}"
-            )));
-        }
-        let query = jobs(true);
-        let running = host.visibility.visibility_count(&call.namespace.id, &query);
-        let running = running.await.map_err(refusal::of_store)?.total;
-        if usize::try_from(running).unwrap_or_default() >= limits.get(&limits::BATCHES) {
-            return Err(status::resource_exhausted(
-                ResourceExhaustedCause::ConcurrentLimit,
-                ResourceExhaustedScope::Namespace,
-                "Max concurrent batch operations is reached",
-            ));
-        }
-        let request = history::StartWorkflowExecutionRequest {
-            namespace_id: call.namespace_id(),
-            request: Some(start(self, host.ids.make())),
-            ..Default::default()
-        };
+        let identity = self.operation.as_ref().map_or("", identity).to_owned();
+        let request = admit(host, &call.namespace, self, identity).await?;
         let started = host.history.start_workflow_execution(call.onward(request));
         started.await?;
         Ok(StartBatchOperationResponse {})
     }
+}
+
+impl ServeHere for StartAdminBatchOperationRequest {
+    async fn serve(self, host: &Host) -> Result<StartAdminBatchOperationResponse, Status> {
+        validate::admin_batch(&self, host.limits(&self.namespace))?;
+        let namespace = host.namespace_named(&self.namespace).await?;
+        #[expect(deprecated, reason = "the admin service has the older list")]
+        let job = StartBatchOperationRequest {
+            namespace: self.namespace,
+            visibility_query: self.visibility_query,
+            job_id: self.job_id,
+            reason: self.reason,
+            executions: self.executions,
+            ..Default::default()
+        };
+        let request = admit(host, &namespace, job, self.identity).await?;
+        host.history.start_workflow_execution(request).await?;
+        Ok(StartAdminBatchOperationResponse {})
+    }
+}
+
+/// The start of a job, if its query can be read and there is room for it. Jobs of the admin service are counted apart.
+async fn admit(
+    host: &Host,
+    namespace: &Namespace,
+    job: StartBatchOperationRequest,
+    identity: String,
+) -> Result<history::StartWorkflowExecutionRequest, Status> {
+    let (division, most, kind) = match job.operation {
+        Some(_) => (batch::DIVISION, &limits::BATCHES, "batch"),
+        None => (batch::ADMIN_DIVISION, &limits::ADMIN_BATCHES, "admin batch"),
+    };
+    let aliases = &namespace.custom_search_attribute_aliases;
+    if let Err(fault) = list::parse(&job.visibility_query, aliases) {
+        let fault = fault.message();
+        let fault = fault.strip_prefix("invalid query: ").unwrap_or(fault);
+        return Err(status::invalid_argument(format!(
+            "invalid visibility query: {fault}"
+        )));
+    }
+    let query = jobs(division, true);
+    let running = host.visibility.visibility_count(&namespace.id, &query);
+    let running = running.await.map_err(refusal::of_store)?.total;
+    if usize::try_from(running).unwrap_or_default()
+        >= host.limits(namespace.name.as_str()).get(most)
+    {
+        return Err(status::resource_exhausted(
+            ResourceExhaustedCause::ConcurrentLimit,
+            ResourceExhaustedScope::Namespace,
+            format!("Max concurrent {kind} operations is reached"),
+        ));
+    }
+    Ok(history::StartWorkflowExecutionRequest {
+        namespace_id: namespace.id.to_string(),
+        request: Some(start(job, division, identity, host.ids.make())),
+        ..Default::default()
+    })
 }
 
 /// Refuses the call where the API is switched off.
@@ -94,12 +134,16 @@ fn check_enabled(host: &Host, call: &Call) -> Result<(), Status> {
 }
 
 /// The start of the run behind a job.
-fn start(request: StartBatchOperationRequest, request_id: String) -> StartWorkflowExecutionRequest {
-    let identity = request.operation.as_ref().map_or("", identity).to_owned();
+fn start(
+    request: StartBatchOperationRequest,
+    division: &str,
+    identity: String,
+    request_id: String,
+) -> StartWorkflowExecutionRequest {
     let operation = request.operation.as_ref().map(batch::type_of);
     let keyword = |text: &str| SearchAttributeValue::Keyword(text.to_owned()).to_payload();
     let attributes = [
-        ("TemporalNamespaceDivision", keyword(batch::DIVISION)),
+        ("TemporalNamespaceDivision", keyword(division)),
         ("BatcherUser", keyword(&identity)),
     ];
     StartWorkflowExecutionRequest {
@@ -147,13 +191,13 @@ fn identity(operation: &Operation) -> &str {
 }
 
 /// Batch jobs: all, or those that run.
-fn jobs(only_running: bool) -> Query {
+fn jobs(division: &str, only_running: bool) -> Query {
     let is = |column, value| Expr::Compare {
         column,
         op: Op::Eq,
         value,
     };
-    let mut filter = is(Column::DIVISION, Value::Text(batch::DIVISION.to_owned()));
+    let mut filter = is(Column::DIVISION, Value::Text(division.to_owned()));
     if only_running {
         let running = Value::Int(WorkflowExecutionStatus::Running as i64);
         let running = is(Column::ExecutionStatus, running);
@@ -219,7 +263,7 @@ impl Serve for ListBatchOperationsRequest {
     async fn serve(self, host: &Host, call: &Call) -> Result<ListBatchOperationsResponse, Status> {
         check_enabled(host, call)?;
         let (size, token) = (self.page_size, self.next_page_token);
-        let page = list::read(host, call, &jobs(false), size, token).await?;
+        let page = list::read(host, call, &jobs(batch::DIVISION, false), size, token).await?;
         Ok(ListBatchOperationsResponse {
             operation_info: page.executions.into_iter().map(info).collect(),
             next_page_token: page.next_page_token,

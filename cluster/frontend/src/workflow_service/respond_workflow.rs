@@ -2,11 +2,15 @@
 
 use proto_messages::{
     meridian::history::v1 as history,
+    temporal::api::command::v1::{Command, command::Attributes},
     temporal::api::workflowservice::v1::{
-        RespondWorkflowTaskCompletedRequest, RespondWorkflowTaskCompletedResponse,
-        RespondWorkflowTaskFailedRequest, RespondWorkflowTaskFailedResponse,
+        RequestCancelWorkflowExecutionRequest, RespondWorkflowTaskCompletedRequest,
+        RespondWorkflowTaskCompletedResponse, RespondWorkflowTaskFailedRequest,
+        RespondWorkflowTaskFailedResponse, SignalWorkflowExecutionRequest,
+        StartWorkflowExecutionRequest,
     },
 };
+use proto_services::Rpc;
 use tonic::Status;
 
 use crate::{
@@ -29,6 +33,7 @@ impl Serve for RespondWorkflowTaskCompletedRequest {
             validate::length("TaskQueue", queue.map_or("", |q| &q.name), limits)?;
         }
         validate::commands(&mut self.commands);
+        authorize_elsewhere(call, &self.commands).await?;
         for result in self.query_results.values_mut() {
             validate::failure(result.failure.as_mut());
         }
@@ -72,4 +77,27 @@ impl Serve for RespondWorkflowTaskFailedRequest {
             .await?;
         Ok(RespondWorkflowTaskFailedResponse {})
     }
+}
+
+/// A command that acts on another namespace needs the right to make the same call there.
+async fn authorize_elsewhere(call: &Call, commands: &[Command]) -> Result<(), Status> {
+    let Some(caller) = &call.caller else {
+        return Ok(());
+    };
+    for command in commands {
+        let Some(namespace) = command.other_namespace(call.namespace.name.as_str()) else {
+            continue;
+        };
+        let row = match command.attributes {
+            Some(Attributes::StartChildWorkflowExecutionCommandAttributes(_)) => {
+                StartWorkflowExecutionRequest::ROW
+            }
+            Some(Attributes::SignalExternalWorkflowExecutionCommandAttributes(_)) => {
+                SignalWorkflowExecutionRequest::ROW
+            }
+            _ => RequestCancelWorkflowExecutionRequest::ROW,
+        };
+        caller.check(row, namespace).await?;
+    }
+    Ok(())
 }

@@ -17,7 +17,7 @@ use tonic::{Code, Status};
 use crate::{
     edge::{Call, Serve},
     frontend::{Host, Ids},
-    limits::Limits,
+    limits::{Limits, UPDATE_CALLBACKS},
     validate,
 };
 
@@ -42,7 +42,7 @@ pub(super) fn check(
     let missing =
         |what: &str| status::invalid_argument(format!("Update {what} is not set on request."));
     validate::execution(request.workflow_execution.as_ref(), limits)?;
-    let update = request.request.as_ref();
+    let update = request.request.as_mut();
     let update = update.ok_or_else(|| missing("meta"))?;
     let meta = update.meta.as_ref().ok_or_else(|| missing("meta"))?;
     validate::length("UpdateId", &meta.update_id, limits)?;
@@ -55,7 +55,16 @@ pub(super) fn check(
     validate::blob(input.args.as_ref(), limits)?;
     validate::blob(input.header.as_ref(), limits)?;
     if !update.completion_callbacks.is_empty() {
-        return validate::refuse("attaching workflow callbacks is disabled for this namespace");
+        if !limits.is_on(&UPDATE_CALLBACKS) {
+            return validate::refuse("attaching workflow callbacks is disabled for this namespace");
+        }
+        if update.request_id.is_empty() {
+            return validate::refuse(
+                "invalid *update.Request: request_id is required when completion_callbacks are set",
+            );
+        }
+        validate::length("RequestId", &update.request_id, limits)?;
+        validate::callbacks(&mut update.completion_callbacks, limits)?;
     }
     validate::links(&update.links, limits)?;
     let wait = request.wait_policy.get_or_insert_default();

@@ -17,7 +17,7 @@ pub async fn delete(
 ) -> Result<Empty, Status> {
     let key = api::run_key(&request.namespace_id, request.execution.as_ref())?;
     let shard = engine.shard_of(&key).await?;
-    if request.local_copy_only {
+    if request.local_copy_only && !has_relatives_elsewhere(engine, &shard, &key).await? {
         return delete_copy(engine, &shard, key).await;
     }
     let decided = engine.update(&shard, &key, |ms, ctx| {
@@ -59,4 +59,31 @@ async fn delete_copy(engine: &Engine, shard: &Shard, key: RunKey) -> Result<Empt
         "an operator removed this cluster's copy of a run"
     );
     Ok(Empty {})
+}
+
+/// Whether a run that goes with its namespace has a parent or children that stay, and have to learn of its end.
+async fn has_relatives_elsewhere(
+    engine: &Engine,
+    shard: &Shard,
+    key: &RunKey,
+) -> Result<bool, Status> {
+    let namespace = engine.deps.registry.by_id(&key.namespace_id);
+    if !namespace.is_some_and(|namespace| namespace.is_deleted() && engine.is_active(&namespace)) {
+        return Ok(false);
+    }
+    let found = shard.read(key, |ms| {
+        let parent = ms
+            .start
+            .parent
+            .iter()
+            .map(|parent| parent.key.namespace_id.as_str());
+        let children = ms
+            .children
+            .values()
+            .map(|child| child.namespace_id.as_str());
+        parent
+            .chain(children)
+            .any(|id| !id.is_empty() && id != key.namespace_id.as_str())
+    });
+    found.await.map_err(|e| error::status(e.into(), key))
 }

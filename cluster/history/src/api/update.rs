@@ -7,5 +7,5 @@ mod wait;
 pub use self::{
     execute::{answer, update},
     poll::poll,
-    wait::{Waited, wait},
+    wait::{Waited, abandoned, wait},
 };

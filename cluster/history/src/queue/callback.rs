@@ -1,4 +1,4 @@
-//! Completion callbacks: tells the target that the run has ended, as the end of a Nexus operation, and tells the run how that
+//! Completion callbacks: tells the target that the run, or an update, has ended, as the end of a Nexus operation, and tells the run how that
 //! went. The task is done when the run knows, so a callback is repeated after a crash, and never forgotten.
 
 mod completion;
@@ -8,7 +8,10 @@ mod targets;
 
 use std::time::Duration;
 
-use cluster_core::{BranchToken, MutableState, component::callback::Invoked};
+use cluster_core::{
+    BranchToken, MutableState,
+    component::{callback::Invoked, update::UpdateStage},
+};
 use cluster_rpc::web::WebClient;
 use cluster_runtime::{Settings, network::SharedNetwork};
 use cluster_shard::{Outcome, QueuedTask, Shard};
@@ -55,6 +58,9 @@ struct Call {
     request_id: String,
     started: Timestamp,
     branch: BranchToken,
+    /// How far its update has come, if it belongs to one.
+    update: Option<UpdateStage>,
+    /// The event that tells the end, or the start of the workflow task that refused the update.
     closed_by: EventId,
     closed_by_batch: EventId,
 }
@@ -142,13 +148,25 @@ fn call(ms: &MutableState, id: &str) -> Option<Call> {
     let Some(Variant::Nexus(nexus)) = &callback.callback.variant else {
         return None;
     };
+    let update = (!callback.update_id.is_empty()).then(|| ms.update_stage(&callback.update_id));
+    let info = &ms.execution_info;
+    let last = info.last_completed_started_event_id;
+    let (closed_by, closed_by_batch) = match update {
+        Some(UpdateStage::Completed {
+            event_id,
+            batch_first_event_id,
+        }) => (event_id, batch_first_event_id),
+        _ if ms.is_running() => (last, last),
+        _ => (info.close_event_id, info.close_batch_first_event_id),
+    };
     Some(Call {
         nexus: nexus.clone(),
         request_id: callback.request_id.clone(),
         started: ms.start.start_time,
         branch: ms.versions.current().branch.clone(),
-        closed_by: ms.execution_info.close_event_id,
-        closed_by_batch: ms.execution_info.close_batch_first_event_id,
+        update,
+        closed_by,
+        closed_by_batch,
     })
 }
 

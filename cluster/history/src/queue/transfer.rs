@@ -93,7 +93,7 @@ async fn initiated(
 
 /// The name of a namespace that a run acts on; `None` when there is none with this id that it may act on.
 ///
-/// Commands stay within their namespace, but events also come from other clusters. So a run reaches only namespaces that
+/// Commands are checked for where they act, but events also come from other clusters. So a run reaches only namespaces that
 /// every cluster which could have written its history shares anyway.
 pub async fn namespace_name(
     deps: &ExecutorDeps,

@@ -2,12 +2,13 @@
 
 use std::{collections::HashMap, time::Duration};
 
+use proto_messages::meridian::history::v1::UpdateWorkflowExecutionRequest;
 use proto_messages::temporal::api::{
     common::v1::{
         Callback,
         callback::{Nexus, Variant},
     },
-    enums::v1::CallbackState as State,
+    enums::v1::{CallbackState as State, UpdateWorkflowExecutionLifecycleStage as Stage},
     workflow::v1::CallbackInfo,
     workflowservice::v1::StartWorkflowExecutionRequest,
 };
@@ -17,7 +18,10 @@ use tokio::{
     sync::{mpsc, oneshot},
 };
 
-use crate::world::*;
+use crate::{
+    updates::{accept, answering, complete, update_request},
+    world::*,
+};
 
 /// A request, and where its answer goes: a status.
 struct Asked {
@@ -194,4 +198,47 @@ async fn a_target_learns_how_a_run_was_ended_and_may_refuse_for_good() {
     };
     let refused = tokio::time::timeout(Duration::from_secs(15), refused).await;
     refused.expect("the callback failed for good");
+}
+
+#[tokio::test]
+async fn a_target_learns_the_outcome_of_an_update_or_that_its_run_ended_first() {
+    let mut target = Target::new().await;
+    let world = World::new().await;
+    world.start("u").await;
+    world.complete(&world.poll().await, vec![]).await.unwrap();
+    for (state, says) in [
+        ("succeeded", "done"),
+        ("failed", "AcceptedUpdateCompletedWorkflow"),
+    ] {
+        let mut request = update_request("u", state, Stage::Accepted);
+        let update = request.request.as_mut().unwrap();
+        (update.request_id, update.completion_callbacks) = (state.into(), vec![target.callback()]);
+        let call = UpdateWorkflowExecutionRequest {
+            namespace_id: NS.into(),
+            request: Some(request),
+        };
+        let work = async {
+            let task = world.poll().await;
+            let mut answer = answering(&task, vec![accept(&task.messages[0])]);
+            match state {
+                "succeeded" => answer.messages.push(complete(&task.messages[0])),
+                _ => answer.force_create_new_workflow_task = true,
+            }
+            world.complete_with(answer).await.unwrap();
+        };
+        tokio::join!(world.history.update_workflow_execution(call), work)
+            .0
+            .unwrap();
+        if state == "failed" {
+            world
+                .complete(&world.poll().await, complete_workflow("over"))
+                .await
+                .unwrap();
+        }
+        let asked = target.next().await;
+        assert_eq!(asked.headers["nexus-operation-state"], state);
+        assert!(asked.body.contains(says), "{}", asked.body);
+        asked.answer.send("200 OK").unwrap();
+        told(&world, "u", State::Succeeded).await;
+    }
 }

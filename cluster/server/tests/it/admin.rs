@@ -1,5 +1,6 @@
 //! What Temporal's debugging tool does to runs, shards and task queues.
 
+use proto_messages::meridian::history::v1::TaskToken;
 use proto_messages::temporal::{
     api::{
         common::v1::{Payload, Payloads, payload::ExternalPayloadDetails},
@@ -169,5 +170,100 @@ async fn a_backlog_is_read_in_pages_and_outlives_its_partition() {
             .approximate_backlog_count,
         3
     );
+    stop([west]).await;
+}
+
+#[tokio::test]
+async fn a_run_is_imported_whole_or_not_at_all_and_goes_on() {
+    let (west, east) = (start("west", |_| {}).await, start("east", |_| {}).await);
+    register(&west, "orders", &[]).await;
+    register(&east, "orders", &[]).await;
+    let task = west.first_task("a").await;
+    let failure = api::RespondWorkflowTaskFailedRequest {
+        task_token: task.task_token.clone(),
+        ..Default::default()
+    };
+    west.workflows()
+        .respond_workflow_task_failed(failure)
+        .await
+        .unwrap();
+    let export = GetWorkflowExecutionRawHistoryV2Request {
+        namespace_id: TaskToken::read(&task.task_token).unwrap().namespace_id,
+        execution: task.workflow_execution.clone(),
+        maximum_page_size: 10,
+        ..Default::default()
+    };
+    let exported = west
+        .admin()
+        .get_workflow_execution_raw_history_v2(export)
+        .await
+        .unwrap()
+        .into_inner();
+    let mut last = ImportWorkflowExecutionRequest {
+        namespace: "orders".into(),
+        execution: task.workflow_execution,
+        version_history: exported.version_history,
+        ..Default::default()
+    };
+    for batch in exported.history_batches {
+        let early = east.admin().import_workflow_execution(last.clone()).await;
+        assert_eq!(early.unwrap_err().code(), Code::InvalidArgument);
+        let page = ImportWorkflowExecutionRequest {
+            history_batches: vec![batch],
+            ..last.clone()
+        };
+        last.token = east
+            .admin()
+            .import_workflow_execution(page)
+            .await
+            .unwrap()
+            .into_inner()
+            .token;
+        assert!(east.runs().await.is_empty());
+    }
+    east.admin().import_workflow_execution(last).await.unwrap();
+    let next = east
+        .workflows()
+        .poll_workflow_task_queue(within(poll_request(), 30_000))
+        .await;
+    assert_eq!(next.unwrap().into_inner().started_event_id, 6);
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn a_job_makes_tasks_anew_whatever_room_there_is_for_those_of_users() {
+    let folder = tempfile::tempdir().unwrap();
+    let no_room = [("frontend.MaxConcurrentBatchOperationPerNamespace", "0")];
+    let west = start("west", |config| {
+        config.dynamic = settings(folder.path(), &no_room)
+    })
+    .await;
+    register(&west, "orders", &[]).await;
+    west.workflows()
+        .start_workflow_execution(start_request("a"))
+        .await
+        .unwrap();
+    west.wait_for_backlog(poll_request().task_queue, 1).await;
+    let mut job = StartAdminBatchOperationRequest {
+        namespace: "orders".into(),
+        job_id: "refresh".into(),
+        reason: "a test".into(),
+        executions: west
+            .describe("a")
+            .await
+            .workflow_execution_info
+            .unwrap()
+            .execution
+            .into_iter()
+            .collect(),
+        ..Default::default()
+    };
+    let refused = west.admin().start_admin_batch_operation(job.clone()).await;
+    assert_eq!(refused.unwrap_err().code(), Code::InvalidArgument);
+    job.operation = Some(
+        start_admin_batch_operation_request::Operation::RefreshTasksOperation(Default::default()),
+    );
+    west.admin().start_admin_batch_operation(job).await.unwrap();
+    west.wait_for_backlog(poll_request().task_queue, 2).await;
     stop([west]).await;
 }

@@ -1,5 +1,6 @@
 //! Clusters as clients, operators and peer clusters see them: real nodes on real sockets, each over a store in memory.
 
+mod across_namespaces;
 mod admin;
 mod attributes;
 mod audit;

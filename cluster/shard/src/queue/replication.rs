@@ -7,7 +7,7 @@ use cluster_shard_state::{AckRefused, QueuedTask, Reader, reader_name};
 use proto_ids::{ClusterName, NamespaceId, ShardId, TaskId};
 use tokio::{sync::watch, time::Instant};
 
-use crate::{error::ShardError, shard::Shard};
+use crate::{error::ShardError, limits, shard::Shard};
 
 /// Outbox rows read at once when a stream is behind the ring.
 const PAGE: usize = 256;
@@ -107,6 +107,24 @@ impl Shard {
         {
             drop(state);
             self.mark_dirty();
+        }
+    }
+
+    /// Gives up the tasks beyond the limit that wait for other clusters, and warns before.
+    pub(crate) fn bound_replication(&self) {
+        let (limit, today) = (limits::tail(&self.0.host.deps.settings), self.0.host.now());
+        let mut state = self.0.queues.state.lock();
+        let comes_near = state.replication.comes_near(limit, today);
+        let gone = state
+            .replication
+            .shorten(limit, today, Instant::now().into_std());
+        drop(state);
+        if gone > 0 {
+            tracing::warn!(shard = %self.id(), tasks = gone, "too many changes wait for another cluster; the oldest go, \
+                and it is compared and sent what it lacks when it returns");
+        } else if comes_near {
+            tracing::warn!(shard = %self.id(), "changes that wait for another cluster have reached half of what is kept; \
+                `meridian replication status` says for which");
         }
     }
 

@@ -8,11 +8,11 @@
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 use proto_ids::{
-    ClusterName, NamespaceId, ShardId, TaskId,
+    ClusterName, NamespaceId, ShardId, TaskId, Timestamp,
     mutant::{self, Mutant},
 };
 
@@ -61,6 +61,15 @@ pub struct Remote {
     pub shard_count: i32,
 }
 
+/// What a shard keeps for clusters that do not take it.
+#[derive(Clone, Copy, Debug)]
+pub struct TailLimit {
+    /// How many tasks.
+    pub tasks: usize,
+    /// For how long, by the wall clock.
+    pub age: Duration,
+}
+
 /// The name of a reader: its cluster, and which of its shards.
 pub fn reader_name(cluster: &str, shard: ShardId) -> String {
     format!("{cluster}/{shard}")
@@ -72,8 +81,10 @@ pub struct ReplicationQueue {
     capacity: usize,
     /// From here on the ring holds every task.
     complete_from: TaskId,
-    /// Ids that some cluster has not acknowledged.
-    open: BTreeSet<TaskId>,
+    /// Tasks that some cluster has not acknowledged, and when they were made.
+    open: BTreeMap<TaskId, Timestamp>,
+    /// Whether they were near a limit when that was asked last.
+    was_near: bool,
     /// Highest id that may have been trimmed; 0 while every row ever written is there.
     dropped: TaskId,
     readers: BTreeMap<String, Reader>,
@@ -106,7 +117,8 @@ impl ReplicationQueue {
             ring: VecDeque::new(),
             capacity,
             complete_from: first,
-            open: BTreeSet::new(),
+            open: BTreeMap::new(),
+            was_near: false,
             dropped,
             readers,
             complete: BTreeMap::new(),
@@ -125,13 +137,13 @@ impl ReplicationQueue {
     }
 
     /// Notes a task that clusters have yet to acknowledge; false if it was known.
-    pub fn open(&mut self, id: TaskId) -> bool {
-        self.open.insert(id)
+    pub fn open(&mut self, id: TaskId, made: Timestamp) -> bool {
+        self.open.insert(id, made).is_none()
     }
 
     /// Takes back [`Self::open`].
     pub fn close(&mut self, id: TaskId) -> bool {
-        self.open.remove(&id)
+        self.open.remove(&id).is_some()
     }
 
     /// Readers by name, those among them that are gone included.
@@ -160,27 +172,44 @@ impl ReplicationQueue {
             // Nobody has a copy: what is registered but not yet committed stays, nothing else.
             let mut below = acked.min().unwrap_or(committed.next());
             if mutant::is(Mutant::AbsentPeerTrimmed) {
-                let newest = self.open.iter().rev().nth(KEPT_BY_MUTANT);
+                let newest = self.open.keys().rev().nth(KEPT_BY_MUTANT);
                 below = below.max(newest.copied().unwrap_or_default());
             }
-            let kept = self.open.split_off(&below);
-            let gone = std::mem::replace(&mut self.open, kept);
-            self.dropped = self.dropped.max(gone.last().copied().unwrap_or_default());
+            self.drop_below(below);
         }
-        let first = self.open.first();
+        let first = self.open.keys().next();
         first.map_or(committed, |id| committed.min(TaskId::new(id.get() - 1)))
     }
 
-    /// Gives up the oldest tasks when more than `max` wait for clusters that do not take them. Those need a resync.
+    fn drop_below(&mut self, first: TaskId) {
+        let kept = self.open.split_off(&first);
+        let mut gone = std::mem::replace(&mut self.open, kept);
+        self.dropped = self.dropped.max(gone.pop_last().unwrap_or_default().0);
+    }
+
+    /// Whether the tasks that wait have come beyond half of a limit since this was asked last.
+    pub fn comes_near(&mut self, limit: TailLimit, today: Timestamp) -> bool {
+        let age = self.open.values().next().map(|made| today.since(*made));
+        let is_near = self.open.len() > limit.tasks / 2 || age > Some(limit.age / 2);
+        !std::mem::replace(&mut self.was_near, is_near) && is_near
+    }
+
+    /// Gives up the oldest tasks when they are beyond a limit, and wait for clusters that do not take them. Those need a resync.
     /// Returns how many tasks went.
-    pub fn shorten(&mut self, max: usize, now: Instant) -> usize {
-        let over = self.open.len().saturating_sub(max);
-        let Some(first) = self.open.iter().nth(over).filter(|_| over > 0).copied() else {
+    pub fn shorten(&mut self, limit: TailLimit, today: Timestamp, now: Instant) -> usize {
+        let too_old = self
+            .open
+            .values()
+            .take_while(|made| today.since(**made) > limit.age);
+        let over = too_old
+            .count()
+            .max(self.open.len().saturating_sub(limit.tasks));
+        let mut from_last = self.open.keys().skip(over.saturating_sub(1));
+        let Some(last) = from_last.next().filter(|_| over > 0) else {
             return 0;
         };
-        let kept = self.open.split_off(&first);
-        let gone = std::mem::replace(&mut self.open, kept);
-        self.dropped = self.dropped.max(gone.last().copied().unwrap_or_default());
+        let first = from_last.next().copied().unwrap_or(last.next());
+        self.drop_below(first);
         let lacking = self.readers.iter_mut();
         for (name, reader) in lacking.filter(|(_, reader)| reader.acked < first) {
             reader.complete_since = first;

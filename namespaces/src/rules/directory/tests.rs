@@ -227,3 +227,20 @@ fn a_cluster_is_a_stranger_to_the_namespaces_that_it_does_not_share() {
     assert_eq!(stranger(&["east"], &local).as_deref(), Some("east"));
     assert_eq!(stranger(&["west"], &local), None);
 }
+
+#[test]
+fn a_copy_of_a_known_cluster_is_refused_under_another_name() {
+    let of_store = |name, number| ClusterInfo {
+        cluster_id: "store".into(),
+        ..cluster(name, number)
+    };
+    let mut topology = topology();
+    topology
+        .clusters
+        .insert("north".into(), of_store("north", 3).into());
+    check_remote(&topology, &of_store("north", 3)).unwrap();
+    let message = check_remote(&topology, &of_store("south", 4))
+        .unwrap_err()
+        .to_string();
+    assert!(message.contains("that of cluster north"), "{message}");
+}

@@ -35,8 +35,8 @@ pub enum ActivityRef {
         scheduled_event_id: EventId,
         /// The attempt; an older one is refused.
         attempt: i32,
-        /// The stamp it was made under.
-        stamp: i32,
+        /// The stamp it was made under, which a token of Temporal Server does not tell.
+        stamp: Option<i32>,
     },
     /// By activity id.
     Id(String),
@@ -52,7 +52,7 @@ fn find<'a>(ms: &'a MutableState, activity: &ActivityRef) -> Result<&'a Activity
         } => ms
             .activities
             .get(scheduled_event_id)
-            .filter(|a| a.is_started() && a.is_attempt(*attempt, *stamp)),
+            .filter(|a| a.is_started() && a.is_attempt(*attempt, stamp.unwrap_or(a.stamp))),
         ActivityRef::Id(id) => ms.activities.values().find(|a| a.activity_id == *id),
     };
     found.ok_or(Refusal::ActivityNotFound)

@@ -39,7 +39,7 @@ impl MutableState {
         }
     }
 
-    /// The run has ended: its callbacks are due, unless another run continues it and has them.
+    /// The run has ended: its callbacks are due, unless another run continues it and has them. No update is continued.
     pub(crate) fn call_back(
         &mut self,
         event: &HistoryEvent,
@@ -57,13 +57,15 @@ impl MutableState {
             }
             _ => false,
         };
-        if is_carried {
-            return;
-        }
+
         let ended_by_reset = matches!(attributes,
             A::WorkflowExecutionTerminatedEventAttributes(a) if a.identity == RESETTER);
         let due = self.execution_info.close_time;
-        for callback in self.callbacks.0.values_mut() {
+        let is_due = |callback: &&mut CallbackInfo| {
+            callback.state == CallbackState::Standby
+                && !(is_carried && callback.update_id.is_empty())
+        };
+        for callback in self.callbacks.0.values_mut().filter(is_due) {
             callback.state = CallbackState::Scheduled;
             callback.ended_by_reset = ended_by_reset;
             callback.next_attempt = due;

@@ -14,7 +14,10 @@ impl MutableState {
 
     /// The callbacks that the run which continues this one takes over.
     pub(crate) fn callbacks_to_carry(&self) -> Vec<Callback> {
-        let all = self.callbacks.values();
+        let all = self
+            .callbacks
+            .values()
+            .filter(|callback| callback.update_id.is_empty());
         let standby = all.filter(|callback| callback.state == CallbackState::Standby);
         standby.map(|callback| callback.callback.clone()).collect()
     }

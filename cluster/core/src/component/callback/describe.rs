@@ -6,7 +6,9 @@ use proto_messages::temporal::api::{
     failure::v1::{ApplicationFailureInfo, Failure, failure::FailureInfo},
     workflow::v1::{
         self as view,
-        callback_info::{Trigger, WorkflowClosed, trigger::Variant},
+        callback_info::{
+            Trigger, UpdateWorkflowExecutionCompleted, WorkflowClosed, trigger::Variant,
+        },
     },
     workflowservice::v1::DescribeWorkflowExecutionResponse,
 };
@@ -23,7 +25,11 @@ pub(super) fn describe(
     response.callbacks = callbacks.map(|callback| told(ms, callback, now)).collect();
 }
 
-fn told(ms: &MutableState, callback: &CallbackInfo, now: Timestamp) -> view::CallbackInfo {
+pub(super) fn told(
+    ms: &MutableState,
+    callback: &CallbackInfo,
+    now: Timestamp,
+) -> view::CallbackInfo {
     let backs_off = callback.attempt > 0 && callback.next_attempt > now;
     let state = match callback.state {
         CallbackState::Scheduled if !ms.calls_back(callback) => CallbackState::Standby,
@@ -43,7 +49,14 @@ fn told(ms: &MutableState, callback: &CallbackInfo, now: Timestamp) -> view::Cal
     view::CallbackInfo {
         callback: Some(callback.callback.clone()),
         trigger: Some(Trigger {
-            variant: Some(Variant::WorkflowClosed(WorkflowClosed {})),
+            variant: Some(match callback.update_id.clone() {
+                id if id.is_empty() => Variant::WorkflowClosed(WorkflowClosed {}),
+                update_id => {
+                    Variant::UpdateWorkflowExecutionCompleted(UpdateWorkflowExecutionCompleted {
+                        update_id,
+                    })
+                }
+            }),
         }),
         registration_time: at(callback.registered),
         state: state.into(),

@@ -1,4 +1,4 @@
-//! The end of an attempt to invoke a callback. The run is closed, so this is no request as others are.
+//! The end of an attempt to invoke a callback. The run may be closed, so this is no request as others are.
 
 use std::time::Duration;
 

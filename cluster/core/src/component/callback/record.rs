@@ -16,6 +16,7 @@ fn encode(s: &CallbackInfo) -> Vec<u8> {
     let stored = stored::Callback {
         id: s.id.clone(),
         request_id: s.request_id.clone(),
+        update_id: s.update_id.clone(),
         callback: Some(s.callback.clone()),
         registered: s.registered.nanos(),
         state: s.state.into(),
@@ -33,6 +34,7 @@ fn decode(data: &[u8]) -> Result<CallbackInfo, RecordError> {
     Ok(CallbackInfo {
         id: s.id,
         request_id: s.request_id,
+        update_id: s.update_id,
         callback: s.callback.unwrap_or_default(),
         registered: Timestamp::from_nanos(s.registered),
         state: CallbackState::try_from(s.state)

@@ -9,12 +9,12 @@ use proto_messages::temporal::api::enums::v1::CallbackState;
 use super::record::item_key;
 use crate::{MutableState, item::ItemKey, version::VersionItem};
 
-/// The settled callbacks of a closed run.
+/// The settled callbacks of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SettledCallbacks {
-    /// The event that closed the run. On another branch of its history the run ended otherwise, or goes on, and they count
+    /// The run's last event. On another branch of its history the run or an update ended otherwise, or goes on, and they count
     /// for nothing.
-    pub closed_by: VersionItem,
+    pub last_event: VersionItem,
     /// They.
     pub callbacks: Vec<SettledCallback>,
 }
@@ -48,7 +48,7 @@ impl MutableState {
         match callbacks.is_empty() {
             true => SettledCallbacks::default(),
             false => SettledCallbacks {
-                closed_by: self.closing_item(),
+                last_event: self.versions.current().last().unwrap_or_default(),
                 callbacks,
             },
         }
@@ -57,11 +57,12 @@ impl MutableState {
     /// Takes over what another cluster settled. Returns what changed.
     pub(crate) fn take_settled(&mut self, settled: SettledCallbacks) -> BTreeSet<ItemKey> {
         let mut changed = BTreeSet::new();
-        if settled.closed_by != self.closing_item() {
+        if Some(settled.last_event) != self.versions.current().last() {
             return changed;
         }
         for told in settled.callbacks {
-            let known = self.callbacks.0.get_mut(&told.id);
+            let id = self.own_id(told.id);
+            let known = self.callbacks.0.get_mut(&id);
             let Some(callback) = known.filter(|c| c.state == CallbackState::Scheduled) else {
                 continue;
             };
@@ -73,15 +74,17 @@ impl MutableState {
             callback.last_attempt = told.last_attempt;
             callback.last_failure = told.last_failure;
             callback.next_attempt = Timestamp::ZERO;
-            changed.insert(item_key(&told.id));
+            changed.insert(item_key(&id));
         }
         changed
     }
 
-    fn closing_item(&self) -> VersionItem {
-        VersionItem {
-            event_id: self.execution_info.close_event_id,
-            version: self.last_version(),
+    /// The id here of a callback that another cluster names. Temporal Server names those that a run began with after its start's
+    /// request, and each of its clusters may know another one.
+    fn own_id(&self, id: String) -> String {
+        match id.rsplit_once('/') {
+            Some((_, n)) if !self.callbacks.contains_key(&id) => format!("/{n}"),
+            _ => id,
         }
     }
 }

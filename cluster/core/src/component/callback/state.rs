@@ -10,8 +10,10 @@ use crate::component::items::items;
 pub struct CallbackInfo {
     /// Its id within the run.
     pub id: String,
-    /// The request id of the start that attached it; empty for one that the run began with.
+    /// The request id of the start or update that attached it; empty for one that the run began with.
     pub request_id: String,
+    /// The update whose outcome it tells; empty when it tells the end of the run.
+    pub update_id: String,
     /// Where it leads.
     pub callback: Callback,
     /// When it was attached.

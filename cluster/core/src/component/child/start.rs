@@ -39,7 +39,7 @@ pub(super) fn check<'a>(
             "Required field WorkflowType is not set on StartChildWorkflowExecutionCommand.",
         ));
     }
-    cx.own_namespace(BAD, &a.namespace)?;
+    cx.namespace(BAD, &a.namespace)?;
     cx.length(BAD, "WorkflowId", &a.workflow_id)?;
     cx.length(BAD, "WorkflowType", workflow_type)?;
     let queue = a.task_queue.as_ref().map_or("", |q| q.name.as_str());
@@ -73,7 +73,7 @@ pub(super) fn check<'a>(
     }
     let command = "StartChildWorkflowExecutionCommandAttributes";
     cx.memo(BAD, command, a.memo.as_ref())?;
-    cx.search_attributes(command, a.search_attributes.as_ref())?;
+    cx.search_attributes_in(&a.namespace, command, a.search_attributes.as_ref())?;
     let pending = cx.ms.children.len() + cx.child.started.len();
     cx.room(
         Cause::PendingChildWorkflowsLimitExceeded,
@@ -89,6 +89,7 @@ pub(super) fn write(
     mut a: StartChildWorkflowExecutionCommandAttributes,
     cx: &mut Write<'_, '_>,
 ) -> Result<(), Refusal> {
+    let (namespace, namespace_id) = cx.namespace(&a.namespace);
     for timeout in [
         &mut a.workflow_execution_timeout,
         &mut a.workflow_run_timeout,
@@ -120,10 +121,10 @@ pub(super) fn write(
         a.workflow_task_timeout.as_ref(),
         cx.decision.ctx.limits,
     );
-    let search_attributes = cx.fields(a.search_attributes);
+    let search_attributes = cx.fields_in(&namespace, a.search_attributes);
     let attributes = StartChildWorkflowExecutionInitiatedEventAttributes {
-        namespace: cx.decision.ctx.limits.namespace.clone(),
-        namespace_id: ms.key.namespace_id.as_str().to_owned(),
+        namespace,
+        namespace_id,
         workflow_id: a.workflow_id,
         workflow_type: a.workflow_type,
         task_queue: Some(task_queue),

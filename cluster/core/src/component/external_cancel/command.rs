@@ -25,7 +25,7 @@ pub(super) fn check<'a>(
             "WorkflowId is not set on RequestCancelExternalWorkflowExecutionCommand.",
         ));
     }
-    cx.own_namespace(BAD, &a.namespace)?;
+    cx.namespace(BAD, &a.namespace)?;
     cx.length(BAD, "WorkflowId", &a.workflow_id)?;
     cx.run_id(
         BAD,
@@ -52,12 +52,13 @@ pub(super) fn write(
     a: RequestCancelExternalWorkflowExecutionCommandAttributes,
     cx: &mut Write<'_, '_>,
 ) -> Result<(), Refusal> {
+    let (namespace, namespace_id) = cx.namespace(&a.namespace);
     cx.write(
         Attributes::RequestCancelExternalWorkflowExecutionInitiatedEventAttributes(
             RequestCancelExternalWorkflowExecutionInitiatedEventAttributes {
                 workflow_task_completed_event_id: cx.completed,
-                namespace: cx.decision.ctx.limits.namespace.clone(),
-                namespace_id: cx.decision.ms.key.namespace_id.as_str().to_owned(),
+                namespace,
+                namespace_id,
                 workflow_execution: Some(WorkflowExecution {
                     workflow_id: a.workflow_id,
                     run_id: a.run_id,

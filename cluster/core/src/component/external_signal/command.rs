@@ -37,7 +37,7 @@ pub(super) fn check<'a>(
             "SignalName is not set on SignalExternalWorkflowExecutionCommand.",
         ));
     }
-    cx.own_namespace(BAD, &a.namespace)?;
+    cx.namespace(BAD, &a.namespace)?;
     cx.length(BAD, "WorkflowId", &execution.workflow_id)?;
     cx.run_id(
         BAD,
@@ -65,12 +65,13 @@ pub(super) fn write(
     a: SignalExternalWorkflowExecutionCommandAttributes,
     cx: &mut Write<'_, '_>,
 ) -> Result<(), Refusal> {
+    let (namespace, namespace_id) = cx.namespace(&a.namespace);
     cx.write(
         Attributes::SignalExternalWorkflowExecutionInitiatedEventAttributes(
             SignalExternalWorkflowExecutionInitiatedEventAttributes {
                 workflow_task_completed_event_id: cx.completed,
-                namespace: cx.decision.ctx.limits.namespace.clone(),
-                namespace_id: cx.decision.ms.key.namespace_id.as_str().to_owned(),
+                namespace,
+                namespace_id,
                 workflow_execution: a.execution,
                 signal_name: a.signal_name,
                 input: a.input,

@@ -69,6 +69,10 @@ impl MutableState {
             &a.attached_completion_callbacks,
             scope,
         );
+        for to in &a.workflow_update_options {
+            self.add_update_callbacks(event, to, scope);
+            self.call_updates_back(event, scope);
+        }
         if a.priority.is_some() && a.priority != self.start.priority {
             self.start.0.priority = a.priority.clone();
             scope.applied.delta.start = true;

@@ -92,7 +92,7 @@ pub(super) fn record_attached(decision: &mut Decision<'_>, attach: Attach) -> Re
 }
 
 /// Records the event. Workers that are older than it pass over it.
-pub(super) fn record_updated(
+pub(crate) fn record_updated(
     decision: &mut Decision<'_>,
     attributes: WorkflowExecutionOptionsUpdatedEventAttributes,
     links: Vec<Link>,

@@ -9,7 +9,10 @@ use proto_messages::temporal::api::{
 use super::attach::{Attach, record_attached, record_updated};
 use crate::{
     Refusal, Reply,
-    component::activity::{check_priority, snake_case},
+    component::{
+        activity::{check_priority, snake_case},
+        callback,
+    },
     decision::Decision,
     request::Decide,
 };
@@ -89,6 +92,7 @@ pub(crate) fn repeat(
         callbacks: a.attached_completion_callbacks.clone(),
     };
     record_attached(decision, attach)?;
+    callback::repeat_for_updates(decision, &a.workflow_update_options)?;
     let Some(priority) = &a.priority else {
         return Ok(());
     };

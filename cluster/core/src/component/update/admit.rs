@@ -2,8 +2,8 @@
 
 use prost::Message;
 
-use super::{Request, UpdateStage};
-use crate::{Refusal, Reply, decision::Decision, request::Decide};
+use super::{Request, UpdateStage, reapply::callbacks_of};
+use crate::{Refusal, Reply, component::callback, decision::Decision, request::Decide};
 
 /// From this attempt on the workflow task is not expected to carry anything.
 const ATTEMPTS_MAX: i32 = 3;
@@ -16,7 +16,7 @@ impl Decide for Request {
         let ms = &decision.ms;
         if ms.update_stage(&update_id) != UpdateStage::Unknown {
             decision.reply = Reply::Duplicate;
-            return Ok(());
+            return attach(decision, &self);
         }
         if !ms.has_worker() {
             let text = "this workflow has no worker that could take an update";
@@ -40,12 +40,37 @@ impl Decide for Request {
             });
         }
         check_room(decision, &self)?;
+        ms.check_update_callbacks(
+            &update_id,
+            self.completion_callbacks.len(),
+            decision.ctx.limits,
+        )?;
         let version = decision.version();
         decision.ms.updates_in_flight.admit(self, version);
         decision.change_in_memory();
         // One that is pending carries it: when it is started, or else the next one when it ends.
         decision.schedule_speculative_workflow_task();
         Ok(())
+    }
+}
+
+/// Attaches the callbacks of a request whose update the run knows. One that has its outcome is answered at once instead.
+fn attach(decision: &mut Decision<'_>, request: &Request) -> Result<(), Refusal> {
+    let Some(attached) = callbacks_of(request) else {
+        return Ok(());
+    };
+    let ms = &decision.ms;
+    match (
+        ms.updates_in_flight.find(&attached.update_id),
+        ms.update_stage(&attached.update_id),
+    ) {
+        (Some(first), _) if first.request.request_id == request.request_id => Ok(()),
+        (Some(_), _) => Err(Refusal::Limit {
+            exhausted: true,
+            text: "workflow update is not yet accepted, please retry".into(),
+        }),
+        (None, UpdateStage::Completed { .. }) => Ok(()),
+        (None, _) => callback::attach_to_update(decision, attached),
     }
 }
 

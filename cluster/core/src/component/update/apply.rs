@@ -3,7 +3,7 @@
 use proto_ids::EventId;
 use proto_messages::temporal::api::history::v1::HistoryEvent;
 
-use super::{UpdateInfo, record::item_key};
+use super::{UpdateInfo, callbacks_in, record::item_key};
 use crate::{
     MutableState,
     apply::{Placing, Scope},
@@ -42,6 +42,10 @@ pub(super) fn apply(
         }
         _ => {}
     }
+    if let Some(attached) = callbacks_in(event) {
+        ms.add_update_callbacks(event, &attached, scope);
+    }
+    ms.call_updates_back(event, scope);
     Ok(())
 }
 

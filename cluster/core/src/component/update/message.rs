@@ -9,7 +9,7 @@ use proto_messages::temporal::api::{
         WorkflowExecutionUpdateCompletedEventAttributes,
     },
     protocol::v1::Message,
-    update::v1::{Acceptance, Rejection, Response},
+    update::v1::{Acceptance, Rejection, Request, Response},
 };
 
 use super::{UpdateStage, in_flight::request_message_id};
@@ -222,7 +222,11 @@ fn accept(
         Some(in_flight) => Some(*in_flight.request),
         // The event that admitted it has the request already.
         None if ms.updates.contains_key(&update_id) => None,
-        None => acceptance.accepted_request,
+        // Nobody has checked where a worker's callbacks lead. A caller that waits attaches its own again.
+        None => acceptance.accepted_request.map(|request| Request {
+            completion_callbacks: Vec::new(),
+            ..request
+        }),
     };
     let attributes = WorkflowExecutionUpdateAcceptedEventAttributes {
         accepted_request_message_id: request_message_id(&update_id),

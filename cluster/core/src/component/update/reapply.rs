@@ -2,7 +2,10 @@
 
 use proto_messages::temporal::api::{
     enums::v1::UpdateAdmittedEventOrigin,
-    history::v1::{HistoryEvent, WorkflowExecutionUpdateAdmittedEventAttributes},
+    history::v1::{
+        HistoryEvent, WorkflowExecutionUpdateAdmittedEventAttributes,
+        workflow_execution_options_updated_event_attributes::WorkflowUpdateOptionsUpdate,
+    },
 };
 
 use super::Request;
@@ -17,6 +20,21 @@ fn request(event: &HistoryEvent) -> Option<&Request> {
         }
         _ => None,
     }
+}
+
+/// The callbacks that a request brings along, if any.
+pub(super) fn callbacks_of(request: &Request) -> Option<WorkflowUpdateOptionsUpdate> {
+    request.completion_callbacks.first()?;
+    Some(WorkflowUpdateOptionsUpdate {
+        update_id: request.meta.as_ref()?.update_id.clone(),
+        attached_request_id: request.request_id.clone(),
+        attached_completion_callbacks: request.completion_callbacks.clone(),
+    })
+}
+
+/// The same of an event that took an update.
+pub(crate) fn callbacks_in(event: &HistoryEvent) -> Option<WorkflowUpdateOptionsUpdate> {
+    callbacks_of(request(event)?)
 }
 
 /// Whether the event took an update.

@@ -155,6 +155,7 @@ impl MutableState {
         self.execution_info.0.close_attempted = false;
         self.execution_info.0.workflow_task_attempt = 1;
         self.execution_info.0.last_completed_started_event_id = EventId::new(a.started_event_id);
+        self.call_updates_back(event, scope);
         if let Some(sdk) = &a.sdk_metadata {
             if !sdk.sdk_name.is_empty() && sdk.sdk_name != self.execution_info.sdk_name {
                 self.execution_info.0.sdk_name = sdk.sdk_name.clone();

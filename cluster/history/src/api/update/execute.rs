@@ -49,6 +49,10 @@ pub async fn update(
         let (run, mut waiter) = admit(engine, &shard, &key, &first_run_id, &update).await?;
         match wait(engine, &shard, &run, update_id, wanted, &mut waiter).await? {
             Waited::Reached(reached) => {
+                if reached.stage == Stage::Accepted && !update.completion_callbacks.is_empty() {
+                    // If its memory was lost meanwhile, the worker's copy was accepted, which brings no callbacks.
+                    admit(engine, &shard, &run, &first_run_id, &update).await?;
+                }
                 return Ok(answer(&api_request.namespace, &run, &update, *reached));
             }
             // Its memory was lost, or the run goes on as another one, which is the current one now.

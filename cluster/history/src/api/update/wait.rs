@@ -148,7 +148,7 @@ async fn outcome(
 }
 
 /// A caller that knows its update was accepted expects an outcome, whatever became of the run.
-fn abandoned() -> Failure {
+pub fn abandoned() -> Failure {
     Failure {
         message:
             "Workflow Update failed because the Workflow completed before the Update completed."

@@ -1,10 +1,14 @@
 //! RespondWorkflowTaskCompleted: the worker's commands go through the core; queries it answered go to who
 //! waits; the next workflow task and activities may go back with the answer.
 
+use std::collections::BTreeSet;
+
+use namespaces::Namespace;
 use proto_ids::{EventId, RunKey};
 use proto_messages::{
     meridian::history::v1::RespondWorkflowTaskCompletedRequest,
     temporal::api::{
+        command::v1::Command,
         enums::v1::WorkflowTaskFailedCause,
         workflowservice::v1::{
             PollActivityTaskQueueResponse, RespondWorkflowTaskCompletedResponse,
@@ -14,7 +18,8 @@ use proto_messages::{
 use tonic::Status;
 
 use cluster_core::{
-    MessageAnswer, MutableState, Refusal, Reply, Transition,
+    DecisionContext, Limits, MessageAnswer, MutableState, OtherNamespace, Refusal, Reply,
+    Transition,
     component::workflow_task::{CompleteWorkflowTask, OversizedCompletion},
 };
 use cluster_rpc::status;
@@ -26,6 +31,7 @@ use crate::{
     completion_pages::Paged,
     engine::Engine,
     poll::{self, Extent, TaskView},
+    settings::CROSS_NAMESPACE,
     token,
 };
 
@@ -68,7 +74,16 @@ pub async fn completed(
         Paged::Whole => false,
         Paged::Oversized => true,
     };
+    let other_namespaces = other_namespaces(engine, &namespace, &core_request.request.commands)?;
     let updated = engine.update(&shard, &key, |ms, ctx| {
+        let wider = (!other_namespaces.is_empty()).then(|| Limits {
+            other_namespaces,
+            ..ctx.limits.clone()
+        });
+        let ctx = &DecisionContext {
+            limits: wider.as_ref().unwrap_or(ctx.limits),
+            ..*ctx
+        };
         token::check_started(ms, &task)?;
         let decided = match is_oversized {
             true => ms.handle(OversizedCompletion(core_request), ctx),
@@ -109,6 +124,31 @@ pub async fn completed(
         return Err(status::not_found("workflow task heartbeat timeout"));
     }
     respond(&shard, done).await
+}
+
+/// The other namespaces that commands name and may name. Two that can fail over apart would lose sight of each other.
+fn other_namespaces(
+    engine: &Engine,
+    own: &Namespace,
+    commands: &[Command],
+) -> Result<Vec<OtherNamespace>, Status> {
+    let named = commands
+        .iter()
+        .filter_map(|c| c.other_namespace(own.name.as_str()));
+    let is_allowed = |_: &&str| engine.deps.settings.get(&CROSS_NAMESPACE) && !own.is_replicated();
+    let mut found = Vec::new();
+    for name in named.filter(is_allowed).collect::<BTreeSet<_>>() {
+        let other = engine.deps.registry.by_name(&name.into());
+        let other = other.ok_or_else(|| status::namespace_not_found(name))?;
+        if !other.is_replicated() && !other.is_deleted() && engine.is_active(&other) {
+            found.push(OtherNamespace {
+                name: name.to_owned(),
+                id: other.id.to_string(),
+                search_attribute_aliases: other.custom_search_attribute_aliases.clone(),
+            });
+        }
+    }
+    Ok(found)
 }
 
 async fn respond(

@@ -2,6 +2,7 @@
 //! content that Temporal Server sends. Why a run was terminated is nobody's business outside.
 
 use bytes::Bytes;
+use cluster_core::component::update::UpdateStage;
 use cluster_rpc::web::WebError;
 use http::{HeaderName, HeaderValue, Request, header};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -15,11 +16,13 @@ use proto_messages::{
             failure::FailureInfo,
         },
         history::v1::{HistoryEvent, history_event::Attributes as A},
+        update::v1::outcome::Value,
     },
     time,
 };
 
 use super::{Call, failure};
+use crate::api::update::abandoned;
 
 /// What stands for itself in an address.
 const PLAIN: &AsciiSet = &NON_ALPHANUMERIC
@@ -51,7 +54,10 @@ pub(super) fn request(
     closed: HistoryEvent,
 ) -> Result<Request<Bytes>, WebError> {
     let closed_at = closed.event_time.as_ref().map(time::from_proto);
-    let end = end_of(closed).ok_or("the run did not end")?;
+    let end = match &call.update {
+        Some(stage) => end_of_update(stage, closed),
+        None => end_of(closed).ok_or("the run did not end")?,
+    };
     let mut request = Request::post(&call.nexus.url).body(end.body)?;
     let headers = request.headers_mut();
     headers.insert("nexus-operation-state", HeaderValue::from_static(end.state));
@@ -75,7 +81,7 @@ pub(super) fn request(
             "nexus-operation-close-time",
             instant(closed_at.unwrap_or_default()).to_string(),
         ),
-        ("nexus-link", link(run, namespace, &call.request_id)),
+        ("nexus-link", link(run, namespace, call)),
     ];
     for (name, value) in defaults {
         if !headers.contains_key(name) {
@@ -90,14 +96,18 @@ fn instant(at: Timestamp) -> jiff::Timestamp {
 }
 
 /// Where history tells of the operation's beginning: the run's first event, or the event with the request id.
-fn link(run: &RunKey, namespace: &str, request_id: &str) -> String {
+fn link(run: &RunKey, namespace: &str, call: &Call) -> String {
+    let event = match call.update {
+        Some(_) => "UpdateAccepted",
+        None => "OptionsUpdated",
+    };
     let plain = |text| utf8_percent_encode(text, PLAIN);
-    let reference = match request_id {
+    let reference = match call.request_id.as_str() {
         "" => {
             "eventID=1&eventType=WorkflowExecutionStarted&referenceType=EventReference".to_owned()
         }
         id => format!(
-            "eventType=WorkflowExecutionOptionsUpdated&referenceType=RequestIdReference&requestID={}",
+            "eventType=WorkflowExecution{event}&referenceType=RequestIdReference&requestID={}",
             plain(id)
         ),
     };
@@ -140,13 +150,34 @@ fn end_of(closed: HistoryEvent) -> Option<End> {
         }
         _ => return None,
     };
-    Some(End {
+    Some(failed(state, failure.unwrap_or_default()))
+}
+
+fn end_of_update(stage: &UpdateStage, event: HistoryEvent) -> End {
+    let failure = match (event.attributes, stage) {
+        (Some(A::WorkflowExecutionUpdateCompletedEventAttributes(a)), _) => {
+            match a.outcome.and_then(|outcome| outcome.value) {
+                Some(Value::Failure(failure)) => failure,
+                Some(Value::Success(result)) => return succeeded(Some(result)),
+                None => return succeeded(None),
+            }
+        }
+        (_, UpdateStage::Abandoned | UpdateStage::Closed { .. }) => abandoned(),
+        // No event tells why.
+        _ => Failure {
+            message: "Workflow Update was rejected.".to_owned(),
+            ..Default::default()
+        },
+    };
+    failed("failed", failure)
+}
+
+fn failed(state: &'static str, failure: Failure) -> End {
+    End {
         state,
         content_type: Some("application/json".to_owned()),
-        body: failure::to_nexus(failure.unwrap_or_default())
-            .to_string()
-            .into(),
-    })
+        body: failure::to_nexus(failure).to_string().into(),
+    }
 }
 
 /// An operation has one result: the first payload, as content of its own type where there is one.

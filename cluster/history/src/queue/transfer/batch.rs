@@ -83,7 +83,8 @@ struct Job<'a> {
     task: &'a QueuedTask,
     namespace: &'a Namespace,
     step: &'a BatchStep,
-    operation: &'a Operation,
+    /// None for a job of the admin service, which makes tasks anew.
+    operation: Option<&'a Operation>,
 }
 
 /// Executes the task.
@@ -102,16 +103,13 @@ pub async fn act(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask, id: Even
         Ok(None) => return Outcome::Done,
         Err(_) => return Outcome::Retry(LATER),
     };
-    let Some(operation) = &step.request.operation else {
-        return Outcome::PermanentFailure("a batch job without an operation".to_owned());
-    };
     let job = Job {
         deps,
         shard,
         task,
         namespace: &namespace,
         step: &step,
-        operation,
+        operation: step.request.operation.as_ref(),
     };
     let stepped = match job.step().await {
         Ok(stepped) => stepped,
@@ -224,10 +222,13 @@ impl Job<'_> {
         let mut query = parse(&self.step.request.visibility_query)?;
         let mut conditions = Vec::new();
         let means_all = [Type::DeleteWorkflow, Type::ResetWorkflow];
-        if !means_all.contains(&batch::type_of(self.operation)) {
+        if self
+            .operation
+            .is_some_and(|of| !means_all.contains(&batch::type_of(of)))
+        {
             conditions.push(OPEN.to_owned());
         }
-        if let Operation::UnpauseActivitiesOperation(unpause) = self.operation
+        if let Some(Operation::UnpauseActivitiesOperation(unpause)) = self.operation
             && let Some(Activity::Type(name)) = &unpause.activity
         {
             let name = name.replace('\'', "''");

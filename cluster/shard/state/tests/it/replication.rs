@@ -1,7 +1,7 @@
 use std::time::{Duration, Instant};
 
-use cluster_shard_state::{AckRefused, Reader, Remote, ReplicationQueue, reader_name};
-use proto_ids::{ShardId, TaskId};
+use cluster_shard_state::{AckRefused, Reader, Remote, ReplicationQueue, TailLimit, reader_name};
+use proto_ids::{ShardId, TaskId, Timestamp};
 
 use crate::check;
 
@@ -28,7 +28,7 @@ fn rows_stay_until_every_store_has_them() {
             "commit" => {
                 for id in command.words() {
                     let id = TaskId::new(id.parse().unwrap());
-                    queue.open(id);
+                    queue.open(id, Timestamp::ZERO);
                     end = id.next();
                 }
                 String::new()
@@ -53,8 +53,11 @@ fn rows_stay_until_every_store_has_them() {
                 }
             }
             "shorten" => {
-                let max = command.number("to").unwrap();
-                let gone = queue.shorten(max, at(command.number("at").unwrap()));
+                let limit = TailLimit {
+                    tasks: command.number("to").unwrap(),
+                    age: Duration::MAX,
+                };
+                let gone = queue.shorten(limit, Timestamp::ZERO, at(command.number("at").unwrap()));
                 format!("{gone} tasks go")
             }
             "level" => {
@@ -79,4 +82,26 @@ fn rows_stay_until_every_store_has_them() {
             _ => command.unknown(),
         }
     });
+}
+
+#[test]
+fn tasks_go_by_their_age_after_one_warning() {
+    let (at, now) = (Timestamp::from_millis, Instant::now());
+    let mut queue = ReplicationQueue::new(1.into(), 0.into(), Default::default(), 8);
+    queue.enter("east/1", "store", now);
+    queue.open(1.into(), at(0));
+    queue.open(2.into(), at(30));
+    let limit = TailLimit {
+        tasks: 10,
+        age: Duration::from_millis(100),
+    };
+    assert_eq!(
+        [50, 51, 52].map(|ms| queue.comes_near(limit, at(ms))),
+        [false, true, false]
+    );
+    assert_eq!(
+        [100, 101, 131].map(|ms| queue.shorten(limit, at(ms), now)),
+        [0, 1, 1]
+    );
+    assert!(queue.readers()["east/1"].needs_resync);
 }

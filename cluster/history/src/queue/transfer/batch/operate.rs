@@ -2,7 +2,7 @@
 
 use proto_messages::{
     meridian::history::v1::{
-        DeleteWorkflowExecutionRequest, OperateActivitiesRequest,
+        DeleteWorkflowExecutionRequest, OperateActivitiesRequest, RebuildTasksRequest,
         RequestCancelWorkflowExecutionRequest, SignalWorkflowExecutionRequest,
         TerminateWorkflowExecutionRequest, UpdateWorkflowExecutionOptionsRequest,
         operate_activities_request::Operation as OnActivities,
@@ -40,7 +40,14 @@ impl Job<'_> {
         let namespace = self.namespace.name.to_string();
         let reason = self.step.request.reason.clone();
         let workflow_execution = Some(execution.clone());
-        match self.operation.clone() {
+        let Some(operation) = self.operation else {
+            let call = RebuildTasksRequest {
+                namespace_id,
+                execution: workflow_execution,
+            };
+            return history.rebuild_tasks(call).await.map(|_| Ended::Complete);
+        };
+        match operation.clone() {
             Operation::TerminationOperation(operation) => {
                 let request = public::TerminateWorkflowExecutionRequest {
                     namespace,

@@ -1,0 +1,226 @@
+//! One connection of a stream. One task owns all of it: it reads messages as long as there is room, keeps as many tasks being
+//! applied as is allowed, those of high priority first, and acknowledges on time whatever applying does.
+
+use std::time::Duration;
+
+use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
+use proto_ids::{
+    TaskId,
+    mutant::{self, Mutant},
+};
+use proto_messages::{
+    meridian::replication::v1::{EncodedReplicationMessages, EncodedReplicationResponse},
+    temporal::server::api::{
+        adminservice::v1::{
+            StreamWorkflowReplicationMessagesRequest,
+            stream_workflow_replication_messages_request::Attributes as Ack,
+        },
+        replication::v1::SyncReplicationState,
+    },
+};
+use tokio::{
+    sync::mpsc,
+    time::{Instant, MissedTickBehavior},
+};
+
+use super::{
+    APPLY_AT_ONCE, LIFETIME, Lanes, OUTSTANDING_MAX,
+    lanes::Lane,
+    received,
+    stream::{Done, Ended, PullStream, Waiting, WorkflowKey},
+};
+use crate::{keyed_queue::KeyedQueue, sender, watermark::Reception, wire};
+
+/// How long a connection that is given up waits for its tasks, and then for the sender's end.
+const DRAINS_WITHIN: Duration = Duration::from_secs(3);
+/// Progress is acknowledged at once, but not more often than this.
+const PROMPT_ACK_EVERY: Duration = Duration::from_millis(20);
+/// Periods between two acknowledgements while no task waits. Senders wait for ten, and hundreds of streams are idle.
+const IDLE_ACK_PERIODS: u32 = 4;
+/// Idle messages of the sender that may be missed before the stream counts as dead.
+const MISSED_MESSAGES_MAX: u32 = 3;
+
+/// One connection's state.
+pub(super) struct Connection<'a> {
+    stream: &'a PullStream,
+    lanes: Lanes,
+    keyed_queue: KeyedQueue<WorkflowKey, Waiting>,
+    applying: FuturesUnordered<BoxFuture<'a, Done>>,
+    acks: mpsc::Sender<StreamWorkflowReplicationMessagesRequest>,
+    acked: Option<SyncReplicationState>,
+    acked_at: Instant,
+}
+
+impl<'a> Connection<'a> {
+    pub fn new(
+        stream: &'a PullStream,
+        acks: mpsc::Sender<StreamWorkflowReplicationMessagesRequest>,
+    ) -> Self {
+        Self {
+            stream,
+            lanes: Lanes::default(),
+            keyed_queue: KeyedQueue::default(),
+            applying: FuturesUnordered::new(),
+            acks,
+            acked: None,
+            acked_at: Instant::now(),
+        }
+    }
+
+    pub async fn work(
+        mut self,
+        mut messages: tonic::Streaming<EncodedReplicationResponse>,
+    ) -> Result<std::convert::Infallible, Ended> {
+        let settings = &self.stream.deps.settings;
+        let mut tick = tokio::time::interval(settings.get(&sender::ACK_EVERY));
+        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let opened = Instant::now();
+        let mut heard = opened;
+        loop {
+            let lifetime = settings.get(&LIFETIME);
+            if !lifetime.is_zero() && opened.elapsed() >= lifetime {
+                return Err(Box::pin(self.recycle(messages)).await);
+            }
+            let has_room = self.lanes.has_room(settings.get(&OUTSTANDING_MAX));
+            let silence = settings.get(&sender::IDLE_MESSAGE_EVERY) * MISSED_MESSAGES_MAX;
+            let prompt = self.prompt_ack_at();
+            // Acknowledgements first: messages that keep coming do not hold them up.
+            tokio::select! {
+                biased;
+                _ = tick.tick() => {
+                    self.ack()?;
+                    if self.keyed_queue.is_empty() {
+                        tick.reset_after(tick.period() * IDLE_ACK_PERIODS);
+                    }
+                }
+                () = sleep_until(prompt) => self.ack()?,
+                Some(done) = self.applying.next() => self.finish(done),
+                message = messages.message(), if has_room => {
+                    heard = Instant::now();
+                    if let Some(message) = message?.ok_or(Ended::Closed)?.messages {
+                        self.receive(message)?;
+                    }
+                }
+                () = tokio::time::sleep_until(heard + silence), if has_room => {
+                    return Err(Ended::Silent);
+                }
+            }
+            if !has_room {
+                // Not reading is our own doing; the sender's silence begins when we read again.
+                heard = Instant::now();
+            }
+            self.start_ready();
+            self.show();
+        }
+    }
+
+    /// Ends so that the next connection begins with the first task that was not applied: the sender ends its side when it has read the
+    /// last acknowledgement.
+    async fn recycle(
+        mut self,
+        mut messages: tonic::Streaming<EncodedReplicationResponse>,
+    ) -> Ended {
+        let until = Instant::now() + DRAINS_WITHIN;
+        while let Ok(Some(done)) = tokio::time::timeout_at(until, self.applying.next()).await {
+            self.finish(done);
+            self.start_ready();
+        }
+        if let Err(ended) = self.ack() {
+            return ended;
+        }
+        drop(self);
+        let until = Instant::now() + DRAINS_WITHIN;
+        while let Ok(Ok(Some(_))) = tokio::time::timeout_at(until, messages.message()).await {}
+        Ended::Recycled
+    }
+
+    fn receive(&mut self, message: EncodedReplicationMessages) -> Result<(), Ended> {
+        let (message, undecoded) = received::decode(message)?;
+        let (lane, incoming) = self.lanes.arrive(&message)?;
+        if incoming == Reception::Repeated {
+            return Ok(());
+        }
+        let tasks = message.replication_tasks.into_iter().zip(undecoded);
+        for (task, undecoded) in tasks {
+            if mutant::is(Mutant::AckBeforeDurable) {
+                self.lanes.finish(lane, TaskId::new(task.source_task_id));
+            }
+            let run = wire::run_key(&task);
+            let waiting = Waiting {
+                lane,
+                task,
+                undecoded,
+            };
+            let key = (run.namespace_id, run.workflow_id);
+            self.keyed_queue.push(key, waiting);
+        }
+        Ok(())
+    }
+
+    fn start_ready(&mut self) {
+        let at_once = self.stream.deps.settings.get(&APPLY_AT_ONCE).max(1);
+        while self.applying.len() < at_once {
+            let urgent = self
+                .keyed_queue
+                .take_if(|waiting| waiting.lane == Lane::First);
+            // Half of the places are kept for tasks of high priority.
+            let has_spare = 2 * self.applying.len() < at_once;
+            let Some((key, waiting)) =
+                urgent.or_else(|| has_spare.then(|| self.keyed_queue.take())?)
+            else {
+                break;
+            };
+            self.applying
+                .push(Box::pin(self.stream.process(key, waiting)));
+        }
+    }
+
+    fn finish(&mut self, done: Done) {
+        self.keyed_queue.finish(&done.key);
+        self.lanes.finish(done.lane, done.id);
+    }
+
+    /// When progress that was not acknowledged yet has to be.
+    fn prompt_ack_at(&self) -> Option<Instant> {
+        (self.standing() != self.acked).then(|| self.acked_at + PROMPT_ACK_EVERY)
+    }
+
+    fn standing(&self) -> Option<SyncReplicationState> {
+        self.lanes
+            .ack(self.stream.deps.settings.get(&OUTSTANDING_MAX))
+    }
+
+    fn ack(&mut self) -> Result<(), Ended> {
+        let Some(state) = self.standing() else {
+            return Ok(());
+        };
+        let request = StreamWorkflowReplicationMessagesRequest {
+            attributes: Some(Ack::SyncReplicationState(state)),
+        };
+        match self.acks.try_send(request) {
+            Ok(()) => {
+                self.acked = Some(state);
+            }
+            // The connection is slow; the next acknowledgement says the same and more.
+            Err(mpsc::error::TrySendError::Full(_)) => {}
+            Err(mpsc::error::TrySendError::Closed(_)) => return Err(Ended::Closed),
+        }
+        self.acked_at = Instant::now();
+        Ok(())
+    }
+
+    fn show(&self) {
+        let mut status = self.stream.status.lock();
+        status.low = self.lanes.low_mark();
+        status.high = self.lanes.high_mark();
+        status.connected = status.high.is_some();
+        status.pending = self.keyed_queue.len();
+    }
+}
+
+async fn sleep_until(at: Option<Instant>) {
+    match at {
+        Some(at) => tokio::time::sleep_until(at).await,
+        None => std::future::pending().await,
+    }
+}

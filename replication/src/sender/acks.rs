@@ -1,0 +1,134 @@
+//! What a sender hears of its client: how far it is, which lanes are to pause, and that it lives.
+//!
+//! Of two lanes the mark of the slower one is kept. A new stream begins there with both, and a switchover waits for both.
+
+use futures::{StreamExt, stream::BoxStream};
+use proto_ids::{
+    TaskId,
+    mutant::{self, Mutant},
+};
+use proto_messages::temporal::server::api::{
+    adminservice::v1::stream_workflow_replication_messages_request::Attributes as Ack,
+    replication::v1::SyncReplicationState,
+};
+use tokio::time::Instant;
+use tonic::Status;
+
+use super::{
+    ACK_EVERY, Inbound, MISSED_ACKS_MAX, STUCK_AFTER, TIERED,
+    lane::Lane,
+    stream::{End, SendStream},
+};
+
+impl SendStream {
+    /// Takes acknowledgements until the stream has to end.
+    pub(super) async fn take_acks(&self, mut acks: BoxStream<'static, Inbound>) -> End {
+        let mut patience = None;
+        let mut moved = (None, Instant::now());
+        loop {
+            let next = match patience {
+                None => acks.next().await,
+                Some(patience) => match tokio::time::timeout(patience, acks.next()).await {
+                    Ok(next) => next,
+                    Err(_) => {
+                        return End::Failed(Status::deadline_exceeded(
+                            "no acknowledgement came in time",
+                        ));
+                    }
+                },
+            };
+            let state = match next {
+                Some(Ok(request)) => request.attributes,
+                Some(Err(_)) | None => return End::Gone,
+            };
+            if let Some(Ack::SyncReplicationState(state)) = state
+                && let Err(status) = self
+                    .take_ack(&state)
+                    .and_then(|()| self.check_moving(&state, &mut moved))
+            {
+                return End::Failed(status);
+            }
+            if self.settings.get(&TIERED) != (self.lanes.len() > 1) {
+                return End::Closed(Status::unavailable("the number of lanes was changed"));
+            }
+            patience = Some(self.settings.get(&ACK_EVERY) * MISSED_ACKS_MAX);
+        }
+    }
+
+    fn take_ack(&self, state: &SyncReplicationState) -> Result<(), Status> {
+        let mut below = state.inclusive_low_watermark;
+        match (
+            self.lanes.as_slice(),
+            &state.high_priority_state,
+            &state.low_priority_state,
+        ) {
+            ([_], None, None) => {}
+            ([high, low], Some(of_high), Some(of_low)) => {
+                for (lane, told) in [(high, of_high), (low, of_low)] {
+                    lane.obey(told.flow_control_command());
+                    below = below.min(told.inclusive_low_watermark);
+                }
+            }
+            ([_], ..) => {
+                return Err(Status::invalid_argument(
+                    "the acknowledgement is by priority, the stream is not",
+                ));
+            }
+            _ => {
+                return Err(Status::invalid_argument(
+                    "the stream is by priority, the acknowledgement is not",
+                ));
+            }
+        }
+        let below = TaskId::new(below);
+        let sent = self.lanes.iter().map(Lane::sent).min().unwrap_or_default();
+        if below > sent {
+            return Err(self.refused(format!(
+                "task {below} is acknowledged, and only those below {sent} were sent"
+            )));
+        }
+        let below = match mutant::is(Mutant::AckBeyondSent) {
+            true => self.source.end(),
+            false => below,
+        };
+        let taken = self.source.ack(&self.reader(), below);
+        taken.map_err(|refused| self.refused(refused.to_string()))
+    }
+
+    /// Ends a stream that stands still while tasks wait. `moved` is where it stands, and since when.
+    fn check_moving(
+        &self,
+        state: &SyncReplicationState,
+        moved: &mut (Option<TaskId>, Instant),
+    ) -> Result<(), Status> {
+        let at = TaskId::new(state.inclusive_low_watermark);
+        if moved.0 != Some(at) || at >= self.source.end() {
+            *moved = (Some(at), Instant::now());
+        }
+        let most = self.settings.get(&STUCK_AFTER);
+        if most.is_zero() || moved.1.elapsed() < most {
+            return Ok(());
+        }
+        self.meters
+            .stuck
+            .with_label_values(&[self.peer.name.as_str()])
+            .inc();
+        Err(Status::unavailable(format!(
+            "the stream has stood at task {at} for {most:?}"
+        )))
+    }
+
+    /// An impossible acknowledgement by the peer.
+    fn refused(&self, why: String) -> Status {
+        let labels = &[self.peer.name.as_str()];
+        self.meters.refused_acks.with_label_values(labels).inc();
+        tracing::warn!(
+            remote_cluster = %self.peer.name,
+            shard = %self.key.server.shard,
+            remote_shard = %self.key.client.shard,
+            reason = why,
+            "an acknowledgement is refused"
+        );
+        Status::invalid_argument(why)
+    }
+}

@@ -1,0 +1,208 @@
+//! State-based replication: a row goes as the state that its run has by now, with the events up to there. The first task of a run on
+//! a stream is a snapshot, later ones are mutations, and a row that an earlier task has covered asks the receiver to verify.
+//!
+//! Whatever cannot go this way goes as events, which every receiver takes at any time: a row of a branch that lost, a run with
+//! buffered events, one that another cluster changed last. So a row that is acknowledged has arrived, as without this module.
+
+use cluster_core::{MutableState, NoSnapshot, TaskKind, VersionHistory, VersionItem};
+use cluster_shard::{QueuedTask, Shard};
+use parking_lot::Mutex;
+use proto_ids::{EventId, RunId, RunKey, maps::HashMap};
+use proto_messages::{
+    meridian::replication::v1::RunState,
+    temporal::server::api::{
+        enums::v1::ReplicationTaskType,
+        history::v1::VersionHistories,
+        persistence::v1::{ReplicationTaskInfo, VersionedTransition, WorkflowMutableState},
+        replication::v1::{
+            NewRunInfo, ReplicationTask, SyncVersionedTransitionTaskAttributes,
+            VerifyVersionedTransitionTaskAttributes, VersionedTransitionArtifact,
+            replication_task::Attributes,
+        },
+    },
+};
+use replication_ndc::branch;
+
+use super::{
+    hydrate::{self, present},
+    source::SourceError,
+};
+use crate::wire;
+
+/// Batches that go with a state; the receiver fetches what follows them.
+const BATCHES_MAX: usize = 100;
+
+/// Runs of which a stream remembers what it sent. To forget costs a snapshot.
+const RUNS_MAX: usize = 1_024;
+
+/// The last transition of each run that a stream has sent, and the next event then.
+#[derive(Default)]
+pub(super) struct Progress(Mutex<HashMap<RunKey, (VersionedTransition, EventId)>>);
+
+/// A run at one moment.
+pub(crate) struct Snapshot {
+    key: RunKey,
+    at: VersionedTransition,
+    state: WorkflowMutableState,
+    pub(crate) history: VersionHistory,
+    successor: RunId,
+    run_state: Option<RunState>,
+}
+
+impl Progress {
+    /// The run goes as events, after which its receiver has no transition to build on.
+    pub(super) fn forget(&self, run: &RunKey) {
+        self.0.lock().remove(run);
+    }
+
+    fn note(&self, run: &RunKey, sent: (VersionedTransition, EventId)) {
+        let mut runs = self.0.lock();
+        if runs.len() >= RUNS_MAX {
+            runs.clear();
+        }
+        runs.insert(run.clone(), sent);
+    }
+}
+
+impl Snapshot {
+    pub(crate) fn of(run: &MutableState) -> Result<Box<Self>, NoSnapshot> {
+        let (at, state) = run.to_snapshot()?;
+        Ok(Box::new(Self {
+            key: run.key.clone(),
+            at,
+            state,
+            history: run.versions.current().clone(),
+            successor: run.execution_info.new_run_id.clone(),
+            run_state: wire::non_history_to_wire(run),
+        }))
+    }
+
+    pub(crate) fn next_event_id(&self) -> EventId {
+        EventId::new(self.state.next_event_id)
+    }
+
+    /// What a cluster lacks that has the transition `since` and the events before `from`; `None` when the run is gone.
+    pub(crate) async fn artifact(
+        mut self: Box<Self>,
+        shard: &Shard,
+        since: Option<VersionedTransition>,
+        from: EventId,
+    ) -> Result<Option<VersionedTransitionArtifact>, SourceError> {
+        let (key, branch, next) = (&self.key, Some(&self.history.branch), self.next_event_id());
+        let last = shard
+            .history(key, branch, EventId::new(next.get() - 1), next, 1)
+            .await;
+        let last = present(last)?.and_then(|mut page| page.batches.pop());
+        let events = present(shard.history(key, branch, from, next, BATCHES_MAX).await)?;
+        let Some((last, events)) = last.zip(events) else {
+            return Ok(None);
+        };
+        let successor = match self.successor.is_empty() || events.next.is_some() {
+            true => None,
+            false => hydrate::first_batch(shard, key, &self.successor).await?,
+        };
+        let info = self.state.execution_info.get_or_insert_default();
+        info.last_first_event_id = last.first.get();
+        info.version_histories = Some(VersionHistories {
+            current_version_history_index: 0,
+            histories: vec![wire::history_to_wire(&self.history)],
+        });
+        Ok(Some(VersionedTransitionArtifact {
+            state_attributes: Some(wire::state::since(self.state, since)),
+            is_first_sync: from == EventId::new(1),
+            event_batches: events
+                .batches
+                .into_iter()
+                .map(|batch| wire::blob(batch.data))
+                .collect(),
+            new_run_info: successor.map(|(batch, _)| NewRunInfo {
+                run_id: self.successor.to_string(),
+                event_batch: Some(wire::blob(batch.data)),
+            }),
+            run_state: self.run_state,
+            ..Default::default()
+        }))
+    }
+
+    fn verification(&self) -> Attributes {
+        Attributes::VerifyVersionedTransitionTaskAttributes(
+            VerifyVersionedTransitionTaskAttributes {
+                namespace_id: self.key.namespace_id.to_string(),
+                workflow_id: self.key.workflow_id.to_string(),
+                run_id: self.key.run_id.to_string(),
+                next_event_id: self.state.next_event_id,
+                event_version_history: wire::items_to_wire(&self.history.items),
+                ..Default::default()
+            },
+        )
+    }
+}
+
+/// The message of a row; `None` when it has to go as events.
+pub(super) async fn message(
+    shard: &Shard,
+    row: &QueuedTask,
+    progress: &Progress,
+) -> Result<Option<ReplicationTask>, SourceError> {
+    // A state that a crash could take back would give its transition's number to another one.
+    let Some(Ok(run)) = present(shard.read_stored(&row.run, Snapshot::of).await)? else {
+        return Ok(None);
+    };
+    let (at, next) = (run.at, run.next_event_id());
+    let is_current = |next: EventId| {
+        let last = VersionItem {
+            event_id: EventId::new(next.get() - 1),
+            version: row.task.version,
+        };
+        branch::contains(&run.history.items, last)
+    };
+    let first = match row.task.kind {
+        TaskKind::ReplicateHistory {
+            first_event_id,
+            next_event_id,
+            ..
+        } if is_current(next_event_id) => first_event_id,
+        TaskKind::SyncActivity { .. } | TaskKind::SyncWorkflowState => next,
+        _ => return Ok(None),
+    };
+    let sent = progress.0.lock().get(&row.run).copied();
+    // Under another version the run may have had another branch.
+    let sent =
+        sent.filter(|(sent, _)| sent.namespace_failover_version == at.namespace_failover_version);
+    let (since, from) = sent
+        .filter(|(sent, _)| sent.transition_count <= at.transition_count)
+        .unzip();
+    let mut task = if since == Some(at) {
+        hydrate::task(
+            row,
+            ReplicationTaskType::VerifyVersionedTransitionTask,
+            Some(run.verification()),
+        )
+    } else {
+        let Some(artifact) = run.artifact(shard, since, from.unwrap_or(first)).await? else {
+            return Ok(None);
+        };
+        progress.note(&row.run, (at, next));
+        let attributes = Attributes::SyncVersionedTransitionTaskAttributes(
+            SyncVersionedTransitionTaskAttributes {
+                versioned_transition_artifact: Some(artifact),
+                namespace_id: row.run.namespace_id.to_string(),
+                workflow_id: row.run.workflow_id.to_string(),
+                run_id: row.run.run_id.to_string(),
+                archetype_id: cluster_core::WORKFLOW_ARCHETYPE,
+            },
+        );
+        hydrate::task(
+            row,
+            ReplicationTaskType::SyncVersionedTransitionTask,
+            Some(attributes),
+        )
+    };
+    task.versioned_transition = Some(at);
+    // What the receiver puts into the queue again when it asks for the state and there is none.
+    task.raw_task_info = Some(ReplicationTaskInfo {
+        task_equivalents: vec![hydrate::raw(row)],
+        ..hydrate::raw(row)
+    });
+    Ok(Some(task))
+}
