@@ -15,6 +15,8 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 CACHE = Path.home() / ".cache/meridian/compat"
+# Releases of Temporal Server before the one in temporal/go.mod.
+EARLIER = {"1.31": "v1.31.2"}
 
 
 def lacks(condition, what: str) -> None:
@@ -39,19 +41,28 @@ def in_environment() -> None:
 
 
 @functools.cache
-def temporal_server() -> str:
-    """The published server, built once for each version of the program around it."""
+def temporal_server(release: str = "1.32") -> str:
+    """The published server, built once for each of its releases and each version of the program around it."""
     module = HERE / "temporal"
     sources = hashlib.sha256(b"".join(file.read_bytes() for file in sorted(module.iterdir())))
-    binary = CACHE / f"temporal-server-{sources.hexdigest()[:12]}"
+    binary = CACHE / f"temporal-server-{release}-{sources.hexdigest()[:12]}"
     if not binary.exists():
         lacks(shutil.which("go") is None, "Go, to build the published Temporal Server")
-        print("building Temporal Server from its Go module, which takes minutes", file=sys.stderr)
+        print(f"building Temporal Server {release} from its Go module, which takes minutes", file=sys.stderr)
         CACHE.mkdir(parents=True, exist_ok=True)
-        for older in CACHE.glob("temporal-server*"):
+        for older in CACHE.glob(f"temporal-server-{release}-*"):
             older.unlink()
-        subprocess.run(["go", "build", "-ldflags=-s -w", "-o", str(binary), "."], cwd=module, check=True)
+        flags = earlier_release(module, EARLIER[release]) if release in EARLIER else []
+        subprocess.run(["go", "build", *flags, "-ldflags=-s -w", "-o", str(binary), "."], cwd=module, check=True)
     return str(binary)
+
+
+def earlier_release(module: Path, version: str) -> list[str]:
+    """Flags that build the module with an earlier server, and the API and SDK that it asks for. All else is built once for both."""
+    lines = [line for line in (module / "go.mod").read_text().splitlines() if "go.temporal.io" not in line]
+    (CACHE / "earlier.mod").write_text("\n".join([*lines, f"require go.temporal.io/server {version}\n"]))
+    shutil.copy(module / "go.sum", CACHE / "earlier.sum")
+    return ["-mod=mod", f"-modfile={CACHE / 'earlier.mod'}"]
 
 
 @functools.cache

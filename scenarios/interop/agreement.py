@@ -20,13 +20,16 @@ from temporalio.client import Client
 
 # Answered by the cluster that is asked, wherever the namespace is active.
 HERE = {"xdc-redirection": "false"}
-# What each cluster counts or notes for itself.
-OWN = {"taskId", "historySizeBytes", "stateTransitionCount"}
+# What each cluster counts or notes for itself. Callbacks are judged by what their target gets.
+OWN = {"taskId", "historySizeBytes", "stateTransitionCount", "callbacks"}
 # What a Temporal Server does not derive from events alone, neither from another one's nor from Meridian's: which requests made a
-# run, its root, and which builds of workers had it.
+# run, what a reset made of it, its root, and which builds of workers had it.
 NOT_IN_EVENTS = {
-    "requestIdInfos", "rootExecution", "autoResetPoints", "mostRecentWorkerVersionStamp", "BuildIds", "BinaryChecksums",
+    "requestIdInfos", "resetRunId", "rootExecution", "autoResetPoints", "mostRecentWorkerVersionStamp", "BuildIds", "BinaryChecksums",
 }
+
+# What a Temporal Server takes from its own clock and not from events: after a reset, or where a start has to end another run.
+OWN |= {"startTime", "executionTime", "lastResetTime", "executionDuration"}
 
 Run = tuple[str, str]
 
@@ -58,18 +61,28 @@ async def history(client: Client, run: Run) -> list[dict]:
 async def description(client: Client, run: Run) -> dict:
     """The answer of DescribeWorkflowExecution."""
     request = DescribeWorkflowExecutionRequest(namespace=client.namespace, execution=_execution(run))
-    return _plain(await client.workflow_service.describe_workflow_execution(request, metadata=HERE))
+    described = await client.workflow_service.describe_workflow_execution(request, metadata=HERE)
+    if described.workflow_execution_info.HasField("close_time"):
+        # Each shows in its own way what was pending when the run was terminated.
+        described.ClearField("pending_workflow_task")
+        described.ClearField("pending_activities")
+    return _plain(described)
 
 
 async def states(cluster: Cluster, namespace: str, asked: list[Run]) -> list[dict]:
     """What operators are told of the stored state of runs."""
+    return [_essence(json.loads(line)) for line in await in_go("describe", cluster, namespace, asked)]
+
+
+async def in_go(verb: str, cluster: Cluster, namespace: str, asked: list[Run]) -> list[str]:
+    """What a client in Go prints about runs."""
     process = await asyncio.create_subprocess_exec(
-        servers.temporal_server(), "describe", cluster.address, namespace,
-        stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+        servers.temporal_server(), verb, cluster.address, namespace,
+        env=cluster.environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
     answer, errors = await process.communicate("".join(f"{id} {run}\n" for id, run in asked).encode())
     if process.returncode:
-        raise RuntimeError(errors.decode())
-    return [_essence(json.loads(line)) for line in answer.decode().splitlines()]
+        raise RuntimeError(errors.decode()[-600:])
+    return answer.decode().splitlines()
 
 
 def _essence(state: dict | None) -> dict | None:

@@ -8,27 +8,33 @@ from pathlib import Path
 
 import agreement
 import workflows as basic
-from clusters import MERIDIAN, TEMPORAL, Cluster, accepted, operated, typed, until
-from journey import QUEUE, Traveller, worker
+from clusters import Cluster, Pairing, accepted, connect, operated, typed, until
+from errands import Errands, Target
+from journey import QUEUE, WORKFLOWS, Traveller, worker, workers
 from temporalio.api.enums.v1 import IndexedValueType
 from temporalio.api.operatorservice.v1 import AddSearchAttributesRequest
-from temporalio.client import Client
+from temporalio.client import Client, WorkflowHistory
+from temporalio.worker import Replayer, UnsandboxedWorkflowRunner
 
-TRAVELLERS = 3
+TRAVELLERS = ["journey", "go-journey"]
 CLOSED_BEFORE = 4
 IDLE = 2
 # Seconds of work between two moves, and until a workflow has to end that was told to.
 BETWEEN_MOVES, END_WITHIN = 4, 180
+# Seconds until a Temporal Server has opened all streams again; it tells nobody.
+RECONNECTS_WITHIN = 15
 
 
 @dataclass
 class Cell:
+    pairing: Pairing
     first: Cluster
     other: Cluster
     namespace: str
     differs: list[str] = field(default_factory=list)
     steps: list[dict] = field(default_factory=list)
     travellers: list[Traveller] = field(default_factory=list)
+    target: Target = field(default_factory=Target)
     runs: int = 0
     began: float = field(default_factory=time.monotonic)
 
@@ -40,33 +46,25 @@ class Cell:
             self.noted.setdefault((what, where), []).append(f"{' '.join(run)}: {how}")
 
     def say(self, text: str) -> None:
-        print(f"{time.monotonic() - self.began:6.1f}  {self.namespace:<14} {text}", file=sys.stderr, flush=True)
+        print(f"{time.monotonic() - self.began:6.1f}  {self.pairing} {self.namespace:<8} {text}", file=sys.stderr, flush=True)
 
 
-async def play(pairs: list[tuple[int, int]], port: int, folder: Path) -> list[dict]:
-    """The cells of one pair of clusters after the other: all at once are more than two processors do."""
-    return [
-        cell for theirs, ours in pairs for cell in await pair(theirs, ours, port, folder / f"{theirs}-{ours}")]
-
-
-async def pair(theirs: int, ours: int, port: int, folder: Path) -> list[dict]:
-    temporal, meridian = Cluster(TEMPORAL, theirs, port, folder), Cluster(MERIDIAN, ours, port + 10, folder)
-    cells = [Cell(temporal, meridian, f"from-temporal-{ours}"), Cell(meridian, temporal, f"from-meridian-{ours}")]
-    try:
+async def play(pairing: Pairing, port: int, folder: Path) -> list[dict]:
+    """The two cells of a pair of clusters."""
+    async with pairing.clusters(port, folder) as (old, new):
+        cells = [Cell(pairing, old, new, "from-old"), Cell(pairing, new, old, "from-new")]
         # A Temporal Server as most run it, before anybody thought of a second cluster.
-        await asyncio.to_thread(temporal.start, is_global=False)
-        await asyncio.to_thread(meridian.start, is_global=True)
+        await asyncio.to_thread(old.start, is_global=False)
+        await asyncio.to_thread(new.start, is_global=True)
         await asyncio.gather(*(before(cell) for cell in cells))
-        await asyncio.to_thread(temporal.stop)
-        await asyncio.to_thread(temporal.start, is_global=True)
-        await connect(temporal, meridian)
-        await asyncio.gather(*(move_about(cell) for cell in cells))
-        await step(cells[0], "Meridian goes on alone", leave(cells, temporal, meridian))
-    finally:
-        temporal.stop()
-        meridian.stop()
+        await asyncio.to_thread(old.stop)
+        await asyncio.to_thread(old.start, is_global=True)
+        await connect(old, new)
+        together = asyncio.Barrier(len(cells))
+        await asyncio.gather(*(move_about(cell, together) for cell in cells))
+        await step(cells[0], "the new cluster goes on alone", leave(cells, old, new))
     return [{
-        "cell": cell.namespace, "shards": f"{theirs}:{ours}", "first": cell.first.name,
+        "pair": str(pairing), "cell": cell.namespace,
         "runs": cell.runs, "writes": sum(len(each.acknowledged) for each in cell.travellers),
         "seconds": round(time.monotonic() - cell.began), "steps": cell.steps, "differs": cell.differs,
     } for cell in cells]
@@ -84,7 +82,7 @@ async def before(cell: Cell) -> None:
             idle = await client.start_workflow(basic.Basket.run, id=f"idle-{at}", task_queue=QUEUE)
             await idle.signal(basic.Basket.add, "before")
             await idle.query(basic.Basket.content)
-        cell.travellers = [Traveller(f"journey-{at}", [client]) for at in range(TRAVELLERS)]
+        cell.travellers = [Traveller(name, [client]) for name in TRAVELLERS]
         await asyncio.gather(*(each.start() for each in cell.travellers))
         await asyncio.sleep(2)
     cell.say("has runs in one cluster")
@@ -96,50 +94,91 @@ async def attribute(client: Client) -> bool:
     return True
 
 
-async def connect(temporal: Cluster, meridian: Cluster) -> None:
-    """Makes each known to the other."""
-    await accepted(temporal, "cluster", "upsert", "--frontend-address", meridian.address)
-    await accepted(meridian, "cluster", "upsert", "--frontend-address", temporal.address)
-
-
-async def leave(cells: list[Cell], temporal: Cluster, meridian: Cluster) -> None:
-    """Meridian goes on alone."""
+async def leave(cells: list[Cell], old: Cluster, new: Cluster) -> None:
     for cell in cells:
-        described = await typed(meridian, "namespace", "describe", "--namespace", cell.namespace)
-        if described["active_cluster"] != MERIDIAN:
-            await move(cell, meridian, "planned")
-        await accepted(meridian, "namespace", "update", "--namespace", cell.namespace, "--clusters", MERIDIAN)
-    await accepted(meridian, "cluster", "remove", "--name", TEMPORAL)
-    await asyncio.to_thread(temporal.stop)
+        described = await typed(new, "namespace", "describe", "--namespace", cell.namespace)
+        if described["active_cluster"] != new.name:
+            await move(cell, new, "planned")
+        await accepted(new, "namespace", "update", "--namespace", cell.namespace, "--clusters", new.name)
+    await accepted(new, "cluster", "remove", "--name", old.name)
+    old.kill()
     for cell in cells:
-        client = await meridian.client(cell.namespace)
+        client = await new.client(cell.namespace)
         async with worker(client):
             await client.execute_workflow(basic.Hello.run, "after", id="after", task_queue=QUEUE)
 
 
-async def move_about(cell: Cell) -> None:
+async def move_about(cell: Cell, together: asyncio.Barrier) -> None:
     """Gives the namespace its second cluster, moves it four times under load, ends everything, and compares."""
     clients = await add_cluster(cell)
     for each in cell.travellers:
         each.clients = clients
     enough = asyncio.Event()
-    async with worker(clients[0]), worker(clients[1]):
+    async with await cell.target.listen(), workers(cell.first, clients[0]), workers(cell.other, clients[1]):
         writing = [asyncio.create_task(each.write(enough)) for each in cell.travellers]
-        for to, how in [(cell.other, "planned"), (cell.first, "planned"), (cell.other, "forced"), (cell.first, "forced")]:
-            await asyncio.sleep(BETWEEN_MOVES)
-            await step(cell, f"{how} to {to.name}", move(cell, to, how))
+        await step(cell, "planned, there", planned(cell, cell.other, *clients))
+        await step(cell, "planned, back", planned(cell, cell.first, *reversed(clients)))
+        await step(cell, "forced, there", move(cell, cell.other, "forced"))
         await asyncio.sleep(BETWEEN_MOVES)
+        await together.wait()
+        await step(cell, "forced back in a partition", split_brain(cell, cell.first))
         enough.set()
-        await step(cell, "clients stop", asyncio.wait_for(asyncio.gather(*writing), 30))
+        await step(cell, "clients stop", asyncio.gather(*writing))
         await step(cell, "every workflow ends", finish(cell, clients[0]))
     await step(cell, "both say the same", agree(cell, clients))
+    await step(cell, "nothing is set aside", nothing_aside(cell))
+    # Events do not tell a Temporal Server which callbacks are done.
+    if cell.pairing.form == "state":
+        cell.differs += [f"the callback of {id} came {times} times" for id, times in cell.target.called.items() if times > 1]
+
+
+async def planned(cell: Cell, to: Cluster, old: Client, new: Client) -> None:
+    errands = Errands(to.name, cell.target)
+    await errands.begin(old)
+    await move(cell, to, "planned")
+    counted = await errands.end(new)
+    # A Temporal Server drops a deletion that comes before all of its services have heard that it is active no more.
+    await asyncio.sleep(BETWEEN_MOVES)
+    await errands.delete(new, old)
+    if counted != 1 and cell.pairing.form == "state":
+        cell.differs.append(f"a signal that was sent again after the move to {to.name} counts {counted} times")
+
+
+async def split_brain(cell: Cell, to: Cluster) -> None:
+    """Both clusters are active for a while, and take writes."""
+    links = [cell.first.link, cell.other.link]
+    for link in links:
+        link.cut()
+    try:
+        await move(cell, to, "forced")
+        await asyncio.sleep(2 * BETWEEN_MOVES)
+        idle = [(await cluster.client(cell.namespace)).get_workflow_handle("idle-0") for cluster in [cell.first, cell.other]]
+        for handle in idle:
+            await handle.signal(basic.Basket.add, "apart")
+        await asyncio.sleep(1)
+    finally:
+        for link in links:
+            link.heal()
+
+    async def has_both() -> bool:
+        return (await idle[0].query(basic.Basket.content)).count("apart") == 2
+
+    await until(has_both, "the signals of both sides", END_WITHIN, 1)
+    await asyncio.sleep(RECONNECTS_WITHIN)
+
+
+async def nothing_aside(cell: Cell) -> None:
+    for cluster in [cell.first, cell.other]:
+        queues = await typed(cluster, "dlq", "list")
+        if queues:
+            cell.differs.append(f"{cluster.name} has dead letters: {queues}")
 
 
 async def step(cell: Cell, what: str, work) -> None:
     """Does it, and notes how long it took or why it failed."""
     began = time.monotonic()
     try:
-        await work
+        await asyncio.wait_for(work, 2 * END_WITHIN)
         result = "done"
     except Exception as error:
         result = told(error)
@@ -159,7 +198,7 @@ async def add_cluster(cell: Cell) -> list[Client]:
 
 
 async def send_before(cell: Cell) -> None:
-    if cell.first.name == TEMPORAL:
+    if cell.first.is_temporal:
         # Its history service looks at namespaces every two seconds, and tells nobody. Until then it drops what it is to send.
         await asyncio.sleep(5)
         await operated(cell.first, "force-replication", {
@@ -177,14 +216,13 @@ async def complete(cell: Cell) -> bool:
 
 async def move(cell: Cell, to: Cluster, how: str) -> None:
     words = ["--namespace", cell.namespace, "--to", to.name]
+    away = cell.first if to is cell.other else cell.other
     if how == "forced":
         await typed(to, "namespace", "failover", *words)
-    elif to.name == TEMPORAL:
-        away = cell.first if to is cell.other else cell.other
+    elif not away.is_temporal:
         # It is refused while the target lacks anything.
         await accepted(away, "namespace", "switchover", *words, "--max-pause", "20s")
     else:
-        away = cell.first if to is cell.other else cell.other
         await operated(away, "namespace-handover", {
             "Namespace": cell.namespace, "RemoteCluster": to.name, "AllowedLaggingSeconds": 10, "HandoverTimeoutSeconds": 10})
 
@@ -204,8 +242,13 @@ async def finish(cell: Cell, client: Client) -> None:
             cell.differs.append(f"{each.name} does not end: {told(given)}; {agreement.brief(last[-14:])}")
         else:
             cell.differs += [f"{each.name}: {what}" for what in each.lost(given)]
+
+    async def all_have_ended() -> bool:
+        return not (await client.count_workflows("ExecutionStatus = 'Running'")).count
+
+    await until(all_have_ended, "children of branches that lost")
     for at, given in enumerate(results[len(cell.travellers):]):
-        if given != ["before"]:
+        if given != ["before", "apart", "apart"][:1 if at else 3]:
             cell.differs.append(f"idle-{at} ends with {given}")
 
 
@@ -213,6 +256,10 @@ async def agree(cell: Cell, clients: list[Client]) -> None:
     """Compares every run in both clusters."""
     async def settled():
         one, other = [await agreement.runs(client) for client in clients]
+        # A Temporal Server does not list a run that had lost its place when it came. It has to have it all the same.
+        for listed, others, cluster in [(one, other, cell.first), (other, one, cell.other)]:
+            if cluster.is_temporal:
+                listed |= {run: status for run, status in others.items() if run not in listed and status.endswith("TERMINATED")}
         return one if one == other else None
 
     try:
@@ -224,10 +271,15 @@ async def agree(cell: Cell, clients: list[Client]) -> None:
         runs = {run: status for run, status in one.items() if run in other}
     cell.runs = len(runs)
     asked = sorted(runs)
+    replayer = Replayer(workflows=WORKFLOWS, workflow_runner=UnsandboxedWorkflowRunner())
+    worked = [run for run in asked if runs[run].endswith(("COMPLETED", "CONTINUED_AS_NEW"))]
+    in_go = [run for run in worked if run[0].startswith("go-")]
     for run in asked:
         histories = [await agreement.history(client, run) for client in clients]
         cell.note("history", run, agreement.differences(*histories))
         cell.note("timers", run, agreement.timers(histories[0]))
+        if run in worked and run not in in_go:
+            await replayer.replay_workflow(WorkflowHistory.from_json(run[0], {"events": histories[1]}))
         descriptions = [await agreement.description(client, run) for client in clients]
         cell.note("description", run, agreement.differences(*descriptions))
     states = [await agreement.states(cluster, cell.namespace, asked) for cluster in [cell.first, cell.other]]
@@ -235,6 +287,7 @@ async def agree(cell: Cell, clients: list[Client]) -> None:
         cell.note("state", run, agreement.differences(*pair))
     for (what, where), runs in cell.noted.items():
         cell.differs.append(f"{what} {where} in {len(runs)} runs: {runs[0]}")
+    await agreement.in_go("replay", cell.other, cell.namespace, in_go)
 
 
 def told(error: BaseException) -> str:

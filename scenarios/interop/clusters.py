@@ -1,24 +1,73 @@
-"""A Temporal Server and a Meridian that can replicate to each other, and the commands that operators type at them."""
+"""Two clusters that can replicate to each other, each a Temporal Server or a Meridian, and the commands that operators type at them."""
 
 import asyncio
+import contextlib
 import json
+import os
 import subprocess
 import time
+from dataclasses import dataclass
 from datetime import timedelta
 from pathlib import Path
 
 import servers
+from link import Link
 from temporalio.client import Client
-from temporalio.service import RPCError
+from temporalio.service import RPCError, TLSConfig
 
-# What a Temporal Server is called that nobody gave a name.
-TEMPORAL, MERIDIAN = "active", "meridian"
-INITIAL_VERSIONS = {TEMPORAL: 1, MERIDIAN: 2}
-# The moments after which a change of clusters or namespaces counts everywhere; by default up to a minute.
+# The first is what a Temporal Server is called that nobody gave a name.
+NAMES = ["active", "meridian"]
+MERIDIAN = "meridian"
 SETTINGS = {
+    # The moments after which a change of clusters or namespaces counts everywhere; by default up to a minute.
     "system.clusterMetadataRefreshInterval": "1s",
     "system.forceSearchAttributesCacheRefreshOnRead": True,
+    # A Temporal Server deletes a run when it has stored that its tasks are done; 1.31 tells others of it only when asked to.
+    "history.transferProcessorUpdateAckInterval": "1s",
+    "history.visibilityProcessorUpdateAckInterval": "1s",
+    "history.enableDeleteWorkflowExecutionReplication": True,
+    # Polls that a move has left at a Temporal Server stay there for so long; by default a minute.
+    "matching.longPollExpirationInterval": "5s",
+    "callback.allowedAddresses": [{"Pattern": "*", "AllowInsecure": True}],
+    "component.callbacks.allowedAddresses": [{"Pattern": "*", "AllowInsecure": True}],
 }
+FORMS = {
+    "default": {},
+    "state": {"history.enableTransitionHistory": True},
+    "events": {"history.enableTransitionHistory": False, "history.enableCHASMCallbacks": False},
+}
+
+
+@dataclass(frozen=True)
+class Pairing:
+    """How two clusters are set up."""
+
+    # MERIDIAN, or a release of Temporal Server.
+    servers: tuple[str, str]
+    shards: tuple[int, int] = (4, 4)
+    # What both send: a key of FORMS.
+    form: str = "default"
+    tls: bool = False
+
+    def __str__(self) -> str:
+        return "-".join([*self.servers, self.form, *map(str, self.shards), "tls" if self.tls else "plain"])
+
+    def settings(self) -> dict:
+        """Streams have two lanes where the second cluster has fewer shards."""
+        return SETTINGS | FORMS[self.form] | {"history.EnableReplicationTaskTieredProcessing": self.shards[0] > self.shards[1]}
+
+    @contextlib.asynccontextmanager
+    async def clusters(self, port: int, folder: Path):
+        """The two, on 20 ports, yet to be started."""
+        both = [Cluster(self, at, port + 10 * at, folder / str(self)) for at in range(2)]
+        listeners = [await cluster.link.listen() for cluster in both]
+        try:
+            yield both
+        finally:
+            for cluster, listener in zip(both, listeners):
+                cluster.kill()
+                cluster.link.cut()
+                listener.close()
 
 
 class Refused(Exception):
@@ -28,7 +77,10 @@ class Refused(Exception):
 class Cluster:
     """One of the two, and its configuration file: both read the same keys."""
 
-    def __init__(self, name: str, shards: int, port: int, folder: Path) -> None:
+    def __init__(self, pairing: Pairing, at: int, port: int, folder: Path) -> None:
+        name, shards, self.release = NAMES[at], pairing.shards[at], pairing.servers[at]
+        self.is_temporal = self.release != MERIDIAN
+        self.link = Link(port)
         self.name, self.port, self.folder = name, port, folder / name
         self.address = f"127.0.0.1:{port}"
         self.folder.mkdir(parents=True)
@@ -36,13 +88,13 @@ class Cluster:
         self.server: subprocess.Popen | None = None
         services = ["frontend", "history", "matching", "worker"]
         rpc = {
-            service: {"grpcPort": port + 2 * at, "membershipPort": port + 2 * at + 1, "bindOnIP": "127.0.0.1"}
-            for at, service in enumerate(services)
+            service: {"grpcPort": port + 2 * n, "membershipPort": port + 2 * n + 1, "bindOnIP": "127.0.0.1"}
+            for n, service in enumerate(services)
         }
         settings = self.folder / "settings.yaml"
-        settings.write_text(json.dumps({key: [{"value": value}] for key, value in SETTINGS.items()}))
+        settings.write_text(json.dumps({key: [{"value": value}] for key, value in pairing.settings().items()}))
         store = {"pluginName": "sqlite", "databaseName": str(self.folder / "store.db")}
-        if name == TEMPORAL:
+        if self.is_temporal:
             store |= {"connectAddr": "localhost", "connectProtocol": "tcp", "maxConns": 1, "maxIdleConns": 1}
             store["connectAttributes"] = {"cache": "private", "setup": "true", "journal_mode": "wal", "synchronous": "0"}
         self.configuration = {
@@ -56,12 +108,32 @@ class Cluster:
             "clusterMetadata": {
                 "failoverVersionIncrement": 10, "masterClusterName": name, "currentClusterName": name,
                 "clusterInformation": {
-                    name: {"enabled": True, "initialFailoverVersion": INITIAL_VERSIONS[name], "rpcAddress": self.address},
+                    name: {"enabled": True, "initialFailoverVersion": at + 1, "rpcAddress": self.address},
                 },
             },
             "publicClient": {"hostPort": self.address},
             "dynamicConfigClient": {"filepath": str(settings), "pollInterval": "10s"},
         }
+        # How clients get in.
+        self.tls, self.environment = False, dict(os.environ)
+        if pairing.tls:
+            self.secure(folder / "certs")
+
+    def secure(self, certs: Path) -> None:
+        """Mutual TLS on the frontend's port, for the other cluster and for clients."""
+        issue = [servers.meridian(), "certs", "issue", "--dir", certs, "--clusters", ",".join(NAMES)]
+        subprocess.run(issue, check=True, capture_output=True)
+        authority, certificate, key = (certs / file for file in ["ca.pem", "operator.pem", "operator.key"])
+        own = {"certFile": str(certs / f"{self.name}.pem"), "keyFile": str(certs / f"{self.name}.key")}
+        trust = {"rootCaFiles": [str(authority)]}
+        mutual = {"server": own | {"clientCaFiles": [str(authority)], "requireClientAuth": True}, "client": trust}
+        self.configuration["global"]["tls"] = {
+            "frontend": mutual, "remoteClusters": {"127.0.0.1": mutual}, "systemWorker": own | {"client": trust}}
+        self.tls = TLSConfig(
+            server_root_ca_cert=authority.read_bytes(), client_cert=certificate.read_bytes(), client_private_key=key.read_bytes())
+        self.environment |= {
+            "TEMPORAL_TLS_SERVER_CA_CERT_PATH": authority, "TEMPORAL_TLS_CLIENT_CERT_PATH": certificate,
+            "TEMPORAL_TLS_CLIENT_KEY_PATH": key}
 
     def start(self, *, is_global: bool) -> None:
         """Starts it. Only with global namespaces it can replicate."""
@@ -69,9 +141,13 @@ class Cluster:
         self.configuration["dcRedirectionPolicy"] = {"policy": "all-apis-forwarding" if is_global else "noop"}
         file = self.folder / "configuration.yaml"
         file.write_text(json.dumps(self.configuration, indent=1))
-        binary = [servers.temporal_server()] if self.name == TEMPORAL else [servers.meridian(), "server"]
-        option = "-config" if self.name == TEMPORAL else "--config"
-        self.server = servers.started([*binary, option, str(file)], self.log, self.port)
+        program = [servers.temporal_server(self.release)] if self.is_temporal else [servers.meridian(), "server"]
+        self.server = servers.started([*program, "--config", str(file)], self.log, self.port)
+
+    def kill(self) -> None:
+        if self.server is not None:
+            self.server.kill()
+        self.stop()
 
     def stop(self) -> None:
         if self.server is not None:
@@ -81,7 +157,7 @@ class Cluster:
     async def client(self, namespace: str) -> Client:
         """A client of a namespace that this cluster knows."""
         async def connected():
-            client = await Client.connect(self.address, namespace=namespace, identity="interop")
+            client = await Client.connect(self.address, namespace=namespace, identity="interop", tls=self.tls)
             await client.count_workflows()
             return client
 
@@ -108,7 +184,7 @@ async def typed(at: Cluster, *words: str) -> dict:
     """What an operator types, `meridian WORDS --address …`, and its answer."""
     command = [servers.meridian(), *words, "--address", at.address, "--output", "json"]
     process = await asyncio.create_subprocess_exec(
-        *command, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+        *command, env=at.environment, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
     answer, errors = await process.communicate()
     if process.returncode:
         told = " ".join((errors + answer).decode().split())
@@ -126,7 +202,13 @@ async def accepted(at: Cluster, *words: str) -> dict:
 
 async def operated(at: Cluster, kind: str, parameters: dict, seconds: float = 240) -> None:
     """Runs one of the workflows that Temporal Server has for its operators."""
-    client = await Client.connect(at.address, namespace="temporal-system")
+    client = await Client.connect(at.address, namespace="temporal-system", tls=at.tls)
     await client.execute_workflow(
         kind, parameters, id=f"{kind}-{parameters['Namespace']}-{time.time_ns()}", task_queue="default-worker-tq",
         execution_timeout=timedelta(seconds=seconds))
+
+
+async def connect(one: Cluster, other: Cluster) -> None:
+    """Makes each known to the other."""
+    await accepted(one, "cluster", "upsert", "--frontend-address", other.link.address)
+    await accepted(other, "cluster", "upsert", "--frontend-address", one.link.address)

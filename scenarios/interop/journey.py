@@ -1,6 +1,8 @@
 """The workflows that are under way while their namespace moves, and clients that note what was acknowledged."""
 
 import asyncio
+import contextlib
+import subprocess
 import uuid
 from datetime import timedelta
 
@@ -13,15 +15,17 @@ from temporalio.common import (
     TypedSearchAttributes,
     WorkflowIDReusePolicy,
 )
-from temporalio.exceptions import ApplicationError, TemporalError
+from temporalio.exceptions import ApplicationError, ChildWorkflowError, TemporalError
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 
+import servers
 import workflows as basic
+from clusters import Cluster
 
-QUEUE = "journeys"
+QUEUE, GO_QUEUE = "journeys", "journeys-go"
 STAGE = SearchAttributeKey.for_int("Stage")
 ROUNDS_OF_A_RUN = 6
-# Neither cluster reads the other one's task tokens: an activity that ends after a move is done again when this is over.
+# An attempt whose start a forced move left behind is made again when this is over.
 LOST_AFTER = timedelta(seconds=5)
 
 
@@ -54,9 +58,10 @@ class Journey:
                 basic.fails_twice, start_to_close_timeout=LOST_AFTER,
                 retry_policy=RetryPolicy(initial_interval=timedelta(milliseconds=100)))
             # After a forced move the other side's child may still run that was started by a lost part of this history.
-            await workflow.execute_child_workflow(
-                Leg.run, "leg", id=f"{workflow.info().workflow_id}-leg-{self.stage}",
-                id_reuse_policy=WorkflowIDReusePolicy.TERMINATE_IF_RUNNING)
+            with contextlib.suppress(ChildWorkflowError):
+                await workflow.execute_child_workflow(
+                    Leg.run, "leg", id=f"{workflow.info().workflow_id}-leg-{self.stage}",
+                    id_reuse_policy=WorkflowIDReusePolicy.TERMINATE_IF_RUNNING)
             try:
                 await workflow.wait_condition(lambda: self.done, timeout=timedelta(seconds=2))
             except asyncio.TimeoutError:
@@ -85,12 +90,40 @@ class Journey:
         self.done = True
 
 
+@workflow.defn
+class Errand:
+    """An activity with one attempt, which is taken and completed by hand."""
+
+    @workflow.run
+    async def run(self) -> None:
+        await workflow.execute_activity(
+            "by-hand", task_queue=workflow.info().workflow_id, start_to_close_timeout=timedelta(hours=1),
+            retry_policy=RetryPolicy(maximum_attempts=1))
+
+
+WORKFLOWS = [Journey, Leg, Errand, basic.Basket, basic.Hello]
+
+
 def worker(client: Client) -> Worker:
     """A worker as they run beside each cluster."""
     return Worker(
-        client, task_queue=QUEUE, workflows=[Journey, Leg, basic.Basket, basic.Hello, basic.Sleeper],
+        client, task_queue=QUEUE, workflows=WORKFLOWS,
         activities=[basic.greet, basic.fails_twice], workflow_runner=UnsandboxedWorkflowRunner(),
         graceful_shutdown_timeout=timedelta(seconds=1))
+
+
+@contextlib.asynccontextmanager
+async def workers(cluster: Cluster, client: Client):
+    """That one, and one of the Go SDK."""
+    with open(cluster.folder / f"{client.namespace}.go.log", "a") as log:
+        command = [servers.temporal_server(), "work", cluster.address, client.namespace]
+        in_go = subprocess.Popen(command, env=cluster.environment, stdout=log, stderr=log)
+    try:
+        async with worker(client):
+            yield
+    finally:
+        in_go.kill()
+        in_go.wait()
 
 
 class Traveller:
@@ -107,7 +140,7 @@ class Traveller:
 
     async def start(self) -> None:
         await self.clients[0].start_workflow(
-            Journey.run, args=[0, []], id=self.name, task_queue=QUEUE,
+            Journey.run, args=[0, []], id=self.name, task_queue=GO_QUEUE if self.name.startswith("go-") else QUEUE,
             search_attributes=TypedSearchAttributes([SearchAttributePair(STAGE, 0)]))
 
     async def write(self, until_set: asyncio.Event) -> None:

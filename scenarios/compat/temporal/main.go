@@ -2,7 +2,7 @@
 // (scenarios/interop). Without -config it keeps everything in memory, and is the default of the published module except
 // for what is given with -set. With -config it is what that file says.
 //
-// `describe` asks a server for the state of runs instead; see describe.go.
+// `describe`, `work` and `replay`, each with an address and a namespace, are clients instead; see describe.go and journey.go.
 package main
 
 import (
@@ -54,8 +54,9 @@ func freePort() int {
 }
 
 func main() {
-	if len(os.Args) > 1 && os.Args[1] == "describe" {
-		describe(os.Args[2:])
+	clients := map[string]func(address, namespace string){"describe": describe, "work": work, "replay": replay}
+	if len(os.Args) == 4 && clients[os.Args[1]] != nil {
+		clients[os.Args[1]](os.Args[2], os.Args[3])
 		return
 	}
 	file := flag.String("config", "", "a configuration file; the other flags then count for nothing")

@@ -1,0 +1,98 @@
+"""What is begun in one cluster and ended in the other, across a planned move: an activity that a worker has, a completion callback,
+a signal that is sent twice, a reset and a deletion."""
+
+import asyncio
+import contextlib
+from collections import Counter
+from datetime import timedelta
+
+import workflows as basic
+from agreement import HERE
+from clusters import until
+from journey import QUEUE, Errand
+from temporalio.api import workflowservice
+from temporalio.api.enums.v1 import CallbackState
+from temporalio.client import Client
+
+api = workflowservice.v1
+
+
+class Target:
+    """Takes callbacks, and counts them by their path."""
+
+    def __init__(self) -> None:
+        self.called, self.url = Counter(), ""
+
+    async def listen(self) -> asyncio.Server:
+        server = await asyncio.start_server(self.serve, "127.0.0.1", 0)
+        self.url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
+        return server
+
+    async def serve(self, request: asyncio.StreamReader, answer: asyncio.StreamWriter) -> None:
+        with contextlib.closing(answer):
+            head = await request.readuntil(b"\r\n\r\n")
+            self.called[head.split()[1].decode()[1:]] += 1
+            answer.write(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\nconnection: close\r\n\r\n")
+            await request.read()
+
+
+class Errands:
+    def __init__(self, name: str, target: Target) -> None:
+        self.target, self.token = target, b""
+        self.activity, self.told, self.open, self.reset, self.deleted = (
+            f"{kind}-{name}" for kind in ["activity", "told", "open", "reset", "deleted"])
+
+    async def begin(self, client: Client) -> None:
+        service, namespace = client.workflow_service, client.namespace
+        await client.start_workflow(Errand.run, id=self.activity, task_queue=QUEUE)
+        poll = api.PollActivityTaskQueueRequest(namespace=namespace, task_queue={"name": self.activity})
+        while not self.token:
+            self.token = (await service.poll_activity_task_queue(poll, timeout=timedelta(seconds=30))).task_token
+        for id in [self.told, self.open]:
+            await service.start_workflow_execution(api.StartWorkflowExecutionRequest(
+                namespace=namespace, workflow_id=id, request_id=id, workflow_type={"name": "Basket"}, task_queue={"name": QUEUE},
+                completion_callbacks=[{"nexus": {"url": f"{self.target.url}/{id}"}}]))
+        await self.signal(client)
+        await self.finish(client, self.told)
+        for id in [self.reset, self.deleted]:
+            await client.execute_workflow(basic.Hello.run, id, id=id, task_queue=QUEUE)
+
+    async def end(self, client: Client) -> int:
+        """How often the signal counted that was sent twice."""
+        service, namespace = client.workflow_service, client.namespace
+        # Until the cluster has heard that it is active, it would pass calls on to the other.
+        await until(lambda: service.respond_activity_task_completed(
+            api.RespondActivityTaskCompletedRequest(namespace=namespace, task_token=self.token), metadata=HERE), "the token", 20)
+        await client.get_workflow_handle(self.activity).result()
+        await self.signal(client)
+        await service.reset_workflow_execution(api.ResetWorkflowExecutionRequest(
+            namespace=namespace, workflow_execution={"workflow_id": self.reset}, request_id=self.reset,
+            workflow_task_finish_event_id=4), retry=True)
+        await client.get_workflow_handle(self.reset).result()
+        return len(await self.finish(client, self.open))
+
+    async def delete(self, client: Client, other: Client) -> None:
+        request = api.DeleteWorkflowExecutionRequest(namespace=client.namespace, workflow_execution={"workflow_id": self.deleted})
+        await client.workflow_service.delete_workflow_execution(request, retry=True)
+
+        async def is_gone() -> bool:
+            return not (await other.count_workflows(f"WorkflowId = '{self.deleted}'", rpc_metadata=HERE)).count
+
+        await until(is_gone, "the deletion to reach the other cluster")
+
+    async def signal(self, client: Client) -> None:
+        await client.workflow_service.signal_workflow_execution(api.SignalWorkflowExecutionRequest(
+            namespace=client.namespace, workflow_execution={"workflow_id": self.open}, signal_name="add", request_id="twice",
+            input={"payloads": await client.data_converter.encode(["twice"])}), retry=True)
+
+    async def finish(self, client: Client, id: str) -> list[str]:
+        handle = client.get_workflow_handle(id)
+        await handle.signal(basic.Basket.finish)
+        content = await handle.result()
+
+        async def is_told() -> bool:
+            states = [callback.state for callback in (await handle.describe()).raw_description.callbacks]
+            return states == [CallbackState.CALLBACK_STATE_SUCCEEDED]
+
+        await until(is_told, f"the callback of {id}", 20)
+        return content

@@ -1,0 +1,160 @@
+"""Measures replication between two Meridians, and between two Temporal Servers beside them; see README.md beside this file."""
+
+import argparse
+import asyncio
+import json
+import os
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+sys.path[:0] = [str(Path(__file__).parents[1] / folder) for folder in ["compat", "python"]]
+
+import servers
+
+servers.in_environment()
+
+from agreement import HERE
+from clusters import MERIDIAN, NAMES, Cluster, Pairing, accepted, connect, typed, until
+
+
+class Pair:
+    """Two connected clusters; the first one gets the load."""
+
+    def __init__(self, active: Cluster, standby: Cluster, rate: float) -> None:
+        self.active, self.standby, self.rate = active, standby, rate
+        self.links = [active.link, standby.link]
+
+    async def namespace(self, name: str, clusters: list[str] = NAMES) -> str:
+        await accepted(
+            self.active, "namespace", "register", "--namespace", name, "--clusters", ",".join(clusters), "--active-cluster", NAMES[0])
+        for cluster in [self.active, self.standby][:len(clusters)]:
+            await cluster.client(name)
+        return name
+
+    async def bench(self, namespace: str, seconds: float, *more: str) -> dict:
+        words = ["bench", "--namespace", namespace, "--warmup", "2s", "--duration", f"{seconds}s", *more]
+        return (await typed(self.active, *words))["sections"][0]
+
+    async def load(self, namespace: str, seconds: float) -> dict:
+        return await self.bench(namespace, seconds, "--rate", str(self.rate))
+
+    def cpu(self) -> list[float]:
+        """Seconds that each has used."""
+        stats = [Path(f"/proc/{each.server.pid}/stat").read_text().split() for each in [self.active, self.standby]]
+        return [(int(stat[13]) + int(stat[14])) / os.sysconf("SC_CLK_TCK") for stat in stats]
+
+    def memory_mb(self) -> list[float]:
+        pages = [Path(f"/proc/{each.server.pid}/statm").read_text().split()[1] for each in [self.active, self.standby]]
+        return [int(count) * os.sysconf("SC_PAGE_SIZE") / 1e6 for count in pages]
+
+    async def arrival(self, namespace: str) -> dict:
+        """Waits until the standby lists as many completed runs as the active cluster. The rate counts from the first one on."""
+        async def completed(client) -> int:
+            return (await client.count_workflows("ExecutionStatus = 'Completed'", rpc_metadata=HERE)).count
+
+        async def has(runs: int) -> bool:
+            return await completed(standby) >= runs
+
+        began = time.monotonic()
+        runs, standby = await completed(await self.active.client(namespace)), await self.standby.client(namespace)
+        await until(lambda: has(1), "the first run", 120, 0.1)
+        first = time.monotonic()
+        await until(lambda: has(runs), "all runs", 3600, 0.5)
+        return {"runs": runs, "seconds": time.monotonic() - began, "runs a second": runs / (time.monotonic() - first)}
+
+    async def beside_load(self, namespace: str, begin, seconds: float) -> dict:
+        """An arrival, and what it does to the load of another namespace in its first seconds."""
+        calm = await self.load("load", seconds)
+        await begin()
+        arrival, busy = await asyncio.gather(self.arrival(namespace), self.load("load", seconds))
+        return arrival | {"start p99 ms, before": p99(calm, "start"), "meanwhile": p99(busy, "start")}
+
+
+def p99(section: dict, step: str) -> float | None:
+    return next((each["p99_ms"] for each in section["steps"] if step in each["step"].lower()), None)
+
+
+async def rest(pair: Pair, arguments):
+    await asyncio.sleep(5)
+    before = pair.cpu()
+    await asyncio.sleep(arguments.seconds)
+    for at, side in enumerate(["active", "standby"]):
+        yield {"side": side, "% of a core": 100 * (pair.cpu()[at] - before[at]) / arguments.seconds, "MB": pair.memory_mb()[at]}
+
+
+async def cost(pair: Pair, arguments):
+    cpu, sent = pair.cpu(), sum(link.bytes for link in pair.links)
+    await pair.load(await pair.namespace("cost"), arguments.seconds)
+    runs = (await pair.arrival("cost"))["runs"]
+    active, standby = (1000 * (now - then) / runs for now, then in zip(pair.cpu(), cpu))
+    yield {"bytes a workflow": (sum(link.bytes for link in pair.links) - sent) / runs, "CPU ms, active": active, "standby": standby}
+
+
+async def lag(pair: Pair, arguments):
+    probe = ["--workload", "r1", "--standby-address", pair.standby.address, "--rate", str(max(10, pair.rate / 5))]
+    for delay in [50, 10, 0]:
+        for link in pair.links:
+            link.delay = delay / 1000
+        load, probed = await asyncio.gather(pair.load("load", arguments.seconds), pair.bench("load", arguments.seconds, *probe))
+        yield {"delay ms": delay, "workflows a second": load["per_second"], "lag p99 ms": p99(probed, "lag")}
+
+
+async def catch_up(pair: Pair, arguments):
+    async def heal() -> None:
+        for link in pair.links:
+            link.heal()
+
+    await pair.namespace("cut")
+    for link in pair.links:
+        link.cut()
+    await pair.load("cut", arguments.cut)
+    yield await pair.beside_load("cut", heal, arguments.seconds)
+
+
+async def backfill(pair: Pair, arguments):
+    # A Temporal Server does not do it by itself.
+    if not pair.active.is_temporal:
+        await pair.bench(await pair.namespace("late", NAMES[:1]), 3600, "--workflows", str(arguments.runs))
+        add = ["namespace", "update", "--namespace", "late", "--clusters", ",".join(NAMES)]
+        yield await pair.beside_load("late", lambda: accepted(pair.active, *add), arguments.seconds)
+
+
+MEASURES = {"rest": rest, "cost": cost, "lag": lag, "catch-up": catch_up, "backfill": backfill}
+
+
+async def measure(server: str, arguments, folder: Path) -> None:
+    async with Pairing((server, server), (arguments.shards, arguments.shards)).clusters(arguments.port, folder) as clusters:
+        for cluster in clusters:
+            await asyncio.to_thread(cluster.start, is_global=True)
+        await connect(*clusters)
+        pair = Pair(*clusters, arguments.rate if server == MERIDIAN else arguments.temporal_rate)
+        await pair.namespace("load")
+        for name in arguments.measures.split(","):
+            async for found in MEASURES[name](pair, arguments):
+                found = {key: round(value, 1) if isinstance(value, float) else value for key, value in found.items()}
+                line = f"{server:<9} {name:<9} " + "   ".join(f"{key} {value}" for key, value in found.items())
+                print(json.dumps({"server": server, "measure": name} | found) if arguments.output == "json" else line, flush=True)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.ArgumentDefaultsHelpFormatter)
+    parser.add_argument("--servers", default=f"{MERIDIAN},1.32", help="meridian, or releases of Temporal Server")
+    parser.add_argument("--measures", default=",".join(MEASURES), help="one after the other")
+    parser.add_argument("--rate", type=float, default=500, help="workflows a second on Meridian")
+    parser.add_argument("--temporal-rate", type=float, default=20, help="the same on Temporal Server")
+    parser.add_argument("--seconds", type=int, default=15, help="length of one measurement")
+    parser.add_argument("--cut", type=int, default=300, help="seconds for which the link is cut before the catch-up")
+    parser.add_argument("--runs", type=int, default=100_000, help="runs of the namespace that gets its second cluster late")
+    parser.add_argument("--shards", type=int, default=4, help="of each cluster")
+    parser.add_argument("--port", type=int, default=28000, help="the first of 20 ports")
+    parser.add_argument("--output", choices=["text", "json"], default="text", help="json is an object a line")
+    arguments = parser.parse_args()
+    with tempfile.TemporaryDirectory(prefix="measure-") as folder:
+        for server in arguments.servers.split(","):
+            asyncio.run(measure(server, arguments, Path(folder)))
+
+
+if __name__ == "__main__":
+    main()
