@@ -14,8 +14,11 @@ import tomllib
 from pathlib import Path
 from xml.etree import ElementTree
 
+sys.path.append(str(Path(__file__).resolve().parents[1] / "python"))
+
 import sdk_core
 import servers
+from program import run_and_exit
 from servers import CACHE, HERE, ROOT
 
 PLAN = tomllib.loads((HERE / "suites.toml").read_text())
@@ -154,4 +157,4 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    main()
+    run_and_exit(main)

@@ -11,6 +11,7 @@ from pathlib import Path
 sys.path[:0] = [str(Path(__file__).parents[1] / folder) for folder in ["compat", "python"]]
 
 import servers
+from program import run_and_exit
 
 
 def main() -> None:
@@ -70,4 +71,4 @@ def table(cells: list[dict]) -> str:
 
 
 if __name__ == "__main__":
-    main()
+    run_and_exit(main)

@@ -10,6 +10,8 @@ import uuid
 from temporalio.client import Client
 from temporalio.service import RPCError, RPCStatusCode
 
+from program import run_and_exit
+
 
 async def known(client: Client, workflow_id: str) -> None:
     """Waits until the cluster knows the workflow."""
@@ -41,4 +43,4 @@ async def main() -> None:
 
 
 if __name__ == "__main__":
-    asyncio.run(main())
+    run_and_exit(lambda: asyncio.run(main()))

@@ -2,8 +2,6 @@
 
 import argparse
 import asyncio
-import os
-import sys
 import time
 import traceback
 import uuid
@@ -50,6 +48,7 @@ from temporalio.exceptions import (
 from temporalio.service import RPCError, RPCStatusCode
 from temporalio.worker import Worker
 
+from program import run_and_exit
 import workflows as w
 
 CASES = []
@@ -601,9 +600,4 @@ async def main() -> int:
 
 
 if __name__ == "__main__":
-    verdict = asyncio.run(main())
-    # The SDK's native threads outlive the worker and may call into an interpreter that is being taken down, which
-    # ends in a segmentation fault after everything passed. The verdict is in: leave without taking it down.
-    sys.stdout.flush()
-    sys.stderr.flush()
-    os._exit(verdict)
+    run_and_exit(lambda: asyncio.run(main()))

@@ -42,6 +42,7 @@ pub(crate) struct Options {
     /// What goes wrong beside the drill's own steps.
     pub(crate) troubles: Vec<Trouble>,
     /// The deliberate defect of simulated processes.
+    #[cfg_attr(not(debug_assertions), expect(dead_code))]
     pub(crate) mutant: Option<Mutant>,
     pub(crate) keep: bool,
     /// A worker program instead of the one the drill asks for.

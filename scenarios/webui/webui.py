@@ -12,6 +12,10 @@ import time
 import traceback
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parents[1] / "python"))
+
+from program import run_and_exit
+
 HERE = Path(__file__).resolve().parent
 
 
@@ -158,8 +162,4 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    verdict = main()
-    # The SDK's native threads may call into an interpreter that is being taken down.
-    sys.stdout.flush()
-    sys.stderr.flush()
-    os._exit(verdict)
+    run_and_exit(main)
