@@ -20,6 +20,8 @@ use crate::{
 
 /// A target that is further behind than this does not get to the hold.
 const LAG_MAX: Duration = Duration::from_secs(10);
+/// How long a stream may be away that is only being renewed.
+const REOPENED_WITHIN: Duration = Duration::from_secs(1);
 /// How long the rehearsal of a freeze may take.
 const FREEZE_WITHIN: Duration = Duration::from_secs(10);
 /// A write to the store takes about as long as so many reads.
@@ -54,8 +56,12 @@ impl Run {
     /// anything, when that cannot be told, or when the promise cannot be kept.
     pub(super) async fn forecast(&self, check: &mut Check) -> Result<Forecast, Stop> {
         let round_trip = self.round_trip().await?;
-        let status = self.standing().await;
-        let missing = self.missing_shards(&status);
+        let until = Instant::now() + REOPENED_WITHIN;
+        let mut missing = self.missing_shards(&self.standing().await);
+        while missing > 0 && Instant::now() < until {
+            tokio::time::sleep(REOPENED_WITHIN / 10).await;
+            missing = self.missing_shards(&self.standing().await);
+        }
         if missing > 0 {
             return Err(refused(format!(
                 "{} of {} shards have no stream to {}; see `meridian replication status`",

@@ -140,6 +140,9 @@ impl<S: Owner + Followers> Driver<S> {
                         write.shard.write_committed(&proof, &write.runs);
                         write.ticket.end(Ok(&proof));
                     }
+                    if parts.is_empty() {
+                        return;
+                    }
                 }
                 CommitOutcome::Again => parts.push_front(part),
                 CommitOutcome::NotStored(why) => self.drop_writes(part, &mut progress, why),
@@ -176,6 +179,8 @@ impl<S: Owner + Followers> Driver<S> {
                 }
             }
         }
+        // The positions go with the last part, and that was not stored.
+        give_up(&mut progress, |_| true);
     }
 
     /// Ends writes whose ground has gone, and forgets progress of shards that are lost or regenerate tasks: a
