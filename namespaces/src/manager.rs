@@ -11,7 +11,7 @@ use cluster_runtime::Env;
 use proto_ids::{ClusterName, NamespaceId, NamespaceName, Timestamp};
 use proto_messages::temporal::{
     api::{rules::v1::WorkflowRule, workflowservice::v1::UpdateTaskQueueConfigRequest},
-    server::api::replication::v1::NamespaceTaskAttributes,
+    server::api::replication::v1::{NamespaceTaskAttributes, TaskQueueUserDataAttributes},
 };
 use schema_store::{
     StoreError,
@@ -25,10 +25,11 @@ use crate::{
     message,
     namespace::Namespace,
     registry::Registry,
-    rules::{self, Change, Merge, Registration, Stamp, Update},
+    rules::{self, Change, Registration, Stamp, Update},
 };
 
 mod acting;
+mod merging;
 
 use acting::Acting;
 
@@ -80,6 +81,7 @@ enum Request<'a> {
     CreateRule(&'a NamespaceName, &'a WorkflowRule, usize),
     DeleteRule(&'a NamespaceName, &'a str),
     Merge(Option<&'a ClusterName>, &'a NamespaceTaskAttributes),
+    MergeTaskQueue(&'a ClusterName, &'a TaskQueueUserDataAttributes),
 }
 
 /// The write.
@@ -204,22 +206,6 @@ impl Manager {
         removed?;
         self.refresh().await;
         Ok(())
-    }
-
-    /// Applies a message of the cluster `source` about a namespace. Never told on: each cluster is told of a
-    /// change by the one that made it.
-    pub async fn merge(
-        &self,
-        source: &ClusterName,
-        task: &NamespaceTaskAttributes,
-    ) -> Result<Changed, Refusal> {
-        let acting = self.acting("ReplicateNamespace", format!("cluster {source} says so"));
-        acting.write(&Request::Merge(Some(source), task)).await
-    }
-
-    /// Applies a message that was set aside before, as an operator asks.
-    pub async fn merge_again(&self, task: &NamespaceTaskAttributes) -> Result<Changed, Refusal> {
-        self.write(&Request::Merge(None, task)).await
     }
 
     /// The namespace as stored now, by name.
@@ -369,6 +355,9 @@ impl Manager {
                 Ok(Write::update(Arc::unwrap_or_clone(before), change))
             }
             Request::Merge(source, task) => self.decide_merge(*source, task, stamp).await,
+            Request::MergeTaskQueue(source, told) => {
+                self.decide_task_queue(source, told, stamp).await
+            }
         }
     }
 
@@ -381,43 +370,6 @@ impl Manager {
             }
         }
         Err(Refusal::NamespaceExists)
-    }
-
-    async fn decide_merge(
-        &self,
-        source: Option<&ClusterName>,
-        task: &NamespaceTaskAttributes,
-        stamp: Stamp,
-    ) -> Result<Write, Refusal> {
-        let name = task
-            .info
-            .as_ref()
-            .map(|i| i.name.as_str())
-            .unwrap_or_default();
-        let by_id = read(self.0.store.namespace_get(&task.id.as_str().into()).await?)?;
-        let by_name = read(self.0.store.namespace_get_by_name(&name.into()).await?)?;
-        let topology = self.0.clusters.topology();
-        let quiet = |namespace| Change {
-            namespace,
-            publish: None,
-        };
-        Ok(
-            match rules::merge(
-                &topology,
-                source,
-                by_id.as_ref(),
-                by_name.as_ref(),
-                task,
-                stamp,
-            )? {
-                Merge::Create(namespace) => Write::Create(quiet(namespace)),
-                Merge::Update(namespace) => Write::Update(quiet(namespace)),
-                Merge::Ignored => Write::Nothing(match by_id {
-                    Some(known) => Changed::Unchanged(Arc::new(known)),
-                    None => Changed::Ignored,
-                }),
-            },
-        )
     }
 
     async fn written(&self, namespace: Namespace) -> Changed {

@@ -31,6 +31,7 @@ mod activity;
 mod admission;
 mod again;
 mod backfill;
+mod orphan;
 mod pointer;
 pub(crate) mod rebuild;
 mod reopen;

@@ -77,6 +77,7 @@ struct Open {
 struct Look {
     through: i64,
     runs: Vec<RunStanding>,
+    sent_again_per_second: f64,
 }
 
 /// How far the pages of all shards were read.
@@ -112,6 +113,7 @@ pub struct Check {
     /// Whether all runs were compared.
     compared: bool,
     has_repeated_deletions: bool,
+    sent_again_per_second: f64,
 }
 
 /// Says that the target had every run at a moment when none could change. Only [`Check::wait_until_complete`] makes one.
@@ -148,6 +150,7 @@ impl Check {
             dead_letter_runs: Vec::new(),
             compared: false,
             has_repeated_deletions: false,
+            sent_again_per_second: 0.0,
         }
     }
 
@@ -174,6 +177,7 @@ impl Check {
             // From here on changes are kept, so none falls between the pages.
             let begun = self.changed_page(place.shard_id, 0).await?;
             self.seen.insert(place.shard_id, begun.0.through);
+            self.sent_again_per_second += begun.0.sent_again_per_second;
         }
         let page = ListShardRunsRequest {
             shard_id: place.shard_id,
@@ -450,6 +454,7 @@ impl Check {
             differences,
             dead_letters: self.dead_letters,
             sent_again: 0,
+            sent_again_per_second: self.sent_again_per_second,
             checked_closed_runs: self.checked_closed,
             lacking_closed_runs: self.more_closed
                 + told::closed(self.open.values().map(|open| &open.standing)),

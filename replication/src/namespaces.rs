@@ -16,7 +16,10 @@ use proto_messages::temporal::server::api::{
         get_namespace_request::Attributes as By,
     },
     enums::v1::NamespaceOperation,
-    replication::v1::{NamespaceTaskAttributes, ReplicationTask, replication_task::Attributes},
+    replication::v1::{
+        NamespaceTaskAttributes, ReplicationTask, TaskQueueUserDataAttributes,
+        replication_task::Attributes,
+    },
 };
 use schema_store::{StoreError, queue::QueueStore};
 use tonic::{Code, Status};
@@ -259,9 +262,12 @@ async fn take(
     source: &ClusterName,
     task: ReplicationTask,
 ) -> Result<(), StoreError> {
-    let Some(Attributes::NamespaceTaskAttributes(attributes)) = &task.attributes else {
-        // Versioning data of task queues, which this cluster does not keep.
-        return Ok(());
+    let attributes = match &task.attributes {
+        Some(Attributes::NamespaceTaskAttributes(attributes)) => attributes,
+        Some(Attributes::TaskQueueUserDataAttributes(told)) => {
+            return take_task_queue(deps, source, told).await;
+        }
+        _ => return Ok(()),
     };
     let merged = retry::retry(&MERGE_RETRY, is_worth_another_try, || {
         deps.manager.merge(source, attributes)
@@ -279,6 +285,25 @@ async fn take(
         entry = id,
         "a namespace message could not be merged and is a dead letter"
     );
+    Ok(())
+}
+
+/// An error has it pulled again.
+async fn take_task_queue(
+    deps: &NamespacePullerDeps,
+    source: &ClusterName,
+    told: &TaskQueueUserDataAttributes,
+) -> Result<(), StoreError> {
+    match deps.manager.merge_task_queue(source, told).await {
+        Err(refusal) if is_worth_another_try(&refusal) => {
+            return Err(StoreError::Unavailable(refusal.to_string()));
+        }
+        Err(reason) => {
+            tracing::error!(remote_cluster = %source, task_queue = told.task_queue_name, %reason,
+            "the configuration of a task queue is not taken over")
+        }
+        Ok(_) => {}
+    }
     Ok(())
 }
 

@@ -3,20 +3,16 @@
 //! worker ring. A reconciler compares the streams that should be with those that are, woken by changes of
 //! the directory and the ring and by a period; a stream that ends is opened again with growing pauses.
 
-use std::{
-    collections::BTreeSet,
-    sync::{Arc, atomic::AtomicU64},
-    time::Duration,
-};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use cluster_membership::{Membership, Role};
+use cluster_membership::{Membership, Ring, Role};
 use cluster_rpc::ReplicationClient;
 use cluster_runtime::{
     CancellationToken, Key, Metrics, Settings, SharedClock, TaskKind, Tasks, retry, task::Task,
 };
 use parking_lot::Mutex;
 use proto_ids::{ClusterName, ShardId, maps::HashMap};
-use tokio::time::Instant;
+use tokio::{sync::watch, time::Instant};
 use tracing::Instrument;
 
 use crate::{
@@ -27,8 +23,10 @@ use crate::{
     watermark::Mark,
 };
 
+mod applying;
 mod connection;
 mod dead_letters;
+mod failing;
 mod lanes;
 mod received;
 mod reconnects;
@@ -90,6 +88,8 @@ pub struct PullerDeps {
     pub remotes: Remotes,
     /// The membership of this cluster.
     pub membership: Membership,
+    /// Ids of worker hosts that take no connections, though they are members still. Their streams are the others' meanwhile.
+    pub unreachable: watch::Receiver<BTreeSet<String>>,
     /// The applying side, on the hosts that own the shards.
     pub replication: ReplicationClient,
     /// Where tasks go that cannot be applied.
@@ -190,6 +190,7 @@ impl Pullers {
     async fn reconcile_for_ever(&self) {
         let mut clusters = self.0.deps.remotes.clusters().watch();
         let mut ring = self.0.deps.membership.watch(Role::Worker);
+        let mut unreachable = self.0.deps.unreachable.clone();
         loop {
             self.reconcile();
             self.count();
@@ -197,6 +198,7 @@ impl Pullers {
                 biased;
                 _ = clusters.changed() => {}
                 _ = ring.changed() => {}
+                Ok(()) = unreachable.changed() => {}
                 () = tokio::time::sleep(RECONCILE_EVERY) => {}
             }
         }
@@ -240,6 +242,11 @@ impl Pullers {
         let deps = &self.0.deps;
         let clusters = deps.remotes.clusters();
         let (own, ring) = (clusters.current(), deps.membership.ring(Role::Worker));
+        let ring = Ring::new(
+            ring.members()
+                .filter(|member| !deps.unreachable.borrow().contains(&member.id))
+                .cloned(),
+        );
         let mut wanted = BTreeSet::new();
         let all = clusters.remotes().into_iter();
         for remote in all.filter(|remote| remotes::may_replicate(remote, &deps.settings)) {
@@ -287,7 +294,6 @@ impl Pullers {
             key: wanted.key,
             deps: self.0.deps.clone(),
             status: status.clone(),
-            applied: AtomicU64::new(0),
             meters: self.0.meters.clone(),
         };
         let reconnects = self.0.reconnects.clone();

@@ -7,6 +7,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    num::NonZeroU32,
     sync::Arc,
     time::Duration,
 };
@@ -266,9 +267,6 @@ impl Resync {
                 }
                 Ok(runs) => {
                     *lacking.lock() = runs;
-                    self.sent
-                        .with_label_values(&[cluster.as_str()])
-                        .inc_by(runs);
                     tracing::info!(namespace = %replica.namespace, %cluster, runs, "what the cluster lacks is sent again");
                     pauses.next_pause()
                 }
@@ -289,8 +287,8 @@ impl Resync {
     async fn compare(&self, replica: &Replica) -> Result<u64, ComparisonError> {
         let deps = &self.deps;
         let namespace: Option<Arc<Namespace>> = deps.registry.by_id(&replica.namespace_id);
-        let per_second = deps.settings.get(&RUNS_PER_SECOND);
-        let Some(namespace) = namespace.filter(|_| per_second > 0) else {
+        let per_second = NonZeroU32::new(deps.settings.get(&RUNS_PER_SECOND));
+        let Some((namespace, per_second)) = namespace.zip(per_second) else {
             return Ok(0);
         };
         let mut check = Check::new(
@@ -300,12 +298,8 @@ impl Resync {
             replica.cluster.clone(),
             &deps.env.random,
         );
-        let rate = f64::from(per_second);
-        let pause = |compared: u64, lacking: u64| {
-            let runs = compared as f64 / 2.0 + lacking as f64;
-            tokio::time::sleep(Duration::from_secs_f64(runs / rate))
-        };
-        let lacking = check.repair(pause).await;
+        let sent = self.sent.with_label_values(&[replica.cluster.as_str()]);
+        let lacking = check.repair(per_second, |runs| sent.inc_by(runs)).await;
         check.end().await;
         lacking
     }

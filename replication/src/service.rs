@@ -32,6 +32,7 @@ mod aside;
 mod compare;
 mod import;
 mod internal;
+mod pace;
 mod peer;
 mod raw_history;
 mod runs;
@@ -74,6 +75,7 @@ pub struct ReplicationHost {
     senders: Senders,
     aside: UnsentRows,
     stores: peer::Stores,
+    sent_again: pace::Pace,
 }
 
 impl ReplicationHost {
@@ -105,6 +107,7 @@ impl ReplicationHost {
             senders,
             aside,
             stores: peer::Stores::default(),
+            sent_again: pace::Pace::new(),
         });
         let counted = host.clone();
         tasks.spawn_restarting(TaskKind::Background, "replication-standing", move || {

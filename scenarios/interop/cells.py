@@ -11,14 +11,17 @@ import workflows as basic
 from clusters import Cluster, Pairing, accepted, connect, operated, typed, until
 from errands import Errands, Target
 from journey import QUEUE, WORKFLOWS, Traveller, worker, workers
-from temporalio.api.enums.v1 import IndexedValueType
+from temporalio.api.enums.v1 import IndexedValueType, TaskQueueType
 from temporalio.api.operatorservice.v1 import AddSearchAttributesRequest
+from temporalio.api.workflowservice.v1 import DescribeTaskQueueRequest, UpdateTaskQueueConfigRequest
 from temporalio.client import Client, WorkflowHistory
 from temporalio.worker import Replayer, UnsandboxedWorkflowRunner
 
 TRAVELLERS = ["journey", "go-journey"]
 CLOSED_BEFORE = 4
 IDLE = 2
+# A task queue with a rate limit.
+LIMITED, LIMIT, ACTIVITIES = "limited", 7, TaskQueueType.TASK_QUEUE_TYPE_ACTIVITY
 # Seconds of work between two moves, and until a workflow has to end that was told to.
 BETWEEN_MOVES, END_WITHIN = 4, 180
 # Seconds until a Temporal Server has opened all streams again; it tells nobody.
@@ -75,6 +78,9 @@ async def before(cell: Cell) -> None:
     await accepted(cell.first, "namespace", "register", "--namespace", cell.namespace)
     client = await cell.first.client(cell.namespace)
     await until(lambda: attribute(client), "the search attribute")
+    await client.workflow_service.update_task_queue_config(UpdateTaskQueueConfigRequest(
+        namespace=cell.namespace, task_queue=LIMITED, task_queue_type=ACTIVITIES,
+        update_queue_rate_limit={"rate_limit": {"requests_per_second": LIMIT}}), retry=True)
     async with worker(client):
         for at in range(CLOSED_BEFORE):
             await client.execute_workflow(basic.Hello.run, "before", id=f"closed-{at}", task_queue=QUEUE)
@@ -106,6 +112,10 @@ async def leave(cells: list[Cell], old: Cluster, new: Cluster) -> None:
         client = await new.client(cell.namespace)
         async with worker(client):
             await client.execute_workflow(basic.Hello.run, "after", id="after", task_queue=QUEUE)
+        queue = await client.workflow_service.describe_task_queue(DescribeTaskQueueRequest(
+            namespace=cell.namespace, task_queue={"name": LIMITED}, task_queue_type=ACTIVITIES, report_config=True))
+        if queue.config.queue_rate_limit.rate_limit.requests_per_second != LIMIT:
+            cell.differs.append("a task queue has lost its rate limit")
 
 
 async def move_about(cell: Cell, together: asyncio.Barrier) -> None:

@@ -16,6 +16,7 @@ from program import run_and_exit
 
 servers.in_environment()
 
+import giant
 from agreement import HERE
 from clusters import MERIDIAN, NAMES, Cluster, Pairing, accepted, connect, typed, until
 
@@ -94,11 +95,16 @@ async def cost(pair: Pair, arguments):
 
 
 async def lag(pair: Pair, arguments):
-    probe = ["--workload", "r1", "--standby-address", pair.standby.address, "--rate", str(max(10, pair.rate / 5))]
+    """At half of what the pair carries, to the standby, on this machine."""
+    await pair.namespace("peak")
+    began = time.monotonic()
+    await pair.bench("peak", arguments.seconds)
+    half = (await pair.arrival("peak"))["runs"] / (time.monotonic() - began) / 2
+    probe = ["--workload", "r1", "--standby-address", pair.standby.address, "--rate", str(max(10, half / 5))]
     for delay in [50, 10, 0]:
         for link in pair.links:
             link.delay = delay / 1000
-        load, probed = await asyncio.gather(pair.load("load", arguments.seconds), pair.bench("load", arguments.seconds, *probe))
+        load, probed = await asyncio.gather(*(pair.bench("load", arguments.seconds, *more) for more in [["--rate", str(half)], probe]))
         yield {"delay ms": delay, "workflows a second": load["per_second"], "lag p99 ms": p99(probed, "lag")}
 
 
@@ -122,7 +128,13 @@ async def backfill(pair: Pair, arguments):
         yield await pair.beside_load("late", lambda: accepted(pair.active, *add), arguments.seconds)
 
 
-MEASURES = {"rest": rest, "cost": cost, "lag": lag, "catch-up": catch_up, "backfill": backfill}
+async def giant_history(pair: Pair, _):
+    if not pair.active.is_temporal:
+        await pair.namespace(giant.NAME, NAMES[:1])
+        yield await giant.interrupted(pair.active, pair.standby)
+
+
+MEASURES = {"rest": rest, "cost": cost, "lag": lag, "catch-up": catch_up, "backfill": backfill, "giant": giant_history}
 
 
 async def measure(server: str, arguments, folder: Path) -> None:

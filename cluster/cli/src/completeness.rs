@@ -32,6 +32,8 @@ pub(crate) struct Found {
     pub dead_letters: i64,
     /// Runs that were sent again.
     pub sent_again: i64,
+    /// How fast a backfill goes, on average over the last half minute.
+    pub sent_again_per_second: f64,
     pub runs: Vec<Lacking>,
 }
 
@@ -98,6 +100,23 @@ impl Found {
                 and_letters(self.dead_letters)
             ),
         }
+    }
+
+    /// How far a backfill is, while there is one.
+    pub(crate) fn progress(&self) -> Option<String> {
+        let (lacking, rate) = (self.lacking_runs as f64, self.sent_again_per_second);
+        let rest = Duration::try_from_secs_f64(lacking / rate)
+            .ok()
+            .filter(|rest| !rest.is_zero() && rate >= 1.0)?;
+        // Rounded down: all is said only of all.
+        let percent = (1e4 * (1.0 - lacking / self.checked_runs as f64))
+            .floor()
+            .max(0.0)
+            / 1e2;
+        Some(format!(
+            "holds {percent} %; {rate:.0} runs a second are being sent, about {} to go",
+            output::span(rest)
+        ))
     }
 
     /// A line for each of the first runs.
@@ -167,6 +186,7 @@ impl From<Completeness> for Found {
             buffered_runs: found.buffered_runs,
             dead_letters: found.dead_letters,
             sent_again: found.sent_again,
+            sent_again_per_second: found.sent_again_per_second,
             runs: runs.collect(),
         }
     }
@@ -230,5 +250,28 @@ fn explain(status: &tonic::Status) -> String {
                 .into()
         }
         code => format!("{} ({code})", status.message()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn progress_is_told_while_something_lacks_and_is_being_sent() {
+        let told = |lacking_runs, sent_again_per_second| {
+            Found {
+                checked_runs: 1_000_000,
+                lacking_runs,
+                sent_again_per_second,
+                ..Found::default()
+            }
+            .progress()
+        };
+        assert_eq!(
+            told(10, 500.0).unwrap(),
+            "holds 99.99 %; 500 runs a second are being sent, about 20 ms to go"
+        );
+        assert_eq!((told(0, 500.0), told(10, 0.0)), (None, None));
     }
 }

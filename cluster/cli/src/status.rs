@@ -23,6 +23,10 @@ use crate::{
     output,
 };
 
+mod repair;
+
+pub use repair::RepairArgs;
+
 /// Commands on replication.
 #[derive(Clone, Debug, Subcommand)]
 pub enum ReplicationCommand {
@@ -37,20 +41,6 @@ pub enum ReplicationCommand {
     },
     /// Send again what a cluster lacks of a namespace.
     Repair(RepairArgs),
-}
-
-/// Sends again what is lacking.
-#[derive(Clone, Debug, clap::Args)]
-pub struct RepairArgs {
-    /// The namespace.
-    #[arg(long, short, env = "TEMPORAL_NAMESPACE", default_value = "default")]
-    pub namespace: String,
-    /// The cluster that lacks something.
-    #[arg(long)]
-    pub to: String,
-    /// Where and how. Any cluster of the namespace can be asked.
-    #[command(flatten)]
-    pub global: GlobalArgs,
 }
 
 /// All that is printed.
@@ -96,7 +86,7 @@ pub(crate) async fn run(command: ReplicationCommand) -> anyhow::Result<ExitCode>
             global,
             streams_only,
         } => (global, streams_only),
-        ReplicationCommand::Repair(args) => return repair(args).await,
+        ReplicationCommand::Repair(args) => return repair::run(args).await,
     };
     let server = global.connect.connect().await?;
     let request = GetReplicationStatusRequest {
@@ -237,7 +227,12 @@ fn text(status: &Status) -> String {
     text.push_str("\n\n");
     text.push_str(&output::table(&header, rows));
     for held in &status.namespaces {
-        for line in held.completeness.lines() {
+        for line in held
+            .completeness
+            .progress()
+            .into_iter()
+            .chain(held.completeness.lines())
+        {
             text.push_str(&format!(
                 "\n  {} in {}: {line}",
                 held.namespace, held.cluster
@@ -245,35 +240,6 @@ fn text(status: &Status) -> String {
         }
     }
     text
-}
-
-async fn repair(args: RepairArgs) -> anyhow::Result<ExitCode> {
-    let server = args.global.connect.connect().await?;
-    let found = completeness::ask(&server, &args.namespace, &args.to, true, None).await;
-    args.global.output.print(&found, |found| {
-        let mut lines = vec![format!(
-            "{} in {}: {}",
-            args.namespace,
-            args.to,
-            found.brief()
-        )];
-        lines.extend(found.lines().into_iter().map(|line| format!("  {line}")));
-        if found.sent_again > 0 {
-            lines.push(format!(
-                "{} runs are sent again; `meridian replication status` tells when they have arrived",
-                found.sent_again
-            ));
-        }
-        if found.dead_letters > 0 {
-            let text = "dead letters are replayed in the cluster that has them with `meridian dlq replay`";
-            lines.push(text.to_owned());
-        }
-        lines.join("\n")
-    })?;
-    Ok(match found.known {
-        true => ExitCode::SUCCESS,
-        false => ExitCode::from(crate::UNKNOWN),
-    })
 }
 
 /// Clusters that were found to have everything of the namespaces that are active here.

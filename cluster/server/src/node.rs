@@ -10,6 +10,7 @@ mod observing;
 mod reflection;
 mod roles;
 mod serve;
+mod workers;
 
 use std::{
     collections::{BTreeMap, BTreeSet},

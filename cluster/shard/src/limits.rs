@@ -46,6 +46,7 @@ keys! {
     RESET_POINTS: usize = "history.historyMaxAutoResetPoints", 20, "Reset points kept per run.";
     MIN_INTERVAL: Duration = "history.workflowIdReuseMinimalInterval", Duration::from_secs(1), "Shortest time between runs that keep continuing as new.";
     TASKS_KEPT: usize = "history.replicationTasksKeptMax", 1_000_000, "Replication tasks that a shard keeps for clusters that do not take them; a cluster that is further behind is compared, and sent what it lacks.";
+    TASKS_KEPT_BYTES: usize = "history.replicationTasksKeptBytes", 512 << 20, "Estimated bytes of replication tasks that a shard keeps for clusters that do not take them.";
     TASKS_KEPT_FOR: Duration = "history.replicationTasksKeptFor", Duration::ZERO, "How long a shard keeps replication tasks for clusters that do not take them; 0 means as long as there is room.";
     EAGER: bool = "system.enableActivityEagerExecution", true, "Whether activities may be handed back with the completion that scheduled them.";
 }
@@ -55,6 +56,7 @@ pub(crate) fn tail(settings: &Settings) -> TailLimit {
     let age = Some(settings.get(&TASKS_KEPT_FOR)).filter(|age| !age.is_zero());
     TailLimit {
         tasks: settings.get(&TASKS_KEPT).max(1),
+        bytes: settings.get(&TASKS_KEPT_BYTES).max(4 << 10),
         age: age.unwrap_or(Duration::MAX),
     }
 }

@@ -295,6 +295,12 @@ impl Txn {
         Ok(())
     }
 
+    /// Takes back what was staged for workers and timers of a run that has closed since.
+    pub fn drop_tasks_of_open(&mut self, run_id: &RunId) {
+        let own = self.staged.iter_mut().filter(|s| s.run_id == *run_id);
+        own.for_each(Staged::drop_tasks_of_open);
+    }
+
     /// Makes a loaded run the workflow id's current one.
     pub fn set_current(&mut self, run_id: &RunId) -> Result<(), ShardError> {
         self.slot(run_id)?;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use proto_ids::ClusterName;
 use proto_messages::{
     meridian::record::v1::{ConfiguredTaskQueue, ConfiguredTaskQueues},
     temporal::api::{
@@ -10,6 +11,7 @@ use proto_messages::{
             UpdateTaskQueueConfigRequest, update_task_queue_config_request::RateLimitUpdate,
         },
     },
+    temporal::server::api::replication::v1::TaskQueueUserDataAttributes,
     time,
 };
 
@@ -32,12 +34,6 @@ pub fn configure_task_queue(
 ) -> Result<Change, Refusal> {
     let mut after = before.clone();
     let key = (wanted.task_queue.clone(), wanted.task_queue_type);
-    if after.task_queues.len() >= QUEUES_MAX && !after.task_queues.contains_key(&key) {
-        return Err(Refusal::Precondition(format!(
-            "{QUEUES_MAX} task queues of namespace {} have a configuration, and more cannot get one",
-            before.name
-        )));
-    }
     let config = after.task_queues.entry(key).or_default();
     let limit = |update: &RateLimitUpdate| {
         Some(RateLimitConfig {
@@ -65,9 +61,50 @@ pub fn configure_task_queue(
             "fairness weight overrides update rejected: exceeding maximum key size",
         ));
     }
+    check_count(&after)?;
     after.config_version += 1;
     after.notification_version = stamp.notification_version;
     Ok(Change::of(Some(before), after))
+}
+
+/// The namespace with the configuration of a task queue as a Temporal Server tells it. The active cluster replaces what is here; another
+/// one only fills gaps, since its word may be old. The version of the namespace stays: that server does not count these changes.
+pub fn merge_task_queue(
+    before: &Namespace,
+    source: &ClusterName,
+    told: &TaskQueueUserDataAttributes,
+    stamp: Stamp,
+) -> Result<Option<Change>, Refusal> {
+    if !before.is_global || !before.lives_in(source) {
+        return Ok(None);
+    }
+    let mut namespace = before.clone();
+    for (kind, data) in told.user_data.iter().flat_map(|data| &data.per_type) {
+        let key = (told.task_queue_name.clone(), *kind);
+        let counts = before.is_active_in(source) || !before.task_queues.contains_key(&key);
+        if let Some(config) = data.config.clone().filter(|_| counts) {
+            namespace.task_queues.insert(key, config);
+        }
+    }
+    if namespace.task_queues == before.task_queues {
+        return Ok(None);
+    }
+    check_count(&namespace)?;
+    namespace.notification_version = stamp.notification_version;
+    Ok(Some(Change {
+        namespace,
+        publish: None,
+    }))
+}
+
+fn check_count(namespace: &Namespace) -> Result<(), Refusal> {
+    if namespace.task_queues.len() <= QUEUES_MAX {
+        return Ok(());
+    }
+    Err(Refusal::Precondition(format!(
+        "{QUEUES_MAX} task queues of namespace {} have a configuration, and more cannot get one",
+        namespace.name
+    )))
 }
 
 pub(crate) fn to_message(configs: &TaskQueueConfigs) -> ConfiguredTaskQueues {
@@ -137,5 +174,55 @@ mod tests {
         assert!(configure_task_queue(&namespace, &wanted, 1, stamp).is_ok());
         let kept = from_message(to_message(&namespace.task_queues));
         assert_eq!(kept, namespace.task_queues);
+    }
+
+    #[test]
+    fn the_active_cluster_replaces_a_configuration_and_another_only_brings_one() {
+        let mut namespace = Namespace {
+            is_global: true,
+            active_cluster: "west".into(),
+            clusters: vec!["west".into(), "east".into()],
+            ..Default::default()
+        };
+        let stamp = Stamp {
+            now: Default::default(),
+            notification_version: 1,
+        };
+        let weights = [
+            ("stranger", 1.0),
+            ("east", 2.0),
+            ("west", 3.0),
+            ("east", 4.0),
+        ]
+        .map(|(source, weight)| {
+            let mut told = TaskQueueUserDataAttributes {
+                task_queue_name: "q".into(),
+                ..Default::default()
+            };
+            let data = told
+                .user_data
+                .get_or_insert_default()
+                .per_type
+                .entry(2)
+                .or_default();
+            data.config
+                .get_or_insert_default()
+                .fairness_weight_overrides
+                .insert("key".into(), weight);
+            if let Some(change) =
+                merge_task_queue(&namespace, &source.into(), &told, stamp).unwrap()
+            {
+                namespace = change.namespace;
+            }
+            Some(
+                namespace
+                    .task_queue_config("q", 2)?
+                    .fairness_weight_overrides["key"],
+            )
+        });
+        assert_eq!(
+            (weights, namespace.config_version),
+            ([None, Some(2.0), Some(3.0), Some(3.0)], 0)
+        );
     }
 }

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use cluster_runtime::rate::{Pacer, Rate};
 use futures::{StreamExt, TryStreamExt, stream};
 use proto_messages::{
     meridian::replication::v1::{
@@ -60,6 +61,7 @@ impl Check {
         let look = Look {
             through: changed.through,
             runs: changed.runs,
+            sent_again_per_second: changed.sent_again_per_second,
         };
         Ok((look, changed.more))
     }
@@ -171,18 +173,33 @@ impl Check {
 
     /// Sends what is lacking again; returns how many runs. One that cannot be read here is left out.
     pub async fn send_again(&mut self) -> Result<i64, ComparisonError> {
+        self.send_again_at(0.0).await
+    }
+
+    /// The same evenly, so many runs a second; 0 means no limit.
+    pub(super) async fn send_again_at(&mut self, per_second: f64) -> Result<i64, ComparisonError> {
         // First, since a switchover waits for deletions once they are on their way, and is refused while runs are lacking.
         if !std::mem::replace(&mut self.has_repeated_deletions, true) {
             self.repeat_deletions().await?;
         }
-        let this = &*self;
+        let (this, pacer) = (&*self, &Pacer::default());
+        let rate = Rate {
+            per_second,
+            burst: SENT_AT_ONCE as f64,
+        };
         let runs = self
             .open
             .values()
             .map(|open| open.standing.execution.clone());
         let runs: Vec<_> = runs.collect();
         let sent: Vec<bool> = stream::iter(runs)
-            .map(|run| async move { this.send_one(run).await })
+            .map(|run| async move {
+                let turn = pacer.reserve(rate);
+                if !turn.is_zero() {
+                    tokio::time::sleep(turn).await;
+                }
+                this.send_one(run).await
+            })
             .buffer_unordered(SENT_AT_ONCE)
             .try_collect()
             .await?;

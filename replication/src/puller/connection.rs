@@ -1,9 +1,8 @@
-//! One connection of a stream. One task owns all of it: it reads messages as long as there is room, keeps as many tasks being
-//! applied as is allowed, those of high priority first, and acknowledges on time whatever applying does.
+//! One connection of a stream. One task owns all of it: it reads messages as long as there is room, has their tasks applied, and
+//! acknowledges on time whatever applying does.
 
 use std::time::Duration;
 
-use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use proto_ids::{
     TaskId,
     mutant::{self, Mutant},
@@ -24,12 +23,12 @@ use tokio::{
 };
 
 use super::{
-    APPLY_AT_ONCE, LIFETIME, Lanes, OUTSTANDING_MAX,
-    lanes::Lane,
+    LIFETIME, Lanes, OUTSTANDING_MAX,
+    applying::Applying,
     received,
-    stream::{Done, Ended, PullStream, Waiting, WorkflowKey},
+    stream::{Ended, PullStream, Waiting},
 };
-use crate::{keyed_queue::KeyedQueue, sender, watermark::Reception, wire};
+use crate::{sender, watermark::Reception};
 
 /// How long a connection that is given up waits for its tasks, and then for the sender's end.
 const DRAINS_WITHIN: Duration = Duration::from_secs(3);
@@ -44,8 +43,7 @@ const MISSED_MESSAGES_MAX: u32 = 3;
 pub(super) struct Connection<'a> {
     stream: &'a PullStream,
     lanes: Lanes,
-    keyed_queue: KeyedQueue<WorkflowKey, Waiting>,
-    applying: FuturesUnordered<BoxFuture<'a, Done>>,
+    applying: Applying<'a>,
     acks: mpsc::Sender<StreamWorkflowReplicationMessagesRequest>,
     acked: Option<SyncReplicationState>,
     acked_at: Instant,
@@ -59,8 +57,7 @@ impl<'a> Connection<'a> {
         Self {
             stream,
             lanes: Lanes::default(),
-            keyed_queue: KeyedQueue::default(),
-            applying: FuturesUnordered::new(),
+            applying: Applying::new(stream),
             acks,
             acked: None,
             acked_at: Instant::now(),
@@ -89,12 +86,12 @@ impl<'a> Connection<'a> {
                 biased;
                 _ = tick.tick() => {
                     self.ack()?;
-                    if self.keyed_queue.is_empty() {
+                    if self.applying.len() == 0 {
                         tick.reset_after(tick.period() * IDLE_ACK_PERIODS);
                     }
                 }
                 () = sleep_until(prompt) => self.ack()?,
-                Some(done) = self.applying.next() => self.finish(done),
+                Some(done) = self.applying.next_done() => self.finish(&done),
                 message = messages.message(), if has_room => {
                     heard = Instant::now();
                     if let Some(message) = message?.ok_or(Ended::Closed)?.messages {
@@ -109,7 +106,6 @@ impl<'a> Connection<'a> {
                 // Not reading is our own doing; the sender's silence begins when we read again.
                 heard = Instant::now();
             }
-            self.start_ready();
             self.show();
         }
     }
@@ -121,9 +117,8 @@ impl<'a> Connection<'a> {
         mut messages: tonic::Streaming<EncodedReplicationResponse>,
     ) -> Ended {
         let until = Instant::now() + DRAINS_WITHIN;
-        while let Ok(Some(done)) = tokio::time::timeout_at(until, self.applying.next()).await {
-            self.finish(done);
-            self.start_ready();
+        while let Ok(Some(done)) = tokio::time::timeout_at(until, self.applying.next_done()).await {
+            self.finish(&done);
         }
         if let Err(ended) = self.ack() {
             return ended;
@@ -145,39 +140,18 @@ impl<'a> Connection<'a> {
             if mutant::is(Mutant::AckBeforeDurable) {
                 self.lanes.finish(lane, TaskId::new(task.source_task_id));
             }
-            let run = wire::run_key(&task);
-            let waiting = Waiting {
+            self.applying.push(Waiting {
                 lane,
                 task,
                 undecoded,
-            };
-            let key = (run.namespace_id, run.workflow_id);
-            self.keyed_queue.push(key, waiting);
+            });
         }
         Ok(())
     }
 
-    fn start_ready(&mut self) {
-        let at_once = self.stream.deps.settings.get(&APPLY_AT_ONCE).max(1);
-        while self.applying.len() < at_once {
-            let urgent = self
-                .keyed_queue
-                .take_if(|waiting| waiting.lane == Lane::First);
-            // Half of the places are kept for tasks of high priority.
-            let has_spare = 2 * self.applying.len() < at_once;
-            let Some((key, waiting)) =
-                urgent.or_else(|| has_spare.then(|| self.keyed_queue.take())?)
-            else {
-                break;
-            };
-            self.applying
-                .push(Box::pin(self.stream.process(key, waiting)));
-        }
-    }
-
-    fn finish(&mut self, done: Done) {
-        self.keyed_queue.finish(&done.key);
-        self.lanes.finish(done.lane, done.id);
+    fn finish(&mut self, done: &Waiting) {
+        self.lanes
+            .finish(done.lane, TaskId::new(done.task.source_task_id));
     }
 
     /// When progress that was not acknowledged yet has to be.
@@ -214,7 +188,7 @@ impl<'a> Connection<'a> {
         status.low = self.lanes.low_mark();
         status.high = self.lanes.high_mark();
         status.connected = status.high.is_some();
-        status.pending = self.keyed_queue.len();
+        status.pending = self.applying.len();
     }
 }
 

@@ -3,19 +3,13 @@
 //! Invariant: a task counts as done only when its effect is durable here, or it is safe among the dead
 //! letters.
 
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use cluster_rpc::INTERNAL_MESSAGE_BYTES_MAX;
 use cluster_runtime::retry;
 use parking_lot::Mutex;
-use proto_ids::{ClusterName, NamespaceId, TaskId, Timestamp, WorkflowId};
+use proto_ids::{ClusterName, NamespaceId, Timestamp, WorkflowId};
 use proto_messages::{
     meridian::replication::v1::{ApplyRequest, ApplyResponse, DeadLetter, Outcome},
     temporal::server::api::{common::v1::HistoryDlqKey, replication::v1::ReplicationTask},
@@ -27,7 +21,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Status};
 
 use super::{
-    APPLY_ATTEMPTS_MAX, APPLY_TIMEOUT, PullStatus, PullerDeps,
+    APPLY_TIMEOUT, PullStatus, PullerDeps,
     connection::Connection,
     lanes::Lane,
     received::{Undecoded, Unusable},
@@ -40,17 +34,10 @@ use crate::{
     wire,
 };
 
-const APPLY_RETRY: retry::Policy = retry::Policy {
-    initial: Duration::from_millis(50),
-    max: Duration::from_secs(5),
-    multiplier: 1.5,
-    jitter: 0.2,
-    attempts: None,
-    within: Some(Duration::from_secs(600)),
-};
-
 /// Attempts, about ten seconds of them, after which a task that still waits is worth a warning.
-const TELL_AFTER: i32 = 12;
+const TELL_AFTER: u32 = 12;
+/// Attempts after which that is repeated.
+const TELL_EVERY: u32 = 100;
 
 const DEAD_LETTER_RETRY: retry::Policy =
     retry::Policy::exponential(Duration::from_millis(100), Duration::from_secs(10));
@@ -60,8 +47,6 @@ pub(super) struct PullStream {
     pub key: StreamKey,
     pub deps: PullerDeps,
     pub status: Arc<Mutex<PullStatus>>,
-    /// Tasks applied so far.
-    pub applied: AtomicU64,
     pub meters: Received,
 }
 
@@ -99,13 +84,6 @@ pub(super) struct Waiting {
     pub undecoded: Option<Undecoded>,
 }
 
-/// A task that is done.
-pub(super) struct Done {
-    pub key: WorkflowKey,
-    pub lane: Lane,
-    pub id: TaskId,
-}
-
 impl PullStream {
     /// Opens the stream and works until it ends.
     pub async fn run(&self) -> Ended {
@@ -129,69 +107,25 @@ impl PullStream {
         Connection::new(self, acks).work(messages).await
     }
 
-    /// Applies one task, however long it takes; what cannot be applied becomes a dead letter.
-    pub async fn process(&self, key: WorkflowKey, waiting: Waiting) -> Done {
-        let Waiting {
-            lane,
-            task,
-            undecoded,
-        } = waiting;
-        let id = TaskId::new(task.source_task_id);
-        if let Some(Undecoded { bytes, reason }) = undecoded {
-            let status = Status::invalid_argument(format!("the task cannot be decoded: {reason}"));
-            self.enqueue_dlq(task, bytes, &status, 1).await;
-            return Done { key, lane, id };
-        }
-        let policy = APPLY_RETRY.attempts(self.deps.settings.get(&APPLY_ATTEMPTS_MAX));
-        let mut attempts = 0;
-        loop {
-            let others = self.applied.load(Ordering::Relaxed);
-            let applied = retry::retry(&policy, is_worth_another_try, || {
-                attempts += 1;
-                self.attempt(&task, attempts)
-            })
-            .await;
-            let status = match applied {
-                Ok(answer) => {
-                    self.applied.fetch_add(1, Ordering::Relaxed);
-                    self.count(&task, answer.outcome());
-                    break;
-                }
-                Err(status) => status,
-            };
-            let is_own_fault =
-                !is_worth_another_try(&status) || self.applied.load(Ordering::Relaxed) != others;
-            if is_own_fault {
-                self.enqueue_dlq(task, Bytes::new(), &status, attempts)
-                    .await;
-                break;
-            }
-            // Nothing else gets through either, so the trouble is this cluster's: a dead letter would only
-            // make work for an operator.
-            tracing::warn!(
-                remote_cluster = %self.cluster,
-                shard = %self.key.client.shard,
-                attempts,
-                %status,
-                "no replication task can be applied; they are tried again"
-            );
-        }
-        Done { key, lane, id }
-    }
-
     /// One attempt, which says why it failed once that has happened for some time.
-    async fn attempt(&self, task: &ReplicationTask, nth: i32) -> Result<ApplyResponse, Status> {
+    pub async fn attempt(&self, waiting: &Waiting, nth: u32) -> Result<(), Status> {
+        if let Some(Undecoded { reason, .. }) = &waiting.undecoded {
+            return Err(Status::invalid_argument(format!(
+                "the task cannot be decoded: {reason}"
+            )));
+        }
+        let task = &waiting.task;
         let answer = self.apply(task).await;
         if let Err(status) = &answer {
             let run = wire::run_key(task);
             let (remote_cluster, task) = (&self.cluster, task.source_task_id);
-            if nth == TELL_AFTER {
+            if nth % TELL_EVERY == TELL_AFTER {
                 tracing::warn!(%remote_cluster, task, %run, nth, %status, "a replication task waits: it cannot be applied yet");
             } else {
                 tracing::debug!(%remote_cluster, task, %run, nth, %status, "cannot apply a replication task");
             }
         }
-        answer
+        answer.map(|answer| self.count(task, answer.outcome()))
     }
 
     async fn apply(&self, task: &ReplicationTask) -> Result<ApplyResponse, Status> {
@@ -232,13 +166,7 @@ impl PullStream {
     }
 
     /// Holds the watermark until the entry is safe, however long that takes.
-    async fn enqueue_dlq(
-        &self,
-        task: ReplicationTask,
-        undecoded_task: Bytes,
-        status: &Status,
-        attempts: i32,
-    ) {
+    pub async fn enqueue_dlq(&self, waiting: &Waiting, status: &Status, attempts: u32) {
         let own = self.deps.remotes.clusters().current_name();
         let labels = [self.cluster.as_str()];
         self.meters.received.with_label_values(&labels).inc();
@@ -252,18 +180,21 @@ impl PullStream {
             source_cluster: self.cluster.to_string(),
             source_shard_id: self.key.server.shard.get(),
             shard_id: self.key.client.shard.get(),
-            task: Some(task),
+            task: Some(waiting.task.clone()),
             reason: format!("{:?}: {}", status.code(), status.message()),
             time: Some(time::to_proto(Timestamp::from_nanos(
                 self.deps.clock.now_nanos(),
             ))),
-            attempts,
+            attempts: i32::try_from(attempts).unwrap_or(i32::MAX),
             key: Some(HistoryDlqKey {
                 task_category: dlq::CATEGORY,
                 source_cluster: self.cluster.to_string(),
                 target_cluster: own.to_string(),
             }),
-            undecoded_task,
+            undecoded_task: waiting
+                .undecoded
+                .as_ref()
+                .map_or(Bytes::new(), |task| task.bytes.clone()),
         };
         let put = || async {
             self.deps.dead_letters.put(&entry).await.inspect_err(|error| {
@@ -276,7 +207,7 @@ impl PullStream {
 }
 
 /// Whether to try again: an error of the task itself does not get better by waiting.
-fn is_worth_another_try(status: &Status) -> bool {
+pub(super) fn is_worth_another_try(status: &Status) -> bool {
     !matches!(
         status.code(),
         Code::InvalidArgument

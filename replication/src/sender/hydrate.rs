@@ -15,7 +15,8 @@ use proto_messages::{
         persistence::v1::ReplicationTaskInfo,
         replication::v1::{
             HistoryTaskAttributes, ReplicationTask, SyncActivityTaskAttributes,
-            SyncWorkflowStateTaskAttributes, replication_task::Attributes,
+            SyncWorkflowStateTaskAttributes, VerifyVersionedTransitionTaskAttributes,
+            replication_task::Attributes,
         },
     },
     time,
@@ -99,6 +100,33 @@ pub(super) async fn message(
         fits(task).map_err(SourceError::Stuck)?;
     }
     Ok(made)
+}
+
+/// What is sent instead of events that cannot be: that there are some. The receiver fetches them, or has a dead letter, and so knows what
+/// it lacks even when this cluster is gone.
+pub(super) fn notice(row: &QueuedTask) -> Option<ReplicationTask> {
+    let TaskKind::ReplicateHistory { next_event_id, .. } = row.task.kind else {
+        return None;
+    };
+    let last = VersionItem {
+        event_id: EventId::new(next_event_id.get() - 1),
+        version: row.task.version,
+    };
+    let attributes = Attributes::VerifyVersionedTransitionTaskAttributes(
+        VerifyVersionedTransitionTaskAttributes {
+            namespace_id: row.run.namespace_id.to_string(),
+            workflow_id: row.run.workflow_id.to_string(),
+            run_id: row.run.run_id.to_string(),
+            next_event_id: next_event_id.get(),
+            event_version_history: wire::items_to_wire(&[last]),
+            ..Default::default()
+        },
+    );
+    Some(task(
+        row,
+        ReplicationTaskType::VerifyVersionedTransitionTask,
+        Some(attributes),
+    ))
 }
 
 /// The task of a row with this content.

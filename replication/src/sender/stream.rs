@@ -26,7 +26,7 @@ use tonic::Status;
 
 use super::{
     IDLE_MESSAGE_EVERY, Inbound, MULTIPLE_BATCHES, Outbound, Peer, ReaderId, SourceError,
-    TaskSource, lane::Lane, merge::merge,
+    TaskSource, hydrate, lane::Lane, merge::merge,
 };
 use crate::{metrics::Sending, remotes, route::StreamKey, watermark::Mark};
 
@@ -291,7 +291,8 @@ impl SendStream {
             // One row that cannot be sent must not stop all others, and nobody may think that it was sent.
             Err(SourceError::Stuck(reason)) => {
                 self.unsent_rows(row, &reason).await?;
-                Ok(None)
+                // A Temporal Server would want the state that goes with it.
+                Ok(hydrate::notice(row).filter(|_| !self.peer.is_temporal))
             }
             Err(error) => Err(failed(error)),
         }

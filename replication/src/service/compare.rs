@@ -106,6 +106,7 @@ impl ReplicationHost {
             through: i64::try_from(changed.through).unwrap_or(i64::MAX),
             runs: self.standings(&shard, changed.runs).await?,
             more: changed.more,
+            sent_again_per_second: self.sent_again.per_second(shard.id(), &namespace_id),
         })
     }
 

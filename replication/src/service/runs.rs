@@ -1,7 +1,9 @@
 //! Single runs, for tools and peers: look at one, send one again, make its tasks again, put tasks into a
 //! shard's queue.
 
-use cluster_core::{MutableState, NoSnapshot, Task, TaskKind};
+use cluster_core::{
+    MutableState, NoSnapshot, Task, TaskKind, VersionItem, component::activity::ActivityInfo,
+};
 use cluster_shard::{DlqEntry, QueuedTask, ShardError, TaskDlq, Txn};
 use proto_ids::{RunId, RunKey, TaskId};
 use proto_messages::temporal::server::api::{
@@ -130,6 +132,8 @@ impl ReplicationHost {
                 (last_tasks(run), counts)
             })
             .await?;
+        self.sent_again
+            .count(self.shard_of(&key).await?.id(), &namespace.id);
         Ok(GenerateLastHistoryReplicationTasksResponse {
             state_transition_count: transitions,
             history_length: length,
@@ -269,12 +273,29 @@ fn last_tasks(run: &MutableState) -> Vec<Task> {
         next_event_id: last.event_id.next(),
         new_run_id: None,
     })];
-    tasks.extend(run.activities.keys().map(|scheduled| {
+    let changed = run
+        .activities
+        .iter()
+        .filter(|(_, activity)| !is_as_scheduled(run, activity));
+    tasks.extend(changed.map(|(scheduled, _)| {
         task(TaskKind::SyncActivity {
             scheduled_event_id: *scheduled,
         })
     }));
     tasks
+}
+
+/// Whether its event tells all that there is to know of an activity.
+fn is_as_scheduled(run: &MutableState, activity: &ActivityInfo) -> bool {
+    let scheduled = VersionItem {
+        event_id: activity.scheduled_event_id,
+        version: activity.version,
+    };
+    (activity.attempt, activity.stamp, activity.changes) == (1, 0, 0)
+        && !activity.is_started()
+        && activity.last_heartbeat_time.is_zero()
+        && activity.pause.is_none()
+        && branch::contains(&run.versions.current().items, scheduled)
 }
 
 /// The queue row that a raw task was.

@@ -100,7 +100,7 @@ async fn a_repair_counts_what_it_cannot_send() {
     world.west.start("damaged", &run(0)).await;
     world.west.corrupt("damaged").await;
     let mut check = world.check();
-    let lacking = check.repair(|_, _| std::future::ready(())).await;
+    let lacking = check.repair(std::num::NonZeroU32::MAX, drop).await;
     assert_eq!(lacking, Ok(1));
     drop(pulling);
 }

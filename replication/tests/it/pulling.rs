@@ -32,7 +32,7 @@ use proto_services::{
 };
 use replication::{
     dlq::ReplicationDlq,
-    puller::{APPLY_ATTEMPTS_MAX, LIFETIME, PullerDeps, Pullers, RETRY_EVERY},
+    puller::{APPLY_ATTEMPTS_MAX, APPLY_TIMEOUT, LIFETIME, PullerDeps, Pullers, RETRY_EVERY},
     remotes::Remotes,
     route::StreamKey,
 };
@@ -96,7 +96,9 @@ impl ReplicationApplyService for Applier {
             .map(|raw| raw.workflow_id.as_str())
         {
             Some("held") => self.gate.notified().await,
-            Some("down") => return Err(Status::unavailable("the store is away")),
+            Some(id) if id.starts_with("down") => {
+                return Err(Status::unavailable("the store is away"));
+            }
             Some("bad") => return Err(Status::invalid_argument("cannot be read")),
             _ => {}
         }
@@ -208,6 +210,7 @@ async fn world_with(settings: Settings) -> World {
     replication.set_local(applier.clone(), Arc::new(NoAdmin));
     let dlq = ReplicationDlq::new(MemoryStore::new().store().queue, "west".into());
     let pullers = Pullers::start(PullerDeps {
+        unreachable: tokio::sync::watch::Sender::default().subscribe(),
         remotes: Remotes::new(clusters, channels),
         membership: Membership::alone(me),
         replication: replication.clone(),
@@ -405,4 +408,41 @@ async fn dead_letters_are_tried_again_unless_their_sender_had_no_right() {
     })
     .await;
     assert_eq!(*world.applier.order.lock(), [2]);
+}
+
+#[tokio::test]
+async fn tasks_that_are_tried_again_take_no_place_from_others() {
+    let mut world = world_with(Settings::new()).await;
+    let stream = world.opened.recv().await.unwrap();
+    let failing = (1..=100).map(|id| task(id, &format!("down-{id}")));
+    stream
+        .send(failing.chain([task(101, "a")]).collect(), 102)
+        .await;
+    crate::world::until("the last is applied", || async {
+        *world.applier.order.lock() == [101]
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_failing_workflow_whose_tasks_fill_the_stream_is_set_aside() {
+    let mut world = world_with(Settings::of([(APPLY_TIMEOUT.name(), "200ms")])).await;
+    let stream = world.opened.recv().await.unwrap();
+    for id in 1..=1_600 {
+        stream
+            .send(
+                vec![task(id, if id % 2 == 0 { "a" } else { "down" })],
+                id + 1,
+            )
+            .await;
+    }
+    crate::world::until("the other is applied", || async {
+        world.applier.order.lock().len() == 800
+    })
+    .await;
+    let letters = world.dlq.read("east", 0, 3).await.unwrap().into_iter();
+    assert_eq!(
+        Vec::from_iter(letters.map(|letter| letter.entry.task.unwrap().source_task_id)),
+        [1, 3, 5]
+    );
 }

@@ -156,6 +156,11 @@ async fn a_run_that_cannot_be_read_at_its_source_stops_no_other() {
         status.acked_task_id >= end.get() - 1 && status.set_aside_tasks > 0
     })
     .await;
+    let told = world.east.dlq.read("west", 0, 10).await.unwrap();
+    assert!(
+        told[0].entry.reason.contains("cannot be read"),
+        "the receiver has tried to fetch it: {told:?}"
+    );
     let mut check = world.check();
     check.all(|_| ()).await.unwrap();
     let found = check.findings();
@@ -170,6 +175,12 @@ async fn a_run_that_cannot_be_read_at_its_source_stops_no_other() {
         world.east.read("bad", RUN, |_| ()).await.is_some()
     })
     .await;
+    let replayed = world
+        .east
+        .dlq
+        .replay("west", 0, i64::MAX, &world.east.client)
+        .await;
+    assert!(replayed.unwrap().failed.is_empty());
     assert!(aside.read("west", 0, 10).await.unwrap().is_empty());
     drop(pulling);
 }

@@ -328,6 +328,7 @@ impl Cluster {
     pub async fn pull(&self) -> Pulling {
         let tasks = self.tasks.child("pulling");
         let pullers = Pullers::start(PullerDeps {
+            unreachable: tokio::sync::watch::Sender::default().subscribe(),
             remotes: self.remotes.clone(),
             membership: self.membership.clone(),
             replication: self.client.clone(),

@@ -65,6 +65,7 @@ pub(super) struct Running {
 /// Handles on the internal services, wherever they are.
 #[derive(Clone)]
 struct Clients {
+    channels: Channels,
     history: HistoryClient,
     matching: MatchingClient,
     replication: ReplicationClient,
@@ -127,13 +128,6 @@ pub(super) async fn run(
 
 fn clients(config: &NodeConfig, context: &NodeContext, membership: &Membership) -> Clients {
     let shards = context.clusters.current().shard_count;
-    if config.membership.alone {
-        return Clients {
-            history: HistoryClient::local(shards),
-            matching: MatchingClient::local(),
-            replication: ReplicationClient::local(shards),
-        };
-    }
     let channels = Channels::new(
         context.env.network.clone(),
         context.certificates.within.clone(),
@@ -142,10 +136,19 @@ fn clients(config: &NodeConfig, context: &NodeContext, membership: &Membership) 
             ..ChannelOptions::within_cluster()
         },
     );
+    if config.membership.alone {
+        return Clients {
+            channels,
+            history: HistoryClient::local(shards),
+            matching: MatchingClient::local(),
+            replication: ReplicationClient::local(shards),
+        };
+    }
     Clients {
         history: HistoryClient::routed(membership.clone(), channels.clone(), shards),
         matching: MatchingClient::routed(membership.clone(), channels.clone()),
-        replication: ReplicationClient::routed(membership.clone(), channels, shards),
+        replication: ReplicationClient::routed(membership.clone(), channels.clone(), shards),
+        channels,
     }
 }
 
@@ -265,6 +268,11 @@ fn worker(
     };
     cluster_worker::start(deps, &tasks);
     Pullers::start(PullerDeps {
+        unreachable: super::workers::unreachable(
+            membership.clone(),
+            clients.channels.clone(),
+            &tasks,
+        ),
         remotes: context.remotes(),
         membership: membership.clone(),
         replication: clients.replication.clone(),

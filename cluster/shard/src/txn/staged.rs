@@ -1,6 +1,6 @@
 //! What a transaction writes to one run, until it is submitted.
 
-use cluster_core::{Delta, Durability, Task};
+use cluster_core::{Delta, Durability, Task, TaskKind};
 use cluster_shard_state::Rescheduled;
 use proto_ids::RunId;
 use schema_store::execution::{BranchRecord, HistoryNode};
@@ -34,5 +34,23 @@ impl Staged {
         let is_written = !self.nodes.is_empty() || !self.branches.is_empty() || self.delete;
         let is_current = self.current != CurrentChange::Keep;
         !self.rescheduled.is_empty() && self.tasks.is_empty() && !is_written && !is_current
+    }
+
+    /// Takes back the tasks that only an open run needs: each would be stored, and load the run only to find nothing to do.
+    pub(super) fn drop_tasks_of_open(&mut self) {
+        use TaskKind::{
+            Activity, ActivityTimeout, RunTimeout, UserTimer, WorkflowTask, WorkflowTaskTimeout,
+        };
+        self.tasks.retain(|task| {
+            !matches!(
+                task.kind,
+                WorkflowTask { .. }
+                    | WorkflowTaskTimeout { .. }
+                    | Activity { .. }
+                    | ActivityTimeout { .. }
+                    | UserTimer { .. }
+                    | RunTimeout
+            )
+        });
     }
 }

@@ -155,7 +155,9 @@ impl QueueState {
             Category::Transfer => self.transfer.0.insert(task.task_id),
             Category::Timer => self.near.0.insert(task.task_id),
             Category::Visibility => self.visibility.0.insert(task.task_id),
-            Category::Replication => self.replication.open(task.task_id, task.at),
+            Category::Replication => self
+                .replication
+                .open(task.task_id, task.at, task.row_bytes()),
         }
     }
 

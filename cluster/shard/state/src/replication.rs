@@ -66,6 +66,8 @@ pub struct Remote {
 pub struct TailLimit {
     /// How many tasks.
     pub tasks: usize,
+    /// How many bytes of rows.
+    pub bytes: usize,
     /// For how long, by the wall clock.
     pub age: Duration,
 }
@@ -81,8 +83,10 @@ pub struct ReplicationQueue {
     capacity: usize,
     /// From here on the ring holds every task.
     complete_from: TaskId,
-    /// Tasks that some cluster has not acknowledged, and when they were made.
-    open: BTreeMap<TaskId, Timestamp>,
+    /// Tasks that some cluster has not acknowledged, when they were made, and their bytes.
+    open: BTreeMap<TaskId, (Timestamp, usize)>,
+    /// The sum of those.
+    bytes: usize,
     /// Whether they were near a limit when that was asked last.
     was_near: bool,
     /// Highest id that may have been trimmed; 0 while every row ever written is there.
@@ -118,6 +122,7 @@ impl ReplicationQueue {
             capacity,
             complete_from: first,
             open: BTreeMap::new(),
+            bytes: 0,
             was_near: false,
             dropped,
             readers,
@@ -137,13 +142,20 @@ impl ReplicationQueue {
     }
 
     /// Notes a task that clusters have yet to acknowledge; false if it was known.
-    pub fn open(&mut self, id: TaskId, made: Timestamp) -> bool {
-        self.open.insert(id, made).is_none()
+    pub fn open(&mut self, id: TaskId, made: Timestamp, bytes: usize) -> bool {
+        let is_new = self.open.insert(id, (made, bytes)).is_none();
+        if is_new {
+            self.bytes += bytes;
+        }
+        is_new
     }
 
     /// Takes back [`Self::open`].
     pub fn close(&mut self, id: TaskId) -> bool {
-        self.open.remove(&id).is_some()
+        self.open
+            .remove(&id)
+            .inspect(|(_, bytes)| self.bytes -= bytes)
+            .is_some()
     }
 
     /// Readers by name, those among them that are gone included.
@@ -184,24 +196,32 @@ impl ReplicationQueue {
     fn drop_below(&mut self, first: TaskId) {
         let kept = self.open.split_off(&first);
         let mut gone = std::mem::replace(&mut self.open, kept);
+        self.bytes -= gone.values().map(|(_, bytes)| bytes).sum::<usize>();
         self.dropped = self.dropped.max(gone.pop_last().unwrap_or_default().0);
     }
 
     /// Whether the tasks that wait have come beyond half of a limit since this was asked last.
     pub fn comes_near(&mut self, limit: TailLimit, today: Timestamp) -> bool {
-        let age = self.open.values().next().map(|made| today.since(*made));
-        let is_near = self.open.len() > limit.tasks / 2 || age > Some(limit.age / 2);
+        let age = self
+            .open
+            .values()
+            .next()
+            .map(|(made, _)| today.since(*made));
+        let is_near = self.open.len() > limit.tasks / 2
+            || self.bytes > limit.bytes / 2
+            || age > Some(limit.age / 2);
         !std::mem::replace(&mut self.was_near, is_near) && is_near
     }
 
     /// Gives up the oldest tasks when they are beyond a limit, and wait for clusters that do not take them. Those need a resync.
     /// Returns how many tasks went.
     pub fn shorten(&mut self, limit: TailLimit, today: Timestamp, now: Instant) -> usize {
-        let too_old = self
-            .open
-            .values()
-            .take_while(|made| today.since(**made) > limit.age);
-        let over = too_old
+        let mut left = self.bytes;
+        let beyond = self.open.values().take_while(|(made, bytes)| {
+            left -= bytes;
+            left + bytes > limit.bytes || today.since(*made) > limit.age
+        });
+        let over = beyond
             .count()
             .max(self.open.len().saturating_sub(limit.tasks));
         let mut from_last = self.open.keys().skip(over.saturating_sub(1));

@@ -18,6 +18,14 @@ pub struct QueuedTask {
     pub at: Timestamp,
 }
 
+impl QueuedTask {
+    /// An estimate of its row in the outbox, which names the run and holds the few tasks of one commit, but no payloads.
+    pub(crate) fn row_bytes(&self) -> usize {
+        const BESIDE_THE_ID: usize = 256;
+        BESIDE_THE_ID + self.run.workflow_id.as_str().len()
+    }
+}
+
 /// How a task is executed: by what this cluster is to the task's namespace at that time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ExecutionMode {

@@ -28,7 +28,7 @@ fn rows_stay_until_every_store_has_them() {
             "commit" => {
                 for id in command.words() {
                     let id = TaskId::new(id.parse().unwrap());
-                    queue.open(id, Timestamp::ZERO);
+                    queue.open(id, Timestamp::ZERO, 1);
                     end = id.next();
                 }
                 String::new()
@@ -54,6 +54,7 @@ fn rows_stay_until_every_store_has_them() {
             }
             "shorten" => {
                 let limit = TailLimit {
+                    bytes: usize::MAX,
                     tasks: command.number("to").unwrap(),
                     age: Duration::MAX,
                 };
@@ -89,9 +90,10 @@ fn tasks_go_by_their_age_after_one_warning() {
     let (at, now) = (Timestamp::from_millis, Instant::now());
     let mut queue = ReplicationQueue::new(1.into(), 0.into(), Default::default(), 8);
     queue.enter("east/1", "store", now);
-    queue.open(1.into(), at(0));
-    queue.open(2.into(), at(30));
+    queue.open(1.into(), at(0), 1);
+    queue.open(2.into(), at(30), 1);
     let limit = TailLimit {
+        bytes: usize::MAX,
         tasks: 10,
         age: Duration::from_millis(100),
     };
@@ -104,4 +106,35 @@ fn tasks_go_by_their_age_after_one_warning() {
         [0, 1, 1]
     );
     assert!(queue.readers()["east/1"].needs_resync);
+}
+
+#[test]
+fn tasks_go_by_their_bytes_after_one_warning() {
+    let (today, now) = (Timestamp::ZERO, Instant::now());
+    let mut queue = ReplicationQueue::new(1.into(), 0.into(), Default::default(), 8);
+    let limit = TailLimit {
+        tasks: 10,
+        bytes: 100,
+        age: Duration::MAX,
+    };
+    queue.open(9.into(), today, 500);
+    queue.close(9.into());
+    let seen = [(1, 40), (1, 40), (2, 20), (3, 40), (4, 50), (5, 10)].map(|(id, bytes)| {
+        queue.open(id.into(), today, bytes);
+        (
+            queue.comes_near(limit, today),
+            queue.shorten(limit, today, now),
+        )
+    });
+    assert_eq!(
+        seen,
+        [
+            (false, 0),
+            (false, 0),
+            (true, 0),
+            (false, 0),
+            (false, 2),
+            (false, 0)
+        ]
+    );
 }

@@ -1,0 +1,101 @@
+//! Takes over what other clusters tell of namespaces.
+
+use std::sync::Arc;
+
+use proto_ids::ClusterName;
+use proto_messages::temporal::server::api::replication::v1::{
+    NamespaceTaskAttributes, TaskQueueUserDataAttributes,
+};
+
+use super::{Changed, Manager, Request, Write, read};
+use crate::{
+    error::Refusal,
+    rules::{self, Change, Merge, Stamp},
+};
+
+impl Manager {
+    /// Applies a message of the cluster `source` about a namespace. Never told on: each cluster is told of a
+    /// change by the one that made it.
+    pub async fn merge(
+        &self,
+        source: &ClusterName,
+        task: &NamespaceTaskAttributes,
+    ) -> Result<Changed, Refusal> {
+        let acting = self.acting("ReplicateNamespace", format!("cluster {source} says so"));
+        acting.write(&Request::Merge(Some(source), task)).await
+    }
+
+    /// Applies a message that was set aside before, as an operator asks.
+    pub async fn merge_again(&self, task: &NamespaceTaskAttributes) -> Result<Changed, Refusal> {
+        self.write(&Request::Merge(None, task)).await
+    }
+
+    /// Applies what a Temporal Server tells of a task queue, as [`rules::merge_task_queue`] says.
+    pub async fn merge_task_queue(
+        &self,
+        source: &ClusterName,
+        told: &TaskQueueUserDataAttributes,
+    ) -> Result<Changed, Refusal> {
+        let acting = self.acting(
+            "ReplicateTaskQueueConfig",
+            format!("cluster {source} says so"),
+        );
+        acting.write(&Request::MergeTaskQueue(source, told)).await
+    }
+
+    pub(super) async fn decide_task_queue(
+        &self,
+        source: &ClusterName,
+        told: &TaskQueueUserDataAttributes,
+        stamp: Stamp,
+    ) -> Result<Write, Refusal> {
+        let Some(before) = read(
+            self.0
+                .store
+                .namespace_get(&told.namespace_id.as_str().into())
+                .await?,
+        )?
+        else {
+            return Ok(Write::Nothing(Changed::Ignored));
+        };
+        let change = rules::merge_task_queue(&before, source, told, stamp)?;
+        Ok(Write::update(before, change))
+    }
+
+    pub(super) async fn decide_merge(
+        &self,
+        source: Option<&ClusterName>,
+        task: &NamespaceTaskAttributes,
+        stamp: Stamp,
+    ) -> Result<Write, Refusal> {
+        let name = task
+            .info
+            .as_ref()
+            .map(|i| i.name.as_str())
+            .unwrap_or_default();
+        let by_id = read(self.0.store.namespace_get(&task.id.as_str().into()).await?)?;
+        let by_name = read(self.0.store.namespace_get_by_name(&name.into()).await?)?;
+        let topology = self.0.clusters.topology();
+        let quiet = |namespace| Change {
+            namespace,
+            publish: None,
+        };
+        Ok(
+            match rules::merge(
+                &topology,
+                source,
+                by_id.as_ref(),
+                by_name.as_ref(),
+                task,
+                stamp,
+            )? {
+                Merge::Create(namespace) => Write::Create(quiet(namespace)),
+                Merge::Update(namespace) => Write::Update(quiet(namespace)),
+                Merge::Ignored => Write::Nothing(match by_id {
+                    Some(known) => Changed::Unchanged(Arc::new(known)),
+                    None => Changed::Ignored,
+                }),
+            },
+        )
+    }
+}
