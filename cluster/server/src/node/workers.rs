@@ -45,6 +45,10 @@ async fn keep_calling(
                 .then(|| member.id.clone())
         });
         let found: BTreeSet<_> = join_all(calls).await.into_iter().flatten().collect();
+        for member in found.difference(&known.borrow()) {
+            tracing::warn!(%member, "a worker host refuses connections, so its replication streams are taken over; \
+                if it lives, let the other worker hosts reach its gRPC port");
+        }
         if *known.borrow() != found {
             known.send_replace(found);
         }
