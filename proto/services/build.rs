@@ -389,16 +389,20 @@ pub mod {module}_server {{
             match request.uri().path() {{"#
     )?;
     for method in &service.methods {
-        let call = match (method.client_streaming, method.server_streaming) {
-            (false, false) => "unary",
-            (false, true) => "server_streaming",
-            _ => "streaming",
+        let name = &method.name;
+        let streamed = format!("Box::pin(async move {{ service.{name}(r).await }})");
+        let (call, handler) = match (method.client_streaming, method.server_streaming) {
+            (false, false) => (
+                "unary",
+                format!("async move {{ let called = service.{name}(*{{ r }}); called.await }}"),
+            ),
+            (false, true) => ("server_streaming", streamed),
+            _ => ("streaming", streamed),
         };
         writeln!(
             out,
-            r#"                "{path}" => {call}(self.1, request, |r| Box::pin(async move {{ service.{name}(r).await }})),"#,
+            r#"                "{path}" => {call}(self.1, request, |r| {handler}),"#,
             path = path(service, method),
-            name = method.name,
         )?;
     }
     writeln!(

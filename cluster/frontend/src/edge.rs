@@ -13,6 +13,7 @@ use cluster_rpc::{
     status::{self, Masking},
 };
 use cluster_runtime::overload::{Class, InFlight};
+use futures::future::BoxFuture;
 use namespaces::Namespace;
 use proto_messages::temporal::api::enums::v1::{ResourceExhaustedCause, ResourceExhaustedScope};
 use proto_rpcs::{LongPoll, Priority, QuotaClass, Scope, Token};
@@ -33,40 +34,43 @@ pub(crate) use call::Call;
 pub(crate) use rpc::{Serve, ServeHere};
 
 impl Host {
-    /// Serves a call on a namespace, here or elsewhere.
-    pub(crate) async fn run<R: Serve>(
+    /// Serves a call on a namespace, here or elsewhere. The request is taken apart before there is a future, which would
+    /// have room for it whole and in parts as long as a poll waits.
+    pub(crate) fn run<R: Serve>(
         &self,
         request: Request<R>,
-    ) -> Result<Response<R::Answer>, Status> {
+    ) -> BoxFuture<'_, Result<Response<R::Answer>, Status>> {
         let (headers, extensions, message) = request.into_parts();
         let mut rpc = TypedCall(message);
-        let connection = extensions.get::<Arc<Connection>>();
-        let mut unread = match connection {
-            Some(connection) if is_large_read(&rpc) => connection.turn_to_read().await,
-            _ => None,
-        };
+        let connection = extensions.get::<Arc<Connection>>().cloned();
         let is_gated = extensions.get::<Gated>().is_some();
         let mut incoming = IncomingCall::new(headers, is_gated);
         incoming.peer = extensions.get::<AuthenticatedPeer>().cloned();
         incoming.caller = extensions.get::<Caller>().cloned();
-        let answered = self.run_erased(incoming, &mut rpc).await?;
-        if let Some(connection) = connection
-            && rpc.is_long()
-            && R::ROW.long_poll == LongPoll::Read
-        {
-            let held = connection.hold(answered.bytes());
-            unread = Some(held.ok_or_else(unread_refusal)?);
-        }
-        let mut response = Response::new(answered.into_message()?);
-        if let Some(unread) = unread {
-            response.extensions_mut().insert(unread);
-        }
-        Ok(response)
+        Box::pin(async move {
+            let mut unread = match &connection {
+                Some(connection) if is_large_read(&rpc) => connection.turn_to_read().await,
+                _ => None,
+            };
+            let answered = self.run_erased(&incoming, &mut rpc).await?;
+            if let Some(connection) = &connection
+                && rpc.is_long()
+                && R::ROW.long_poll == LongPoll::Read
+            {
+                let held = connection.hold(answered.bytes());
+                unread = Some(held.ok_or_else(unread_refusal)?);
+            }
+            let mut response = Response::new(answered.into_message()?);
+            if let Some(unread) = unread {
+                response.extensions_mut().insert(unread);
+            }
+            Ok(response)
+        })
     }
 
     async fn run_erased(
         &self,
-        incoming: IncomingCall,
+        incoming: &IncomingCall,
         rpc: &mut dyn ErasedCall,
     ) -> Result<ErasedAnswer, Status> {
         let mut running = self.metrics.begin(rpc.row().name);
@@ -110,7 +114,8 @@ impl Host {
         namespace: &str,
     ) -> Result<(), Status> {
         match caller {
-            Some(caller) => caller.check(row, namespace).await,
+            // Boxed, like all that is large and soon over: a poll would keep the room while it waits.
+            Some(caller) => Box::pin(caller.check(row, namespace)).await,
             None if self.is_authorized => Err(status::unauthorized("the caller is not known")),
             None => Ok(()),
         }
@@ -181,7 +186,7 @@ impl Host {
 
     async fn checked(
         &self,
-        incoming: IncomingCall,
+        incoming: &IncomingCall,
         rpc: &mut dyn ErasedCall,
         running: &mut Serving<'_>,
     ) -> Result<ErasedAnswer, Status> {
@@ -194,9 +199,9 @@ impl Host {
                 .await?;
         }
         if rpc.row().long_poll == LongPoll::Task {
-            check_poll_deadline(&incoming, operation)?;
+            check_poll_deadline(incoming, operation)?;
         }
-        let _in_flight = self.let_in(&incoming, rpc)?;
+        let _in_flight = self.let_in(incoming, rpc)?;
         let namespace = self.namespace_of(rpc).await?;
         if rpc.namespace().is_empty() {
             self.authorize(incoming.caller.as_ref(), rpc.row(), namespace.name.as_str())
@@ -211,7 +216,7 @@ impl Host {
         let workflow_id = rpc.workflow_id();
         let span =
             tracing::debug_span!("call", operation, namespace = %namespace.name, workflow_id);
-        self.serve(&incoming, rpc, namespace).instrument(span).await
+        self.serve(incoming, rpc, namespace).instrument(span).await
     }
 
     /// Refuses what an overloaded process cannot do in time. The caller holds the result while the call runs.

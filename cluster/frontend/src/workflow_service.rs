@@ -3,8 +3,9 @@
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use proto_services::temporal::api::workflowservice::v1::workflow_service_server::WorkflowService;
-use tonic::{Request, Response, Status, async_trait};
+use tonic::{Request, Response, Status};
 
 use crate::frontend::Host;
 
@@ -52,18 +53,22 @@ pub(crate) struct Workflows(pub(crate) Arc<Host>);
 
 macro_rules! workflow_service {
     ($($server:ident $method:ident($request:ty) -> $answer:ty;)*) => {
-        #[async_trait]
+        // What `async_trait` would make of async methods, without a future around the frontend's own.
         impl WorkflowService for Workflows {$(
-            async fn $method(
-                &self,
+            fn $method<'a, 'call>(
+                &'a self,
                 request: Request<$request>,
-            ) -> Result<Response<$answer>, Status> {
+            ) -> BoxFuture<'call, Result<Response<$answer>, Status>>
+            where
+                'a: 'call,
+                Self: 'call,
+            {
                 workflow_service!(@$server self.0, request)
             }
         )*}
     };
-    (@namespace $host:expr, $request:ident) => { $host.run($request).await };
-    (@here $host:expr, $request:ident) => { $host.run_here($request).await };
+    (@namespace $host:expr, $request:ident) => { $host.run($request) };
+    (@here $host:expr, $request:ident) => { Box::pin($host.run_here($request)) };
 }
 
 proto_services::workflow_service_rpcs!(workflow_service);

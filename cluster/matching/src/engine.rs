@@ -1,7 +1,9 @@
 //! All task queues this process has loaded. Loading takes the queue's fence; unloading gives waiting polls
 //! and held tasks back to their callers, who find the new owner.
 
+mod acquisitions;
 mod owners;
+mod rounds;
 
 use std::{sync::Arc, time::Duration};
 
@@ -24,10 +26,11 @@ use proto_messages::{
     },
 };
 use schema_store::task_queue::{TaskQueueKey, TaskQueueStore};
-use tokio::sync::{OnceCell, Semaphore, oneshot};
+use tokio::sync::{OnceCell, oneshot};
 use tonic::Status;
 
-use self::owners::Owners;
+pub(crate) use self::rounds::Round;
+use self::{acquisitions::Acquisitions, owners::Owners, rounds::Rounds};
 use crate::{
     backlog::{self, Backlog},
     metrics::MatchingMetrics,
@@ -42,8 +45,6 @@ use crate::{
 const HOLD: Duration = Duration::from_millis(200);
 /// How often settled backlog is trimmed, queues that moved are unloaded, and idle ones dropped.
 const SWEEP: Duration = Duration::from_secs(1);
-/// Queues that are acquired at once. Each takes a transaction, and commits must not wait behind the thousands of a restart.
-const LOADS_MAX: usize = 8;
 /// A queue that is not used for this long is unloaded.
 const IDLE: Duration = Duration::from_secs(300);
 
@@ -81,7 +82,7 @@ pub(crate) struct Engine {
     overload: Overload,
     tasks: Tasks,
     backlog: Backlog,
-    loading: Semaphore,
+    acquisitions: Acquisitions,
     queues: Mutex<HashMap<TaskQueueKey, Arc<OnceCell<Arc<Queue>>>>>,
     /// Callers that wait for a worker's answer to a query, by query id.
     answers: Mutex<HashMap<String, oneshot::Sender<RespondQueryTaskCompletedRequest>>>,
@@ -113,7 +114,7 @@ impl Engine {
             overload: deps.overload,
             tasks: tasks.clone(),
             backlog,
-            loading: Semaphore::new(LOADS_MAX),
+            acquisitions: Acquisitions::start(store.clone(), &tasks),
             queues: Mutex::default(),
             answers: Mutex::default(),
             metrics,
@@ -128,9 +129,11 @@ impl Engine {
         let weak = Arc::downgrade(&engine);
         let stopping = tasks.token(TaskKind::Queue);
         let ring = engine.membership.watch(Role::Matching);
+        let namespaces = engine.registry.watch();
         tasks.spawn_restarting(TaskKind::Queue, "task-queue-upkeep", move || {
             let (weak, stopping) = (weak.clone(), stopping.clone());
             let mut owners = Owners::new(ring.clone());
+            let mut rounds = Rounds::new(ring.clone(), namespaces.clone());
             async move {
                 loop {
                     let stop = stopping
@@ -138,7 +141,7 @@ impl Engine {
                         .await
                         .is_none();
                     let Some(engine) = weak.upgrade() else { return };
-                    engine.sweep().await;
+                    engine.sweep(rounds.next()).await;
                     if owners.are_to_be_compared() {
                         engine.unload_taken().await;
                     }
@@ -178,10 +181,7 @@ impl Engine {
             let (range, ack) = if part != Part::Root {
                 Default::default()
             } else {
-                let _turn = self.loading.acquire().await;
-                let record = self.store.task_queue_acquire(&key).await;
-                let record = record
-                    .map_err(|e| status::unavailable(format!("acquire the task queue: {e}")))?;
+                let record = self.acquisitions.acquire(key.clone()).await?;
                 (record.range, record.ack)
             };
             tracing::debug!(namespace_id = %key.namespace_id, task_queue = %key.name, kind = key.kind, %range, "task queue loaded");
@@ -200,7 +200,11 @@ impl Engine {
             self.configure(&queue);
             Ok::<_, Status>(queue)
         };
-        let queue = cell.get_or_try_init(load).await?.clone();
+        let queue = match cell.get() {
+            Some(queue) => queue.clone(),
+            // Boxed: every waiting poll would have room for it.
+            None => Box::pin(cell.get_or_try_init(load)).await?.clone(),
+        };
         self.read_backlog(&queue);
         Ok(queue)
     }
@@ -362,11 +366,12 @@ impl Engine {
         });
     }
 
-    async fn sweep(&self) {
+    async fn sweep(&self, round: Round) {
         self.workers.sweep();
         let ring = self.membership.ring(Role::Matching);
-        let all = self.all();
-        self.metrics.backlogs(all.iter().map(Arc::as_ref));
+        let mut all = self.all();
+        all.retain(|queue| round == Round::All || !queue.is_at_rest());
+        self.metrics.backlogs(all.iter().map(Arc::as_ref), round);
         for queue in all {
             queue.look();
             self.configure(&queue);

@@ -51,7 +51,7 @@ const FIRST_SLOT: Slot = 1 << 40;
 impl<P, T> Default for Matcher<P, T> {
     fn default() -> Self {
         Self {
-            pollers: VecDeque::new(),
+            pollers: VecDeque::with_capacity(1),
             tasks: BTreeMap::new(),
             next_slot: FIRST_SLOT,
             front_slot: FIRST_SLOT,

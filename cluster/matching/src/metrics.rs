@@ -11,7 +11,10 @@ use proto_messages::{
     meridian::matching::v1::AddTaskRequest, temporal::api::enums::v1::TaskQueueType,
 };
 
-use crate::queue::{Part, Queue};
+use crate::{
+    engine::Round,
+    queue::{Part, Queue},
+};
 
 /// Task queues that have a label of their own.
 const QUEUES_LABELLED: usize = 200;
@@ -100,10 +103,17 @@ impl MatchingMetrics {
     }
 
     /// How many tasks wait in each of these queues. Those that share a label are added up.
-    pub(crate) fn backlogs<'a>(&self, queues: impl IntoIterator<Item = &'a Queue>) {
-        self.backlog.reset();
+    pub(crate) fn backlogs<'a>(&self, queues: impl IntoIterator<Item = &'a Queue>, round: Round) {
+        if round == Round::All {
+            self.backlog.reset();
+        }
         for queue in queues {
-            let waiting = queue.backlog_count();
+            let (before, now) = queue.count_anew();
+            let waiting = if round == Round::All {
+                now
+            } else {
+                now - before
+            };
             self.with(queue, |labels| {
                 self.backlog.with_label_values(labels).add(waiting)
             });

@@ -116,7 +116,7 @@ struct State {
     /// Tasks per second, as the last worker wants it that said so.
     worker_limit: Option<f64>,
     /// As operators want it.
-    config: Option<TaskQueueConfig>,
+    config: Option<Box<TaskQueueConfig>>,
 }
 
 /// Task ids a range may give before the queue has to be acquired anew.
@@ -153,6 +153,7 @@ impl Queue {
                     // What an earlier owner left is unknown: the reader finds out.
                     durable: TaskId::new(first.get() - 1),
                     open: BTreeSet::new(),
+                    opened: ack,
                     acked: ack,
                 },
                 traffic: Traffic::default(),
@@ -306,14 +307,14 @@ impl Queue {
                         state.traffic.dispatched(task.priority(), now);
                     }
                     let assigned = Assigned {
-                        task: Some(task),
+                        task: Some(Box::new(task)),
                         waited: now.since(poller.since),
                         queue: Arc::downgrade(self),
                     };
                     if let Err(mut back) = poller.hand.send(assigned)
                         && let Some(task) = back.task.take()
                     {
-                        state.give_back(task, POLL_GONE);
+                        state.give_back(*task, POLL_GONE);
                     }
                 }
             }
@@ -346,8 +347,7 @@ impl Queue {
         let next_in_line = state.backlog.read == state.backlog.durable;
         state.backlog.durable = state.backlog.durable.max(id);
         if next_in_line && state.backlog.open.len() < state.window() {
-            state.backlog.read = id;
-            state.backlog.open.insert(id);
+            state.backlog.open(id);
             state.line_up(task);
             self.pump(&mut state, now);
         }
@@ -385,8 +385,7 @@ impl Queue {
             return;
         }
         for (id, task) in tasks {
-            state.backlog.read = id;
-            if state.backlog.open.insert(id) {
+            if state.backlog.open(id) {
                 state.line_up(task);
             }
         }
@@ -402,12 +401,10 @@ impl Queue {
         self.state.lock().backlog.durable
     }
 
-    /// The position below which everything is settled, when the store has not been told yet.
+    /// The position below which everything is settled, when the store has tasks there that it has not been told of.
     pub(crate) fn ack_to_write(&self) -> Option<(RangeId, TaskId)> {
         let state = self.state.lock();
-        let backlog = &state.backlog;
-        let ack = backlog.ack_level();
-        (ack > backlog.acked).then_some((backlog.range, ack))
+        Some((state.backlog.range, state.backlog.to_trim()?))
     }
 
     /// The store was told.

@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use cluster_rpc::{deadline, matching::partition_name, status};
+use futures::future::BoxFuture;
 use proto_ids::TaskId;
 use proto_messages::{
     Wire,
@@ -32,8 +33,6 @@ mod poll;
 mod start;
 mod urgent;
 mod workers;
-
-use poll::Poll;
 
 /// A poll waits this long at most.
 const LONG_POLL: Duration = Duration::from_secs(59);
@@ -142,84 +141,31 @@ impl matching_service_server::MatchingService for MatchingService {
         self.add(request, ACTIVITY).await
     }
 
-    async fn poll_workflow_task_queue(
-        &self,
+    // Polls are written as `async_trait` would write them, but for its second copy of the request in their futures.
+    fn poll_workflow_task_queue<'a, 'call>(
+        &'a self,
         request: Request<PollWorkflowTaskQueueRequest>,
-    ) -> Result<Response<api::PollWorkflowTaskQueueResponse>, Status> {
+    ) -> BoxFuture<'call, Result<Response<api::PollWorkflowTaskQueueResponse>, Status>>
+    where
+        'a: 'call,
+        Self: 'call,
+    {
         let until = poll_until(&request, request.get_ref().partition);
-        let request = request.get_ref();
-        let public = request.request.as_ref().ok_or_else(no_queue)?;
-        let queue = self
-            .queue(
-                &request.namespace_id,
-                public.task_queue.as_ref(),
-                WORKFLOW,
-                request.partition,
-            )
-            .await?;
-        if let Some(own) = queue.may_yield()
-            && let Some(task) = Box::pin(self.more_urgent(own, &queue, public)).await
-        {
-            return Ok(Response::new(task));
-        }
-        let until = match request.before_priority {
-            0 => until,
-            other if queue.next_priority().is_some_and(|own| own < other) => Instant::now(),
-            _ => return Ok(Response::new(Default::default())),
-        };
-        let poll = Poll {
-            engine: &self.engine,
-            queue: &queue,
-            poller_id: &request.poller_id,
-            worker_key: &public.worker_instance_key,
-            identity: &public.identity,
-            limit: None,
-            until,
-        };
-        while let Some(assigned) = poll.next().await {
-            if let Some(task) = Box::pin(poll.start_workflow_task(assigned, public)).await {
-                return Ok(self.with_partitions(task, &queue, &partition::READ));
-            }
-        }
-        self.engine.metrics.empty(&queue);
-        Ok(Response::new(Default::default()))
+        let request = request.into_inner();
+        Box::pin(async move { self.poll_for_workflow_task(&request, until).await })
     }
 
-    async fn poll_activity_task_queue(
-        &self,
+    fn poll_activity_task_queue<'a, 'call>(
+        &'a self,
         request: Request<PollActivityTaskQueueRequest>,
-    ) -> Result<Response<api::PollActivityTaskQueueResponse>, Status> {
+    ) -> BoxFuture<'call, Result<Response<api::PollActivityTaskQueueResponse>, Status>>
+    where
+        'a: 'call,
+        Self: 'call,
+    {
         let until = poll_until(&request, request.get_ref().partition);
-        let request = request.get_ref();
-        let public = request.request.as_ref().ok_or_else(no_queue)?;
-        let queue = self
-            .queue(
-                &request.namespace_id,
-                public.task_queue.as_ref(),
-                ACTIVITY,
-                request.partition,
-            )
-            .await?;
-        let limit = public
-            .task_queue_metadata
-            .as_ref()
-            .and_then(|m| m.max_tasks_per_second);
-        let poll = Poll {
-            engine: &self.engine,
-            queue: &queue,
-            poller_id: &request.poller_id,
-            worker_key: &public.worker_instance_key,
-            identity: &public.identity,
-            limit,
-            until,
-        };
-        while let Some(assigned) = poll.next().await {
-            if let Some(task) = Box::pin(poll.start_activity_task(assigned, public)).await {
-                return Ok(self.with_partitions(task, &queue, &partition::READ));
-            }
-        }
-        self.engine.metrics.empty(&queue);
-        Ok(Response::new(Default::default()))
+        let request = request.into_inner();
+        Box::pin(async move { self.poll_for_activity_task(&request, until).await })
     }
 
     async fn query_workflow(

@@ -22,6 +22,7 @@ use std::{
 use certs::Peer;
 use cluster_audit::{Action, Actor, AuditLog, Proof};
 use cluster_runtime::{Metrics, Sampled};
+use futures::{FutureExt, TryFutureExt};
 use hyper::body::Body as HttpBody;
 use parking_lot::Mutex;
 use prometheus::IntCounterVec;
@@ -345,12 +346,15 @@ where
             request.extensions_mut().insert(peer.clone());
         }
         let allowed = self.layer.check(peer.as_ref(), uri.path());
-        let answer = allowed.map(|()| self.inner.call(request));
-        Box::pin(async move {
-            let answer = match answer {
-                Ok(answer) => answer.await?.map(Body::new),
-                Err(refused) => refused.into_http(),
-            };
+        let answer = match allowed {
+            Ok(()) => self
+                .inner
+                .call(request)
+                .map_ok(|answer| answer.map(Body::new))
+                .left_future(),
+            Err(refused) => futures::future::ok(refused.into_http()).right_future(),
+        };
+        Box::pin(answer.inspect_ok(move |answer| {
             let by_token = answer.extensions().get().map(|peer| (peer, Proof::Token));
             if let Some(known) = by_token.or(peer.as_ref().map(|peer| (peer, Proof::Certificate)))
                 && let Some(code) = answer.headers().get("grpc-status")
@@ -358,8 +362,7 @@ where
             {
                 others.note(known, from.as_deref(), uri.path());
             }
-            Ok(answer)
-        })
+        }))
     }
 }
 

@@ -45,7 +45,7 @@ pub struct MatchingClient {
 
 /// The key in the matching ring of a task queue.
 pub fn task_queue_key(namespace_id: &str, name: &str, task_queue_type: i32) -> String {
-    format!("{namespace_id}:{name}:{task_queue_type}")
+    [namespace_id, name, &task_queue_type.to_string()].join(":")
 }
 
 impl MatchingClient {
@@ -143,11 +143,13 @@ macro_rules! by_partition {
                         self.route.call_copies(key, &request, move |target, mut request| {
                             request.get_mut().partition = attempt.partition;
                             attempt.shorten(&mut request);
+                            let request = Box::new(request);
                             async move {
-                                match target {
-                                    Target::Local(service) => service.$method(request).await,
-                                    Target::Remote(channel) => Box::pin(client(channel).$method(request)).await,
-                                }
+                                let called = match &target {
+                                    Target::Local(service) => service.$method(*{ request }),
+                                    Target::Remote(channel) => Box::pin(async { client(channel.clone()).$method(*request).await }),
+                                };
+                                called.await
                             }
                         })
                     };

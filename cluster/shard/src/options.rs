@@ -39,7 +39,7 @@ pub struct ShardsOptions {
     pub timer_workers: usize,
     /// Most rows in one visibility write.
     pub visibility_batch: usize,
-    /// How long visibility rows are collected.
+    /// How long visibility rows are collected; up to ten times as long while writing them takes much time.
     pub visibility_lag: Duration,
     /// A waiting task is looked at again after this even when nothing changed; later looks come more rarely.
     pub wait_delay: Duration,

@@ -58,6 +58,7 @@ pub(crate) const SQLITE_VISIBILITY: &[Migration] = migrations!("sqlite-visibilit
     3 "0003_removals",
     4 "0004_typed_search_attributes",
     5 "0005_attribute_indexes",
+    6 "0006_starts",
 );
 
 /// PostgreSQL.
@@ -72,6 +73,7 @@ pub(crate) const POSTGRES: &[Migration] = migrations!("postgres":
     8 "0008_typed_search_attributes",
     9 "0009_attribute_indexes",
     10 "0010_audit",
+    11 "0011_starts",
 );
 
 /// The version table, the same text for both databases.

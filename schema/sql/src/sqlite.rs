@@ -164,7 +164,7 @@ fn databases(options: &Options) -> (Tuning, Tuning) {
     let visibility = Tuning {
         path: beside.into(),
         readers: options.readers.max(1),
-        checkpoint_pages: 2000,
+        checkpoint_pages: 8000,
         cache_kib: 2048,
     };
     (main, visibility)

@@ -14,6 +14,16 @@ use schema_store::visibility::{
 
 use crate::search_attributes::WORDS;
 
+mod narrow;
+
+pub(crate) use narrow::Range;
+use narrow::{Stretch, beyond, stretches};
+
+/// Rows of a [`Range`] that are read and sorted for a page at most.
+const FEW: i64 = 5_000;
+/// The order of lists.
+const ORDER: &str = "close_key DESC, start_time DESC, run_id";
+
 /// The columns of a row, in the order in which rows are read.
 const COLUMNS: &str = "workflow_id, run_id, version, workflow_type, task_queue, status, start_time, \
     execution_time, close_key, history_length, history_size, state_transition_count, parent_workflow_id, \
@@ -58,20 +68,45 @@ pub(crate) enum Dialect {
 /// A statement and its values; `$1` is the first.
 pub(crate) struct Statement {
     dialect: Dialect,
+    /// A column whose index is not to be used.
+    unindexed: Option<Column>,
     pub(crate) sql: String,
     pub(crate) values: Vec<Value>,
 }
 
 impl Statement {
-    /// A page after a position, one row more than asked for, so that the end shows.
+    /// Counts the rows of a range until they are many. SQLite keeps no statistics that would tell.
+    pub(crate) fn probe(namespace_id: &str, range: &Range<'_>) -> Self {
+        let mut statement = Self::start(Dialect::Sqlite, namespace_id);
+        statement.sql.clear();
+        for term in &range.terms {
+            statement.push(" AND ");
+            statement.expr(term);
+        }
+        statement.sql = format!(
+            "SELECT count(*) FROM (SELECT 1 FROM visibility INDEXED BY {} WHERE namespace_id = $1{} LIMIT {FEW})",
+            range.index, statement.sql
+        );
+        statement
+    }
+
+    /// A page after a position, one row more than asked for, so that the end shows. Of a range that was probed, few rows are
+    /// taken from its index and sorted; many are soon met in the order of lists.
     pub(crate) fn list(
         dialect: Dialect,
         namespace_id: &str,
         query: &Query,
         page_size: usize,
         after: Option<&Position>,
+        probed: Option<(Range<'_>, i64)>,
     ) -> Self {
-        let mut statement = Self::start(dialect, &format!("SELECT {COLUMNS}"), namespace_id);
+        let mut statement = Self::start(dialect, namespace_id);
+        let mut table = "visibility".to_owned();
+        match probed {
+            Some((range, rows)) if rows < FEW => table += &format!(" INDEXED BY {}", range.index),
+            Some((range, _)) => statement.unindexed = Some(range.column),
+            None => {}
+        }
         statement.filter(query);
         if query.without_divisions {
             statement.push(match dialect {
@@ -87,22 +122,48 @@ impl Statement {
         if let Some(after) = after {
             statement.after(after);
         }
-        let limit = i64::try_from(page_size)
-            .unwrap_or(i64::MAX)
-            .saturating_add(1);
-        let limit = statement.bind(Value::Int(limit));
-        statement.push(" ORDER BY ");
+        let limit = i64::try_from(page_size).unwrap_or(i64::MAX);
+        let limit = statement.bind(Value::Int(limit.saturating_add(1)));
+        let mut order = " ORDER BY ".to_owned();
         for sort in &query.order_by {
             let direction = if sort.is_descending { "DESC" } else { "ASC" };
-            statement.push(&format!(
+            let _ = write!(
+                order,
                 "{} {direction} NULLS LAST, ",
                 sql_of(dialect, sort.column)
-            ));
+            );
         }
-        statement.push(&format!(
-            "close_key DESC, start_time DESC, run_id LIMIT {limit}"
-        ));
+        let _ = write!(order, "{ORDER} LIMIT {limit}");
+        let until = after.filter(|after| after.keys.is_empty());
+        let parts = statement.parts(query, until.map_or(i64::MAX, |after| after.close));
+        let rows = match parts.as_slice() {
+            [only] => format!("{table}{only}"),
+            parts => {
+                let page =
+                    |part| format!("SELECT * FROM (SELECT * FROM {table}{part}{order}) AS part");
+                let pages: Vec<_> = parts.iter().map(page).collect();
+                format!("({}) AS parts", pages.join(" UNION ALL "))
+            }
+        };
+        statement.sql = format!("SELECT {COLUMNS} FROM {rows}{order}");
         statement
+    }
+
+    /// The conditions so far, once for each stretch of close keys in which rows can be.
+    fn parts(&mut self, query: &Query, until: i64) -> Vec<String> {
+        let conditions = std::mem::take(&mut self.sql);
+        let part = |Stretch { low, high, known }| {
+            // Written out: partial indexes and estimates know nothing of bound values.
+            let close = match (low, high) {
+                (i64::MIN, i64::MAX) => String::new(),
+                (i64::MIN, _) => format!(" AND close_key <= {high}"),
+                _ if low == high => format!(" AND close_key = {low}"),
+                _ => format!(" AND close_key BETWEEN {low} AND {high}"),
+            };
+            format!("{conditions}{close}{known}")
+        };
+        let all = stretches(query.filter.as_ref(), until);
+        all.into_iter().map(part).collect()
     }
 
     /// Keeps the rows behind a position: those that are behind it by its first key, or equal in that and behind it by the rest.
@@ -121,9 +182,8 @@ impl Statement {
         let close = self.bind(Value::Int(position.close));
         let start = self.bind(Value::Int(position.start));
         let run = self.bind(Value::Text(position.run_id.as_str().to_owned()));
-        // The first condition follows from the second; it is what an index can use.
         self.push(&format!(
-            " AND close_key <= {close} AND (close_key < {close} OR (close_key = {close} AND \
+            " AND (close_key < {close} OR (close_key = {close} AND \
              (start_time < {start} OR (start_time = {start} AND run_id > {run}))))"
         ));
         self.push(&")".repeat(position.keys.len()));
@@ -132,91 +192,71 @@ impl Statement {
     /// Counts by division if the query groups so, else by status; both as text. A group may come more than once, and has
     /// the sum.
     pub(crate) fn count(dialect: Dialect, namespace_id: &str, query: &Query) -> Self {
-        let mut statement = Self::start(dialect, "", namespace_id);
+        let mut statement = Self::start(dialect, namespace_id);
         statement.filter(query);
-        let rows = std::mem::take(&mut statement.sql);
-        // The indexes that all runs are counted by do not know of divisions. Few runs have one, and these have an index of
-        // their own: they are taken off.
         let division = sql_of(dialect, Column::DIVISION);
-        let divided = format!("{rows} AND {division} >= ''");
-        let by_status = |sign: &str, rows: &str| {
-            format!("SELECT CAST(status AS TEXT), {sign}count(*){rows} GROUP BY status")
+        let count = |part: &String| {
+            let rows = format!(" FROM visibility{part}");
+            // The indexes that all runs are counted by do not know of divisions. Few runs have one, and these have an index of
+            // their own: they are taken off.
+            let divided = format!("{rows} AND {division} >= ''");
+            let by_status = |sign: &str, rows: &str| {
+                format!("SELECT CAST(status AS TEXT), {sign}count(*){rows} GROUP BY status")
+            };
+            match (query.group_by, query.without_divisions) {
+                (Some(Column::DIVISION), _) => format!(
+                    "SELECT '', count(*){rows} UNION ALL SELECT '', -count(*){divided} \
+                     UNION ALL SELECT {division}, count(*){divided} GROUP BY 1"
+                ),
+                (_, true) => format!(
+                    "{} UNION ALL {}",
+                    by_status("", &rows),
+                    by_status("-", &divided)
+                ),
+                (_, false) => by_status("", &rows),
+            }
         };
-        statement.sql = match (query.group_by, query.without_divisions) {
-            (Some(Column::DIVISION), _) => format!(
-                "SELECT '', count(*){rows} UNION ALL SELECT '', -count(*){divided} \
-                 UNION ALL SELECT {division}, count(*){divided} GROUP BY 1"
-            ),
-            (_, true) => format!(
-                "{} UNION ALL {}",
-                by_status("", &rows),
-                by_status("-", &divided)
-            ),
-            (_, false) => by_status("", &rows),
-        };
+        let counts: Vec<_> = statement.parts(query, i64::MAX).iter().map(count).collect();
+        statement.sql = counts.join(" UNION ALL ");
         statement
     }
 
     /// The row of a run.
     pub(crate) fn get(dialect: Dialect, namespace_id: &str, run_id: &str) -> Self {
-        let mut statement = Self::start(dialect, &format!("SELECT {COLUMNS}"), namespace_id);
+        let mut statement = Self::start(dialect, namespace_id);
         let run = statement.bind(Value::Text(run_id.to_owned()));
-        statement.push(&format!(" AND run_id = {run}"));
+        statement.sql = format!(
+            "SELECT {COLUMNS} FROM visibility{} AND run_id = {run}",
+            statement.sql
+        );
         statement
     }
 
-    fn start(dialect: Dialect, select: &str, namespace_id: &str) -> Self {
-        let mut statement = Self {
+    /// The conditions that every statement has.
+    fn start(dialect: Dialect, namespace_id: &str) -> Self {
+        Self {
             dialect,
-            sql: select.to_owned(),
-            values: Vec::new(),
-        };
-        let namespace = statement.bind(Value::Text(namespace_id.to_owned()));
-        statement.push(&format!(
-            " FROM visibility WHERE namespace_id = {namespace} AND status <> 0"
-        ));
-        statement
+            unindexed: None,
+            sql: " WHERE namespace_id = $1 AND status <> 0".to_owned(),
+            values: vec![Value::Text(namespace_id.to_owned())],
+        }
     }
 
     fn filter(&mut self, query: &Query) {
         if let Some(filter) = &query.filter {
             self.push(" AND ");
             self.expr(filter);
-            self.bound_close(filter);
         }
     }
 
-    /// Repeats what a filter demands of every row's close time in the form that the indexes have, without a null for open runs.
-    fn bound_close(&mut self, expr: &Expr) {
-        let mut bound = |sign: &str, value: &Value| {
-            let place = self.bind(value.clone());
-            self.push(&format!(" AND close_key {sign} {place}"));
+    /// The column in a comparison. SQLite uses no index for what has a sign.
+    fn compared(&self, column: Column) -> String {
+        let sign = if self.unindexed == Some(column) {
+            "+"
+        } else {
+            ""
         };
-        match expr {
-            Expr::Compare {
-                column: Column::CloseTime,
-                op,
-                value,
-            } => match op {
-                Op::Lt | Op::Le => bound("<=", value),
-                Op::Gt | Op::Ge => bound(">=", value),
-                Op::Eq => bound("=", value),
-                Op::Ne | Op::StartsWith => {}
-            },
-            Expr::Between {
-                column: Column::CloseTime,
-                low,
-                high,
-            } => {
-                bound(">=", low);
-                bound("<=", high);
-            }
-            Expr::And(a, b) => {
-                self.bound_close(a);
-                self.bound_close(b);
-            }
-            _ => {}
-        }
+        format!("{sign}{}", sql_of(self.dialect, column))
     }
 
     fn push(&mut self, text: &str) {
@@ -245,7 +285,7 @@ impl Statement {
             Expr::In { column, values } => self.any_in(*column, values),
             Expr::Between { column, low, high } => {
                 let (low, high) = (self.bind(low.clone()), self.bind(high.clone()));
-                let column = sql_of(self.dialect, *column);
+                let column = self.compared(*column);
                 let _ = write!(self.sql, "{column} BETWEEN {low} AND {high}");
             }
             Expr::IsNull(column) => {
@@ -297,7 +337,10 @@ impl Statement {
 
     fn compare(&mut self, column: Column, op: Op, value: &Value) {
         let place = self.bind(value.clone());
-        let column = sql_of(self.dialect, column);
+        let column = match op {
+            Op::Eq => sql_of(self.dialect, column).into_owned(),
+            _ => self.compared(column),
+        };
         let sign = match op {
             Op::Eq => "=",
             Op::Ne => "<>",
@@ -306,11 +349,14 @@ impl Statement {
             Op::Gt => ">",
             Op::Ge => ">=",
             Op::StartsWith => {
-                // No LIKE: its wildcards would have to be escaped. The first condition is for the index.
-                let _ = write!(
-                    self.sql,
-                    "{column} >= {place} AND substr({column}, 1, length({place})) = {place}"
-                );
+                // A range, which an index can use; the wildcards of LIKE would have to be escaped.
+                let _ = write!(self.sql, "{column} >= {place}");
+                if let Value::Text(prefix) = value
+                    && let Some(beyond) = beyond(prefix)
+                {
+                    let beyond = self.bind(Value::Text(beyond));
+                    let _ = write!(self.sql, " AND {column} < {beyond}");
+                }
                 return;
             }
         };

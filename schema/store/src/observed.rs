@@ -2,6 +2,7 @@
 //! how a store fails on purpose. It adds nothing else: what a call means is said by the traits.
 
 use std::{
+    collections::BTreeSet,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -219,7 +220,7 @@ observe!(ShardStore, Main, {
 });
 
 observe!(TaskQueueStore, Main, {
-    task_queue_acquire(key: &TaskQueueKey) -> TaskQueueRecord, StoreError, "GetTaskQueue";
+    task_queue_acquire(keys: &BTreeSet<TaskQueueKey>) -> Acquired, StoreError, "GetTaskQueue";
     task_queue_append(appends: Vec<BacklogAppend>) -> (), StoreError, "CreateTasks";
     task_queue_read(key: &TaskQueueKey, after: TaskId, limit: usize) -> Vec<BacklogTask>, StoreError, "GetTasks";
     task_queue_count(key: &TaskQueueKey, after: TaskId) -> i64, StoreError, "CountTasks";

@@ -1,6 +1,8 @@
 //! Matching's backlog: tasks that found no waiting poller. A store of its own: nothing is written together with a
 //! workflow's state, and a task that is delivered twice is started once.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use async_trait::async_trait;
 use bytes::Bytes;
 use proto_ids::{NamespaceId, RangeId, TaskId};
@@ -27,6 +29,9 @@ pub struct TaskQueueRecord {
     pub ack: TaskId,
 }
 
+/// The rows of task queues that were just taken.
+pub type Acquired = BTreeMap<TaskQueueKey, TaskQueueRecord>;
+
 /// A task in the backlog.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BacklogTask {
@@ -50,8 +55,12 @@ pub struct BacklogAppend {
 /// Task queues.
 #[async_trait]
 pub trait TaskQueueStore: Send + Sync + 'static {
-    /// Takes the queue: raises its range by one, creating the row at first.
-    async fn task_queue_acquire(&self, key: &TaskQueueKey) -> Result<TaskQueueRecord, StoreError>;
+    /// Takes the queues, a thousand at most: raises the range of each by one, creating its row at first. Answers with the rows of
+    /// all. After an error any of them may have been taken.
+    async fn task_queue_acquire(
+        &self,
+        keys: &BTreeSet<TaskQueueKey>,
+    ) -> Result<Acquired, StoreError>;
 
     /// Appends durably, to each queue all or nothing. `Fenced` names the first queue whose range is old. A task that is there already is replaced, so whatever ended
     /// otherwise than well can be appended again.

@@ -59,7 +59,9 @@ impl Call {
 
     /// The same, ending `reserve` before, so that an answer made at the end still arrives.
     pub(crate) fn onward_within<T>(&self, message: T, reserve: Duration) -> Request<T> {
-        let mut request = Request::new(message);
+        // Room for the deadline alone: a map that grows by itself takes half a kilobyte.
+        let metadata = MetadataMap::with_capacity(1);
+        let mut request = Request::from_parts(metadata, Default::default(), message);
         if let Some(left) = left(self.deadline) {
             request.set_timeout(left.saturating_sub(reserve));
         }

@@ -202,7 +202,7 @@ impl Host {
                 }
             }
         };
-        match timeout(END_POLL_GRACE, end).await {
+        match Box::pin(timeout(END_POLL_GRACE, end)).await {
             Ok(Ok(answer)) if !answer.is_empty() => Ended::Answered(Ok(answer)),
             Ok(_) | Err(_) if goes_on => Ended::Moved,
             Ok(answered) => Ended::Answered(answered),

@@ -1,5 +1,6 @@
 //! PollActivityTaskQueue. An empty answer is the default message: SDKs compare.
 
+use futures::{TryFutureExt, future::ready};
 use proto_messages::{
     meridian::matching::v1 as matching,
     temporal::api::{
@@ -16,30 +17,15 @@ use crate::{
 };
 
 impl Serve for PollActivityTaskQueueRequest {
-    #[expect(deprecated, reason = "older SDKs still send it")]
-    async fn serve(
-        mut self,
+    // Of combinators, so that a poll which waits has no room for the request that it was.
+    fn serve(
+        self,
         host: &Host,
         call: &Call,
-    ) -> Result<PollActivityTaskQueueResponse, Status> {
-        let limits = host.limits(call.namespace.name.as_str());
-        validate::length("Identity", &self.identity, limits)?;
-        validate::task_queue(self.task_queue.as_mut(), limits)?;
-        validate::unversioned_worker(
-            self.worker_version_capabilities.as_ref(),
-            self.deployment_options.as_ref(),
-        )?;
-        let request = matching::PollActivityTaskQueueRequest {
-            namespace_id: call.namespace_id(),
-            request: Some(self),
-            poller_id: call.poller_id.clone(),
-            ..Default::default()
-        };
-        let answer = host
-            .matching
-            .poll_activity_task_queue(call.onward(request))
-            .await?;
-        Ok(match answer.task_token.is_empty() {
+    ) -> impl Future<Output = Result<PollActivityTaskQueueResponse, Status>> + Send {
+        let polled = ready(checked(self, host, call))
+            .and_then(|request| host.matching.poll_activity_task_queue(call.onward(request)));
+        polled.map_ok(|answer| match answer.task_token.is_empty() {
             true => PollActivityTaskQueueResponse::default(),
             false => answer,
         })
@@ -54,6 +40,27 @@ impl Serve for PollActivityTaskQueueRequest {
         };
         cancel(host, request).await;
     }
+}
+
+#[expect(deprecated, reason = "older SDKs still send it")]
+fn checked(
+    mut poll: PollActivityTaskQueueRequest,
+    host: &Host,
+    call: &Call,
+) -> Result<matching::PollActivityTaskQueueRequest, Status> {
+    let limits = host.limits(call.namespace.name.as_str());
+    validate::length("Identity", &poll.identity, limits)?;
+    validate::task_queue(poll.task_queue.as_mut(), limits)?;
+    validate::unversioned_worker(
+        poll.worker_version_capabilities.as_ref(),
+        poll.deployment_options.as_ref(),
+    )?;
+    Ok(matching::PollActivityTaskQueueRequest {
+        namespace_id: call.namespace_id(),
+        request: Some(poll),
+        poller_id: call.poller_id.clone(),
+        ..Default::default()
+    })
 }
 
 /// Asks matching to end a poll; when it cannot, the poll ends at its deadline.

@@ -1,5 +1,6 @@
 //! PollWorkflowTaskQueue. An empty answer is the default message: SDKs compare.
 
+use futures::{TryFutureExt, future::ready};
 use proto_messages::{
     meridian::matching::v1 as matching,
     temporal::api::{
@@ -17,41 +18,21 @@ use crate::{
 };
 
 impl Serve for PollWorkflowTaskQueueRequest {
-    #[expect(deprecated, reason = "older SDKs still send it")]
-    async fn serve(
-        mut self,
+    // Of combinators, so that a poll which waits has no room for the request that it was.
+    fn serve(
+        self,
         host: &Host,
         call: &Call,
-    ) -> Result<PollWorkflowTaskQueueResponse, Status> {
-        let limits = host.limits(call.namespace.name.as_str());
-        validate::length("Identity", &self.identity, limits)?;
-        validate::task_queue(self.task_queue.as_mut(), limits)?;
-        validate::unversioned_worker(
-            self.worker_version_capabilities.as_ref(),
-            self.deployment_options.as_ref(),
-        )?;
-        let bad_binaries = &call.namespace.bad_binaries;
-        if bad_binaries.contains_key(&self.binary_checksum) {
-            return Err(cluster_rpc::status::invalid_argument(format!(
-                "Binary {} already marked as bad deployment.",
-                self.binary_checksum
-            )));
-        }
-        let request = matching::PollWorkflowTaskQueueRequest {
-            namespace_id: call.namespace_id(),
-            request: Some(self),
-            poller_id: call.poller_id.clone(),
-            ..Default::default()
-        };
-        let mut answer = host
-            .matching
-            .poll_workflow_task_queue(call.onward(request))
-            .await?;
-        let aliases = &call.namespace.custom_search_attribute_aliases;
-        attributes::name_in_history(aliases, answer.history.as_mut());
-        Ok(match answer.task_token.is_empty() {
-            true => PollWorkflowTaskQueueResponse::default(),
-            false => answer,
+    ) -> impl Future<Output = Result<PollWorkflowTaskQueueResponse, Status>> + Send {
+        let polled = ready(checked(self, host, call))
+            .and_then(|request| host.matching.poll_workflow_task_queue(call.onward(request)));
+        polled.map_ok(|mut answer| {
+            let aliases = &call.namespace.custom_search_attribute_aliases;
+            attributes::name_in_history(aliases, answer.history.as_mut());
+            match answer.task_token.is_empty() {
+                true => PollWorkflowTaskQueueResponse::default(),
+                false => answer,
+            }
         })
     }
 
@@ -64,4 +45,32 @@ impl Serve for PollWorkflowTaskQueueRequest {
         };
         super::poll_activity::cancel(host, request).await;
     }
+}
+
+#[expect(deprecated, reason = "older SDKs still send it")]
+fn checked(
+    mut poll: PollWorkflowTaskQueueRequest,
+    host: &Host,
+    call: &Call,
+) -> Result<matching::PollWorkflowTaskQueueRequest, Status> {
+    let limits = host.limits(call.namespace.name.as_str());
+    validate::length("Identity", &poll.identity, limits)?;
+    validate::task_queue(poll.task_queue.as_mut(), limits)?;
+    validate::unversioned_worker(
+        poll.worker_version_capabilities.as_ref(),
+        poll.deployment_options.as_ref(),
+    )?;
+    let bad_binaries = &call.namespace.bad_binaries;
+    if bad_binaries.contains_key(&poll.binary_checksum) {
+        return Err(cluster_rpc::status::invalid_argument(format!(
+            "Binary {} already marked as bad deployment.",
+            poll.binary_checksum
+        )));
+    }
+    Ok(matching::PollWorkflowTaskQueueRequest {
+        namespace_id: call.namespace_id(),
+        request: Some(poll),
+        poller_id: call.poller_id.clone(),
+        ..Default::default()
+    })
 }

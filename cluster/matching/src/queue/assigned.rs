@@ -8,7 +8,8 @@ use crate::task::{Fate, Origin, QueryTask, Waiting};
 /// A task given to one poll. Dropping it unsettled gives the task back.
 #[derive(Debug)]
 pub(crate) struct Assigned {
-    pub(super) task: Option<Waiting>,
+    /// Boxed: every waiting poll has room for this.
+    pub(super) task: Option<Box<Waiting>>,
     /// How long the poll had waited for it.
     pub(super) waited: Duration,
     pub(super) queue: Weak<Queue>,
@@ -17,7 +18,7 @@ pub(crate) struct Assigned {
 impl Assigned {
     /// The task.
     pub(crate) fn task(&self) -> Option<&Waiting> {
-        self.task.as_ref()
+        self.task.as_deref()
     }
 
     /// Takes a query out for good.
@@ -31,7 +32,7 @@ impl Assigned {
     /// The task was started or is obsolete.
     pub(crate) fn done(mut self) {
         if let (Some(task), Some(queue)) = (self.task.take(), self.queue.upgrade()) {
-            queue.state.lock().complete(task, Fate::Done);
+            queue.state.lock().complete(*task, Fate::Done);
         }
     }
 
@@ -40,7 +41,7 @@ impl Assigned {
         let (Some(task), Some(queue)) = (self.task.take(), self.queue.upgrade()) else {
             return;
         };
-        queue.state.lock().give_back(task, why);
+        queue.state.lock().give_back(*task, why);
     }
 }
 
@@ -49,7 +50,7 @@ impl Drop for Assigned {
         if let (Some(task), Some(queue)) = (self.task.take(), self.queue.upgrade()) {
             let now = queue.now();
             let mut state = queue.state.lock();
-            state.give_back(task, POLL_GONE);
+            state.give_back(*task, POLL_GONE);
             queue.pump(&mut state, now);
         }
     }

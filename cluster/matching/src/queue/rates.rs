@@ -17,10 +17,10 @@ impl Queue {
     /// Takes over what operators configured. An older limit ends with it.
     pub(crate) fn configure(self: &Arc<Self>, config: Option<TaskQueueConfig>) {
         let mut state = self.state.lock();
-        if state.config == config {
+        if state.config.as_deref() == config.as_ref() {
             return;
         }
-        state.config = config;
+        state.config = config.map(Box::new);
         state.limit();
         state.matcher.forget_pace();
         let config = state.config.clone().unwrap_or_default();

@@ -131,3 +131,36 @@ async fn a_held_task_whose_poll_goes_away_returns_to_its_caller() {
     assert!(matches!(fate.try_recv(), Ok(Fate::Again(_))));
     assert_eq!(queue.backlog_count(), 0);
 }
+
+#[tokio::test]
+async fn a_backlog_is_trimmed_only_when_it_had_tasks() {
+    let (key, clock) = (queue(false).key.clone(), ManualClock::new(1_000_000_000));
+    let row = (RangeId::new(2), TaskId::new(0));
+    let queue = Arc::new(Queue::new(
+        key,
+        Part::Root,
+        clock,
+        &Overload::default(),
+        "q",
+        row,
+    ));
+    let after = queue
+        .wants_read()
+        .expect("an earlier owner may have left some");
+    queue.loaded(after, Vec::new(), queue.durable(), true);
+    assert_eq!(queue.ack_to_write(), None);
+    assert!(!queue.is_at_rest(), "it was never counted");
+    assert_eq!(queue.count_anew(), (0, 0));
+    assert!(queue.is_at_rest());
+
+    let (range, id) = queue.take_ids(1).expect("an id");
+    queue.appended(id, Waiting::new(Default::default(), Origin::Backlog(id)));
+    assert_eq!(queue.count_anew(), (0, 1));
+    let (_, task) = queue.poll("", "", "worker", None);
+    task.await.expect("the task").done();
+    assert_eq!(queue.count_anew(), (1, 0));
+    assert_eq!(queue.ack_to_write(), Some((range, id)));
+    assert!(!queue.is_at_rest());
+    queue.ack_written(id);
+    assert!(queue.is_at_rest());
+}

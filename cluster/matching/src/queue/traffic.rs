@@ -18,6 +18,8 @@ pub(super) struct Traffic {
     dispatched: BTreeMap<i32, RateMeter>,
     /// The last arrival of any priority.
     pub(super) added_at: Timestamp,
+    /// The tasks that waited when they were last counted for metrics.
+    counted: Option<i64>,
 }
 
 /// Tasks that wait, and since when the oldest does.
@@ -78,6 +80,22 @@ impl Queue {
     /// Tasks that wait, durable or held.
     pub(crate) fn backlog_count(&self) -> i64 {
         self.state.lock().backlog_count()
+    }
+
+    /// The same when this was last asked, and now.
+    pub(crate) fn count_anew(&self) -> (i64, i64) {
+        let mut state = self.state.lock();
+        let now = state.backlog_count();
+        (state.traffic.counted.replace(now).unwrap_or(0), now)
+    }
+
+    /// Whether nothing waits, nothing did when it was last counted, and nothing is to be trimmed.
+    pub(crate) fn is_at_rest(&self) -> bool {
+        let state = self.state.lock();
+        state.traffic.counted == Some(0)
+            && state.backlog_count() == 0
+            && state.matcher.tasks() == 0
+            && state.backlog.to_trim().is_none()
     }
 
     /// First and last id of the backlog, for describe.

@@ -16,11 +16,25 @@ pub(super) struct Backlog {
     pub(super) durable: TaskId,
     /// Read and not settled.
     pub(super) open: BTreeSet<TaskId>,
+    /// The highest id of a task that was in memory. Above it there is nothing to trim.
+    pub(super) opened: TaskId,
     /// The level that was stored last.
     pub(super) acked: TaskId,
 }
 
 impl Backlog {
+    /// The next task is in memory; false if it was there before.
+    pub(super) fn open(&mut self, id: TaskId) -> bool {
+        (self.read, self.opened) = (id, id);
+        self.open.insert(id)
+    }
+
+    /// The level to store, when that deletes any task.
+    pub(super) fn to_trim(&self) -> Option<TaskId> {
+        let ack = self.ack_level();
+        (ack.min(self.opened) > self.acked).then_some(ack)
+    }
+
     pub(super) fn ack_level(&self) -> TaskId {
         match self.open.first() {
             Some(first) => TaskId::new(first.get() - 1),

@@ -2,17 +2,103 @@
 
 use std::{sync::Arc, time::Duration};
 
+use proto_messages::{
+    meridian::matching::v1::{PollActivityTaskQueueRequest, PollWorkflowTaskQueueRequest},
+    temporal::api::workflowservice::v1 as api,
+};
 use tokio::time::Instant;
-use tonic::{Code, Status};
+use tonic::{Code, Response, Status};
 
+use super::{ACTIVITY, MatchingService, WORKFLOW, no_queue};
 use crate::{
     engine::Engine,
     matcher::Slot,
+    partition,
     queue::{Assigned, Queue},
 };
 
 /// Pause of a poll whose task could not be started for now.
 const START_FAILED_PAUSE: Duration = Duration::from_millis(250);
+
+impl MatchingService {
+    pub(super) async fn poll_for_workflow_task(
+        &self,
+        request: &PollWorkflowTaskQueueRequest,
+        until: Instant,
+    ) -> Result<Response<api::PollWorkflowTaskQueueResponse>, Status> {
+        let public = request.request.as_ref().ok_or_else(no_queue)?;
+        let queue = self
+            .queue(
+                &request.namespace_id,
+                public.task_queue.as_ref(),
+                WORKFLOW,
+                request.partition,
+            )
+            .await?;
+        if let Some(own) = queue.may_yield()
+            && let Some(task) = Box::pin(self.more_urgent(own, &queue, public)).await
+        {
+            return Ok(Response::new(task));
+        }
+        let until = match request.before_priority {
+            0 => until,
+            other if queue.next_priority().is_some_and(|own| own < other) => Instant::now(),
+            _ => return Ok(Response::new(Default::default())),
+        };
+        let poll = Poll {
+            engine: &self.engine,
+            queue: &queue,
+            poller_id: &request.poller_id,
+            worker_key: &public.worker_instance_key,
+            identity: &public.identity,
+            limit: None,
+            until,
+        };
+        while let Some(assigned) = poll.next().await {
+            if let Some(task) = Box::pin(poll.start_workflow_task(assigned, public)).await {
+                return Ok(self.with_partitions(task, &queue, &partition::READ));
+            }
+        }
+        self.engine.metrics.empty(&queue);
+        Ok(Response::new(Default::default()))
+    }
+
+    pub(super) async fn poll_for_activity_task(
+        &self,
+        request: &PollActivityTaskQueueRequest,
+        until: Instant,
+    ) -> Result<Response<api::PollActivityTaskQueueResponse>, Status> {
+        let public = request.request.as_ref().ok_or_else(no_queue)?;
+        let queue = self
+            .queue(
+                &request.namespace_id,
+                public.task_queue.as_ref(),
+                ACTIVITY,
+                request.partition,
+            )
+            .await?;
+        let limit = public
+            .task_queue_metadata
+            .as_ref()
+            .and_then(|m| m.max_tasks_per_second);
+        let poll = Poll {
+            engine: &self.engine,
+            queue: &queue,
+            poller_id: &request.poller_id,
+            worker_key: &public.worker_instance_key,
+            identity: &public.identity,
+            limit,
+            until,
+        };
+        while let Some(assigned) = poll.next().await {
+            if let Some(task) = Box::pin(poll.start_activity_task(assigned, public)).await {
+                return Ok(self.with_partitions(task, &queue, &partition::READ));
+            }
+        }
+        self.engine.metrics.empty(&queue);
+        Ok(Response::new(Default::default()))
+    }
+}
 
 /// Takes a waiting poll out of its queue when the poll ends, however it ends.
 struct WaitingPoll<'a> {

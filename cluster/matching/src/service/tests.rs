@@ -399,6 +399,9 @@ async fn stopping_ends_parked_polls() {
     let store = MemoryStore::new();
     let world = world(&store);
     let stop = async {
+        while !world.matching.engine.all().iter().any(|q| q.has_worker()) {
+            tokio::task::yield_now().await;
+        }
         assert!(world.tasks.shutdown(Duration::from_secs(5)).await);
     };
     let (polled, ()) = tokio::join!(biased; world.poll(TaskQueueKind::Normal), stop);
@@ -516,11 +519,8 @@ async fn describe_counts_what_an_earlier_owner_left() {
         kind: WORKFLOW,
     };
     let queues = store.store().task_queue;
-    let range = queues
-        .task_queue_acquire(&key)
-        .await
-        .expect("acquire")
-        .range;
+    let keys = [key.clone()].into();
+    let range = queues.task_queue_acquire(&keys).await.expect("acquire")[&key].range;
     let data = task_of("w", 0, prost_types::Timestamp::default()).encode_to_vec();
     let tasks = (1..=2_500).map(|id| BacklogTask {
         task_id: proto_ids::TaskId::new(id),

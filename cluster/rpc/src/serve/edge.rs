@@ -49,13 +49,14 @@ where
         if !request.headers().contains_key("grpc-encoding") {
             request.headers_mut().remove("grpc-accept-encoding");
         }
-        let path = request.uri().path().to_owned();
+        let uri = request.uri().clone();
         let answer = AssertUnwindSafe(self.0.call(request)).catch_unwind();
-        Box::pin(async move {
-            let mut response = match answer.await {
+        // Not an async block, which would have room for the answer's future twice.
+        Box::pin(answer.map(move |answered| {
+            let mut response = match answered {
                 Ok(Ok(response)) => response,
                 Ok(Err(never)) => match never {},
-                Err(panic) => return Ok(broken(&path, &*panic)),
+                Err(panic) => return Ok(broken(uri.path(), &*panic)),
             };
             // A call that fails before it has an answer carries its status in the headers.
             if let Some(text) = too_large(response.headers()) {
@@ -69,7 +70,7 @@ where
             }
             fit(response.headers_mut());
             Ok(response)
-        })
+        }))
     }
 }
 

@@ -31,6 +31,10 @@ const PAUSES: retry::Policy =
 /// Pause before a run that could not be read for its row is read again.
 const READ_AGAIN: Duration = Duration::from_secs(1);
 
+/// After a write, rows are collected for this many times as long as it took, but for this many usual lags at most, or until a
+/// batch is full. Under load a run's changes so become one row more often, and rows share more pages.
+const REST: u32 = 10;
+
 /// Writes until it is stopped; what is collected by then is left to the next owner.
 pub(crate) async fn run(
     host: Arc<Host>,
@@ -39,6 +43,7 @@ pub(crate) async fn run(
 ) {
     let (inbox, options) = (&dispatcher.visibility, &host.options);
     let mut work = Work::new(host.clone(), dispatcher.clone());
+    let mut rests_until = Instant::now();
     loop {
         let due = work.due();
         if inbox.len() == 0 && due.is_none_or(|at| at > Instant::now()) {
@@ -56,13 +61,17 @@ pub(crate) async fn run(
             }
             continue;
         }
-        if inbox.len() < options.visibility_batch {
+        while inbox.len() < options.visibility_batch {
             tokio::select! {
                 biased;
                 () = stop.cancelled() => return,
                 () = tokio::time::sleep(options.visibility_lag) => {}
             }
+            if Instant::now() >= rests_until {
+                break;
+            }
         }
+        let began = Instant::now();
         work.taken = inbox.take(options.visibility_batch);
         let round = async {
             work.build().await;
@@ -73,6 +82,7 @@ pub(crate) async fn run(
             () = round => {}
             () = stop.cancelled() => return,
         }
+        rests_until = Instant::now() + began.elapsed().min(options.visibility_lag) * REST;
     }
 }
 

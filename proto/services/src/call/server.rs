@@ -7,7 +7,6 @@ pub(crate) use std::{
     task::{Context, Poll},
 };
 
-use bytes::Bytes;
 use futures_core::future::BoxFuture;
 use proto_messages::Wire;
 pub(crate) use tonic::{
@@ -19,10 +18,14 @@ pub(crate) use tonic::{
 };
 use tonic::{
     codec::EnabledCompressionEncodings,
-    server::{Grpc, ServerStreamingService, StreamingService, UnaryService},
+    server::{Grpc, ServerStreamingService, StreamingService},
 };
 
-use super::{Raw, Streamed, unreadable_request};
+use super::Streamed;
+
+mod unary;
+
+pub(crate) use unary::unary;
 
 /// The HTTP answer to come.
 pub(crate) type Answer = BoxFuture<'static, Result<http::Response<Body>, Infallible>>;
@@ -80,42 +83,6 @@ impl<H> Once<H> {
             )))),
         }
     }
-}
-
-/// One message in, one out.
-pub(crate) fn unary<Q: Wire, A: Wire>(
-    limits: Limits,
-    request: http::Request<Body>,
-    handler: impl FnOnce(Request<Q>) -> Called<A> + Send + 'static,
-) -> Answer {
-    let handler = move |request: Request<Bytes>| -> Called<Bytes> {
-        let (metadata, extensions, message) = request.into_parts();
-        let called = match Q::from_wire(message) {
-            Ok(message) => handler(Request::from_parts(metadata, extensions, message)),
-            Err(error) => return Box::pin(ready(Err(unreadable_request(error)))),
-        };
-        Box::pin(async move { Ok(called.await?.map(|answer| answer.to_wire())) })
-    };
-    raw(limits, request, RawHandler(Once::new(Box::new(handler))))
-}
-
-/// A handler of bytes. A type of its own, so that all methods share what follows.
-struct RawHandler(Once<Box<dyn FnOnce(Request<Bytes>) -> Called<Bytes> + Send>>);
-
-impl UnaryService<Bytes> for RawHandler {
-    type Response = Bytes;
-    type Future = Called<Bytes>;
-
-    fn call(&mut self, request: Request<Bytes>) -> Called<Bytes> {
-        self.0.run(request)
-    }
-}
-
-fn raw(limits: Limits, request: http::Request<Body>, handler: RawHandler) -> Answer {
-    Box::pin(async move {
-        let mut grpc = limits.grpc(Raw);
-        Ok(grpc.unary(handler, request).await)
-    })
 }
 
 /// One message in, many out.
@@ -180,6 +147,7 @@ where
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
     use futures::FutureExt;
 
     use super::*;

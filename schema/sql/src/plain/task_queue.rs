@@ -1,35 +1,60 @@
 //! Matching's backlog, apart from appends.
 
+use std::collections::BTreeSet;
+
 use async_trait::async_trait;
 use proto_ids::{NamespaceId, RangeId, TaskId};
 use schema_store::{
     StoreError,
     task_queue::{
-        BacklogAppend, BacklogTask, TaskQueueKey, TaskQueueRecord, TaskQueueStore, fenced,
+        Acquired, BacklogAppend, BacklogTask, TaskQueueKey, TaskQueueRecord, TaskQueueStore, fenced,
     },
 };
+use sqlx::AssertSqlSafe;
 
 use super::{Backend, execution::limit_of, fail};
 
 #[async_trait]
 impl TaskQueueStore for Backend {
-    async fn task_queue_acquire(&self, key: &TaskQueueKey) -> Result<TaskQueueRecord, StoreError> {
-        let mut tx = self.db.begin().await?;
-        let row = sqlx::query_as(
-            "INSERT INTO task_queue (namespace_id, name, kind, range_id, ack) VALUES ($1, $2, $3, 1, 0)
+    async fn task_queue_acquire(
+        &self,
+        keys: &BTreeSet<TaskQueueKey>,
+    ) -> Result<Acquired, StoreError> {
+        if keys.is_empty() {
+            return Ok(Acquired::new());
+        }
+        let row = |n| format!("(${}, ${}, ${}, 1, 0)", 3 * n + 1, 3 * n + 2, 3 * n + 3);
+        let rows: Vec<_> = (0..keys.len()).map(row).collect();
+        // Rows are locked in the order of their keys, as appends lock them.
+        let sql = format!(
+            "INSERT INTO task_queue (namespace_id, name, kind, range_id, ack) VALUES {}
              ON CONFLICT (namespace_id, name, kind) DO UPDATE SET range_id = task_queue.range_id + 1
-             RETURNING range_id, ack",
-        )
-        .bind(key.namespace_id.as_str())
-        .bind(&key.name)
-        .bind(i64::from(key.kind))
-        .fetch_one(tx.conn());
-        let (range, ack): (i64, i64) = row.await.map_err(fail)?;
+             RETURNING namespace_id, name, kind, range_id, ack",
+            rows.join(", ")
+        );
+        let mut query = sqlx::query_as(AssertSqlSafe(sql)).persistent(false);
+        for key in keys {
+            query = query
+                .bind(key.namespace_id.as_str())
+                .bind(&key.name)
+                .bind(i64::from(key.kind));
+        }
+        let mut tx = self.db.begin().await?;
+        let rows: Vec<(String, String, i64, i64, i64)> =
+            query.fetch_all(tx.conn()).await.map_err(fail)?;
         tx.commit().await?;
-        Ok(TaskQueueRecord {
-            range: RangeId::new(range),
-            ack: TaskId::new(ack),
-        })
+        let acquired = rows
+            .into_iter()
+            .map(|(namespace_id, name, kind, range, ack)| {
+                let key = TaskQueueKey {
+                    namespace_id: namespace_id.into(),
+                    name,
+                    kind: i32::try_from(kind).unwrap_or_default(),
+                };
+                let (range, ack) = (RangeId::new(range), TaskId::new(ack));
+                (key, TaskQueueRecord { range, ack })
+            });
+        Ok(acquired.collect())
     }
 
     async fn task_queue_append(&self, appends: Vec<BacklogAppend>) -> Result<(), StoreError> {

@@ -14,7 +14,10 @@ use schema_store::{
 use sqlx::{AssertSqlSafe, Row};
 
 use super::{DIALECT, Driver, DriverRow, Visibility, fail};
-use crate::{search_attributes::from_column, visibility_sql::Statement};
+use crate::{
+    search_attributes::from_column,
+    visibility_sql::{Dialect, Range, Statement},
+};
 
 #[async_trait]
 impl VisibilityStore for Visibility {
@@ -40,6 +43,7 @@ impl VisibilityStore for Visibility {
             query,
             page_size,
             after.as_ref(),
+            self.probe(namespace_id, query).await?,
         );
         let mut records = Vec::new();
         for row in self.rows(statement).await? {
@@ -109,6 +113,21 @@ impl VisibilityStore for Visibility {
 }
 
 impl Visibility {
+    /// The range of a filter and about how many rows it has, where the database would not know.
+    async fn probe<'a>(
+        &self,
+        namespace_id: &NamespaceId,
+        query: &'a Query,
+    ) -> Result<Option<(Range<'a>, i64)>, StoreError> {
+        let range = Range::of(query.filter.as_ref()).filter(|_| DIALECT == Dialect::Sqlite);
+        let Some(range) = range else { return Ok(None) };
+        let counted = self
+            .rows(Statement::probe(namespace_id.as_str(), &range))
+            .await?;
+        let rows = counted.first().map_or(Ok(0), |row| row.try_get(0));
+        Ok(Some((range, rows.map_err(fail)?)))
+    }
+
     /// Runs the statement. Filters differ too much to keep their plans.
     async fn rows(&self, statement: Statement) -> Result<Vec<DriverRow>, StoreError> {
         let mut conn = self.db.read().await?;

@@ -154,6 +154,8 @@ async fn rows_with_search_attributes_of_the_form_before_are_kept_and_written_ane
     for (attributes, is_complete) in [("''", true), ("'\\x0a00'", false)] {
         let undo = format!(
             "DELETE FROM schema_version WHERE version >= 8;
+            DROP INDEX visibility_long;
+            DROP INDEX visibility_backward;
             DROP TABLE complete_shard;
             DROP TABLE audit;
             ALTER TABLE visibility DROP COLUMN search_attributes;

@@ -143,22 +143,22 @@ async fn schema_commands() {
     };
     assert_eq!(
         versions(schema_status(&options).await.expect("status")),
-        vec![(0, 5), (0, 5)]
+        vec![(0, 5), (0, 6)]
     );
     assert_eq!(
         versions(schema_setup(&options).await.expect("setup")),
-        vec![(5, 5), (5, 5)]
+        vec![(5, 5), (6, 6)]
     );
     let again = schema_setup(&options).await;
     let again = again.expect_err("set up already").to_string();
     assert!(again.contains("has a schema already"), "{again}");
     assert_eq!(
         versions(schema_upgrade(&options).await.expect("upgrade")),
-        vec![(5, 5), (5, 5)]
+        vec![(5, 5), (6, 6)]
     );
     assert_eq!(
         versions(schema_status(&options).await.expect("status")),
-        vec![(5, 5), (5, 5)]
+        vec![(5, 5), (6, 6)]
     );
 }
 
@@ -182,6 +182,8 @@ async fn rows_with_search_attributes_of_the_form_before_are_kept_and_written_ane
         }
         let undo = format!(
             "DELETE FROM schema_version WHERE version >= 4;
+            DROP INDEX visibility_long;
+            DROP INDEX visibility_backward;
             ALTER TABLE visibility DROP COLUMN search_attributes;
             ALTER TABLE visibility ADD COLUMN search_attributes BLOB NOT NULL DEFAULT {attributes};"
         );

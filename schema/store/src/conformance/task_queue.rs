@@ -6,7 +6,7 @@ use super::blob;
 use crate::{
     Store,
     error::StoreError,
-    task_queue::{BacklogAppend, BacklogTask, TaskQueueKey},
+    task_queue::{BacklogAppend, BacklogTask, TaskQueueKey, TaskQueueRecord},
 };
 
 fn queue(name: &str, kind: i32) -> TaskQueueKey {
@@ -29,6 +29,12 @@ fn append(key: &TaskQueueKey, range: RangeId, ids: &[i64]) -> BacklogAppend {
     }
 }
 
+async fn acquire(store: &Store, key: &TaskQueueKey) -> TaskQueueRecord {
+    let keys = [key.clone()].into();
+    let acquired = store.task_queue.task_queue_acquire(&keys).await;
+    acquired.expect("acquire")[key].clone()
+}
+
 async fn ids(store: &Store, key: &TaskQueueKey, after: i64, limit: usize) -> Vec<i64> {
     let tasks = store
         .task_queue
@@ -40,17 +46,9 @@ async fn ids(store: &Store, key: &TaskQueueKey, after: i64, limit: usize) -> Vec
 
 pub(super) async fn backlog(store: Store) {
     let (one, two) = (queue("q", 1), queue("q", 2));
-    let first = store
-        .task_queue
-        .task_queue_acquire(&one)
-        .await
-        .expect("acquire");
+    let first = acquire(&store, &one).await;
     assert_eq!((first.range, first.ack), (RangeId::new(1), TaskId::new(0)));
-    let other = store
-        .task_queue
-        .task_queue_acquire(&two)
-        .await
-        .expect("acquire");
+    let other = acquire(&store, &two).await;
     let appends = vec![
         append(&one, first.range, &[3, 1, 2]),
         append(&two, other.range, &[1]),
@@ -84,11 +82,7 @@ pub(super) async fn backlog(store: Store) {
         .expect("ack");
     assert_eq!(ids(&store, &one, 0, 10).await, vec![3]);
     assert_eq!(ids(&store, &two, 0, 10).await, vec![1]);
-    let again = store
-        .task_queue
-        .task_queue_acquire(&one)
-        .await
-        .expect("acquire");
+    let again = acquire(&store, &one).await;
     assert_eq!(
         (again.range, again.ack),
         (RangeId::new(2), TaskId::new(2)),
@@ -98,24 +92,9 @@ pub(super) async fn backlog(store: Store) {
 
 pub(super) async fn ranges_fence(store: Store) {
     let (one, two) = (queue("one", 1), queue("two", 1));
-    let old = store
-        .task_queue
-        .task_queue_acquire(&one)
-        .await
-        .expect("acquire")
-        .range;
-    let new = store
-        .task_queue
-        .task_queue_acquire(&one)
-        .await
-        .expect("acquire")
-        .range;
-    let other = store
-        .task_queue
-        .task_queue_acquire(&two)
-        .await
-        .expect("acquire")
-        .range;
+    let old = acquire(&store, &one).await.range;
+    let new = acquire(&store, &one).await.range;
+    let other = acquire(&store, &two).await.range;
     let appends = vec![append(&two, other, &[1]), append(&one, old, &[1])];
     match store.task_queue.task_queue_append(appends).await {
         Err(StoreError::Fenced(text)) => assert!(text.contains("one"), "{text}"),
@@ -140,4 +119,18 @@ pub(super) async fn ranges_fence(store: Store) {
         .await;
     assert!(matches!(outcome, Err(StoreError::Fenced(_))), "{outcome:?}");
     assert_eq!(ids(&store, &one, 0, 10).await, vec![1]);
+}
+
+pub(super) async fn many_are_acquired_at_once(store: Store) {
+    let keys = (0..1_000).map(|n| queue(&format!("q{}", n / 2), 1 + n % 2));
+    let known = queue("q7", 2);
+    acquire(&store, &known).await;
+    let acquired = store.task_queue.task_queue_acquire(&keys.collect()).await;
+    let acquired = acquired.expect("acquire");
+    assert_eq!(acquired.len(), 1_000);
+    for (key, record) in acquired {
+        assert_eq!(record.range.get(), 1 + i64::from(key == known), "{key:?}");
+    }
+    let none = store.task_queue.task_queue_acquire(&[].into()).await;
+    assert!(none.expect("acquire").is_empty());
 }

@@ -375,3 +375,73 @@ pub(super) async fn counts(store: Store) {
         .expect("count");
     assert_eq!(none.total, 0);
 }
+
+/// Stores narrow their search by what a start tells of the close.
+pub(super) async fn starts_are_found_however_long_runs_took(store: Store) {
+    const MINUTE: i64 = 60_000;
+    const T: i64 = 1_000 * MINUTE;
+    let all = [
+        record("a", T + 1, 0),
+        record("b", T, 0),
+        record("c", T, T + 500 * MINUTE),
+        record("d", T + 2 * MINUTE, T + 3 * MINUTE),
+        record("e", T, T + MINUTE + 1),
+        record("f", T, T + MINUTE),
+        record("g", T, T),
+        record("h", T - 5 * MINUTE, T - 1),
+        // The clock was set back meanwhile.
+        record("i", T, T - 9 * MINUTE),
+        record("j", T - 20 * MINUTE, T - 20 * MINUTE + 1),
+    ];
+    write(&store, &all).await;
+    let t = at(T).nanos();
+    for (filter, wanted) in [
+        (format!("StartTime = {t}"), "bcefgi"),
+        (format!("StartTime <= {t}"), "bcefghij"),
+        (format!("StartTime < {t}"), "hj"),
+        (format!("StartTime >= {t}"), "abcdefgi"),
+        (format!("StartTime > {t}"), "ad"),
+        (format!("StartTime = {t} AND CloseTime > {t}"), "cef"),
+        (format!("StartTime >= {t} AND CloseTime <= {t}"), "gi"),
+        (format!("StartTime > {t} AND StartTime < {t}"), ""),
+        (format!("StartTime < {t} OR RunId = 'a'"), "ahj"),
+        (format!("StartTime <= {t} ORDER BY StartTime"), "jhbcefgi"),
+        (
+            format!("StartTime BETWEEN 0 AND {}", i64::MAX),
+            "abcdefghij",
+        ),
+    ] {
+        assert_eq!(runs(&store, &filter).await, wanted, "{filter}");
+    }
+}
+
+/// Stores may search in one way for what few runs have, and in another for what many have.
+pub(super) async fn prefixes_are_found_however_many_have_them(store: Store) {
+    let named = |run: &str, close, id: &str| VisibilityRecord {
+        workflow_id: id.into(),
+        ..record(run, 1, close)
+    };
+    let many = (0..5_001).map(|n| named(&format!("m{n}"), 10 + n, &format!("many-{n}")));
+    write(&store, &many.collect::<Vec<_>>()).await;
+    let few = [
+        named("a", 5, "few\u{d7ff}"),
+        named("b", 4, "few\u{e000}"),
+        named("c", 3, "few\u{10ffff}x"),
+        named("d", 2, "fex"),
+    ];
+    write(&store, &few).await;
+    for (prefix, wanted) in [
+        ("few", "abc"),
+        ("few\u{d7ff}", "a"),
+        ("few\u{10ffff}", "c"),
+        ("\u{10ffff}", ""),
+    ] {
+        let filter = format!("WorkflowId STARTS_WITH '{prefix}'");
+        assert_eq!(runs(&store, &filter).await, wanted, "{filter}");
+    }
+    let filter = format!(
+        "WorkflowId STARTS_WITH 'many' AND CloseTime < {}",
+        at(12).nanos()
+    );
+    assert_eq!(runs(&store, &filter).await, "m1m0");
+}

@@ -1,6 +1,9 @@
 //! Matching's backlog in memory.
 
-use std::ops::Bound::{Excluded, Unbounded};
+use std::{
+    collections::BTreeSet,
+    ops::Bound::{Excluded, Unbounded},
+};
 
 use async_trait::async_trait;
 use proto_ids::{NamespaceId, RangeId, TaskId};
@@ -8,22 +11,28 @@ use proto_ids::{NamespaceId, RangeId, TaskId};
 use super::{MemoryStore, State};
 use crate::{
     error::StoreError,
-    task_queue::{BacklogAppend, BacklogTask, TaskQueueKey, TaskQueueRecord, TaskQueueStore},
+    task_queue::{
+        Acquired, BacklogAppend, BacklogTask, TaskQueueKey, TaskQueueRecord, TaskQueueStore,
+    },
 };
 
 #[async_trait]
 impl TaskQueueStore for MemoryStore {
-    async fn task_queue_acquire(&self, key: &TaskQueueKey) -> Result<TaskQueueRecord, StoreError> {
+    async fn task_queue_acquire(
+        &self,
+        keys: &BTreeSet<TaskQueueKey>,
+    ) -> Result<Acquired, StoreError> {
         let mut state = self.state();
-        let record = state
-            .task_queues
-            .entry(key.clone())
-            .or_insert(TaskQueueRecord {
+        let acquire = |key: &TaskQueueKey| {
+            let row = state.task_queues.entry(key.clone());
+            let record = row.or_insert(TaskQueueRecord {
                 range: RangeId::new(0),
                 ack: TaskId::new(0),
             });
-        record.range = record.range.next();
-        Ok(record.clone())
+            record.range = record.range.next();
+            (key.clone(), record.clone())
+        };
+        Ok(keys.iter().map(acquire).collect())
     }
 
     async fn task_queue_append(&self, appends: Vec<BacklogAppend>) -> Result<(), StoreError> {
