@@ -15,6 +15,7 @@ use cluster_shard::{Shard, Shards, Updated};
 use namespaces::{Clusters, Namespace, Registry};
 
 use crate::{
+    attempts::AttemptMeters,
     change,
     completion_pages::CompletionPages,
     error::{self, HistoryError},
@@ -61,6 +62,8 @@ pub struct Engine {
     pub completion_pages: CompletionPages,
     /// Metrics.
     pub meters: Meters,
+    /// Metrics of activities.
+    pub attempts: AttemptMeters,
 }
 
 impl Engine {
@@ -68,6 +71,7 @@ impl Engine {
     pub fn new(deps: HistoryDeps) -> Arc<Self> {
         Arc::new(Self {
             meters: Meters::new(&deps.metrics),
+            attempts: AttemptMeters::new(&deps.metrics),
             queries: QueryRegistry::default(),
             message_waiters: MessageWaiters::default(),
             completion_pages: CompletionPages::default(),

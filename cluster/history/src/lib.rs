@@ -8,6 +8,7 @@
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
 mod api;
+mod attempts;
 mod change;
 mod completion_pages;
 mod engine;

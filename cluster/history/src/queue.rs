@@ -17,8 +17,11 @@ mod transfer;
 use std::sync::Arc;
 
 use cluster_rpc::{HistoryClient, MatchingClient};
+use cluster_runtime::Metrics;
 use cluster_shard::Executors;
 use namespaces::Registry;
+
+use crate::attempts::AttemptMeters;
 
 pub use self::{batches::Batches, callback::Callbacks, scheduled_starts::ScheduledStarts};
 
@@ -37,6 +40,8 @@ pub struct ExecutorDeps {
     pub batches: Batches,
     /// How completion callbacks are invoked.
     pub callbacks: Callbacks,
+    /// Where metrics are registered.
+    pub metrics: Metrics,
 }
 
 /// The executors the kernel is started with.
@@ -44,6 +49,9 @@ pub fn executors(deps: ExecutorDeps) -> Executors {
     let deps = Arc::new(deps);
     Executors {
         transfer: Arc::new(transfer::Transfer(deps.clone())),
-        timer: Arc::new(timer::Timer(deps)),
+        timer: Arc::new(timer::Timer {
+            attempts: AttemptMeters::new(&deps.metrics),
+            deps,
+        }),
     }
 }

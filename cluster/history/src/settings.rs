@@ -102,12 +102,28 @@ pub static CROSS_NAMESPACE: Key<bool> = Key::new(
     "Whether workflows may start children, signal and cancel in other namespaces, neither of which has another cluster.",
 );
 
+/// A pause between the starts of one workflow id.
+pub static PACED_IDS: Key<bool> = Key::new(
+    "history.enableWorkflowIdReuseStartTimeValidation",
+    false,
+    "Whether a start is refused while the run that has its id is younger than history.workflowIdReuseMinimalInterval.",
+);
+
+/// Signals among the request ids that a description tells.
+pub static SIGNAL_LINKS: Key<bool> = Key::new(
+    "history.enableCHASMSignalBacklinks",
+    false,
+    "Whether descriptions of workflows tell the event of each signal's request id. They read the history of a run that has signals for it.",
+);
+
 /// All of them.
 pub static SETTINGS: &[&dyn AnyKey] = &[
     &HOST_RATE,
     &NAMESPACE_RATE,
     &LONG_POLL,
     &CROSS_NAMESPACE,
+    &PACED_IDS,
+    &SIGNAL_LINKS,
     &BUFFERED_QUERIES,
     &QUERY_TIMEOUT,
     &PAGES_SIZE,

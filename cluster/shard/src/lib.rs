@@ -56,7 +56,7 @@ pub use dlq::{TaskDlq, dlq_name};
 pub use error::{ReadError, ShardError, TxnError, UpdateError};
 pub use history::HistoryPage;
 pub use host::ShardsDeps;
-pub use limits::SETTINGS;
+pub use limits::{EXTERNAL_PAYLOADS, SETTINGS};
 pub use options::ShardsOptions;
 pub use queue::{Executor, Executors};
 pub use record::{DlqEntry, RecordError};

@@ -18,9 +18,16 @@ macro_rules! keys {
         $(static $key: Key<$t> = Key::new($name, $default, $doc);)*
 
         /// The live settings that shards obey.
-        pub static SETTINGS: &[&dyn AnyKey] = &[$(&$key),*];
+        pub static SETTINGS: &[&dyn AnyKey] = &[$(&$key,)* &EXTERNAL_PAYLOADS];
     };
 }
+
+/// Payloads that SDKs keep elsewhere. They are summed up in any case, since state is made of events alone.
+pub static EXTERNAL_PAYLOADS: Key<bool> = Key::new(
+    "history.externalPayloadsEnabled",
+    true,
+    "Whether descriptions and lists of workflows tell number and bytes of the payloads that SDKs keep elsewhere.",
+);
 
 keys! {
     COUNT_ERROR: i64 = "limit.historyCount.error", 51_200, "Events at which a run is terminated.";

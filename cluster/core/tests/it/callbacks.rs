@@ -61,7 +61,7 @@ fn states(ms: &MutableState, now: Timestamp) -> Vec<State> {
     told.iter().map(|callback| callback.state()).collect()
 }
 
-fn fail() -> Command {
+pub fn fail() -> Command {
     let attributes = FailWorkflowExecutionCommandAttributes {
         failure: failure("f", false),
     };
@@ -71,7 +71,7 @@ fn fail() -> Command {
     )
 }
 
-fn continue_as_new() -> Command {
+pub fn continue_as_new() -> Command {
     command(
         CommandType::ContinueAsNewWorkflowExecution,
         C::ContinueAsNewWorkflowExecutionCommandAttributes(

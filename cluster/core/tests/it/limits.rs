@@ -1,10 +1,18 @@
 //! Limits, each at its value and one past it.
 
-use cluster_core::{Limits, Refusal, Reply, component::signal::Signal};
-use proto_messages::temporal::api::enums::v1::WorkflowTaskFailedCause as Cause;
+use cluster_core::{
+    Limits, Refusal, Reply,
+    component::{child::ChildStarted, signal::Signal},
+};
+use proto_messages::temporal::api::{
+    enums::v1::{StartChildWorkflowExecutionFailedCause, WorkflowTaskFailedCause as Cause},
+    history::v1::history_event::Attributes,
+};
 
-use crate::script::{
-    Run, activity, failure, finish, payloads, schedule, start_of, start_request, timer,
+use crate::{
+    others::{cancel_other, start_child},
+    refused::signal_other,
+    script::{Run, activity, failure, finish, payloads, schedule, start_of, start_request, timer},
 };
 
 fn run_with(change: impl FnOnce(&mut Limits)) -> Run {
@@ -124,6 +132,66 @@ fn pending_activities_are_limited() {
         ),
         "{text}"
     );
+}
+
+#[test]
+fn what_is_pending_with_other_workflows_is_limited() {
+    let limited = || {
+        run_with(|p| {
+            p.pending_children_limit = 1;
+            p.pending_signals_limit = 1;
+            p.pending_cancels_limit = 1;
+        })
+    };
+    for (commands, cause) in [
+        (
+            ["a", "b"].map(|id| signal_other(id, "", "s")),
+            Cause::PendingSignalsLimitExceeded,
+        ),
+        (
+            ["a", "b"].map(cancel_other),
+            Cause::PendingRequestCancelLimitExceeded,
+        ),
+        (
+            ["a", "b"].map(start_child),
+            Cause::PendingChildWorkflowsLimitExceeded,
+        ),
+    ] {
+        let mut run = limited();
+        run.poll().complete(commands.to_vec());
+        assert_eq!(failed(&run).0, cause);
+    }
+
+    // There is room again when one is done.
+    let mut run = limited();
+    run.poll().complete(vec![start_child("a")]);
+    run.signal("wake").poll().complete(vec![start_child("b")]);
+    assert_eq!(failed(&run).0, Cause::PendingChildWorkflowsLimitExceeded);
+    run.must(ChildStarted {
+        initiated_event_id: 5.into(),
+        result: Err(StartChildWorkflowExecutionFailedCause::WorkflowAlreadyExists),
+        header: None,
+    });
+    run.poll().complete(vec![start_child("b")]);
+    assert_eq!(run.ms.children.len(), 1);
+}
+
+/// The events of a later attempt are written when it completes, and a replay has to find what its worker saw.
+#[test]
+fn what_an_attempt_was_told_of_its_history_stays_when_limits_change() {
+    let mut run = run_with(|p| p.history_count_suggest_continue_as_new = 4);
+    run.poll().fail_task().poll();
+    let Reply::WorkflowTaskStarted { transient, .. } = run.reply.clone() else {
+        panic!("{:?}", run.reply)
+    };
+    let told = &transient[1].attributes;
+    assert!(
+        matches!(told, Some(Attributes::WorkflowTaskStartedEventAttributes(a))
+        if a.suggest_continue_as_new && a.history_size_bytes > 0)
+    );
+    run.limits.history_count_suggest_continue_as_new = 1_000;
+    run.complete(vec![]);
+    assert_eq!(&run.events().nth(5).expect("there").attributes, told);
 }
 
 #[test]

@@ -27,7 +27,7 @@ use proto_messages::temporal::api::{
 
 use crate::script::{Run, activity, command, id, payloads, schedule, start_of, start_request};
 
-fn start_child(id: &str) -> Command {
+pub fn start_child(id: &str) -> Command {
     command(
         CommandType::StartChildWorkflowExecution,
         C::StartChildWorkflowExecutionCommandAttributes(
@@ -42,7 +42,7 @@ fn start_child(id: &str) -> Command {
     )
 }
 
-fn cancel_other(id: &str) -> Command {
+pub fn cancel_other(id: &str) -> Command {
     command(
         CommandType::RequestCancelExternalWorkflowExecution,
         C::RequestCancelExternalWorkflowExecutionCommandAttributes(

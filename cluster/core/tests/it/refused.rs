@@ -59,7 +59,7 @@ fn continued(change: impl FnOnce(&mut ContinueAsNewWorkflowExecutionCommandAttri
     )
 }
 
-fn signal_other(workflow_id: &str, run_id: &str, signal_name: &str) -> Command {
+pub fn signal_other(workflow_id: &str, run_id: &str, signal_name: &str) -> Command {
     let attributes = SignalExternalWorkflowExecutionCommandAttributes {
         execution: Some(WorkflowExecution {
             workflow_id: workflow_id.into(),

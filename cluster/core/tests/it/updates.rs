@@ -587,3 +587,23 @@ fn a_worker_cannot_bring_callbacks_of_its_own() {
         (UpdateStage::Accepted, 0)
     );
 }
+
+/// Unlike those of a run, they do not go on with the chain: the update does not.
+#[test]
+fn callbacks_of_an_update_are_due_when_another_run_follows() {
+    for end in [
+        crate::callbacks::fail(),
+        crate::callbacks::continue_as_new(),
+    ] {
+        let mut request = start_request();
+        request.retry_policy = Some(Default::default());
+        let mut run = Run::with(start_of(request), Limits::default());
+        run.must(calling_back("u", "a"))
+            .poll()
+            .answer(vec![accept("u")]);
+        run.signal("end").poll().complete(vec![end]);
+        assert_eq!(run.due(), ["a"]);
+        let next = run.new_run.take().expect("a run that follows");
+        assert!(next.mutable_state.callbacks.is_empty());
+    }
+}

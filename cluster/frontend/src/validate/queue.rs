@@ -37,7 +37,7 @@ pub(crate) fn task_queue(queue: Option<&mut TaskQueue>, limits: Limits<'_>) -> R
 pub(super) fn not_internal(queue: Option<&TaskQueue>) -> Result<(), Status> {
     if queue.is_some_and(|q| q.name == INTERNAL_QUEUE) {
         return Err(status::invalid_argument(format!(
-            "cannot use internal per-namespace task queue {INTERNAL_QUEUE}"
+            "cannot use internal per-namespace task queue:{INTERNAL_QUEUE}"
         )));
     }
     Ok(())

@@ -380,7 +380,7 @@ fn what_schedules_start_is_checked_with_them() {
     );
     assert_eq!(
         refused(|_, w| w.task_queue.as_mut().unwrap().name = "temporal-sys-per-ns-tq".into()),
-        "cannot use internal per-namespace task queue temporal-sys-per-ns-tq"
+        "cannot use internal per-namespace task queue:temporal-sys-per-ns-tq"
     );
     assert_eq!(
         refused(|s, _| s.state.get_or_insert_default().notes = "x".repeat(1_001)),

@@ -1,6 +1,7 @@
 //! How activities report by token. What is too large to be kept fails the activity with a reason that
 //! says so, instead of being refused: a refused answer would leave the activity running until it times out.
 
+use cluster_rpc::status;
 use proto_messages::{
     meridian::history::v1 as history,
     temporal::api::{
@@ -76,30 +77,49 @@ impl Serve for RespondActivityTaskCompletedRequest {
 
 impl Serve for RespondActivityTaskFailedRequest {
     async fn serve(
-        mut self,
+        self,
         host: &Host,
         call: &Call,
     ) -> Result<RespondActivityTaskFailedResponse, Status> {
-        let limits = host.limits(call.namespace.name.as_str());
-        validate::length("Identity", &self.identity, limits)?;
-        if !validate::fits(self.last_heartbeat_details.as_ref(), limits) {
-            self.last_heartbeat_details = None;
-            self.failure = Some(server("Heartbeat details exceed size limit.", None));
+        if let Some(failure) = &self.failure
+            && !matches!(
+                failure.failure_info,
+                Some(FailureInfo::ApplicationFailureInfo(_))
+            )
+        {
+            return Err(status::invalid_argument(
+                "Failure must have ApplicationFailureInfo.",
+            ));
         }
-        validate::failure(self.failure.as_mut());
-        if !validate::fits(self.failure.as_ref(), limits) {
-            let whole = self.failure.take().unwrap_or_default();
-            self.failure = Some(server("Failure exceeds size limit.", Some(cut(whole))));
-        }
-        let request = history::RespondActivityTaskFailedRequest {
-            namespace_id: call.namespace_id(),
-            request: Some(self),
-        };
-        host.history
-            .respond_activity_task_failed(call.onward(request))
-            .await?;
-        Ok(RespondActivityTaskFailedResponse::default())
+        failed(self, host, call).await
     }
+}
+
+/// Passes a failure of any kind on, as those by id may be.
+pub(super) async fn failed(
+    mut request: RespondActivityTaskFailedRequest,
+    host: &Host,
+    call: &Call,
+) -> Result<RespondActivityTaskFailedResponse, Status> {
+    let limits = host.limits(call.namespace.name.as_str());
+    validate::length("Identity", &request.identity, limits)?;
+    if !validate::fits(request.last_heartbeat_details.as_ref(), limits) {
+        request.last_heartbeat_details = None;
+        request.failure = Some(server("Heartbeat details exceed size limit.", None));
+    }
+    validate::failure(request.failure.as_mut());
+    if !validate::fits(request.failure.as_ref(), limits) {
+        let whole = request.failure.take().unwrap_or_default();
+        request.failure = Some(server("Failure exceeds size limit.", Some(cut(whole))));
+    }
+    let request = history::RespondActivityTaskFailedRequest {
+        namespace_id: call.namespace_id(),
+        request: Some(request),
+    };
+    host.history
+        .respond_activity_task_failed(call.onward(request))
+        .await?;
+    Ok(RespondActivityTaskFailedResponse::default())
 }
 
 impl Serve for RespondActivityTaskCanceledRequest {

@@ -82,7 +82,7 @@ impl Serve for RespondActivityTaskFailedByIdRequest {
             cause: self.cause,
             ..Default::default()
         };
-        let answer = request.serve(host, call).await?;
+        let answer = super::respond_activity::failed(request, host, call).await?;
         Ok(RespondActivityTaskFailedByIdResponse {
             failures: answer.failures,
         })

@@ -19,6 +19,7 @@ use cluster_rpc::status;
 
 use crate::{
     api::{self, required, run_key},
+    attempts::{self, Attempt},
     engine::Engine,
     poll, token,
 };
@@ -154,6 +155,22 @@ async fn respond<R: Into<Request>>(
     make_request: impl FnOnce(ActivityRef) -> R,
 ) -> Result<Reply, Status> {
     let (key, task) = token::read_task(namespace_id, task_token)?;
-    let request = make_request(token::activity_ref(&task)?);
-    Ok(engine.apply_request(&key, request.into()).await?.reply)
+    let activity = token::activity_ref(&task)?;
+    let request = make_request(activity.clone()).into();
+    let shard = engine.shard_of(&key).await?;
+    let updated = engine.update(&shard, &key, |ms, ctx| {
+        let meant = match &activity {
+            ActivityRef::Token {
+                scheduled_event_id, ..
+            } => ms.activities.get(scheduled_event_id),
+            ActivityRef::Id(id) => ms.activities.values().find(|a| a.activity_id == *id),
+        };
+        let attempt = meant.map(Attempt::of);
+        attempts::handle(ms, ctx, request, attempt)
+    });
+    let updated = updated.await?;
+    for ended in &updated.value {
+        engine.attempts.count(ended);
+    }
+    Ok(updated.reply)
 }

@@ -39,6 +39,7 @@ use crate::{
     engine::Engine,
     error::{self, HistoryError},
     poll::{Extent, TaskView},
+    settings,
 };
 use policy::StartAction;
 pub use with_update::update_with_start;
@@ -54,6 +55,8 @@ struct StartParams {
     update: Option<UpdateRequest>,
     /// The current branch of the parent's history, for a child.
     parent_branch: Vec<VersionItem>,
+    /// Runs of one id keep a least interval.
+    is_paced: bool,
 }
 
 /// How a start ended.
@@ -181,7 +184,16 @@ async fn decide(txn: &mut Txn, mut params: StartParams) -> Result<Started, Histo
             return Ok(Started::attached(&current, request_id));
         }
     }
-    match policy::start_action(&params.policies, &current, &params.key) {
+    let mut action = policy::start_action(&params.policies, &current, &params.key);
+    if params.is_paced {
+        action = policy::paced(
+            action,
+            &current,
+            &params.key,
+            &txn.decision_context().borrowed(),
+        );
+    }
+    match action {
         StartAction::Create => make(txn, params),
         StartAction::Deduplicate => Ok(Started::existing(&current, true)),
         StartAction::UseExisting if params.signal.is_some() => {
@@ -194,7 +206,9 @@ async fn decide(txn: &mut Txn, mut params: StartParams) -> Result<Started, Histo
             make(txn, params)
         }
         StartAction::Reject(_) if orphan::end(txn, &params, &current).await? => make(txn, params),
-        StartAction::Reject(status) => Err(HistoryError::Status(*status)),
+        StartAction::Reject(status) | StartAction::Later(status) => {
+            Err(HistoryError::Status(*status))
+        }
     }
 }
 
@@ -335,6 +349,8 @@ impl StartParams {
         default_conflict: WorkflowIdConflictPolicy,
     ) -> Self {
         let policies = policy::IdPolicies::of(&request, default_conflict);
+        let is_paced =
+            (engine.deps.settings).get_for_namespace(&settings::PACED_IDS, &request.namespace);
         let start = Start {
             attempt: 1,
             first_workflow_task_backoff: backoff.unwrap_or_default(),
@@ -351,6 +367,7 @@ impl StartParams {
             signal: None,
             update: None,
             parent_branch: Vec::new(),
+            is_paced,
         }
     }
 }

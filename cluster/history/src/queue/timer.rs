@@ -3,14 +3,48 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use proto_ids::RunKey;
 
 use cluster_core::{TaskKind, request::Fire};
 use cluster_shard::{ExecutionMode, Executor, Outcome, QueuedTask, Shard};
 
-use super::{ExecutorDeps, callback, outcome::apply_to_run, standby::verify, transfer::delete};
+use super::{
+    ExecutorDeps, callback,
+    outcome::{after_update, apply_to_run},
+    standby::verify,
+    transfer::delete,
+};
+use crate::{
+    attempts::{self, Attempt, AttemptMeters},
+    change,
+};
 
 /// Executes timer tasks.
-pub struct Timer(pub Arc<ExecutorDeps>);
+pub struct Timer {
+    /// What executors depend on.
+    pub deps: Arc<ExecutorDeps>,
+    /// Metrics of activities.
+    pub attempts: AttemptMeters,
+}
+
+impl Timer {
+    /// One task ends all attempts of its run whose time is over.
+    async fn time_out(&self, shard: &Shard, run: &RunKey, fire: Fire) -> Outcome {
+        let updated = change::update(shard, run, |ms, ctx| {
+            let all: Vec<_> = ms.activities.values().map(Attempt::of).collect();
+            attempts::handle(ms, ctx, fire.into(), all)
+        });
+        match updated.await {
+            Ok(updated) => {
+                for ended in &updated.value {
+                    self.attempts.count(ended);
+                }
+                Outcome::Done
+            }
+            Err(error) => after_update(error),
+        }
+    }
+}
 
 #[async_trait]
 impl Executor for Timer {
@@ -21,14 +55,17 @@ impl Executor for Timer {
         }
         match (mode, &task.task.kind) {
             (ExecutionMode::Active, TaskKind::Callback { id, attempt }) => {
-                callback::invoke(&self.0, shard, task, id, *attempt).await
+                callback::invoke(&self.deps, shard, task, id, *attempt).await
             }
-            (ExecutionMode::Active, _) => {
+            (ExecutionMode::Active, kind) => {
                 let fire = Fire {
-                    task: task.task.kind.clone(),
+                    task: kind.clone(),
                     due: task.task.fire_at.unwrap_or_default(),
                 };
-                apply_to_run(shard, &task.run, fire.into()).await
+                match kind {
+                    TaskKind::ActivityTimeout { .. } => self.time_out(shard, &task.run, fire).await,
+                    _ => apply_to_run(shard, &task.run, fire.into()).await,
+                }
             }
             (ExecutionMode::Standby, _) => verify(shard, task).await,
         }

@@ -288,3 +288,55 @@ async fn pending_activity(world: &World) -> PendingActivityInfo {
     let described = world.history.describe_workflow_execution(call).await;
     described.unwrap().pending_activities.remove(0)
 }
+
+#[tokio::test]
+async fn each_attempt_of_an_activity_is_counted_once() {
+    let world = World::new().await;
+    world.start("counted").await;
+    world
+        .complete(&world.poll().await, vec![schedule("a")])
+        .await
+        .unwrap();
+    fail(&world, &world.poll_activity().await).await;
+    let token = world.poll_activity().await.task_token;
+    world.complete_activity(token.clone(), "").await.unwrap();
+    world.complete_activity(token, "").await.unwrap_err();
+
+    let mut hasty = schedule("b");
+    if let Some(Attributes::ScheduleActivityTaskCommandAttributes(a)) = &mut hasty.attributes {
+        a.start_to_close_timeout = Some(duration_to_proto(Duration::from_millis(50)));
+        a.retry_policy.as_mut().unwrap().maximum_attempts = 2;
+    }
+    world
+        .complete(&world.poll().await, vec![hasty])
+        .await
+        .unwrap();
+    for _ in 0..2 {
+        world.poll_activity().await;
+    }
+    world.poll().await;
+    all_wait().await;
+
+    let text = world.metrics.text();
+    let sum = |name: &str, label: &str| -> f64 {
+        let lines = text
+            .lines()
+            .filter(|line| line.starts_with(&format!("{name}{{")));
+        let lines = lines.filter(|line| line.contains(label));
+        lines
+            .map(|line| line.rsplit(' ').next().unwrap().parse::<f64>().unwrap())
+            .sum()
+    };
+    for (name, label, count) in [
+        ("task_schedule_to_start_latency_count", "Activity", 4.0),
+        ("activity_success", "namespace=\"test\"", 1.0),
+        ("activity_task_fail", "taskqueue=\"queue\"", 1.0),
+        ("activity_fail", "", 0.0),
+        ("activity_task_timeout", "StartToClose", 2.0),
+        ("activity_timeout", "StartToClose", 1.0),
+        ("activity_start_to_close_latency_count", "", 2.0),
+        ("activity_schedule_to_close_latency_count", "", 2.0),
+    ] {
+        assert_eq!(sum(name, label), count, "{name}");
+    }
+}

@@ -9,7 +9,7 @@ use proto_messages::{
     temporal::api::{
         batch::v1::{BatchOperationReset, BatchOperationSignal},
         common::v1::{Payloads, ResetOptions, WorkflowType, reset_options::Target},
-        enums::v1::{BatchOperationState as State, EventType},
+        enums::v1::{BatchOperationState as State, EventType, ResetReapplyExcludeType},
         workflowservice::v1::{self as api, start_batch_operation_request::Operation},
     },
 };
@@ -136,6 +136,60 @@ async fn a_job_goes_on_where_its_namespace_is_active() {
         COUNT as i64
     );
     all_were_signaled_once(&world, &ids).await;
+}
+
+#[tokio::test]
+#[expect(deprecated, reason = "clients still send both")]
+async fn a_job_resets_to_the_task_that_it_names_and_gives_signals_again_as_asked() {
+    let world = World::new().await;
+    let without_signals = || vec![ResetReapplyExcludeType::Signal.into()];
+    // What is left of three tasks, each followed by a signal.
+    for (id, target, excluded, left) in [
+        ("first", Target::FirstWorkflowTask(()), vec![], (0, 3)),
+        (
+            "last",
+            Target::LastWorkflowTask(()),
+            without_signals(),
+            (2, 2),
+        ),
+        (
+            "build",
+            Target::BuildId("b".into()),
+            without_signals(),
+            (1, 1),
+        ),
+    ] {
+        world.start(id).await;
+        for build_id in ["a", "b", "b"] {
+            let mut done = completion(&world.poll().await, vec![]);
+            done.worker_version_stamp.get_or_insert_default().build_id = build_id.into();
+            world.complete_with(done).await.unwrap();
+            world.signal(id, "s").await.unwrap();
+        }
+        let options = ResetOptions {
+            target: Some(target),
+            reset_reapply_exclude_types: excluded,
+            ..Default::default()
+        };
+        let job = api::StartBatchOperationRequest {
+            executions: vec![execution(id, "")],
+            operation: Some(Operation::ResetOperation(BatchOperationReset {
+                options: Some(options),
+                ..Default::default()
+            })),
+            ..Default::default()
+        };
+        let job_id = format!("job-{id}");
+        start_job(&world, &job_id, job).await;
+        world.close_event(&job_id, "").await;
+        let tasks = count(&world, id, EventType::WorkflowTaskCompleted).await;
+        let signals = count(&world, id, EventType::WorkflowExecutionSignaled).await;
+        assert_eq!((tasks, signals), left, "{id}");
+        world
+            .complete(&world.poll().await, complete_workflow(""))
+            .await
+            .unwrap();
+    }
 }
 
 /// The runs that a reset makes, and those that it ends, stand where the job has yet to come.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cluster_runtime::settings::Value;
 use proto_messages::{
     meridian::history::v1 as history,
     temporal::api::{
@@ -346,7 +347,7 @@ async fn a_deleted_run_is_gone() {
 
 #[tokio::test]
 async fn a_run_that_outgrows_its_limit_is_terminated_and_says_why() {
-    let world = World::with_event_limit(5).await;
+    let world = World::with(vec![("limit.historyCount.error", Value::Int(5))]).await;
     let run = world.start("grows").await;
     let refused = loop {
         if let Err(refused) = world.signal("grows", "s").await {

@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use cluster_shard::{ShardError, Txn};
 use prost::Message;
 use proto_messages::{
     meridian::{history::v1 as history, matching::v1 as matching},
@@ -217,4 +218,36 @@ async fn overtaken(world: &Arc<World>) -> tokio::task::JoinHandle<api::QueryWork
     assert!(early.is_err(), "no task shows the signal yet");
     world.reads.hold(false);
     asking
+}
+
+#[tokio::test]
+async fn a_query_that_waits_outlives_the_memory_of_its_run() {
+    let world = Arc::new(World::new().await);
+    world.start("query").await;
+    let task = world.poll().await;
+    world
+        .signal("query", "stores the start of the task")
+        .await
+        .unwrap();
+    let asking = tokio::spawn({
+        let world = world.clone();
+        async move { query(&world, "query", QueryRejectCondition::None).await }
+    });
+    all_wait().await;
+    let (ns, id) = (NS.into(), "query".into());
+    let shard = world.shards.for_workflow(&ns, &id).await.unwrap();
+    let dropped = shard.transact(&ns, &id, async |txn: &mut Txn| {
+        txn.invalidate();
+        Ok::<_, ShardError>(())
+    });
+    assert!(dropped.await.is_err());
+    world.complete(&task, vec![]).await.unwrap();
+    world
+        .complete_with(answered(&world.poll().await, "still"))
+        .await
+        .unwrap();
+    assert_eq!(
+        asking.await.unwrap().unwrap().query_result,
+        payloads("still")
+    );
 }

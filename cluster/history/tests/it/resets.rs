@@ -5,8 +5,13 @@ use cluster_shard::{ShardError, Txn, TxnError};
 use proto_ids::{RunId, RunKey};
 use proto_messages::{
     meridian::history::v1 as history,
-    temporal::api::{enums::v1::EventType as E, workflowservice::v1 as api},
+    temporal::api::{
+        command::v1::command::Attributes,
+        enums::v1::{EventType as E, WorkflowExecutionStatus, WorkflowIdReusePolicy},
+        workflowservice::v1 as api,
+    },
 };
+use schema_store::history::HistoryStore;
 use tonic::Code;
 
 use crate::{
@@ -192,23 +197,26 @@ async fn child_of_a_reset_run(meanwhile: impl AsyncFn(&World, RunKey)) {
 
 #[tokio::test]
 async fn a_child_from_after_the_reset_point_makes_room_for_the_new_runs_child() {
+    let only_once = || {
+        let mut command = start_child("child");
+        if let Some(Attributes::StartChildWorkflowExecutionCommandAttributes(a)) =
+            &mut command.attributes
+        {
+            a.set_workflow_id_reuse_policy(WorkflowIdReusePolicy::RejectDuplicate);
+        }
+        vec![command]
+    };
     let world = World::new().await;
     world.start("reset").await;
     let task = world.poll().await;
-    world
-        .complete(&task, vec![start_child("child")])
-        .await
-        .unwrap();
+    world.complete(&task, only_once()).await.unwrap();
     let (one, other) = (world.poll().await, world.poll().await);
     let old = if id_of(&one) == "child" { one } else { other };
     let old = old.workflow_execution.unwrap().run_id;
     let second = reset(&world, 4, "r").await.unwrap();
     let task = world.poll().await;
     assert_eq!(task.workflow_execution.as_ref().unwrap().run_id, second);
-    world
-        .complete(&task, vec![start_child("child")])
-        .await
-        .unwrap();
+    world.complete(&task, only_once()).await.unwrap();
     let ended = world.close_event("child", &old).await;
     assert_eq!(ended.event_type(), E::WorkflowExecutionTerminated);
     loop {
@@ -219,4 +227,61 @@ async fn a_child_from_after_the_reset_point_makes_room_for_the_new_runs_child() 
         }
         world.complete(&task, vec![]).await.unwrap();
     }
+}
+
+#[tokio::test]
+async fn runs_that_share_history_are_deleted_in_any_order_and_leave_none() {
+    for order in [[0, 1], [1, 0]] {
+        let world = World::new().await;
+        let first = world.start("reset").await;
+        world.complete(&world.poll().await, vec![]).await.unwrap();
+        let runs = [first, reset(&world, 4, "r").await.unwrap()];
+        let shard = world
+            .shards
+            .for_workflow(&NS.into(), &"reset".into())
+            .await
+            .unwrap();
+        let branches = async || {
+            let found = world.reads.history_branches(shard.id(), &runs[0]).await;
+            found.unwrap().len()
+        };
+        assert_eq!(branches().await, 2);
+        for (left, run) in [(1, &runs[order[0]]), (0, &runs[order[1]])] {
+            assert_eq!(kinds(&world.events("reset", run).await).len(), 5);
+            let call = history::DeleteWorkflowExecutionRequest {
+                namespace_id: NS.into(),
+                execution: Some(execution("reset", run)),
+                local_copy_only: true,
+            };
+            world.history.delete_workflow_execution(call).await.unwrap();
+            assert_eq!(branches().await, left);
+            world.all_are_listed(left).await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_reset_of_a_paused_run_goes_on_unpaused() {
+    let world = World::new().await;
+    world.start("reset").await;
+    world.complete(&world.poll().await, vec![]).await.unwrap();
+    let call = history::PauseWorkflowExecutionRequest {
+        namespace_id: NS.into(),
+        request: Some(api::PauseWorkflowExecutionRequest {
+            workflow_id: "reset".into(),
+            ..Default::default()
+        }),
+    };
+    world.history.pause_workflow_execution(call).await.unwrap();
+    let second = reset(&world, 4, "r").await.unwrap();
+    let info = world
+        .describe("reset")
+        .await
+        .unwrap()
+        .workflow_execution_info;
+    assert_eq!(info.unwrap().status(), WorkflowExecutionStatus::Running);
+    assert_eq!(
+        world.poll().await.workflow_execution.unwrap().run_id,
+        second
+    );
 }

@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use cluster_runtime::settings::Value;
 use proto_messages::{
     meridian::history::v1 as history,
     temporal::api::{
@@ -145,4 +146,57 @@ async fn a_running_workflow_is_updated_only_when_the_policy_says_so() {
         .unwrap();
     let refused = ended(sent).await.unwrap_err();
     assert_eq!(codes(&refused), [Code::Ok, Code::NotFound]);
+}
+
+#[tokio::test]
+async fn starts_that_race_bring_their_updates_to_one_run() {
+    let world = Arc::new(World::new().await);
+    let sent = ["a", "b"].map(|id| send(&world, id, id, Conflict::UseExisting));
+    all_wait().await;
+    let task = world.poll().await;
+    assert_eq!(task.messages.len(), 2);
+    let answers = task.messages.iter().flat_map(|m| [accept(m), complete(m)]);
+    world
+        .complete_with(answering(&task, answers.collect()))
+        .await
+        .unwrap();
+    let [one, other] = sent;
+    let (one, other) = (ended(one).await.unwrap().0, ended(other).await.unwrap().0);
+    assert!(one.run_id == other.run_id && one.started != other.started);
+}
+
+#[tokio::test]
+async fn an_update_follows_to_one_run_of_somebody_else_and_no_farther() {
+    let world = Arc::new(World::new().await);
+    world.start("w").await;
+    let sent = send(&world, "mine", "a", Conflict::UseExisting);
+    for request_id in ["second", "third"] {
+        all_wait().await;
+        assert!(!sent.is_finished());
+        let replacing = api::StartWorkflowExecutionRequest {
+            request_id: request_id.into(),
+            workflow_id_conflict_policy: Conflict::TerminateExisting.into(),
+            ..start_request("w")
+        };
+        world.start_with(replacing).await.unwrap();
+    }
+    assert_eq!(ended(sent).await.unwrap_err().code(), Code::Aborted);
+}
+
+#[tokio::test]
+async fn limits_of_updates_are_told_as_those_of_the_second_operation() {
+    for (limit, code) in [
+        ("history.maxInFlightUpdates", Code::ResourceExhausted),
+        ("history.maxTotalUpdates", Code::FailedPrecondition),
+    ] {
+        let world = Arc::new(World::with(vec![(limit, Value::Int(1))]).await);
+        let _first = send(&world, "one", "a", Conflict::Fail);
+        world.poll().await;
+        let refused = ended(send(&world, "two", "b", Conflict::UseExisting)).await;
+        let refused = refused.unwrap_err();
+        assert_eq!(
+            (refused.code(), codes(&refused)),
+            (code, vec![Code::Aborted, code])
+        );
+    }
 }

@@ -44,7 +44,8 @@ use tonic::Status;
 pub const NS: &str = "11111111-1111-4111-8111-111111111111";
 pub const QUEUE: &str = "queue";
 pub const STICKY: &str = "sticky";
-const DEFAULT_COUNT: i64 = 51_200;
+/// Settings that differ from those of most tests.
+type Changed = Vec<(&'static str, Value)>;
 
 /// A running cluster.
 pub struct World {
@@ -52,6 +53,7 @@ pub struct World {
     pub matching: MatchingClient,
     /// Reads of stored history.
     pub reads: Arc<HeldReads>,
+    pub metrics: Metrics,
     store: MemoryStore,
     tasks: Tasks,
     pub shards: Shards,
@@ -136,22 +138,21 @@ fn cluster(name: &str, version: i64) -> ClusterInfo {
 
 impl World {
     pub async fn new() -> Self {
-        Self::over(memory_store(), DEFAULT_COUNT).await
+        Self::over(memory_store(), Vec::new()).await
     }
 
-    /// With this limit of events in one run.
-    pub async fn with_event_limit(limit: i64) -> Self {
-        Self::over(memory_store(), limit).await
+    pub async fn with(settings: Changed) -> Self {
+        Self::over(memory_store(), settings).await
     }
 
-    async fn over(store: MemoryStore, event_limit: i64) -> Self {
+    async fn over(store: MemoryStore, changed: Changed) -> Self {
         let tasks = Tasks::new("test");
-        let settings = Settings::of([
+        let usual = [
             ("history.workflowIdReuseMinimalInterval", Value::from("0s")),
             ("history.longPollExpirationInterval", Value::from("2s")),
-            ("limit.historyCount.error", Value::Int(event_limit)),
             ("callback.retryPolicy.initialInterval", Value::from("200ms")),
-        ]);
+        ];
+        let settings = Settings::of(usual.into_iter().chain(changed));
         let registry = Registry::fixed(vec![namespace("here", 1)]);
         let clusters = Clusters::fixed(cluster("here", 1), vec![cluster("there", 2)]);
         let at = ([127, 0, 0, 1], 1).into();
@@ -202,7 +203,7 @@ impl World {
             env,
             registry: registry.clone(),
             settings: settings.clone(),
-            metrics,
+            metrics: metrics.clone(),
             tasks: tasks.child("matching"),
         }));
         shards.run_queues(executors(ExecutorDeps {
@@ -212,11 +213,13 @@ impl World {
             scheduled_starts: ScheduledStarts::new(settings.clone(), clock.clone()),
             batches: Batches::new(store.store().visibility, settings.clone(), clock),
             callbacks: Callbacks::new(network, settings),
+            metrics: metrics.clone(),
         }));
         Self {
             history,
             matching,
             reads,
+            metrics,
             store,
             tasks,
             shards,
@@ -231,20 +234,24 @@ impl World {
 
     /// Starts another process over the same store, without a word to the first, as after a crash.
     pub async fn take_over(&self) -> Self {
-        Self::over(self.store.clone(), DEFAULT_COUNT).await
+        Self::over(self.store.clone(), Vec::new()).await
     }
 
     /// Ends the process in the midst of whatever it does, and starts another one over what is stored.
     pub async fn crash(self) -> Self {
         self.tasks.shutdown(Duration::ZERO).await;
-        Self::over(self.store, DEFAULT_COUNT).await
+        Self::over(self.store, Vec::new()).await
     }
 
     /// Stops everything and starts anew over what is stored.
     pub async fn reopen(self) -> Self {
+        self.reopen_with(Vec::new()).await
+    }
+
+    pub async fn reopen_with(self, settings: Changed) -> Self {
         self.shards.drain().await;
         self.tasks.shutdown(Duration::from_secs(5)).await;
-        Self::over(self.store, DEFAULT_COUNT).await
+        Self::over(self.store, settings).await
     }
 
     pub async fn start(&self, id: &str) -> String {
@@ -407,8 +414,13 @@ impl World {
 
     /// Returns once so many runs of workflows are listed.
     pub async fn all_are_listed(&self, count: usize) {
+        self.are_listed("WorkflowType = 'type'", count).await;
+    }
+
+    /// Returns once a query finds so many runs.
+    pub async fn are_listed(&self, query: &str, count: usize) {
         let store = self.store.store().visibility;
-        let query = Query::parse("WorkflowType = 'type'", &Default::default()).unwrap();
+        let query = Query::parse(query, &Default::default()).unwrap();
         let listed = async {
             loop {
                 let found = store.visibility_count(&NS.into(), &query).await.unwrap();

@@ -231,6 +231,7 @@ fn history(
             context.env.clock.clone(),
         ),
         callbacks: Callbacks::new(context.env.network.clone(), context.settings.clone()),
+        metrics: context.metrics.clone(),
     }));
     let mut mount = RoutesBuilder::default();
     mount.add_service(tuned!(

@@ -21,6 +21,7 @@ use crate::{
     dispatcher::{Dispatcher, WantedRow},
     error::{ReadError, ShardError},
     host::Host,
+    limits::EXTERNAL_PAYLOADS,
     record::DlqEntry,
     shard::{Executable, Shard, TimerAction},
 };
@@ -146,7 +147,8 @@ impl Work {
         let mut unreadable = Vec::new();
         for ((key, wanted), read) in std::mem::take(&mut self.taken).into_iter().zip(reads) {
             match read {
-                Ok(record) => {
+                Ok(mut record) => {
+                    hide_external_payloads(&self.host, &key, &mut record);
                     let write = VisibilityWrite::Put(Box::new(record));
                     rows.push(Row { key, wanted, write });
                 }
@@ -314,6 +316,22 @@ async fn send_to_dlq(
     wanted.shard.send_to_dlq(entry).await?;
     done(wanted);
     Ok(())
+}
+
+/// Takes the sums of external payloads out of a row, where its namespace does not tell them.
+fn hide_external_payloads(host: &Host, key: &RunKey, record: &mut VisibilityRecord) {
+    const SUMS: [&str; 2] = [
+        "TemporalExternalPayloadCount",
+        "TemporalExternalPayloadSizeBytes",
+    ];
+    if record.search_attributes.contains_key(SUMS[0])
+        && let Some(namespace) = host.deps.registry.by_id(&key.namespace_id)
+        && !(host.deps.settings).get_for_namespace(&EXTERNAL_PAYLOADS, namespace.name.as_str())
+    {
+        for name in SUMS {
+            record.search_attributes.remove(name);
+        }
+    }
 }
 
 /// A run's row.

@@ -47,6 +47,7 @@ fn continue_as_new_inherits_what_is_left_empty() {
     assert_eq!(next.ms.start.workflow_type, run.ms.start.workflow_type);
     assert_eq!(next.ms.start.task_queue, "queue");
     assert_eq!(next.ms.start.input, payloads("second"));
+    assert!(run.last().task_id < next.last().task_id);
     // One run per second at most, so the first workflow task waits.
     assert_eq!(next.names_from(1), ["WorkflowExecutionStarted"]);
     assert!(
@@ -181,4 +182,16 @@ fn cron_runs_follow_one_another() {
         next.ms.start.execution_time,
         T0.plus(std::time::Duration::from_secs(180))
     );
+}
+
+#[test]
+fn the_deadline_of_the_chain_ends_it_and_says_so() {
+    let mut request = start_request();
+    request.workflow_execution_timeout = duration(60);
+    let mut run = Run::with(start_of(request), local_limits());
+    run.seconds(60).fire(TaskKind::ExecutionTimeout);
+    let Some(A::WorkflowExecutionTimedOutEventAttributes(a)) = &run.last().attributes else {
+        panic!("{:?}", run.last())
+    };
+    assert_eq!(a.retry_state(), RetryState::Timeout);
 }

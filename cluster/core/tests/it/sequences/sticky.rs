@@ -95,3 +95,25 @@ fn lists_tell_of_runs_whose_tasks_keep_failing() {
     run.poll().complete(vec![timer("t", 1)]);
     assert!(told(&run).is_none() && is_told(&run));
 }
+
+#[test]
+fn tasks_that_keep_failing_are_told_whatever_comes_between_them() {
+    let mut run = Run::new();
+    let is_told = |run: &Run| {
+        let all = run.ms.search_attributes().indexed_fields;
+        all.contains_key("TemporalReportedProblems")
+    };
+    run.poll().complete(vec![schedule(activity("a"))]);
+    run.start_activity().complete_activity();
+    run.limits.workflow_task_problems_to_report = 0;
+    for _ in 0..6 {
+        run.poll().signal("news").fail_task();
+    }
+    assert!(!is_told(&run));
+    run.limits.workflow_task_problems_to_report = 2;
+    for _ in 0..2 {
+        run.poll().signal("news").fail_task();
+    }
+    assert!(is_told(run.signal("more").poll()));
+    assert!(!is_told(run.complete(vec![])));
+}

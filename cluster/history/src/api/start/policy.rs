@@ -10,6 +10,7 @@ use proto_messages::temporal::api::{
 };
 use tonic::Status;
 
+use cluster_core::DecisionContext;
 use cluster_rpc::status;
 use cluster_shard::CurrentRecord;
 
@@ -39,6 +40,8 @@ pub enum StartAction {
     TerminateExisting,
     /// Say no.
     Reject(Box<Status>),
+    /// Say not yet.
+    Later(Box<Status>),
 }
 
 impl IdPolicies {
@@ -103,6 +106,27 @@ pub fn start_action(policies: &IdPolicies, current: &CurrentRecord, key: &RunKey
     }
 }
 
+/// The same action, unless it makes a run too soon after the one that has the id.
+pub fn paced(
+    action: StartAction,
+    current: &CurrentRecord,
+    key: &RunKey,
+    ctx: &DecisionContext<'_>,
+) -> StartAction {
+    let age = ctx.now.since(current.start_time);
+    let what = match action {
+        _ if ctx.limits.continue_as_new_min_interval <= age => return action,
+        StartAction::Create => "starts",
+        StartAction::TerminateExisting => "restarts",
+        _ => return action,
+    };
+    StartAction::Later(Box::new(status::busy_workflow(format!(
+        "Too many {what} for workflow {}. Time since last start: {} ms",
+        key.workflow_id,
+        age.as_millis()
+    ))))
+}
+
 fn refuse(current: &CurrentRecord, text: String) -> StartAction {
     let (run, first) = (current.run_id.as_str(), current.first_run_id.as_str());
     StartAction::Reject(Box::new(status::already_started(
@@ -147,7 +171,7 @@ mod tests {
             StartAction::Deduplicate => "repeat",
             StartAction::UseExisting => "existing",
             StartAction::TerminateExisting => "replace",
-            StartAction::Reject(_) => "refuse",
+            StartAction::Reject(_) | StartAction::Later(_) => "refuse",
         }
     }
 
