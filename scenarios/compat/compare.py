@@ -44,7 +44,8 @@ def report(theirs: dict, ours: dict, whole: bool = True) -> bool:
     intended = tomllib.loads(INTENDED.read_text())["difference"]
     seen, unexpected, excused = set(), 0, 0
     for name in sorted(set(theirs) | set(ours)):
-        lines = []
+        # A case that stops early has shown nothing, even where it does so on both.
+        lines = [f"  stopped on Meridian: {step['stopped']}" for step in ours.get(name, []) if "stopped" in step]
         for path, left, right in differences(ours.get(name, []), theirs.get(name, [])):
             call = _call(theirs.get(name, []), path)
             place = f"{name} {call} {path}"

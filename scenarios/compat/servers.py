@@ -80,6 +80,8 @@ def command(server: str, settings: dict, port: int) -> list[str]:
     """How one cluster of "temporal" or "meridian" is started, which keeps nothing."""
     if server == "temporal":
         settings = {"system.forceSearchAttributesCacheRefreshOnRead": True, "frontend.namespaceRPS.visibility": 1000} | settings
+        # A deletion waits until this queue has noted that the run's end was told: half a minute by default.
+        settings = {"history.transferProcessorUpdateAckInterval": "1s"} | settings
         return [temporal_server(), "-port", str(port), *(f"-set={key}={json.dumps(value)}" for key, value in settings.items())]
     file = CACHE / f"settings-{port}.yaml"
     CACHE.mkdir(parents=True, exist_ok=True)

@@ -118,6 +118,17 @@ class Steps:
                 return answer
             await asyncio.sleep(0.05)
 
+    async def until_refused(self, rpc: str, seconds=25, **request):
+        """Calls until the answer is an error, and records the last call."""
+        end = time.monotonic() + seconds
+        while await self.call(rpc, quiet=True, **request) is not None and time.monotonic() < end:
+            await asyncio.sleep(0.05)
+        await self.call(rpc, **request)
+
+    def note(self, what: str, value) -> None:
+        """Records what a case has worked out of parts that are not recorded, such as times and sizes."""
+        self.record.append({"call": what, "answer": value})
+
     async def _call(self, step: dict, rpc: str, wait: float, request: dict):
         package, service = workflow, self.client.workflow_service
         if hasattr(operator, rpc + "Request"):
@@ -154,6 +165,14 @@ class Steps:
         queue = queue if isinstance(queue, dict) else {"name": queue or self.name}
         return await self.call("PollWorkflowTaskQueue", taskQueue=queue, **more)
 
+    async def quietly(self, queue: str | None = None):
+        """The next workflow task, which is not recorded."""
+        return await self.task(queue, quiet=True)
+
+    async def fail(self, task: dict, cause="WORKFLOW_WORKER_UNHANDLED_FAILURE"):
+        """Fails a workflow task."""
+        return await self.call("RespondWorkflowTaskFailed", taskToken=task["taskToken"], cause="WORKFLOW_TASK_FAILED_CAUSE_" + cause)
+
     async def done(self, task: dict, *commands: dict, **more):
         """Completes a workflow task."""
         return await self.call("RespondWorkflowTaskCompleted", taskToken=task["taskToken"], commands=list(commands), **more)
@@ -171,6 +190,18 @@ class Steps:
         execution = {"workflowId": workflow_id or self.name}
         request = {"workflowExecution": execution, "signalName": name, "input": payloads(*arguments), **more}
         return await self.call("SignalWorkflowExecution", **request)
+
+    async def terminate(self, workflow_id: str | None = None):
+        return await self.call("TerminateWorkflowExecution", workflowExecution={"workflowId": workflow_id or self.name})
+
+    async def reset(self, point: int, run_id: str | None = None, **more):
+        request = {"workflowExecution": self.execution(run_id=run_id)["execution"], "workflowTaskFinishEventId": point, "reason": "why"}
+        return await self.call("ResetWorkflowExecution", **request, requestId=str(uuid.uuid4()), **more)
+
+    async def listed(self, status: str):
+        """Waits until lists have a run of the case's workflow with this status."""
+        query = f"WorkflowId = '{self.name}' AND ExecutionStatus = '{status}'"
+        return await self.until(lambda answer: answer.get("executions"), "ListWorkflowExecutions", query=query)
 
     def execution(self, workflow_id: str | None = None, run_id: str | None = None) -> dict:
         return {"execution": {"workflowId": workflow_id or self.name, "runId": run_id or ""}}

@@ -135,7 +135,8 @@ async def activity_is_operated(t):
     await t.describe()
     changes = {"startToCloseTimeout": "9s", "retryPolicy": {"maximumAttempts": 7}, "taskQueue": {"name": "elsewhere"}}
     await t.call("UpdateActivityOptions", **about, id="a", activityOptions=changes, updateMask="startToCloseTimeout,retryPolicy.maximumAttempts")
-    await t.call("UpdateActivityOptions", **about, type="Work", activityOptions=changes, updateMask="heartbeatTimeout,priority")
+    # Of several activities Temporal answers with the options of any.
+    t.note("by type", bool(await t.call("UpdateActivityOptions", quiet=True, **about, type="Work", activityOptions=changes, updateMask="heartbeatTimeout,priority")))
     await t.call("UpdateActivityOptions", **about, id="a", activityOptions=changes, updateMask="nonsense")
     await t.call("UpdateActivityOptions", **about, id="a", restoreOriginal=True)
     await t.call("UnpauseActivity", **about, id="a", resetAttempts=True)

@@ -155,7 +155,7 @@ async def update_with_start(t):
         await t.call("ExecuteMultiOperation", operations=operations)
 
 
-async def answer_updates(t, task, *commands, reject=False, accept_only=False):
+async def answer_updates(t, task, *commands, reject=False, accept_only=False, **more):
     """Completes a workflow task whose updates are all accepted and completed, or all rejected."""
     messages, ends = [], []
     for message in task.get("messages", []):
@@ -174,7 +174,7 @@ async def answer_updates(t, task, *commands, reject=False, accept_only=False):
             messages.append({**sent, "id": update + "/complete", "body": {
                 "@type": kind + "Response", "meta": request["meta"], "outcome": {"success": payloads("changed")}}})
     ends = [command("ProtocolMessage", messageId=message["id"]) for message in messages if not reject]
-    return await t.done(task, *ends, *commands, messages=messages)
+    return await t.done(task, *ends, *commands, messages=messages, **more)
 
 
 def _bare(request: dict) -> dict:
@@ -210,7 +210,9 @@ async def workflow_is_retried(t):
     await t.start(retryPolicy=policy, memo=fields(note="kept"), workflowExecutionTimeout="100s")
     await asyncio.sleep(1)  # a run that lived shorter is followed by one that waits
     await t.turn(command("FailWorkflowExecution", failure=application_failure("once")))
-    await t.turn(command("FailWorkflowExecution", failure=application_failure("twice")))
+    task = await t.task()
+    await asyncio.sleep(1)  # the same here: Temporal's timers are late enough to hide it
+    await t.done(task, command("FailWorkflowExecution", failure=application_failure("twice")))
     await t.turn(command("FailWorkflowExecution", failure=application_failure("thrice")))
     for run in list(t.runs):
         await t.history(run_id=run)
