@@ -57,7 +57,8 @@ async def tasks_that_are_dropped_come_again(t):
     answer = {"workflowTask": await t.task()}
     for name in ["one", "two"]:
         answer = await t.done(answer["workflowTask"], command("RecordMarker", markerName=name), **BEAT)
-    await t.task()
+    await t.turn(complete())
+    await t.start()
     await t.turn(schedule(t, startToCloseTimeout="2s", retryPolicy={"initialInterval": "0.1s"}))
     await t.activity()
     for number in range(10):
