@@ -90,6 +90,14 @@ fn callbacks_go_on_with_the_chain_and_are_due_at_its_end() {
         let new_run = run.new_run.take().expect("a run that follows");
         assert_eq!(new_run.mutable_state.callbacks.len(), 2);
     }
+    let mut run = run_with(|request| {
+        request.retry_policy = Some(RetryPolicy::default());
+        request.workflow_run_timeout = crate::script::duration(60);
+    });
+    run.seconds(60).fire(TaskKind::RunTimeout);
+    assert!(due(&run.ms).is_empty());
+    let new_run = run.new_run.take().expect("another attempt");
+    assert_eq!(new_run.mutable_state.callbacks.len(), 2);
     // A cron schedule tells of its first run alone.
     let mut run = run_with(|request| request.cron_schedule = "@every 1s".into());
     run.seconds(1)

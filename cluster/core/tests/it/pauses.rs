@@ -53,10 +53,13 @@ fn what_comes_while_a_run_is_paused_waits_for_one_task() {
     run.must(pause("p"));
     assert_eq!(
         run.names_from(3),
-        ["WorkflowExecutionPaused", "WorkflowTaskFailed"]
+        ["WorkflowTaskFailed", "WorkflowExecutionPaused"]
     );
-    let Some(A::WorkflowTaskFailedEventAttributes(a)) = &run.last().attributes else {
-        panic!("{:?}", run.last())
+    assert!(run.last().worker_may_ignore);
+    let mut events = run.history.iter().flat_map(|batch| &batch.events);
+    let failed = events.nth(2).expect("is written");
+    let Some(A::WorkflowTaskFailedEventAttributes(a)) = &failed.attributes else {
+        panic!("{failed:?}")
     };
     let cause = WorkflowTaskFailedCause::WorkflowPauseRequestedBeforeTaskStarted;
     assert_eq!((a.cause(), a.identity.as_str()), (cause, "history-service"));

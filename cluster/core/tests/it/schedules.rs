@@ -179,7 +179,7 @@ fn trigger() -> SchedulePatch {
 }
 
 fn described(run: &Run) -> DescribeScheduleResponse {
-    run.ms.describe_schedule().expect("is a schedule")
+    run.ms.describe_schedule(run.now).expect("is a schedule")
 }
 
 fn info(run: &Run) -> ScheduleInfo {
@@ -339,6 +339,8 @@ fn what_is_asked_for_happens_also_while_paused() {
 
     // What was missed meanwhile is not made up for.
     run.seconds(600);
+    let next = info(&run).future_action_times[0];
+    assert_eq!(next, to_proto(at("2023-11-14T22:24:00Z")));
     patch(&mut run, unpause("done"));
     assert_eq!(starts(&run), [""; 0]);
     wake(&mut run);
@@ -471,7 +473,7 @@ fn a_schedule_ends_a_week_after_its_last_action() {
     wake(&mut run);
     assert_eq!(run.now.since(last).as_secs(), 7 * 86_400);
     assert!(!run.ms.is_running());
-    assert!(run.ms.describe_schedule().is_none());
+    assert!(run.ms.describe_schedule(run.now).is_none());
     assert_eq!(
         run.names_from(run.last().event_id),
         ["WorkflowExecutionCompleted"]
@@ -507,4 +509,60 @@ fn a_long_history_goes_on_in_another_run() {
     start(&mut next);
     assert_eq!(info(&next).action_count, actions + 1);
     assert_eq!(info(&next).create_time, Some(to_proto(T0)));
+}
+
+#[test]
+fn what_waits_has_limits() {
+    let mut run = of(Policy::BufferAll);
+    wake(&mut run);
+    start(&mut run);
+    wake(run.seconds(1_003 * 60));
+    assert_eq!(
+        (info(&run).buffer_size, info(&run).buffer_dropped),
+        (1_000, 3)
+    );
+
+    let hour = BackfillRequest {
+        start_time: Some(to_proto(at("2020-01-01T00:00:00Z"))),
+        end_time: Some(to_proto(at("2020-01-01T01:00:00Z"))),
+        overlap_policy: Policy::Skip.into(),
+    };
+    let ranges = |count| SchedulePatch {
+        backfill_request: vec![hour; count],
+        ..Default::default()
+    };
+    let mut run = of(Policy::AllowAll);
+    let refused = run.ask(PatchSchedule {
+        patch: ranges(101),
+        ..Default::default()
+    });
+    assert!(matches!(
+        refused,
+        Err(Refusal::Limit {
+            exhausted: false,
+            ..
+        })
+    ));
+    patch(&mut run, ranges(100));
+    assert_eq!(starts(&run), ["wf-2020-01-01T00:00:00Z"]);
+}
+
+#[test]
+fn a_schedule_without_moments_ends_unless_it_is_paused() {
+    let is_wake = |kind: &TaskKind| matches!(kind, TaskKind::ScheduleWake { .. });
+    let mut ended = minutely(Policy::Skip);
+    ended.spec.as_mut().unwrap().end_time = Some(to_proto(T0));
+    let empty = Schedule {
+        spec: None,
+        ..minutely(Policy::Skip)
+    };
+    for schedule in [ended, empty] {
+        let mut run = create(schedule.clone(), None, Limits::default());
+        wake(&mut run);
+        assert!(!run.ms.is_running());
+        let mut run = create(schedule, Some(pause("by hand")), Limits::default());
+        assert_eq!(pending(&run, is_wake), None);
+        patch(run.seconds(30 * 86_400), trigger());
+        assert_eq!(starts(&run).len(), 1);
+    }
 }

@@ -12,10 +12,7 @@ use proto_messages::{
 };
 use tonic::Status;
 
-use cluster_core::{
-    MutableState,
-    component::schedule::{PatchSchedule, ReportActions, UpdateSchedule},
-};
+use cluster_core::component::schedule::{PatchSchedule, ReportActions, UpdateSchedule};
 use cluster_rpc::status;
 
 use crate::{
@@ -31,7 +28,9 @@ pub async fn describe(
 ) -> Result<DescribeScheduleResponse, Status> {
     let key = api::run_key(&request.namespace_id, request.execution.as_ref())?;
     let shard = engine.shard_of(&key).await?;
-    let found = shard.read(&key, MutableState::describe_schedule).await;
+    let found = shard
+        .read(&key, |ms| ms.describe_schedule(engine.now()))
+        .await;
     let found = found.map_err(|e| error::status(e.into(), &key))?;
     found.ok_or_else(|| error::status(HistoryError::NoRun, &key))
 }

@@ -19,6 +19,8 @@ use tokio::{
 };
 
 use crate::{
+    answers::attaching,
+    resets::reset_workflow,
     updates::{accept, answering, complete, update_request},
     world::*,
 };
@@ -241,4 +243,38 @@ async fn a_target_learns_the_outcome_of_an_update_or_that_its_run_ended_first() 
         asked.answer.send("200 OK").unwrap();
         told(&world, "u", State::Succeeded).await;
     }
+}
+
+#[tokio::test]
+async fn a_reset_takes_along_the_callbacks_that_came_after_its_point() {
+    let mut target = Target::new().await;
+    let world = World::new().await;
+    let request = StartWorkflowExecutionRequest {
+        completion_callbacks: vec![target.callback()],
+        ..start_request("w")
+    };
+    let first = world.start_with(request).await.unwrap().run_id;
+    world.complete(&world.poll().await, vec![]).await.unwrap();
+    let mut late = attaching("w", "late");
+    late.completion_callbacks = vec![target.callback()];
+    late.on_conflict_options
+        .as_mut()
+        .unwrap()
+        .attach_completion_callbacks = true;
+    world.start_with(late).await.unwrap();
+
+    reset_workflow(&world, "w", 4, "r").await.unwrap();
+    let task = world.poll().await;
+    world
+        .complete(&task, complete_workflow("again"))
+        .await
+        .unwrap();
+    for _ in 0..2 {
+        let asked = target.next().await;
+        assert!(asked.body.ends_with("again"), "{}", asked.body);
+        asked.answer.send("200 OK").unwrap();
+    }
+    let before = world.describe_run("w", &first).await.unwrap().callbacks;
+    let states: Vec<_> = before.iter().map(CallbackInfo::state).collect();
+    assert_eq!(states, [State::Standby; 2]);
 }

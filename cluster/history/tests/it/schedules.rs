@@ -6,8 +6,9 @@ use proto_messages::{
     meridian::{history::v1 as history, record::v1 as stored},
     schedule as words,
     temporal::api::{
+        command::v1::command::Attributes as Command,
         common::v1::{Payloads, WorkflowType},
-        enums::v1::{ScheduleOverlapPolicy as Policy, WorkflowExecutionStatus},
+        enums::v1::{CommandType, ScheduleOverlapPolicy as Policy, WorkflowExecutionStatus},
         history::v1::history_event::Attributes,
         schedule::v1::{
             IntervalSpec, Schedule, ScheduleAction, SchedulePatch, SchedulePolicies, ScheduleSpec,
@@ -144,6 +145,26 @@ async fn a_workflow_that_was_reset_still_runs_for_its_schedule() {
     assert_eq!((seen.running_workflows.len(), seen.buffer_size), (1, 1));
     let done = complete_workflow("at last");
     world.complete(&task, done).await.unwrap();
+    assert_eq!(last_result(&world.poll().await), payloads("at last"));
+}
+
+#[tokio::test]
+async fn a_workflow_that_continues_without_its_attributes_still_tells_its_schedule() {
+    let world = World::new().await;
+    create(&world, "s", interval(86_400 * 365)).await;
+    trigger(&world, "s", Policy::Unspecified).await;
+    let bare = Command::ContinueAsNewWorkflowExecutionCommandAttributes(Default::default());
+    let bare = command(CommandType::ContinueAsNewWorkflowExecution, bare);
+    world
+        .complete(&world.poll().await, vec![bare])
+        .await
+        .unwrap();
+    let task = world.poll().await;
+    trigger(&world, "s", Policy::BufferOne).await;
+    world
+        .complete(&task, complete_workflow("at last"))
+        .await
+        .unwrap();
     assert_eq!(last_result(&world.poll().await), payloads("at last"));
 }
 

@@ -104,6 +104,7 @@ pub(super) fn write(
     let mut attributes = continued(&next, requested, cx.completed);
     attributes.inherit_build_id = a.inherit_build_id;
     attributes.initiator = a.initiator;
+    cx.decision.ms.pass_on_scheduled_by(&mut next.start.request);
     cx.write(Attributes::WorkflowExecutionContinuedAsNewEventAttributes(
         attributes,
     ))?;

@@ -1,7 +1,7 @@
 //! The run's timeout, and that of the whole chain of runs.
 
 use proto_messages::temporal::api::{
-    enums::v1::{TimeoutType, WorkflowTaskFailedCause},
+    enums::v1::{RetryState, TimeoutType, WorkflowTaskFailedCause},
     failure::v1::{Failure, TimeoutFailureInfo, failure::FailureInfo},
     history::v1::WorkflowExecutionTimedOutEventAttributes,
 };
@@ -29,7 +29,12 @@ pub(crate) fn time_out(decision: &mut Decision<'_>) -> Result<(), Refusal> {
         })),
         ..Default::default()
     };
-    let (retry_state, next) = next_run::after_failure(decision, &failure);
+    let (mut retry_state, next) = next_run::after_failure(decision, &failure);
+    let chain_ends = decision.ms.start.execution_expiration;
+    if next.is_none() && !chain_ends.is_zero() && chain_ends <= decision.now() {
+        // No policy could have given it another run.
+        retry_state = RetryState::Timeout;
+    }
     let new_execution_run_id = next_run::run_id_of(next.as_ref());
     decision.write(Attributes::WorkflowExecutionTimedOutEventAttributes(
         WorkflowExecutionTimedOutEventAttributes {

@@ -45,20 +45,22 @@ impl Decide for PauseWorkflow {
         if !decision.ms.has_started_workflow_task() {
             decision.drop_speculative();
         }
-        decision.record(Attributes::WorkflowExecutionPausedEventAttributes(
-            WorkflowExecutionPausedEventAttributes {
-                identity: self.identity,
-                reason: self.reason,
-                request_id: self.request_id,
-            },
-        ))?;
         // Nothing else would end a workflow task that no worker has taken.
         let task = decision.ms.execution_info.workflow_task.as_ref();
-        if task.is_some_and(|t| t.started_event_id == EventId::default()) {
+        if task.is_some_and(|t| t.started_event_id == EventId::default() && !t.is_outside_history())
+        {
             let cause = WorkflowTaskFailedCause::WorkflowPauseRequestedBeforeTaskStarted;
             workflow_task::end_by_server(decision, cause)?;
         }
-        Ok(())
+        let paused = WorkflowExecutionPausedEventAttributes {
+            identity: self.identity,
+            reason: self.reason,
+            request_id: self.request_id,
+        };
+        record(
+            decision,
+            Attributes::WorkflowExecutionPausedEventAttributes(paused),
+        )
     }
 }
 
@@ -78,13 +80,23 @@ impl Decide for UnpauseWorkflow {
         if !decision.ms.is_paused() {
             return Err(Refusal::Precondition("workflow is not paused.".into()));
         }
-        decision.record(Attributes::WorkflowExecutionUnpausedEventAttributes(
-            WorkflowExecutionUnpausedEventAttributes {
-                identity: self.identity,
-                reason: self.reason,
-                request_id: self.request_id,
-            },
-        ))?;
+        record(
+            decision,
+            Attributes::WorkflowExecutionUnpausedEventAttributes(
+                WorkflowExecutionUnpausedEventAttributes {
+                    identity: self.identity,
+                    reason: self.reason,
+                    request_id: self.request_id,
+                },
+            ),
+        )?;
         decision.schedule_workflow_task()
     }
+}
+
+/// Records the event. Workers that are older than it pass over it.
+fn record(decision: &mut Decision<'_>, attributes: Attributes) -> Result<(), Refusal> {
+    let mut event = decision.event(attributes);
+    event.worker_may_ignore = true;
+    decision.record_event(event)
 }

@@ -70,6 +70,19 @@ impl MutableState {
             _ => None,
         }
     }
+
+    /// Names that schedule in the run that continues this one, whatever search attributes the workflow gave it: only so does
+    /// the schedule hear of the end of the chain.
+    pub(crate) fn pass_on_scheduled_by(&self, next: &mut StartWorkflowExecutionRequest) {
+        if let Some(id) = self.scheduled_by() {
+            let fields = &mut next
+                .search_attributes
+                .get_or_insert_default()
+                .indexed_fields;
+            let by = || SearchAttributeValue::Keyword(id).to_payload();
+            fields.entry(BY_ID.to_owned()).or_insert_with(by);
+        }
+    }
 }
 
 fn request(

@@ -34,11 +34,16 @@ const SPEC_LISTED: usize = 10;
 
 impl MutableState {
     /// The description; `None` for a run that is no schedule, or was one.
-    pub fn describe_schedule(&self) -> Option<DescribeScheduleResponse> {
+    pub fn describe_schedule(&self, now: Timestamp) -> Option<DescribeScheduleResponse> {
         let schedule = self.schedule.as_deref().filter(|_| self.is_running())?;
         let mut info = schedule.info.clone().unwrap_or_default();
         info.buffer_size = schedule.buffered.len() as i64;
-        info.future_action_times = upcoming(self, schedule, FUTURE_DESCRIBED);
+        // One that is paused is not woken, and what it misses meanwhile is not made up for.
+        let after = match state::state(schedule).paused {
+            true => schedule.processed.max(now.nanos()),
+            false => schedule.processed,
+        };
+        info.future_action_times = upcoming(self, schedule, after, FUTURE_DESCRIBED);
         let mut described = schedule.schedule.clone().unwrap_or_default();
         described.spec.as_mut().map(fill_defaults);
         let is_shown = |name: &String| !INTERNAL.contains(&name.as_str());
@@ -77,7 +82,7 @@ impl MutableState {
             return;
         };
         let [next, running, buffered] = OF_SCHEDULES.map(|(name, _)| name.to_owned());
-        if let Some(at) = upcoming(self, schedule, 1).first() {
+        if let Some(at) = upcoming(self, schedule, schedule.processed, 1).first() {
             to.insert(next, V::Datetime(from_proto(at)));
         }
         let workflows = schedule
@@ -117,13 +122,18 @@ fn listed(ms: &MutableState, schedule: &Schedule) -> ScheduleListInfo {
         notes: state.notes,
         paused: state.paused,
         recent_actions: recent.unwrap_or_default(),
-        future_action_times: upcoming(ms, schedule, LISTED),
+        future_action_times: upcoming(ms, schedule, schedule.processed, LISTED),
         ..Default::default()
     }
 }
 
-/// The next moments, as many as there are actions left.
-fn upcoming(ms: &MutableState, schedule: &Schedule, most: usize) -> Vec<prost_types::Timestamp> {
+/// The next moments after one, as many as there are actions left.
+fn upcoming(
+    ms: &MutableState,
+    schedule: &Schedule,
+    after: i64,
+    most: usize,
+) -> Vec<prost_types::Timestamp> {
     let state = state::state(schedule);
     let left = match state.limited_actions {
         true => usize::try_from(state.remaining_actions).unwrap_or_default(),
@@ -132,7 +142,7 @@ fn upcoming(ms: &MutableState, schedule: &Schedule, most: usize) -> Vec<prost_ty
     let Ok(spec) = Spec::new(plan::spec(schedule)) else {
         return Vec::new();
     };
-    let processed = Timestamp::from_nanos(schedule.processed);
-    let times = spec.upcoming(&plan::seed(ms), processed, most.min(left));
+    let after = Timestamp::from_nanos(after);
+    let times = spec.upcoming(&plan::seed(ms), after, most.min(left));
     times.into_iter().map(to_proto).collect()
 }
