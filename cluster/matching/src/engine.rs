@@ -310,7 +310,7 @@ impl Engine {
     /// Counts a poll that got this task.
     pub(crate) fn polled(&self, queue: &Queue, task: &Waiting) {
         let now = Timestamp::from_nanos(self.env.clock.now_nanos());
-        self.metrics.polled(queue, &task.request, now);
+        self.metrics.polled(queue, task, now);
     }
 
     fn add_sticky(

@@ -39,11 +39,16 @@ pub struct Matcher<P, T> {
     /// Nanoseconds between tasks; `None` for no limit.
     interval: Option<i64>,
     next_allowed: Timestamp,
+    /// When a rate last kept a task from a waiting poller.
+    held_back_at: Option<Timestamp>,
     /// The rates of fairness keys.
     pub keys: KeyRates,
     /// Set while fairness keys take turns.
     pub turns: Option<Turns>,
 }
+
+/// How long a rate counts as active after it held a task back.
+const HELD_BACK_LATELY: std::time::Duration = std::time::Duration::from_secs(30);
 
 /// Slots of ordinary arrivals begin here, so that returned tasks can go before them.
 const FIRST_SLOT: Slot = 1 << 40;
@@ -57,6 +62,7 @@ impl<P, T> Default for Matcher<P, T> {
             front_slot: FIRST_SLOT,
             interval: None,
             next_allowed: Timestamp::ZERO,
+            held_back_at: None,
             keys: KeyRates::default(),
             turns: None,
         }
@@ -151,13 +157,16 @@ impl<P, T> Matcher<P, T> {
         if let Terms::Limited { .. } = terms(first) {
             let is_stopped = self.is_stopped();
             if self.interval.is_some() && (is_stopped || self.next_allowed > now) {
+                self.held_back_at = Some(now);
                 return Step::Wait(self.next_allowed.max(now));
             }
             if self.keys.are_limited() {
                 place = match self.first_of_keys(now, &terms) {
                     Ok(place) => place,
-                    Err(Some(until)) => return Step::Wait(until),
-                    Err(None) => return Step::Idle,
+                    Err(until) => {
+                        self.held_back_at = Some(now);
+                        return until.map_or(Step::Idle, Step::Wait);
+                    }
                 };
             }
         }
@@ -222,9 +231,11 @@ impl<P, T> Matcher<P, T> {
         self.tasks.len()
     }
 
-    /// Whether a rate is set.
-    pub fn is_limited(&self) -> bool {
-        self.interval.is_some() || self.keys.are_limited()
+    /// Whether a rate keeps tasks from waiting pollers, or did lately. One that is set and never reached does not.
+    pub fn holds_back(&self, now: Timestamp) -> bool {
+        let both_wait = !self.pollers.is_empty() && !self.tasks.is_empty();
+        self.held_back_at
+            .is_some_and(|at| both_wait || now.since(at) < HELD_BACK_LATELY)
     }
 
     /// Whether a rate is set to nothing at all.
@@ -339,6 +350,25 @@ mod tests {
         m.add_task(0, "query", limited);
         assert_eq!(m.step(T0, limited), Step::Pair(1, "query"));
         assert_eq!(m.step(due, limited), Step::Pair(2, "second"));
+    }
+
+    #[test]
+    fn the_tighter_of_two_rates_counts_and_is_active_once_it_is_reached() {
+        for (of_queue, of_key) in [(1.0, 10.0), (10.0, 1.0)] {
+            let mut m = Matcher::default();
+            m.limit(Some(of_queue));
+            m.keys.limit(Some(of_key), Default::default());
+            for _ in 0..2 {
+                m.add_task(3, "a", limited);
+                m.add_poller(());
+            }
+            assert_eq!(m.step(T0, limited), Step::Pair((), "a"));
+            assert!(!m.holds_back(T0));
+            let [early, due, late] = [1_500, 2_000, 32_000].map(Timestamp::from_millis);
+            assert_eq!(m.step(early, limited), Step::Wait(due));
+            assert_eq!(m.step(due, limited), Step::Pair((), "a"));
+            assert!(m.holds_back(due) && !m.holds_back(late));
+        }
     }
 
     #[test]

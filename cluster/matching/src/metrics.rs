@@ -1,17 +1,16 @@
 //! Metric names of matching: Temporal's where it counts the same, `meridian_` before the others. Task queues are named
 //! by users: only so many are distinguished, and sticky ones, of which every worker has its own, share a name.
 
-use std::time::Duration;
-
 use cluster_runtime::telemetry::{Bounded, Metrics};
 use namespaces::Registry;
 use prometheus::{HistogramVec, IntCounterVec, IntGaugeVec};
 use proto_ids::Timestamp;
-use proto_messages::{
-    meridian::matching::v1::AddTaskRequest, temporal::api::enums::v1::TaskQueueType,
-};
+use proto_messages::{temporal::api::enums::v1::TaskQueueType, time::from_proto};
 
-use crate::queue::{Part, Queue};
+use crate::{
+    queue::{Part, Queue},
+    task::{Origin, Waiting},
+};
 
 /// Task queues that have a label of their own.
 const QUEUES_LABELLED: usize = 200;
@@ -29,6 +28,7 @@ pub(crate) struct MatchingMetrics {
     polls_empty: IntCounterVec,
     spilled: IntCounterVec,
     waited: HistogramVec,
+    dispatch: HistogramVec,
     backlog: IntGaugeVec,
 }
 
@@ -59,6 +59,11 @@ impl MatchingMetrics {
                 "Seconds from a task's scheduling until a worker got it.",
                 QUEUE,
             ),
+            dispatch: metrics.latencies(
+                "task_dispatch_latency",
+                "Seconds until a worker got a task or a query, by whether it went through the backlog.",
+                &[QUEUE, &["source"]].concat(),
+            ),
             backlog: metrics.gauges(
                 "approximate_backlog_count",
                 "Tasks that wait in a task queue.",
@@ -67,15 +72,22 @@ impl MatchingMetrics {
         }
     }
 
-    /// A poll got this task.
-    pub(crate) fn polled(&self, queue: &Queue, task: &AddTaskRequest, now: Timestamp) {
+    /// A poll got this task or query.
+    pub(crate) fn polled(&self, queue: &Queue, task: &Waiting, now: Timestamp) {
+        let created = task.request.created_time.as_ref().map(from_proto);
+        let (source, since) = match &task.origin {
+            Origin::Query(query) => ("History", Some(query.asked)),
+            Origin::Backlog(_) => ("DbBacklog", created),
+            Origin::Held(_) | Origin::Volatile => ("History", created),
+        };
         self.with(queue, |labels| {
             self.polls.with_label_values(labels).inc();
-            if let Some(created) = &task.created_time {
-                let waited: Duration = now.since(proto_messages::time::from_proto(created));
-                self.waited
-                    .with_label_values(labels)
-                    .observe(waited.as_secs_f64());
+            let Some(since) = since else { return };
+            let waited = now.since(since).as_secs_f64();
+            let by_source = [labels, &[source]].concat();
+            self.dispatch.with_label_values(&by_source).observe(waited);
+            if !task.is_query() {
+                self.waited.with_label_values(labels).observe(waited);
             }
         });
     }

@@ -248,6 +248,7 @@ impl matching_service_server::MatchingService for MatchingService {
             id,
             query,
             task: request.task.unwrap_or_default(),
+            asked: proto_ids::Timestamp::from_nanos(self.engine.env.clock.now_nanos()),
         };
         let slot = queue.offer_query(Waiting::new(
             AddTaskRequest::default(),

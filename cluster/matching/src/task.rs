@@ -40,6 +40,8 @@ pub(crate) struct QueryTask {
     pub(crate) query: WorkflowQuery,
     /// The poll answer that carries it.
     pub(crate) task: PollWorkflowTaskQueueResponse,
+    /// When it came.
+    pub(crate) asked: Timestamp,
 }
 
 /// A task that waits for a poller.

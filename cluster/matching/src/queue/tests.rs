@@ -76,6 +76,16 @@ async fn what_operators_configure_goes_before_what_workers_want() {
     assert_eq!(queue.effective_limit(), (1_000.0, RateLimitSource::Worker));
 }
 
+/// Which is why its rate holds however many partitions there are.
+#[tokio::test]
+async fn a_queue_with_a_rate_asks_for_no_partitions() {
+    let queue = queue(false);
+    let _free = queue.poll("", "", "worker", None);
+    assert!(queue.flows_freely(0.0));
+    let _limited = queue.poll("", "", "worker", Some(10.0));
+    assert!(!queue.flows_freely(0.0));
+}
+
 #[test]
 fn a_sticky_queue_takes_no_more_than_its_limit() {
     let queue = queue(true);

@@ -139,7 +139,7 @@ impl State {
         for (priority, meter) in &mut self.traffic.dispatched {
             rates.entry(*priority).or_default().1 = meter.read(now);
         }
-        let limited = self.matcher.is_limited();
+        let limited = self.matcher.holds_back(now);
         let priorities = waits.keys().chain(rates.keys()).chain([&DEFAULT_PRIORITY]);
         priorities
             .map(|priority| {

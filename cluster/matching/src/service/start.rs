@@ -32,6 +32,7 @@ impl Poll<'_> {
         let task = assigned.task()?;
         let advice = assigned.advice(&self.engine.settings);
         let mut response = if task.is_query() {
+            self.engine.polled(self.queue, task);
             self.query_response(*assigned.into_query()?)
         } else {
             let start = RecordWorkflowTaskStartedRequest {

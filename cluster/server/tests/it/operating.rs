@@ -17,7 +17,7 @@ use proto_messages::temporal::api::{
 };
 use tonic::Code;
 
-use crate::cluster::{register, start, start_request, stop};
+use crate::cluster::{activity, poll_request, register, start, start_request, stop, until, within};
 
 #[tokio::test]
 async fn operations_on_activities_say_what_they_lack() {
@@ -258,5 +258,89 @@ async fn a_task_queue_is_configured_and_described() {
         (limit.rate_limit, limit.metadata.unwrap().reason),
         (None, "slow down".into())
     );
+    stop([west]).await;
+}
+
+/// A rate that is set is not yet one that is active; and each task is measured by its kind and by the way that it came.
+#[tokio::test]
+async fn a_queue_tells_its_traffic_and_whether_a_rate_holds_it_up() {
+    let west = start("west", |_| {}).await;
+    register(&west, "orders", &["west"]).await;
+    let task = west.first_task("a").await;
+    let completion = api::RespondWorkflowTaskCompletedRequest {
+        task_token: task.task_token,
+        commands: vec![activity("one"), activity("two")],
+        ..Default::default()
+    };
+    let mut client = west.workflows();
+    client
+        .respond_workflow_task_completed(completion)
+        .await
+        .unwrap();
+    let describe = api::DescribeTaskQueueRequest {
+        namespace: "orders".into(),
+        task_queue: poll_request().task_queue,
+        task_queue_type: TaskQueueType::Activity.into(),
+        report_stats: true,
+        ..Default::default()
+    };
+    let described = async || {
+        let described = west.workflows().describe_task_queue(describe.clone()).await;
+        described.unwrap().into_inner()
+    };
+    until("both are stored", async || {
+        let metrics = west.node.metrics().text();
+        let mut stored = metrics
+            .lines()
+            .filter(|l| l.starts_with("meridian_matching_backlog_appends"));
+        stored.any(|line| line.contains("Activity") && line.ends_with(" 2"))
+    })
+    .await;
+    let slowly = api::PollActivityTaskQueueRequest {
+        namespace: "orders".into(),
+        task_queue: poll_request().task_queue,
+        task_queue_metadata: Some(
+            proto_messages::temporal::api::taskqueue::v1::TaskQueueMetadata {
+                max_tasks_per_second: Some(0.001),
+            },
+        ),
+        ..Default::default()
+    };
+    let first = client.poll_activity_task_queue(within(slowly.clone(), 30_000));
+    first.await.unwrap();
+    let told = described().await;
+    let stats = told.stats.unwrap();
+    assert_eq!(told.stats_by_priority_key[&3].approximate_backlog_count, 1);
+    assert!(stats.tasks_add_rate > 0.0 && stats.tasks_dispatch_rate > 0.0);
+    assert_ne!(stats.approximate_backlog_age.unwrap(), Default::default());
+    assert!(!stats.rate_limiting_active);
+    let is_active = until("the rate is active", async || {
+        described().await.stats.unwrap().rate_limiting_active
+    });
+    tokio::select! {
+        second = client.poll_activity_task_queue(within(slowly, 60_000)) => panic!("{second:?}"),
+        () = is_active => {}
+    }
+
+    let query = api::QueryWorkflowRequest {
+        namespace: "orders".into(),
+        execution: task.workflow_execution,
+        query: Some(WorkflowQuery {
+            query_type: "state".into(),
+            ..Default::default()
+        }),
+        ..Default::default()
+    };
+    let mut worker = west.workflows();
+    tokio::select! {
+        answered = client.query_workflow(query) => panic!("{answered:?}"),
+        polled = worker.poll_workflow_task_queue(within(poll_request(), 30_000)) => {
+            assert!(polled.unwrap().into_inner().query.is_some());
+        }
+    }
+    assert_eq!(west.metric("task_dispatch_latency_count"), 3.0);
+    let metrics = west.node.metrics().text();
+    let measured = "source=\"DbBacklog\",task_type=\"Activity\"";
+    assert!(metrics.contains(measured), "{metrics}");
     stop([west]).await;
 }
