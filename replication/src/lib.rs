@@ -57,4 +57,5 @@ pub static SETTINGS: &[&dyn cluster_runtime::AnyKey] = &[
     &puller::APPLY_ATTEMPTS_MAX,
     &resync::RUNS_PER_SECOND,
     &resync::EVERY,
+    &service::health::STORE_MILLIS_MAX,
 ];

@@ -30,6 +30,7 @@ use crate::{
 mod admin;
 mod aside;
 mod compare;
+pub(crate) mod health;
 mod import;
 mod internal;
 mod pace;

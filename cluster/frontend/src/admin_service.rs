@@ -30,7 +30,9 @@ use crate::frontend::Host;
 
 mod clusters;
 mod delete_workflow;
+mod history_hosts;
 mod namespaces;
+mod refused;
 mod search_attributes;
 mod task_queues;
 

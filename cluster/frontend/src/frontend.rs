@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use cluster_audit::{AuditLog, Copies};
 use cluster_membership::Membership;
-use cluster_rpc::{HistoryClient, MatchingClient};
+use cluster_rpc::{HistoryClient, MatchingClient, ReplicationClient};
 use cluster_runtime::{Overload, Random, Settings};
 use namespaces::{Clusters, Manager, Outbox, Registry};
 use schema_store::visibility::VisibilityStore;
@@ -34,6 +34,7 @@ pub(crate) struct Host {
     pub(crate) outbox: Outbox,
     pub(crate) history: HistoryClient,
     pub(crate) matching: MatchingClient,
+    pub(crate) history_hosts: ReplicationClient,
     pub(crate) remotes: RemoteFrontends,
     pub(crate) membership: Membership,
     pub(crate) policy: ForwardingPolicy,

@@ -124,6 +124,16 @@ pub(crate) static NAMESPACE_DELETE_DELAY: Key<Duration> = Key::new(
     Duration::ZERO,
     "How long the record of a deleted namespace stays when everything else has gone.",
 );
+pub(crate) static HOSTS_FAILED: Key<f64> = Key::new(
+    "frontend.historyHostErrorPercentage",
+    0.5,
+    "The share of history hosts that may fail or decline before DeepHealthCheck calls the cluster not serving.",
+);
+pub(crate) static HOSTS_DECLINED: Key<f64> = Key::new(
+    "frontend.historyHostSelfErrorProportion",
+    0.05,
+    "The share of history hosts that may lack shards before DeepHealthCheck says that the cluster declines; two always may.",
+);
 /// All that are declared here.
 pub(crate) static KEYS: &[&dyn AnyKey] = &[
     &SUMMARY_SIZE,
@@ -150,6 +160,8 @@ pub(crate) static KEYS: &[&dyn AnyKey] = &[
     &FAIRNESS_WEIGHTS,
     &PROTECTED_NAMESPACES,
     &NAMESPACE_DELETE_DELAY,
+    &HOSTS_FAILED,
+    &HOSTS_DECLINED,
 ];
 
 pub(crate) static POLL_DEADLINE_MIN: Duration = Duration::from_secs(2);

@@ -95,6 +95,7 @@ impl Frontend {
             visibility: deps.visibility,
             history: deps.history,
             matching: deps.matching,
+            history_hosts: deps.delegates.replication.clone(),
             remotes: deps.remotes,
             membership: deps.membership,
             policy: deps.policy,

@@ -24,6 +24,7 @@ mod poll_activity;
 mod poll_update;
 mod poll_workflow;
 mod query;
+mod refused;
 mod reset;
 mod respond_activity;
 mod respond_activity_by_id;

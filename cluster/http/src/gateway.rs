@@ -320,3 +320,32 @@ fn http_status(code: Code) -> StatusCode {
         Code::Unknown | Code::Internal | Code::DataLoss => StatusCode::INTERNAL_SERVER_ERROR,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn chosen_headers_go_on_and_a_caller_without_a_name_gets_one() {
+        let more = ["X-Tenant".to_owned()];
+        let gateway = Gateway::new(Routes::default(), Settings::new(), true, &more, "1.2.3");
+        let mut given = HeaderMap::new();
+        for name in [
+            "authorization",
+            "authorization-extras",
+            "x-tenant",
+            "grpc-metadata-own",
+            "cookie",
+        ] {
+            given.insert(name, HeaderValue::from_static("given"));
+        }
+        let passed = gateway.metadata(&given);
+        for name in ["authorization", "authorization-extras", "x-tenant", "own"] {
+            assert_eq!(passed[name], "given", "{name}");
+        }
+        assert!(!passed.contains_key("cookie"));
+        assert_eq!(passed[CLIENT_NAME], "temporal-server-http");
+        given.insert(CLIENT_NAME, HeaderValue::from_static("mine"));
+        assert_eq!(gateway.metadata(&given)[CLIENT_NAME], "mine");
+    }
+}

@@ -43,7 +43,7 @@ const GUARDED: [&str; 5] = [
 
 /// What clusters ask of one another's admin service: streams, namespaces and histories. Which namespace a request is about is
 /// looked at by whoever reads it.
-pub const BETWEEN_CLUSTERS: [&str; 9] = [
+pub const BETWEEN_CLUSTERS: [&str; 11] = [
     "StreamWorkflowReplicationMessages",
     "GetNamespaceReplicationMessages",
     "GetNamespace",
@@ -53,6 +53,9 @@ pub const BETWEEN_CLUSTERS: [&str; 9] = [
     "AddTasks",
     "ReapplyEvents",
     "DescribeMutableState",
+    // Refused, with the reason: a peer that pulls must not look for the fault in its certificate.
+    "GetReplicationMessages",
+    "GetDLQReplicationMessages",
 ];
 
 /// How a cluster gets its copy of another one's audit log.

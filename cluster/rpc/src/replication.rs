@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use cluster_membership::{Membership, Role};
+use cluster_membership::{Member, Membership, Role};
 use proto_ids::{NamespaceId, ShardId, WorkflowId};
 use proto_messages::{
     meridian::replication::v1::*,
@@ -124,6 +124,29 @@ impl ReplicationClient {
         all
     }
 
+    /// What a history member tells of itself.
+    pub async fn describe_member(
+        &self,
+        member: &Member,
+    ) -> Result<DescribeHistoryHostResponse, Status> {
+        let request = Request::new(DescribeHistoryHostRequest::default());
+        let answer = match self.0.admin.member(member)? {
+            Target::Local(service) => service.describe_history_host(request).await,
+            Target::Remote(channel) => admin(channel).describe_history_host(request).await,
+        };
+        answer.map(Response::into_inner)
+    }
+
+    /// The health of one history member: a service with one host.
+    pub async fn check_member(&self, member: &Member) -> Result<DeepHealthCheckResponse, Status> {
+        let request = Request::new(DeepHealthCheckRequest {});
+        let answer = match self.0.admin.member(member)? {
+            Target::Local(service) => service.deep_health_check(request).await,
+            Target::Remote(channel) => admin(channel).deep_health_check(request).await,
+        };
+        answer.map(Response::into_inner)
+    }
+
     fn of_workflow(
         &self,
         namespace_id: &str,
@@ -213,6 +236,10 @@ by_shard! {
     admin close_shard(CloseShardRequest) -> CloseShardResponse,
         |c, r| c.of_shard(r.shard_id);
     admin get_shard(GetShardRequest) -> GetShardResponse,
+        |c, r| c.of_shard(r.shard_id);
+    admin describe_history_host(DescribeHistoryHostRequest) -> DescribeHistoryHostResponse,
+        |c, r| c.of_shard(r.shard_id);
+    admin remove_task(RemoveTaskRequest) -> RemoveTaskResponse,
         |c, r| c.of_shard(r.shard_id);
     admin list_history_tasks(ListHistoryTasksRequest) -> ListHistoryTasksResponse,
         |c, r| c.of_shard(r.shard_id);

@@ -129,6 +129,14 @@ impl<S: ?Sized> Route<S> {
         self.target(|| Ok(key.to_owned())).map(|(_, target)| target)
     }
 
+    /// Where calls for this very member go.
+    pub(crate) fn member(&self, member: &Member) -> Result<Target<S>, Status> {
+        match &self.peers {
+            None => self.here(),
+            Some(peers) => self.target_of(peers, member),
+        }
+    }
+
     /// Calls every member of the role once; a member that fails is left out and logged.
     pub(crate) async fn call_each<T, R, F>(
         &self,

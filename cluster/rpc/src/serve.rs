@@ -20,6 +20,7 @@ mod held;
 mod options;
 mod paced;
 mod places;
+mod plain;
 
 use connection::Served;
 use held::Pool;

@@ -204,10 +204,31 @@ impl Shards {
         join_all(self.owned().into_iter().map(|shard| self.release(shard))).await;
     }
 
-    /// Gives a shard up in good order. It is acquired again, without what was in memory alone.
+    /// Gives a shard up in good order. It is acquired again, without what was in memory alone. Goes on when the future is
+    /// dropped: a shard that is left half closed takes no writes, and nobody would acquire it until one came.
     pub async fn close(&self, shard: Shard) {
-        self.release(shard).await;
-        self.0.host.lost.notify_one();
+        let (shards, tasks) = (self.clone(), &self.0.host.deps.tasks);
+        let closing = tasks.spawn(TaskKind::Request, "close-shard", async move {
+            shards.release(shard).await;
+            shards.0.host.lost.notify_one();
+        });
+        // A panic in it has been logged.
+        let _ = closing.await;
+    }
+
+    /// The shards that the ring gives to this process, and that it does not serve at the moment.
+    pub fn missing(&self) -> Vec<ShardId> {
+        let all = (1..=self.count()).map(ShardId::new);
+        all.filter(|id| self.is_mine(*id).is_ok() && matches!(self.live(*id), Ok(None)))
+            .collect()
+    }
+
+    /// Returns when the store has answered a read, and the writes that were waiting for it have ended.
+    pub async fn probe_store(&self) -> Result<(), ShardError> {
+        let store = &self.0.host.deps.store;
+        store.shard.shard_get(ShardId::new(1)).await?;
+        join_all(self.0.lanes.iter().map(|lane| lane.barrier())).await;
+        Ok(())
     }
 
     pub(crate) fn host(&self) -> &Arc<Host> {
@@ -364,10 +385,7 @@ impl Shards {
                 .map(|s| self.release(s)),
         )
         .await;
-        let wanted = (1..=self.count()).map(ShardId::new);
-        let missing =
-            wanted.filter(|id| self.is_mine(*id).is_ok() && matches!(self.live(*id), Ok(None)));
-        let acquired = stream::iter(missing.collect::<Vec<_>>()).map(|id| async move {
+        let acquired = stream::iter(self.missing()).map(|id| async move {
             match self.acquire(id).await {
                 Ok(_) | Err(ShardError::NotOwner { .. }) => true,
                 Err(error) => {

@@ -58,7 +58,7 @@ pub use history::HistoryPage;
 pub use host::ShardsDeps;
 pub use limits::SETTINGS;
 pub use options::ShardsOptions;
-pub use queue::{Executor, Executors};
+pub use queue::{Executor, Executors, Removal};
 pub use record::{DlqEntry, RecordError};
 pub use schema_store::execution::CurrentRecord;
 pub use shard::Shard;

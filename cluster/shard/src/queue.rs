@@ -6,6 +6,7 @@
 mod executor;
 mod recover;
 mod refill;
+mod remove;
 mod replication;
 pub(crate) mod timer;
 pub(crate) mod transfer;
@@ -13,3 +14,4 @@ pub(crate) mod visibility;
 mod wait_list;
 
 pub use executor::{Executor, Executors};
+pub use remove::Removal;

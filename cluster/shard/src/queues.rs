@@ -82,6 +82,11 @@ impl Queues {
         self.state.lock().done(task);
     }
 
+    /// Whether an operator took the task away.
+    pub(crate) fn is_removed(&self, task: &QueuedTask) -> bool {
+        self.state.lock().is_removed(task.task_id)
+    }
+
     /// Whether the task's stored form blocks the trimming of what comes after it.
     pub(crate) fn blocks_trimming(&self, task: &QueuedTask, now: Timestamp) -> bool {
         self.state.lock().blocks_trimming(task, now)

@@ -13,9 +13,9 @@ pub(crate) const RPCS: &[Rpc] = &[
     served("SyncWorkflowState",                   ADMIN_SHARD).unlimited(),
     served("AddTasks",                            ADMIN_CUSTOM).audited(),
     served("ReapplyEvents",                       ADMIN_SHARD).unlimited(),
-    later ("GetReplicationMessages",              ADMIN_SHARD),
-    later ("GetDLQReplicationMessages",           ADMIN_SHARD),
-    later ("ResendReplicationTasks",              ADMIN_SHARD),
+    served("GetReplicationMessages",              ADMIN).refusing(),
+    served("GetDLQReplicationMessages",           ADMIN).refusing(),
+    served("ResendReplicationTasks",              ADMIN).refusing(),
 
     // The cluster and its directory.
     served("DescribeCluster",                     ADMIN).unlimited(),
@@ -23,7 +23,7 @@ pub(crate) const RPCS: &[Rpc] = &[
     served("ListClusterMembers",                  ADMIN),
     served("AddOrUpdateRemoteCluster",            ADMIN).audited(),
     served("RemoveRemoteCluster",                 ADMIN).audited(),
-    later ("DeepHealthCheck",                     ADMIN),
+    served("DeepHealthCheck",                     ADMIN),
 
     // Dead letters: of the namespace queue by the first three, of replication tasks by the others.
     served("GetDLQMessages",                      ADMIN_DEAD_LETTERS),
@@ -46,10 +46,10 @@ pub(crate) const RPCS: &[Rpc] = &[
     served("GetShard",                            ADMIN_SHARD),
     served("CloseShard",                          ADMIN_SHARD).audited(),
     served("ListHistoryTasks",                    ADMIN_SHARD),
-    later ("RemoveTask",                          ADMIN_SHARD),
-    later ("DescribeHistoryHost",                 ADMIN),
+    served("RemoveTask",                          ADMIN_SHARD).audited(),
+    served("DescribeHistoryHost",                 ADMIN),
     served("StartAdminBatchOperation",            ADMIN).audited(),
-    later ("MigrateSchedule",                     ADMIN),
+    served("MigrateSchedule",                     ADMIN).refusing(),
 
     // Task queues.
     served("DescribeTaskQueuePartition",          ADMIN),

@@ -37,6 +37,14 @@ impl Rpc {
         }
     }
 
+    /// Says that its answer is always a refusal: Temporal's own, or the reason why there is no such thing here.
+    pub(crate) const fn refusing(self) -> Self {
+        Self {
+            is_refusing: true,
+            ..self
+        }
+    }
+
     /// Has the audit log tell of it.
     pub(crate) const fn audited(self) -> Self {
         Self {
@@ -50,6 +58,7 @@ impl Rpc {
 pub(crate) const READ: Rpc = Rpc {
     name: "",
     is_served: false,
+    is_refusing: false,
     server: Namespace,
     forwarded: Forwarded::All,
     quota: QuotaClass::Call,

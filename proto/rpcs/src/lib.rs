@@ -51,6 +51,8 @@ pub struct Rpc {
     pub name: &'static str,
     /// Whether it is built. What is not answers UNIMPLEMENTED, and no code is generated for it.
     pub is_served: bool,
+    /// Whether all that it does is to say why it does nothing.
+    pub is_refusing: bool,
     /// Who serves it.
     pub server: Server,
     /// The policies under which it is passed on to the active cluster.

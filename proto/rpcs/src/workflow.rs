@@ -54,8 +54,8 @@ pub(crate) const RPCS: &[Rpc] = &[
     served("ListWorkers",                                  READ),
     served("CountWorkers",                                 READ),
     served("DescribeWorker",                               READ),
-    later ("FetchWorkerConfig",                            READ_LOW),
-    later ("UpdateWorkerConfig",                           WRITE_LOW),
+    served("FetchWorkerConfig",                            READ_LOW).refusing(),
+    served("UpdateWorkerConfig",                           WRITE_LOW).refusing(),
 
     // Task queues.
     served("DescribeTaskQueue",                            READ),
@@ -151,5 +151,5 @@ pub(crate) const RPCS: &[Rpc] = &[
     served("DescribeWorkflowRule",                         READ),
     served("DeleteWorkflowRule",                           WRITE),
     served("ListWorkflowRules",                            READ),
-    later ("TriggerWorkflowRule",                          WRITE),
+    served("TriggerWorkflowRule",                          WRITE).refusing(),
 ];

@@ -23,7 +23,11 @@ fn list() -> String {
             service.rpcs.len()
         );
         for rpc in service.rpcs {
-            let there = if rpc.is_served { "yes" } else { "" };
+            let there = match (rpc.is_served, rpc.is_refusing) {
+                (true, false) => "yes",
+                (true, true) => "[refuses](#rpcs-that-refuse)",
+                (false, _) => "",
+            };
             let flag = rpc.flag.map(|f| format!("`{f}`")).unwrap_or_default();
             let _ = writeln!(
                 list,

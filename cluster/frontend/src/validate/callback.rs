@@ -142,6 +142,31 @@ mod tests {
     }
 
     #[test]
+    fn callbacks_are_limited_in_number_and_headers() {
+        let settings = Settings::of([
+            (
+                "callback.allowedAddresses",
+                Value::List(vec![address_of("*", false)]),
+            ),
+            (limits::CALLBACKS.name(), Value::Int(2)),
+            ("frontend.callbackHeaderMaxLength", Value::Int(4)),
+        ]);
+        for (count, value, is_taken) in [(2, "abc", true), (3, "abc", false), (1, "abcd", false)] {
+            let nexus = Nexus {
+                url: "https://a.example".into(),
+                header: [("k".to_owned(), value.to_owned())].into(),
+            };
+            let callback = Callback {
+                variant: Some(Variant::Nexus(nexus)),
+                ..Default::default()
+            };
+            let checked = callbacks(&mut vec![callback; count], Limits::new(&settings, "orders"));
+            let refusal = (!is_taken).then_some(tonic::Code::InvalidArgument);
+            assert_eq!(checked.err().map(|s| s.code()), refusal, "{count} {value}");
+        }
+    }
+
+    #[test]
     fn callbacks_lead_to_allowed_addresses_alone() {
         let none = Settings::new();
         assert_eq!(

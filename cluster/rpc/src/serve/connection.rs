@@ -34,6 +34,7 @@ use super::{
     edge::Edge,
     held::{Call, Connection, Half, Pool, Unread},
     paced::Paced,
+    plain,
 };
 use crate::deadline;
 
@@ -63,6 +64,8 @@ impl Served {
             return self.calls(socket, peer, None, &options).await;
         };
         let accepting = async {
+            let mut socket = BufReader::with_capacity(FIRST_BYTES, socket);
+            plain::turn_away(&mut socket).await?;
             let begun = LazyConfigAcceptor::new(Acceptor::default(), socket).await?;
             let config = tls.config_for(begun.client_hello().server_name());
             let config = config

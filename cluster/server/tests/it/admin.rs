@@ -1,5 +1,10 @@
 //! What Temporal's debugging tool does to runs, shards and task queues.
 
+use std::time::Duration;
+
+use cluster_core::TaskKind;
+use cluster_shard::stored::StoredShard;
+use proto_ids::ShardId;
 use proto_messages::meridian::history::v1::TaskToken;
 use proto_messages::temporal::{
     api::{
@@ -10,7 +15,7 @@ use proto_messages::temporal::{
 };
 use tonic::Code;
 
-use crate::cluster::*;
+use crate::{authorization::call, cluster::*};
 
 #[tokio::test]
 async fn a_run_is_the_same_after_its_state_is_rebuilt_and_its_shard_closed() {
@@ -265,5 +270,92 @@ async fn a_job_makes_tasks_anew_whatever_room_there_is_for_those_of_users() {
     );
     west.admin().start_admin_batch_operation(job).await.unwrap();
     west.wait_for_backlog(poll_request().task_queue, 2).await;
+    stop([west]).await;
+}
+
+/// The stored timers that end runs, as requests to remove them.
+async fn run_timeouts(cluster: &Cluster) -> Vec<RemoveTaskRequest> {
+    let mut found = Vec::new();
+    for shard_id in 1..=4 {
+        let stored = StoredShard::read(&cluster.store, ShardId::new(shard_id)).await;
+        let tasks = stored.unwrap().tasks.into_iter();
+        let timeouts = tasks.filter(|t| t.task.kind == TaskKind::RunTimeout);
+        found.extend(timeouts.map(|t| RemoveTaskRequest {
+            shard_id,
+            category: 2,
+            task_id: t.task_id.get(),
+            visibility_time: t.task.fire_at.map(proto_messages::time::to_proto),
+        }));
+    }
+    found.sort_by_key(|request| request.visibility_time.map(|at| at.seconds));
+    found
+}
+
+#[tokio::test]
+async fn a_timer_is_removed_when_it_is_near() {
+    let west = start("west", |_| {}).await;
+    register(&west, "orders", &[]).await;
+    for (id, seconds) in [("near", 45), ("far", 3_600)] {
+        let request = api::StartWorkflowExecutionRequest {
+            workflow_run_timeout: Duration::from_secs(seconds).try_into().ok(),
+            ..start_request(id)
+        };
+        let started = west.workflows().start_workflow_execution(request).await;
+        started.unwrap();
+    }
+    let [near, far] = run_timeouts(&west).await[..] else {
+        panic!("each has one")
+    };
+    let of = |category| RemoveTaskRequest { category, ..near };
+    for (request, code) in [
+        (far, Code::FailedPrecondition),
+        (of(3), Code::Unimplemented),
+        (of(99), Code::InvalidArgument),
+        (
+            RemoveTaskRequest {
+                task_id: -1,
+                ..near
+            },
+            Code::InvalidArgument,
+        ),
+    ] {
+        let refused = west.admin().remove_task(request).await.unwrap_err();
+        assert_eq!(refused.code(), code, "{request:?}");
+    }
+    west.admin().remove_task(near).await.unwrap();
+    until("its row goes", async || run_timeouts(&west).await == [far]).await;
+    stop([west]).await;
+}
+
+#[tokio::test]
+async fn what_is_only_refused_says_why() {
+    let west = start("west", |_| {}).await;
+    register(&west, "orders", &[]).await;
+    // All of the public ones have their namespace in the first field.
+    let in_orders = b"\x0a\x06orders";
+    let mut told = Vec::new();
+    for service in proto_rpcs::SERVICES {
+        let is_public = service.name == proto_rpcs::WORKFLOW_SERVICE.name;
+        for rpc in service.rpcs.iter().filter(|rpc| rpc.is_refusing) {
+            let path = format!("/{}/{}", service.name, rpc.name);
+            let request: &[u8] = if is_public { in_orders } else { &[] };
+            let answer = call(&west.channel, &path, None, request).await;
+            assert_eq!(answer.code(), Code::Unimplemented, "{path}");
+            told.push(answer.message().to_owned());
+        }
+    }
+    let reasons = [
+        "FetchWorkerConfig command is not enabled.",
+        "UpdateWorkerConfig command is not enabled.",
+        "method TriggerWorkflowRule not supported",
+        "history.enableReplicationStream",
+        "MergeDLQTasks",
+        "ResendReplicationTasks is not implemented in AdminHandler",
+        "one scheduler",
+    ];
+    assert_eq!(told.len(), reasons.len());
+    for (told, reason) in told.iter().zip(reasons) {
+        assert!(told.contains(reason), "{told}");
+    }
     stop([west]).await;
 }

@@ -13,7 +13,7 @@ use proto_messages::temporal::api::{
 };
 use tonic::Code;
 
-use crate::cluster::{Cluster, register, start, start_request, stop};
+use crate::cluster::{Cluster, register, start, start_request, stop, until};
 
 fn terminate(job_id: &str, query: &str) -> api::StartBatchOperationRequest {
     api::StartBatchOperationRequest {
@@ -113,6 +113,23 @@ async fn a_job_acts_on_what_a_query_finds_and_is_described_and_listed() {
     // Its id is used up.
     let again = client.start_batch_operation(terminate("job", "WorkflowId = 'b'"));
     assert_eq!(again.await.unwrap_err().code(), Code::AlreadyExists);
+    // What is deleted may be open or closed.
+    let target = |id: &str| Execution {
+        r#type: ExecutionType::Workflow.into(),
+        business_id: id.into(),
+        ..Default::default()
+    };
+    let delete = api::StartBatchOperationRequest {
+        target_executions: vec![target("a"), target("b")],
+        operation: Some(Operation::DeletionOperation(Default::default())),
+        ..terminate("delete", "")
+    };
+    client.start_batch_operation(delete).await.unwrap();
+    listed(&west, 2, State::Completed).await;
+    until("the jobs alone are left", async || {
+        west.runs().await.len() == 2
+    })
+    .await;
     stop([west]).await;
 }
 

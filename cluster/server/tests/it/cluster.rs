@@ -190,6 +190,15 @@ pub async fn register(cluster: &Cluster, namespace: &str, clusters: &[&str]) {
 }
 
 impl Cluster {
+    /// Stops it, and starts it again over its store.
+    pub async fn restart(self, change: impl FnOnce(&mut NodeConfig)) -> Self {
+        self.node.stop().await.unwrap();
+        let mut config = configuration(self.name);
+        change(&mut config);
+        let roles = [Role::Frontend, Role::History, Role::Matching];
+        serve(self.name, self.store, config, roles).await
+    }
+
     /// A frontend of the same cluster in a process of its own, which hears by itself what others have changed.
     pub async fn another_frontend(&self) -> Self {
         let mut config = configuration(self.name);
@@ -208,6 +217,14 @@ impl Cluster {
             [Role::Frontend, Role::Matching],
         )
         .await
+    }
+
+    /// One more history host, with a frontend, for a cluster that is not alone.
+    pub async fn another_history_host(&self) -> Self {
+        let mut config = configuration(self.name);
+        config.membership.alone = false;
+        let roles = [Role::Frontend, Role::History];
+        serve(self.name, self.store.clone(), config, roles).await
     }
 
     pub fn workflows(&self) -> WorkflowServiceClient {

@@ -6,10 +6,13 @@ use cluster_server::config::DynamicConfig;
 use proto_messages::temporal::api::{
     operatorservice::v1::DeleteNamespaceRequest, workflowservice::v1 as api,
 };
-use schema_store::{task_queue::TaskQueueKey, visibility::query::Query};
+use schema_store::{
+    task_queue::TaskQueueKey,
+    visibility::{VisibilityRecord, VisibilityWrite, query::Query},
+};
 use tonic::Code;
 
-use crate::cluster::{Cluster, register, start_request, start_with_worker, stop};
+use crate::cluster::{Cluster, register, start_request, start_with_worker, stop, until};
 
 const SETTINGS: &str = "
 system.namespaceCacheRefreshInterval:
@@ -139,5 +142,58 @@ async fn what_cannot_be_deleted_says_why() {
         let refused = west.operator().delete_namespace(request).await.unwrap_err();
         assert_eq!((refused.code(), refused.message()), (code, text));
     }
+    stop([west]).await;
+}
+
+#[tokio::test]
+async fn a_record_stays_for_its_delay_after_all_else_has_gone() {
+    let folder = tempfile::tempdir().unwrap();
+    let west = west(&folder).await;
+    register(&west, "orders", &["west"]).await;
+    let id = id_of(&west, "orders").await.unwrap();
+    let mut client = west.workflows();
+    let started = client.start_workflow_execution(start_request("closed"));
+    started.await.unwrap();
+    let mut terminate = api::TerminateWorkflowExecutionRequest {
+        namespace: "orders".into(),
+        ..Default::default()
+    };
+    terminate
+        .workflow_execution
+        .get_or_insert_default()
+        .workflow_id = "closed".into();
+    client
+        .terminate_workflow_execution(terminate)
+        .await
+        .unwrap();
+    let schedule = api::CreateScheduleRequest {
+        namespace: "orders".into(),
+        schedule_id: "never".into(),
+        ..Default::default()
+    };
+    client.create_schedule(schedule).await.unwrap();
+    let without_a_run = VisibilityWrite::Put(Box::new(VisibilityRecord {
+        namespace_id: id.as_str().into(),
+        run_id: "lost".into(),
+        ..Default::default()
+    }));
+    let rows = &west.store.visibility;
+    rows.visibility_write(vec![without_a_run]).await.unwrap();
+
+    let by_id = DeleteNamespaceRequest {
+        namespace_id: id.clone(),
+        namespace_delete_delay: Duration::from_secs(3_600).try_into().ok(),
+        ..Default::default()
+    };
+    let deleted = west.operator().delete_namespace(by_id).await;
+    let deleted = deleted.unwrap().into_inner().deleted_namespace;
+    until("it is wiped, and its record still there", async || {
+        let record = west.node.manager().get(&deleted.as_str().into()).await;
+        !record.unwrap().deletion.unwrap().wiped.is_zero()
+    })
+    .await;
+    assert_eq!(west.runs().await, Vec::<String>::new());
+    let (id, all) = (id.as_str().into(), Query::default());
+    assert_eq!(rows.visibility_count(&id, &all).await.unwrap().total, 0);
     stop([west]).await;
 }

@@ -157,6 +157,8 @@ fn is_for_clusters(path: &str, rpc: &Rpc, shares: bool, is_authorized: bool) -> 
         ("GetReplicationStatus", _) => !is_authorized,
         ("ListUnreplicated" | "CheckCompleteness" | "Switchover", _) => shares && !is_authorized,
         ("GetSystemInfo", false) | ("DescribeCluster", true) => true,
+        // It is told why they are refused.
+        ("GetReplicationMessages" | "GetDLQReplicationMessages", true) => true,
         // They name the cluster, and no namespace.
         ("StreamWorkflowReplicationMessages" | "GetNamespaceReplicationMessages", true) => true,
         (

@@ -1,17 +1,19 @@
 //! The HTTP API on a real port, as scripts use it.
 
-use cluster_rpc::web::WebClient;
+use certs::issue::{Leaf, issue};
+use cluster_rpc::{Security, web::WebClient};
 use cluster_runtime::network::SystemNetwork;
 use serde_json::{Value, json};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
 };
+use tower::ServiceExt;
 
 use crate::{
     authorization::{Issuer, options},
-    cluster::{Cluster, register, start, stop},
-    peers::secured,
+    cluster::{Cluster, channel, register, settings, start, stop},
+    peers::{operators, secured, start_with},
 };
 
 /// The status and the body of a call.
@@ -87,6 +89,18 @@ async fn workflows_are_started_signalled_and_read_by_http() {
         described["workflowExecutionInfo"]["status"],
         "WORKFLOW_EXECUTION_STATUS_RUNNING"
     );
+    // Once each, and not once more for the way through the gateway.
+    let counted =
+        "namespace=\"shop\",operation=\"StartWorkflowExecution\",service_name=\"frontend\"";
+    let metrics = west.node.metrics().text();
+    let mut requests = metrics
+        .lines()
+        .filter(|l| l.starts_with("service_requests{"));
+    let starts = requests.find(|line| line.contains(counted));
+    assert!(
+        starts.is_some_and(|line| line.ends_with(" 2")),
+        "{starts:?}"
+    );
     stop([west]).await;
 }
 
@@ -146,5 +160,89 @@ async fn the_port_has_the_tls_and_the_authorization_of_the_frontend() {
         let answer = web.call(request.body(Default::default()).unwrap()).await;
         assert_eq!(answer.unwrap().status(), status);
     }
+    stop([west]).await;
+}
+
+#[tokio::test]
+async fn answers_come_in_the_form_that_is_asked_for() {
+    let west = start("west", |_| ()).await;
+    register(&west, "orders", &[]).await;
+    let order = "/namespaces/orders/workflows/a";
+    let start = r#"{ "workflowType": { "name": "order" }, "taskQueue": { "name": "orders" }, "input": ["tea"] }"#;
+    json_of(&west, &format!("POST {order}"), start).await;
+    for (suffix, is_pretty, is_short) in [
+        ("", false, true),
+        ("+pretty", true, true),
+        ("+no-payload-shorthand", false, false),
+        ("+pretty+no-payload-shorthand", true, false),
+    ] {
+        let accept = format!("Accept: application/json{suffix}\r\n");
+        let (_, history) = call(&west, &format!("GET {order}/history"), &accept, "").await;
+        let form = [
+            history.contains('\n'),
+            history.contains("\"tea\""),
+            !history.contains("InRlYSI="),
+        ];
+        assert_eq!(form, [is_pretty, is_short, is_short], "{history}");
+    }
+    json_of(&west, &format!("POST {order}/terminate"), "{}").await;
+    // Enums by their numbers: the close event alone, and no query of a run that is not open.
+    let last = format!("GET {order}/history?historyEventFilterType=2");
+    let (_, history) = json_of(&west, &last, "").await;
+    assert_eq!(
+        history["history"]["events"][0]["eventType"],
+        "EVENT_TYPE_WORKFLOW_EXECUTION_TERMINATED"
+    );
+    let query = format!("POST {order}/query/state");
+    let (_, rejected) = json_of(&west, &query, r#"{ "queryRejectCondition": 2 }"#).await;
+    assert_eq!(
+        rejected["queryRejected"]["status"], "WORKFLOW_EXECUTION_STATUS_TERMINATED",
+        "{rejected}"
+    );
+
+    let attributes = "GET /cluster/namespaces/orders/search-attributes";
+    let (_, listed) = json_of(&west, attributes, "").await;
+    assert_eq!(
+        listed["systemAttributes"]["WorkflowId"], "INDEXED_VALUE_TYPE_KEYWORD",
+        "{listed}"
+    );
+    let (status, described) = json_of(&west, "GET /swagger.json", "").await;
+    assert!(status == 200 && described["paths"].is_object());
+    stop([west]).await;
+}
+
+#[tokio::test]
+async fn a_host_that_is_not_listed_is_refused() {
+    let folder = tempfile::tempdir().unwrap();
+    let only = [("frontend.httpAllowedHosts", "[api.example]")];
+    let west = start("west", |config| {
+        config.dynamic = settings(folder.path(), &only)
+    })
+    .await;
+    assert_eq!(
+        json_of(&west, "GET /system-info", "").await,
+        (403, json!({ "code": 7, "message": "Host not allowed" }))
+    );
+    stop([west]).await;
+}
+
+#[tokio::test]
+async fn a_certificate_counts_over_http_and_plain_http_is_told_of_tls() {
+    let folder = tempfile::tempdir().unwrap();
+    let west = start_with(folder.path(), "west", Some(operators())).await;
+    let at = west.node.http_address().unwrap().to_string();
+    for (holder, status) in [("operator", 200), ("somebody", 403)] {
+        let source = issue(folder.path(), &Leaf::new(holder)).unwrap().mutual();
+        let security = Security::Tls {
+            tls: certs::Store::open(source).await.unwrap().client(),
+            server_name: None,
+        };
+        let request = ::http::Request::get("/api/v1/namespaces");
+        let request = request.body(tonic::body::Body::empty()).unwrap();
+        let answer = channel(&at, security).oneshot(request).await;
+        assert_eq!(answer.unwrap().status(), status, "{holder}");
+    }
+    let (status, text) = call(&west, "GET /system-info", "", "").await;
+    assert!(status == 400 && text.contains("https"), "{status} {text}");
     stop([west]).await;
 }

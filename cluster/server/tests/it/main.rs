@@ -12,6 +12,7 @@ mod cluster;
 mod completion_pages;
 mod deletion;
 mod failing_over;
+mod history_hosts;
 mod hostile_peer;
 mod http;
 mod impostor;

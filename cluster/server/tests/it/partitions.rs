@@ -4,7 +4,10 @@ use std::collections::BTreeSet;
 
 use cluster_server::config::NodeConfig;
 use futures::future::{Either, join_all, select};
-use proto_messages::temporal::api::{common::v1::Priority, workflowservice::v1 as api};
+use proto_messages::temporal::{
+    api::{common::v1::Priority, workflowservice::v1 as api},
+    server::api::adminservice::v1::GetTaskQueueUserDataRequest,
+};
 use tokio::sync::mpsc;
 
 use crate::cluster::*;
@@ -105,6 +108,58 @@ async fn a_backlog_has_one_order_however_many_partitions_there_are() {
         .await;
     for expected in ["1", "2", "3", "4", "5"] {
         assert_eq!(polled(&hosts[0]).await, expected);
+    }
+    stop(hosts).await;
+}
+
+#[tokio::test]
+async fn a_backlog_stays_when_fairness_is_switched_on_and_off() {
+    let mut west = start("west", |_| {}).await;
+    register(&west, "orders", &[]).await;
+    for (n, id) in (1..).zip(["a1", "a2", "a3", "a4", "b1", "b2"]) {
+        let mut request = start_request(id);
+        request.priority.get_or_insert_default().fairness_key = id[..1].into();
+        request.workflow_task_timeout = std::time::Duration::from_secs(120).try_into().ok();
+        west.workflows()
+            .start_workflow_execution(request)
+            .await
+            .unwrap();
+        until("it is stored", async || {
+            west.metric("meridian_matching_backlog_appends_total") == f64::from(n)
+        })
+        .await;
+    }
+    let folder = tempfile::tempdir().unwrap();
+    for (is_on, expected) in [("true", ["a1", "b1", "a2"]), ("false", ["a3", "a4", "b2"])] {
+        let dynamic = settings(folder.path(), &[("matching.enableFairness", is_on)]);
+        west = west.restart(|config| config.dynamic = dynamic).await;
+        for id in expected {
+            assert_eq!(polled(&west).await, id);
+        }
+    }
+    stop([west]).await;
+}
+
+#[tokio::test]
+async fn every_host_knows_what_a_queue_is_configured_with() {
+    let folder = tempfile::tempdir().unwrap();
+    let hosts = hosts(folder.path()).await;
+    let update = api::UpdateTaskQueueConfigRequest {
+        namespace: "orders".into(),
+        task_queue: "orders".into(),
+        set_fairness_weight_overrides: [("a".to_owned(), 2.0)].into(),
+        ..Default::default()
+    };
+    let updated = hosts[0].workflows().update_task_queue_config(update).await;
+    let config = updated.unwrap().into_inner().config.unwrap();
+    for host in &hosts {
+        let read = GetTaskQueueUserDataRequest {
+            namespace: "orders".into(),
+            task_queue: "orders".into(),
+            ..Default::default()
+        };
+        let told = host.admin().get_task_queue_user_data(read).await.unwrap();
+        assert_eq!(told.into_inner().user_data.unwrap().config.unwrap(), config);
     }
     stop(hosts).await;
 }

@@ -15,7 +15,7 @@ use proto_messages::temporal::api::{
 };
 use tonic::Code;
 
-use crate::cluster::{Cluster, register, start, stop};
+use crate::cluster::{Cluster, poll_request, register, settings, start, stop};
 
 fn nightly() -> Schedule {
     let workflow = NewWorkflowExecutionInfo {
@@ -179,5 +179,31 @@ async fn schedules_are_made_found_changed_and_deleted() {
     };
     let counted = client.count_schedules(count).await.unwrap().into_inner();
     assert_eq!(counted.count, 1);
+    stop([west]).await;
+}
+
+#[tokio::test]
+async fn schedules_start_no_faster_than_their_namespace_may() {
+    let folder = tempfile::tempdir().unwrap();
+    let rate = [("worker.schedulerNamespaceStartWorkflowRPS", "1")];
+    let west = start("west", |config| {
+        config.dynamic = settings(folder.path(), &rate)
+    })
+    .await;
+    register(&west, "orders", &[]).await;
+    let begun = std::time::Instant::now();
+    for id in ["a", "b", "c"] {
+        let mut request = create(id);
+        let action = request.schedule.as_mut().unwrap().action.as_mut().unwrap();
+        let Some(Action::StartWorkflow(workflow)) = &mut action.action else {
+            unreachable!()
+        };
+        workflow.workflow_id = id.into();
+        let patch = request.initial_patch.get_or_insert_default();
+        patch.trigger_immediately = Some(Default::default());
+        west.workflows().create_schedule(request).await.unwrap();
+    }
+    west.wait_for_backlog(poll_request().task_queue, 3).await;
+    assert!(begun.elapsed() > Duration::from_millis(1_900));
     stop([west]).await;
 }

@@ -24,6 +24,9 @@ use crate::{
 /// How soon a task is looked at again when its run or a namespace changed while it was executed.
 const RETRY_NOW: Duration = Duration::from_millis(10);
 
+/// After so many attempts the log names a task, by the id with which an operator can remove it.
+const NAMED_AFTER: u32 = 10;
+
 /// One of the dispatcher's queues.
 type Queue = fn(&Dispatcher<Shard>) -> &WorkerQueue<Executable>;
 
@@ -52,7 +55,7 @@ pub(crate) fn start(
 }
 
 async fn process(host: &Arc<Host>, executor: &dyn Executor, mut executable: Executable) {
-    if executable.is_obsolete() {
+    if executable.is_obsolete() || executable.shard.0.queues.is_removed(&executable.task) {
         return;
     }
     let observed = Observed::begin(&executable);
@@ -125,6 +128,10 @@ fn done(executable: &Executable) {
 
 fn retry(host: &Host, mut executable: Executable, pause: Duration) {
     let pause = executable.attempts.retry(pause, host.options.retry_max);
+    if executable.attempts.count() == NAMED_AFTER {
+        tracing::info!(shard = %executable.shard.id(), task_id = %executable.task.task_id, run = %executable.task.run,
+            kind = ?executable.task.task.kind, "a task keeps failing");
+    }
     reschedule_if_old(host, &executable);
     retry_in(pause, host, executable);
 }

@@ -61,6 +61,8 @@ pub struct QueueState {
     recovered: bool,
     /// Rows that cannot be decoded and were sent to the dead-letter queue, by their id.
     in_dlq: HashSet<TaskId>,
+    /// Tasks that an operator took away, and that may still be in memory.
+    removed: HashSet<TaskId>,
     /// Positions as last given to the lane.
     written: AckLevels,
     /// They may not have been stored, nor what they allowed to trim have gone.
@@ -141,6 +143,7 @@ impl QueueState {
             committed: TaskId::new(first.get() - 1),
             recovered: false,
             in_dlq: HashSet::default(),
+            removed: HashSet::default(),
             written: stored,
             unsure: false,
         }
@@ -249,6 +252,28 @@ impl QueueState {
         for at in placements.into_iter().flatten() {
             self.timer_rows.end(at, id);
         }
+    }
+
+    /// Counts a task of the transfer or the timer queue as done although it is not. Whether it was in memory; `None` while
+    /// that cannot be known, since the tasks of the owner before are still being read.
+    pub fn remove(&mut self, category: Category, id: TaskId) -> Option<bool> {
+        if !self.recovered {
+            return None;
+        }
+        if id > self.committed {
+            return Some(false);
+        }
+        let has_row = self.rescheduled.remove(&id).is_some() || category == Category::Timer;
+        let was_open = self.close(category, id) | (has_row && self.timer_rows.end_all_of(id));
+        if was_open {
+            self.removed.insert(id);
+        }
+        Some(was_open)
+    }
+
+    /// Whether an operator took the task away.
+    pub fn is_removed(&self, id: TaskId) -> bool {
+        self.removed.contains(&id)
     }
 
     /// Whether the task's stored form blocks the trimming of what comes after it.

@@ -111,6 +111,19 @@ impl TimerRows {
         was_open
     }
 
+    /// Ends the open rows of a task whose time is not known; whether it had one. For rare occasions: it looks at all.
+    pub fn end_all_of(&mut self, id: TaskId) -> bool {
+        let rows: Vec<_> = self
+            .open
+            .iter()
+            .filter(|row| row.1 == id)
+            .copied()
+            .collect();
+        self.open.retain(|row| row.1 != id);
+        self.ended.extend(&rows);
+        !rows.is_empty()
+    }
+
     /// Notes a row that holds nothing to be done; it goes with a later trim.
     pub fn end_unread(&mut self, fire_at: Timestamp, id: TaskId) {
         self.ended.insert((fire_at, id));

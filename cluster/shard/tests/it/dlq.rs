@@ -74,6 +74,36 @@ async fn a_task_that_can_never_be_done_is_set_aside() {
     assert!(entries(&world, TRANSFER).is_empty());
 }
 
+/// A task that fails for ever, and is not known as one that can never be done, is the operator's to remove.
+#[tokio::test]
+async fn a_removed_task_is_not_tried_again_and_holds_no_rows() {
+    let mut options = one_shard();
+    options.retry_max = Duration::from_millis(10);
+    let world = World::with(options, namespace(), false);
+    *world.seen.outcome.lock() = Some(Outcome::Retry(Duration::from_millis(10)));
+    for id in ["removed", "kept"] {
+        world.start(id).await.unwrap();
+        until("tried again", || world.seen.dispatched(id) > 1).await;
+    }
+    let id = world.seen.tasks.lock()[0].0.task_id;
+    world
+        .shard("removed")
+        .await
+        .remove_transfer_task(id)
+        .unwrap();
+    let (removed, kept) = (
+        world.seen.dispatched("removed"),
+        world.seen.dispatched("kept"),
+    );
+    until("the other goes on", || {
+        world.seen.dispatched("kept") > kept + 5
+    })
+    .await;
+    // One execution may have been under way.
+    assert!(world.seen.dispatched("removed") <= removed + 1);
+    until("its row goes", || outbox(&world) == 1).await;
+}
+
 /// A visibility row that the store refuses is found among many and set aside; the others are written, and
 /// positions move on.
 #[tokio::test]

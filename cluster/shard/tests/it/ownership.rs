@@ -210,3 +210,19 @@ async fn an_idle_shard_finds_out_that_another_process_has_had_it() {
     lost.await.expect("it is given up");
     assert!(world.shard("w").await.range() > taken.range);
 }
+
+#[tokio::test]
+async fn a_shard_that_is_closed_comes_back_although_the_caller_has_left() {
+    let world = World::of_one_shard();
+    let before = world.shard("w").await;
+    // Whoever follows the ring has had its first look.
+    world.start("w").await.unwrap();
+    let left = futures::FutureExt::now_or_never(world.shards.close(before.clone()));
+    assert!(left.is_none(), "it waits for the lane");
+    // Nobody asks for the shard: its timers depend on that.
+    until("it is acquired again", || {
+        let mut owned = world.shards.owned().into_iter();
+        owned.any(|shard| shard.range() > before.range())
+    })
+    .await;
+}
