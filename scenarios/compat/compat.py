@@ -14,7 +14,7 @@ from servers import CACHE
 
 ATTRIBUTES = {"Word": "KEYWORD", "Number": "INT", "Tags": "KEYWORD_LIST"}
 # What is off by default on both servers, and has cases.
-SWITCHES = ["frontend.workflowRulesAPIsEnabled", "history.enableWorkflowTaskCompletionPagination"]
+SWITCHES = ["frontend.workflowRulesAPIsEnabled", "history.enableWorkflowTaskCompletionPagination", "frontend.WorkflowPauseEnabled"]
 
 
 async def record(address: str, only: str) -> dict:
@@ -23,6 +23,7 @@ async def record(address: str, only: str) -> dict:
     import uuid
 
     import steps
+    from cases import batches, finding, pausing  # noqa: F401
     from cases import activities, cli, ending, families, looking, schedules, sdk, starting, tasks  # noqa: F401
 
     # The SDK's worker tells about every failure, and here they are wanted.

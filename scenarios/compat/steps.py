@@ -118,6 +118,17 @@ class Steps:
                 return answer
             await asyncio.sleep(0.05)
 
+    async def until_refused(self, rpc: str, seconds=25, **request):
+        """Calls until the answer is an error, and records the last call."""
+        end = time.monotonic() + seconds
+        while await self.call(rpc, quiet=True, **request) is not None and time.monotonic() < end:
+            await asyncio.sleep(0.05)
+        await self.call(rpc, **request)
+
+    def note(self, what: str, value) -> None:
+        """Records what a case has worked out of parts that are not recorded, such as times and sizes."""
+        self.record.append({"call": what, "answer": value})
+
     async def _call(self, step: dict, rpc: str, wait: float, request: dict):
         package, service = workflow, self.client.workflow_service
         if hasattr(operator, rpc + "Request"):
@@ -188,6 +199,17 @@ class Steps:
             lambda answer: answer["workflowExecutionInfo"].get("status") not in (None, "WORKFLOW_EXECUTION_STATUS_RUNNING"),
             "DescribeWorkflowExecution", **execution)
         return await self.call("GetWorkflowExecutionHistory", **execution)
+
+    async def another_namespace(self) -> str:
+        """Registers a namespace of the case's own, and waits until it is served."""
+        name = f"{self.namespace}-{self.name}"
+        await self.call("RegisterNamespace", quiet=True, namespace=name, workflowExecutionRetentionPeriod="86400s")
+        await self.until(lambda answer: True, "CountWorkflowExecutions", seconds=30, namespace=name)
+        return name
+
+    async def found(self, query: str, count: int = 1):
+        """Waits until a filter finds so many runs, and records them."""
+        return await self.until(lambda answer: len(answer.get("executions", [])) == count, "ListWorkflowExecutions", query=query)
 
     async def has_event(self, kind: str, workflow_id: str | None = None, run_id: str | None = None):
         """Waits until a history has an event of this type, and records it."""

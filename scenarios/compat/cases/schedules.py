@@ -1,5 +1,7 @@
 """Schedules: what they answer when they are made, changed, listed and due."""
 
+import asyncio
+
 from steps import application_failure, case, command, complete, fields, payload, payloads
 
 NEVER = {"calendar": [], "interval": [{"interval": "360000s"}]}
@@ -12,6 +14,13 @@ def schedule(t, spec=None, name=None, **more) -> dict:
         "userMetadata": {"summary": payload("short")}, "header": fields(h="h"), "retryPolicy": {"maximumAttempts": 1},
     }}
     return {"scheduleId": name or t.name, "schedule": {"spec": spec or NEVER, "action": action, **more}, "requestId": "r"}
+
+
+async def info_when(t, condition) -> dict:
+    """What the case's schedule tells of itself once the condition holds of that. It is not recorded."""
+    while not condition(info := (await t.call("DescribeSchedule", quiet=True, scheduleId=t.name))["info"]):
+        await asyncio.sleep(0.1)
+    return info
 
 
 @case
@@ -87,3 +96,64 @@ async def schedules_that_are_refused(t):
         await t.call("CreateSchedule", **{**right, **wrong})
     await t.call("ListSchedules", query="Unheard = 1")
     await t.call("ListSchedules", query="ScheduleId = 'unknown'")
+
+
+@case
+async def scheduled_chain_is_one_action(t):
+    retried = schedule(t)
+    retried["schedule"]["action"]["startWorkflow"]["retryPolicy"] = {"maximumAttempts": 2, "initialInterval": "0.1s"}
+    await t.call("CreateSchedule", **retried, initialPatch={"triggerImmediately": {}})
+    fail = command("FailWorkflowExecution", failure=application_failure("planned"))
+    await t.done(await t.task(quiet=True), fail)
+    task = await t.task(quiet=True)
+    await t.call("PatchSchedule", scheduleId=t.name, patch={"triggerImmediately": {"overlapPolicy": "SCHEDULE_OVERLAP_POLICY_BUFFER_ONE"}})
+    await info_when(t, lambda info: info.get("bufferSize"))
+    await t.done(task, fail)
+    task = await t.task(quiet=True)
+    t.note("the failure before", task["history"]["events"][0]["workflowExecutionStartedEventAttributes"]["continuedFailure"]["message"])
+    await t.done(task, command("ContinueAsNewWorkflowExecution"))
+    await t.done(await t.task(quiet=True), complete())
+    info = await info_when(t, lambda info: int(info["actionCount"]) == 2 and not info.get("runningWorkflows"))
+    t.note("how actions ended", [action["startWorkflowStatus"] for action in info["recentActions"]])
+
+
+@case
+async def schedules_in_pages(t):
+    t.namespace = await t.another_namespace()
+    spent = {"limitedActions": True, "remainingActions": 0}
+    for name in [t.name, "b", "c"]:
+        request = schedule(t, {"interval": [{"interval": "3600s"}]}, name, state=spent)
+        del request["schedule"]["action"]["startWorkflow"]["searchAttributes"]
+        await t.call("CreateSchedule", **request)
+    await t.until(lambda answer: int(answer.get("count", 0)) == 3, "CountSchedules", seconds=40)
+    first = await t.call("ListSchedules", quiet=True, maximumPageSize=2)
+    last = await t.call("ListSchedules", quiet=True, maximumPageSize=2, nextPageToken=first["nextPageToken"])
+    t.note("pages", [len(first["schedules"]), sorted(each["scheduleId"] for each in first["schedules"] + last["schedules"])])
+    for query in ["= 'b'", "!= 'b'", "IN ('b', 'c')", "NOT IN ('b', 'c')", "STARTS_WITH 'sch'", "NOT STARTS_WITH 'sch'", "IS NOT NULL"]:
+        await t.call("CountSchedules", query="ScheduleId " + query)
+    # What is asked for is done although no actions are left.
+    together = {"overlapPolicy": "SCHEDULE_OVERLAP_POLICY_ALLOW_ALL"}
+    hours = {"startTime": "2020-01-01T00:30:00Z", "endTime": "2020-01-01T06:30:00Z", **together}
+    await t.call("PatchSchedule", scheduleId=t.name, patch={"triggerImmediately": together, "backfillRequest": [hours]})
+    await info_when(t, lambda info: int(info.get("actionCount", 0)) == 7)
+    while True:
+        listed = await t.call("ListSchedules", quiet=True, query=f"ScheduleId = '{t.name}'")
+        if (recent := len(listed["schedules"][0]["info"].get("recentActions", []))) >= 5:
+            return t.note("recent actions in lists", recent)
+        await asyncio.sleep(0.2)
+
+
+@case
+async def schedule_updates_that_are_refused(t):
+    await t.call("CreateSchedule", **schedule(t))
+    right = schedule(t)["schedule"]
+    for more in [{"taskQueue": {"name": "temporal-sys-per-ns-tq"}}, {"input": payloads("x" * (2 << 20))}]:
+        wrong = {**right, "action": {"startWorkflow": {**right["action"]["startWorkflow"], **more}}}
+        await t.call("UpdateSchedule", scheduleId=t.name, schedule=wrong)
+        await t.call("CreateSchedule", scheduleId=t.name + "-2", schedule=wrong, requestId="r")
+    await t.call("UpdateSchedule", scheduleId=t.name, schedule=right, requestId="x" * 1001)
+    await t.call("DeleteSchedule", scheduleId=t.name)
+    await t.until_refused("DescribeSchedule", scheduleId=t.name)
+    await t.call("UpdateSchedule", scheduleId=t.name, schedule=right)
+    await t.call("PatchSchedule", scheduleId=t.name, patch={"pause": "x"})
+    await t.call("ListScheduleMatchingTimes", scheduleId=t.name, startTime="2020-01-01T00:00:00Z", endTime="2020-01-07T00:00:00Z")

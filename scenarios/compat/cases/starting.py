@@ -52,6 +52,19 @@ async def start_eagerly(t):
 
 
 @case
+async def eager_task_that_is_not_answered(t):
+    request = t.starting(requestEagerExecution=True, workflowTaskTimeout="2s", searchAttributes={"indexedFields": {"Word": payload("eager")}})
+    await t.call("StartWorkflowExecution", **request)
+    task = await t.task()
+    await t.call("StartWorkflowExecution", **request)
+    await t.done(task)
+    replacing = {"workflowIdConflictPolicy": "WORKFLOW_ID_CONFLICT_POLICY_TERMINATE_EXISTING", "retryPolicy": {"initialInterval": "1s"}}
+    answer = await t.call("StartWorkflowExecution", **t.starting(requestEagerExecution=True, **replacing))
+    await t.done(answer["eagerWorkflowTask"], command("FailWorkflowExecution", failure=application_failure("planned")))
+    await t.turn(complete())
+
+
+@case
 async def id_while_running(t):
     await t.start(requestId="one")
     await t.start(requestId="one")

@@ -1,0 +1,62 @@
+"""Batch jobs. A namespace runs one at a time, so each case has a namespace of its own."""
+
+from cases.activities import schedule
+from steps import case, payloads
+
+
+async def job(t, name: str, query="WorkflowType = 'Hand'", **operation):
+    """Runs a job to its end. The one before counts as running until lists know better."""
+    targets = {"visibilityQuery": query} if query else {}
+    await t.until(lambda answer: True, "StartBatchOperation", jobId=name, reason="why", **targets, **operation)
+    await t.until(lambda answer: "closeTime" in answer, "DescribeBatchOperation", seconds=40, jobId=name)
+
+
+@case
+async def batches_on_workflows(t):
+    stranger = {"namespace": t.namespace, **t.execution()}
+    await t.start()
+    t.namespace = await t.another_namespace()
+    names = [t.name, "paused"]
+    for name in names:
+        await t.start(workflowId=name)
+    await t.call("PauseWorkflowExecution", workflowId="paused", requestId="p")
+    await t.found("ExecutionStatus = 'Paused'")
+    await t.until(lambda answer: int(answer.get("count", 0)) == 2, "CountWorkflowExecutions")
+    for name in ["signal", "the same signal"]:
+        await job(t, name, signalOperation={"signal": "go", "input": payloads(1), "identity": "ann"})
+    options = {"workflowExecutionOptions": {"priority": {"priorityKey": 2}}, "updateMask": "priority", "identity": "ann"}
+    await job(t, "options", None, executions=[{"workflowId": t.name}], updateWorkflowOptionsOperation=options)
+    await job(t, "cancel", cancellationOperation={"identity": "ann"})
+    await job(t, "terminate", terminationOperation={"identity": "ann"})
+    for name in names:
+        await t.history(name)
+    await t.call("DescribeWorkflowExecution", **stranger)
+    await job(t, "nothing", "WorkflowType = 'None'", terminationOperation={"identity": "ann"})
+    await job(t, "delete", deletionOperation={"identity": "ann"})
+    await t.until(lambda answer: all("closeTime" in each for each in answer["operationInfo"]), "ListBatchOperations")
+
+
+@case
+async def batches_on_activities(t):
+    t.namespace = await t.another_namespace()
+    await t.start()
+    await t.turn(schedule(t), schedule(t, "b", activityType={"name": "Other"}))
+    for name in "ab":
+        await t.call("PauseActivity", **t.execution(), id=name)
+    await t.until(lambda answer: answer.get("count"), "CountWorkflowExecutions")
+    changes = {"activityOptions": {"startToCloseTimeout": "9s"}, "updateMask": "startToCloseTimeout"}
+    for name, operation in [
+        ("options", {"updateActivityOptionsOperation": {"type": "Work", **changes}}),
+        ("unpause", {"unpauseActivitiesOperation": {"type": "Other"}}),
+        ("reset", {"resetActivitiesOperation": {"matchAll": True, "restoreOriginalOptions": True}}),
+    ]:
+        await job(t, name, **operation)
+        described = await t.call("DescribeWorkflowExecution", quiet=True, **t.execution())
+        pending = {each["activityId"]: [each.get("paused"), each["activityOptions"]["startToCloseTimeout"]] for each in described["pendingActivities"]}
+        t.note("paused, and timeout", pending)
+    await t.until(lambda answer: all("closeTime" in each for each in answer["operationInfo"]), "ListBatchOperations")
+    for wrong in [
+        {"unpauseActivitiesOperation": {}}, {"resetActivitiesOperation": {}},
+        {"updateActivityOptionsOperation": {"type": "Work", "restoreOriginal": True, **changes}},
+    ]:
+        await t.call("StartBatchOperation", jobId="wrong", reason="why", visibilityQuery="WorkflowType = 'Hand'", **wrong)
