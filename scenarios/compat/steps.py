@@ -220,6 +220,17 @@ class Steps:
             "DescribeWorkflowExecution", **execution)
         return await self.call("GetWorkflowExecutionHistory", **execution)
 
+    async def another_namespace(self) -> str:
+        """Registers a namespace of the case's own, and waits until it is served."""
+        name = f"{self.namespace}-{self.name}"
+        await self.call("RegisterNamespace", quiet=True, namespace=name, workflowExecutionRetentionPeriod="86400s")
+        await self.until(lambda answer: True, "CountWorkflowExecutions", seconds=30, namespace=name)
+        return name
+
+    async def found(self, query: str, count: int = 1):
+        """Waits until a filter finds so many runs, and records them."""
+        return await self.until(lambda answer: len(answer.get("executions", [])) == count, "ListWorkflowExecutions", query=query)
+
     async def has_event(self, kind: str, workflow_id: str | None = None, run_id: str | None = None):
         """Waits until a history has an event of this type, and records it."""
         return await self.until(
