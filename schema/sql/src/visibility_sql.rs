@@ -17,7 +17,7 @@ use crate::search_attributes::WORDS;
 mod narrow;
 
 pub(crate) use narrow::Range;
-use narrow::{Stretch, beyond, stretches};
+use narrow::{beyond, stretches};
 
 /// Rows of a [`Range`] that are read and sorted for a page at most.
 const FEW: i64 = 5_000;
@@ -152,18 +152,8 @@ impl Statement {
     /// The conditions so far, once for each stretch of close keys in which rows can be.
     fn parts(&mut self, query: &Query, until: i64) -> Vec<String> {
         let conditions = std::mem::take(&mut self.sql);
-        let part = |Stretch { low, high, known }| {
-            // Written out: partial indexes and estimates know nothing of bound values.
-            let close = match (low, high) {
-                (i64::MIN, i64::MAX) => String::new(),
-                (i64::MIN, _) => format!(" AND close_key <= {high}"),
-                _ if low == high => format!(" AND close_key = {low}"),
-                _ => format!(" AND close_key BETWEEN {low} AND {high}"),
-            };
-            format!("{conditions}{close}{known}")
-        };
         let all = stretches(query.filter.as_ref(), until);
-        all.into_iter().map(part).collect()
+        all.iter().map(|one| conditions.clone() + one).collect()
     }
 
     /// Keeps the rows behind a position: those that are behind it by its first key, or equal in that and behind it by the rest.

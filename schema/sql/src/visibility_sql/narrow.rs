@@ -14,37 +14,42 @@ const BRIEF: i64 = 61_000_000_000;
 /// The condition of the index `visibility_backward`.
 const BACKWARD: &str = " AND close_key < start_time";
 
-/// Close keys, both included, and what else is known of the rows that a filter can find there.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Stretch {
-    pub(super) low: i64,
-    pub(super) high: i64,
-    pub(super) known: &'static str,
-}
-
-/// Stretches that do not overlap and hold all rows of the filter up to a close key; at least one.
-pub(super) fn stretches(filter: Option<&Expr>, until: i64) -> Vec<Stretch> {
-    let (low, high) = bounds(filter, Column::CloseTime);
-    let high = high.min(until);
+/// Conditions on close keys that exclude one another, and between them hold all rows of the filter up to a close key; at least
+/// one. Numbers are written out: partial indexes and estimates know nothing of bound values.
+pub(super) fn stretches(filter: Option<&Expr>, until: i64) -> Vec<String> {
+    let (earliest, latest) = bounds(filter, Column::CloseTime);
+    let within = |low: i64, high: i64| {
+        let (low, high) = (low.max(earliest), high.min(latest).min(until));
+        (low <= high).then_some((low, high))
+    };
     let (first, last) = bounds(filter, Column::StartTime);
     let brief_until = last.saturating_add(BRIEF);
-    let stretch = |from: i64, to: i64, known| Stretch {
-        low: from.max(low),
-        high: to.min(high),
-        known,
-    };
-    let mut all = vec![stretch(first, brief_until, "")];
+    let mut all = Vec::from_iter(within(first, brief_until).map(between));
     if brief_until < OPEN {
-        // Whatever closed before `first` is in the last stretch.
-        let from = first.max(brief_until + 1);
-        all.extend([stretch(OPEN, OPEN, ""), stretch(from, OPEN - 1, LONG)]);
+        all.extend(within(OPEN, OPEN).map(between));
+        // The newest of them is found in the index alone; SQLite would fetch the row of each that it passes.
+        all.extend(within(first.max(brief_until + 1), OPEN - 1).map(|(low, high)| {
+            format!(
+                " AND close_key BETWEEN {low} AND (SELECT max(close_key) FROM visibility WHERE namespace_id = $1 \
+                 AND start_time <= {last} AND close_key BETWEEN {low} AND {high}{LONG}){LONG}"
+            )
+        }));
     }
-    if let Some(before) = first.checked_sub(1) {
-        all.push(stretch(i64::MIN, before, BACKWARD));
+    let before = first.checked_sub(1).and_then(|high| within(i64::MIN, high));
+    all.extend(before.map(|keys| between(keys) + BACKWARD));
+    if all.is_empty() {
+        all.push(" AND 0 = 1".to_owned());
     }
-    let empty = all[0];
-    all.retain(|stretch| stretch.low <= stretch.high);
-    if all.is_empty() { vec![empty] } else { all }
+    all
+}
+
+fn between((low, high): (i64, i64)) -> String {
+    match (low, high) {
+        (i64::MIN, i64::MAX) => String::new(),
+        (i64::MIN, _) => format!(" AND close_key <= {high}"),
+        _ if low == high => format!(" AND close_key = {low}"),
+        _ => format!(" AND close_key BETWEEN {low} AND {high}"),
+    }
 }
 
 /// The least and the greatest number that a filter allows a column, or more.
