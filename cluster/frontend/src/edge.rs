@@ -26,6 +26,7 @@ use crate::{frontend::Host, limits, quota::class_of, refusal, token, versions};
 mod call;
 mod path;
 mod rpc;
+mod trailers;
 
 use call::{IncomingCall, left};
 use rpc::{ErasedAnswer, ErasedCall, TypedCall, priority_of};
@@ -47,6 +48,7 @@ impl Host {
         let mut incoming = IncomingCall::new(headers, is_gated);
         incoming.peer = extensions.get::<AuthenticatedPeer>().cloned();
         incoming.caller = extensions.get::<Caller>().cloned();
+        let metered = self.metered(&rpc);
         Box::pin(async move {
             let mut unread = match &connection {
                 Some(connection) if is_large_read(&rpc) => connection.turn_to_read().await,
@@ -60,7 +62,14 @@ impl Host {
                 let held = connection.hold(answered.bytes());
                 unread = Some(held.ok_or_else(unread_refusal)?);
             }
+            let trailers = match metered {
+                Some(request) => Box::pin(self.trailers(*request)).await,
+                None => None,
+            };
             let mut response = Response::new(answered.into_message()?);
+            if let Some(trailers) = trailers {
+                response.extensions_mut().insert(trailers);
+            }
             if let Some(unread) = unread {
                 response.extensions_mut().insert(unread);
             }

@@ -59,6 +59,11 @@ pub(crate) static OPEN_ERRORS: Key<bool> = Key::new(
     false,
     "Whether texts of internal errors reach clients unmasked.",
 );
+pub(crate) static CONTEXT_METADATA: Key<bool> = Key::new(
+    "frontend.contextMetadataSetTrailer",
+    false,
+    "Whether answers to calls that change or query a workflow have trailers with its type and task queue, and those of an activity.",
+);
 pub(crate) static WORKFLOW_PAUSE: Key<bool> = Key::new(
     "frontend.WorkflowPauseEnabled",
     false,
@@ -147,6 +152,7 @@ pub(crate) static KEYS: &[&dyn AnyKey] = &[
     &VISIBILITY_PAGE,
     &HISTORY_PAGE,
     &OPEN_ERRORS,
+    &CONTEXT_METADATA,
     &WORKFLOW_PAUSE,
     &RULES_API,
     &RULES,

@@ -6,6 +6,7 @@ pub mod admin;
 pub mod batch;
 pub mod cancel;
 pub mod child;
+pub mod context_metadata;
 pub mod delete;
 pub mod describe;
 pub mod get_history;

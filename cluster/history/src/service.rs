@@ -151,6 +151,7 @@ serve! {
     patch_schedule(PatchScheduleRequest) -> Empty, api::schedule::patch;
     record_scheduled_workflow_closed(RecordScheduledWorkflowClosedRequest) -> Empty,
         api::schedule::record_closed;
+    get_context_metadata(GetContextMetadataRequest) -> ContextMetadata, api::context_metadata::get;
     describe_batch_operation(DescribeBatchOperationRequest) -> public::DescribeBatchOperationResponse,
         api::batch::describe;
     rebuild_tasks(RebuildTasksRequest) -> Empty, api::admin::rebuild_tasks;

@@ -185,6 +185,7 @@ by_workflow! {
         |r| of(&r.execution);
     describe_schedule(DescribeScheduleRequest) -> api::DescribeScheduleResponse,
         |r| of(&r.execution);
+    get_context_metadata(GetContextMetadataRequest) -> ContextMetadata, |r| of(&r.execution);
     describe_batch_operation(DescribeBatchOperationRequest) -> api::DescribeBatchOperationResponse,
         |r| of(&r.execution);
     update_schedule(UpdateScheduleRequest) -> Empty,

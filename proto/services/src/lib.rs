@@ -11,6 +11,10 @@ pub use rpc::Rpc;
 /// The header of an answer that tells operators what they should know beside, a line each.
 pub const WARNING_HEADER: &str = "meridian-warning";
 
+/// Among the extensions of an answer: metadata that follows its message.
+#[derive(Clone, Debug)]
+pub struct Trailers(pub tonic::metadata::MetadataMap);
+
 include!(concat!(env!("OUT_DIR"), "/services.rs"));
 
 /// Opens a replication stream as its receiver reads it: tasks stay encoded, and each is decoded by itself.

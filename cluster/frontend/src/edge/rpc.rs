@@ -57,6 +57,11 @@ pub(crate) trait Serve: Rpc {
         None
     }
 
+    /// The pending activity that it names by its id; empty when it names none.
+    fn activity_id(&self) -> &str {
+        ""
+    }
+
     /// Whether this very request may stay open for long.
     fn is_long(&self) -> bool {
         Self::ROW.long_poll == LongPoll::Task
@@ -80,6 +85,9 @@ pub(crate) trait ErasedCall: Send + Sync {
 
     /// The task queue for which it begins new work.
     fn begins_on(&self) -> Option<&str>;
+
+    /// The pending activity that it names by its id.
+    fn activity_id(&self) -> &str;
 
     /// Whether it may stay open for long.
     fn is_long(&self) -> bool;
@@ -164,6 +172,10 @@ impl<R: Serve> ErasedCall for TypedCall<R> {
 
     fn begins_on(&self) -> Option<&str> {
         self.0.begins_on()
+    }
+
+    fn activity_id(&self) -> &str {
+        self.0.activity_id()
     }
 
     fn is_long(&self) -> bool {

@@ -43,6 +43,13 @@ async fn operate(
 }
 
 impl Serve for PauseActivityRequest {
+    fn activity_id(&self) -> &str {
+        match &self.activity {
+            Some(pause_activity_request::Activity::Id(id)) => id,
+            _ => "",
+        }
+    }
+
     async fn serve(mut self, host: &Host, call: &Call) -> Result<PauseActivityResponse, Status> {
         let limits = host.limits(call.namespace.name.as_str());
         validate::length("Identity", &self.identity, limits)?;
@@ -55,6 +62,13 @@ impl Serve for PauseActivityRequest {
 }
 
 impl Serve for UnpauseActivityRequest {
+    fn activity_id(&self) -> &str {
+        match &self.activity {
+            Some(unpause_activity_request::Activity::Id(id)) => id,
+            _ => "",
+        }
+    }
+
     async fn serve(mut self, host: &Host, call: &Call) -> Result<UnpauseActivityResponse, Status> {
         check_jitter(self.jitter.as_mut())?;
         let execution = self.execution.take();
@@ -64,6 +78,13 @@ impl Serve for UnpauseActivityRequest {
 }
 
 impl Serve for ResetActivityRequest {
+    fn activity_id(&self) -> &str {
+        match &self.activity {
+            Some(reset_activity_request::Activity::Id(id)) => id,
+            _ => "",
+        }
+    }
+
     async fn serve(mut self, host: &Host, call: &Call) -> Result<ResetActivityResponse, Status> {
         check_jitter(self.jitter.as_mut())?;
         let execution = self.execution.take();
@@ -73,6 +94,13 @@ impl Serve for ResetActivityRequest {
 }
 
 impl Serve for UpdateActivityOptionsRequest {
+    fn activity_id(&self) -> &str {
+        match &self.activity {
+            Some(update_activity_options_request::Activity::Id(id)) => id,
+            _ => "",
+        }
+    }
+
     async fn serve(
         mut self,
         host: &Host,
@@ -127,6 +155,10 @@ fn activity(host: &Host, call: &Call, id: String) -> Result<String, Status> {
 }
 
 impl Serve for PauseActivityExecutionRequest {
+    fn activity_id(&self) -> &str {
+        &self.activity_id
+    }
+
     async fn serve(
         self,
         host: &Host,
@@ -156,6 +188,10 @@ impl Serve for PauseActivityExecutionRequest {
 }
 
 impl Serve for UnpauseActivityExecutionRequest {
+    fn activity_id(&self) -> &str {
+        &self.activity_id
+    }
+
     async fn serve(
         self,
         host: &Host,
@@ -179,6 +215,10 @@ impl Serve for UnpauseActivityExecutionRequest {
 }
 
 impl Serve for ResetActivityExecutionRequest {
+    fn activity_id(&self) -> &str {
+        &self.activity_id
+    }
+
     async fn serve(
         self,
         host: &Host,
@@ -204,6 +244,10 @@ impl Serve for ResetActivityExecutionRequest {
 }
 
 impl Serve for UpdateActivityExecutionOptionsRequest {
+    fn activity_id(&self) -> &str {
+        &self.activity_id
+    }
+
     async fn serve(
         self,
         host: &Host,

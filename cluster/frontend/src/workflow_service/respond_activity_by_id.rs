@@ -23,6 +23,10 @@ use crate::{
 };
 
 impl Serve for RecordActivityTaskHeartbeatByIdRequest {
+    fn activity_id(&self) -> &str {
+        &self.activity_id
+    }
+
     async fn serve(
         self,
         host: &Host,

@@ -15,9 +15,12 @@ use proto_messages::temporal::api::{
         update_task_queue_config_request::RateLimitUpdate,
     },
 };
+use proto_messages::{Wire, meridian::history::v1::ContextMetadata};
 use tonic::Code;
 
-use crate::cluster::{activity, poll_request, register, start, start_request, stop, until, within};
+use crate::cluster::{
+    activity, poll_request, register, settings, start, start_request, stop, until, within,
+};
 
 #[tokio::test]
 async fn operations_on_activities_say_what_they_lack() {
@@ -343,4 +346,43 @@ async fn a_queue_tells_its_traffic_and_whether_a_rate_holds_it_up() {
     let measured = "source=\"DbBacklog\",task_type=\"Activity\"";
     assert!(metrics.contains(measured), "{metrics}");
     stop([west]).await;
+}
+
+#[tokio::test]
+async fn trailers_tell_what_a_call_was_about_where_that_is_on() {
+    let folder = tempfile::tempdir().unwrap();
+    let dynamic = settings(
+        folder.path(),
+        &[("frontend.contextMetadataSetTrailer", "true")],
+    );
+    for dynamic in [dynamic, None] {
+        let is_on = dynamic.is_some();
+        let west = start("west", |config| config.dynamic = dynamic).await;
+        register(&west, "orders", &["west"]).await;
+        let done = api::RespondWorkflowTaskCompletedRequest {
+            task_token: west.first_task("a").await.task_token,
+            commands: vec![activity("x")],
+            ..Default::default()
+        };
+        let mut client = west.workflows();
+        let done = client.respond_workflow_task_completed(done).await.unwrap();
+        let pause = api::PauseActivityExecutionRequest {
+            namespace: "orders".into(),
+            workflow_id: "a".into(),
+            activity_id: "x".into(),
+            ..Default::default()
+        };
+        let paused = client.pause_activity_execution(pause).await.unwrap();
+        let (done, paused) = (done.metadata(), paused.metadata());
+        assert_eq!(paused.contains_key("contextmetadata-bin"), is_on);
+        if is_on {
+            assert_eq!(done.get("workflow-task-queue").unwrap(), "orders");
+            assert_eq!(paused.get("contextmetadata-activity-type-5").unwrap(), "x");
+            let all = paused.get_bin("contextmetadata-bin").unwrap().to_bytes();
+            let all = ContextMetadata::from_wire(all.unwrap()).unwrap().entries;
+            let kind = start_request("a").workflow_type.unwrap().name;
+            assert_eq!((all.len(), &all["workflow-type"]), (4, &kind));
+        }
+        stop([west]).await;
+    }
 }

@@ -6,7 +6,7 @@ use futures_core::future::BoxFuture;
 use http::{HeaderMap, HeaderValue, header::CONTENT_TYPE};
 use proto_messages::Wire;
 use tonic::{
-    Request, Response, Status, Streaming,
+    Code, Request, Response, Status, Streaming,
     body::Body,
     codec::{
         CompressionEncoding::{self, Gzip},
@@ -17,7 +17,10 @@ use tonic::{
 };
 
 use super::{Answer, Called, Limits};
-use crate::call::{Raw, unreadable_request};
+use crate::{
+    Trailers,
+    call::{Raw, unreadable_request},
+};
 
 const ENCODING: &str = "grpc-encoding";
 const ACCEPT_ENCODING: &str = "grpc-accept-encoding";
@@ -94,8 +97,11 @@ fn encoding_of(headers: &HeaderMap, limits: Limits) -> Result<Option<Compression
 }
 
 fn written(answer: Response<Bytes>, encoding: Option<CompressionEncoding>) -> http::Response<Body> {
-    let (metadata, message, extensions) = answer.into_parts();
-    let messages = tokio_stream::once(Ok(message));
+    let (metadata, message, mut extensions) = answer.into_parts();
+    // tonic writes the status that ends a stream as its trailers, a good one too.
+    let end = extensions.remove::<Trailers>();
+    let end = end.map(|trailers| Err(Status::with_metadata(Code::Ok, "", trailers.0)));
+    let messages = tokio_stream::iter([Ok(message)].into_iter().chain(end));
     let body = EncodeBody::new_server(Raw, messages, encoding, Default::default(), None);
     let mut response = http::Response::new(Body::new(body));
     *response.extensions_mut() = extensions;
