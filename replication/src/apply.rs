@@ -31,7 +31,6 @@ mod activity;
 mod admission;
 mod again;
 mod backfill;
-mod orphan;
 mod pointer;
 pub(crate) mod rebuild;
 mod reopen;

@@ -111,7 +111,7 @@ pub enum TaskKind {
         /// `StartToClose`, or `ScheduleToStart` on a sticky queue.
         timeout: Timeout,
     },
-    /// The first workflow task of a run that started with a delay, cron or retry back-off is due.
+    /// The first workflow task of a run that started with a delay, cron or retry back-off is due; or that of a child is overdue.
     WorkflowBackoff,
     /// The run timeout.
     RunTimeout,

@@ -8,6 +8,7 @@
 
 mod batches;
 mod callback;
+mod orphan;
 mod outcome;
 mod scheduled_starts;
 mod standby;

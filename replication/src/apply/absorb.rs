@@ -22,7 +22,7 @@ use replication_ndc::{
     batch_decision::fork_token, reapply,
 };
 
-use super::{LocalCluster, again, orphan, pointer, rebuild};
+use super::{LocalCluster, again, pointer, rebuild};
 use crate::wire::{self, NewRun};
 
 /// Batches of one branch of one run, on their way into the state.
@@ -114,7 +114,6 @@ pub(super) async fn absorb(
     }
     if absorbed.events > 0 {
         pointer::update_current_run(txn, &work.key.run_id, here).await?;
-        orphan::release_later(txn, &work.key.run_id).await?;
     }
     let run_id = &work.key.run_id;
     if txn.peek(run_id).await?.is_some_and(|run| !run.is_running()) {

@@ -537,6 +537,32 @@ fn a_child_waits_for_its_parent() {
 }
 
 #[test]
+fn a_child_that_a_failover_could_orphan_has_a_timer_until_it_is_released() {
+    for replicated in [false, true] {
+        let mut start = start_of(start_request());
+        start.parent = Some(Parent {
+            key: RunKey::new("ns", "parent", "p-run"),
+            ..Default::default()
+        });
+        let limits = Limits {
+            replicated,
+            ..local_limits()
+        };
+        let mut run = Run::with(start, limits);
+        let timers = |run: &Run| {
+            let pending = run.ms.pending_tasks(&run.limits).into_iter();
+            let timers = pending.filter(|task| task.kind == TaskKind::WorkflowBackoff);
+            timers.map(|task| task.version.get()).collect::<Vec<_>>()
+        };
+        run.version = 11;
+        run.signal("early");
+        assert_eq!(timers(&run), Vec::from_iter(replicated.then_some(1)));
+        run.must(ScheduleFirstWorkflowTask);
+        assert!(timers(&run).is_empty());
+    }
+}
+
+#[test]
 fn a_task_of_the_old_owner_is_settled_first() {
     let mut run = Run::new();
     run.poll()

@@ -102,7 +102,7 @@ fn first_run_of(found: &public::DescribeWorkflowExecutionResponse) -> &str {
     info.map_or("", |info| &info.first_run_id)
 }
 
-fn is_open(found: &public::DescribeWorkflowExecutionResponse) -> bool {
+pub(super) fn is_open(found: &public::DescribeWorkflowExecutionResponse) -> bool {
     let info = found.workflow_execution_info.as_ref();
     info.is_some_and(|i| is_open_status(i.status()))
 }
@@ -189,7 +189,7 @@ fn follows(policy: ParentClosePolicy, found: &public::DescribeWorkflowExecutionR
     !is_open(found) || (policy == ParentClosePolicy::RequestCancel && is_asked)
 }
 
-async fn describe(
+pub(super) async fn describe(
     history: &HistoryClient,
     namespace_id: &str,
     execution: WorkflowExecution,

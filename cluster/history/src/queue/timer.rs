@@ -7,7 +7,9 @@ use async_trait::async_trait;
 use cluster_core::{TaskKind, request::Fire};
 use cluster_shard::{ExecutionMode, Executor, Outcome, QueuedTask, Shard};
 
-use super::{ExecutorDeps, callback, outcome::apply_to_run, standby::verify, transfer::delete};
+use super::{
+    ExecutorDeps, callback, orphan, outcome::apply_to_run, standby::verify, transfer::delete,
+};
 
 /// Executes timer tasks.
 pub struct Timer(pub Arc<ExecutorDeps>);
@@ -18,6 +20,11 @@ impl Executor for Timer {
         // Each cluster keeps closed runs as long as it was told and deletes its own copy.
         if task.task.kind == TaskKind::Retention {
             return delete::expired(shard, task).await;
+        }
+        if (mode, &task.task.kind) == (ExecutionMode::Active, &TaskKind::WorkflowBackoff)
+            && let Some(outcome) = orphan::release(&self.0, shard, task).await
+        {
+            return outcome;
         }
         match (mode, &task.task.kind) {
             (ExecutionMode::Active, TaskKind::Callback { id, attempt }) => {

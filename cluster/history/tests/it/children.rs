@@ -1,5 +1,7 @@
 //! Children: start, result, and what happens to them when the parent ends.
 
+use std::time::Duration;
+
 use proto_messages::meridian::history::v1 as history;
 use proto_messages::temporal::api::{
     command::v1::{
@@ -222,21 +224,18 @@ async fn terminate(world: &World, id: &str) {
         .unwrap();
 }
 
-#[tokio::test]
-async fn an_orphan_of_a_lost_branch_makes_room_for_the_child_its_parent_initiates_again() {
-    let world = World::new().await;
-    let parent = world.start("parent").await;
-    // What a forced failover leaves: the child came over, the event that initiated it did not.
+/// What a forced failover leaves: the child came over, the event that initiated it did not.
+async fn orphan_of(world: &World, parent: &str, id: &str) -> String {
     let orphan = history::StartWorkflowExecutionRequest {
         namespace_id: NS.into(),
         request: Some(api::StartWorkflowExecutionRequest {
             request_id: "of the branch that lost".into(),
-            ..start_request("child")
+            ..start_request(id)
         }),
         parent: Some(history::ParentExecution {
             namespace_id: NS.into(),
             namespace: "test".into(),
-            execution: Some(execution("parent", &parent)),
+            execution: Some(execution("parent", parent)),
             initiated_event_id: 5,
             initiated_event_version: 0,
             ..Default::default()
@@ -244,7 +243,14 @@ async fn an_orphan_of_a_lost_branch_makes_room_for_the_child_its_parent_initiate
         ..Default::default()
     };
     let orphan = world.history.start_workflow_execution(orphan).await;
-    let orphan = orphan.unwrap().run_id;
+    orphan.unwrap().run_id
+}
+
+#[tokio::test]
+async fn an_orphan_of_a_lost_branch_makes_room_for_the_child_its_parent_initiates_again() {
+    let world = World::new().await;
+    let parent = world.start("parent").await;
+    let orphan = orphan_of(&world, &parent, "child").await;
     work(
         &world,
         "parent",
@@ -266,4 +272,37 @@ async fn an_orphan_of_a_lost_branch_makes_room_for_the_child_its_parent_initiate
     let child = child.workflow_execution_info.unwrap();
     assert_ne!(child.execution.unwrap().run_id, orphan);
     assert_eq!(child.parent_execution.unwrap().run_id, parent);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_orphan_from_before_a_failover_begins_by_itself_a_minute_after_it() {
+    let world = World::in_paused_time().await;
+    let parent = world.start("parent").await;
+    let orphans = ["plain", "signalled"];
+    for id in orphans {
+        orphan_of(&world, &parent, id).await;
+    }
+    let have_begun_after = async |seconds| {
+        tokio::time::sleep(Duration::from_secs(seconds)).await;
+        let mut begun = 0;
+        for id in orphans {
+            let events = kinds(&world.events(id, "").await);
+            begun += events
+                .iter()
+                .filter(|e| **e == E::WorkflowTaskScheduled)
+                .count();
+        }
+        begun
+    };
+    assert_eq!(have_begun_after(600).await, 0, "no failover, no orphan");
+    world.fail_over("there", 2);
+    assert_eq!(have_begun_after(600).await, 0);
+    world.fail_over("here", 11);
+    world.signal("signalled", "s").await.unwrap();
+    assert_eq!(
+        have_begun_after(55).await,
+        0,
+        "its parent may still replace it"
+    );
+    assert_eq!(have_begun_after(10).await, 2);
 }

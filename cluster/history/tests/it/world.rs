@@ -14,7 +14,7 @@ use cluster_history::{
 use cluster_matching::{MatchingDeps, MatchingService};
 use cluster_membership::{Member, Membership, Role};
 use cluster_rpc::{HistoryClient, MatchingClient};
-use cluster_runtime::{Env, Metrics, Settings, Tasks, settings::Value};
+use cluster_runtime::{Clock, Env, Metrics, Settings, SystemClock, Tasks, settings::Value};
 use cluster_shard::{Shards, ShardsDeps, ShardsOptions};
 use namespaces::{ClusterInfo, Clusters, Namespace, Registry};
 use proto_ids::ShardId;
@@ -134,6 +134,15 @@ fn cluster(name: &str, version: i64) -> ClusterInfo {
     }
 }
 
+/// A wall clock that goes with the runtime's time, which a test can pause.
+struct Following(i64, tokio::time::Instant);
+
+impl Clock for Following {
+    fn now_nanos(&self) -> i64 {
+        self.0 + self.1.elapsed().as_nanos() as i64
+    }
+}
+
 impl World {
     pub async fn new() -> Self {
         Self::over(memory_store(), DEFAULT_COUNT).await
@@ -144,7 +153,18 @@ impl World {
         Self::over(memory_store(), limit).await
     }
 
+    /// For a test in paused time.
+    pub async fn in_paused_time() -> Self {
+        let clock = Following(SystemClock.now_nanos(), tokio::time::Instant::now());
+        let env = Env::system().with_clock(Arc::new(clock));
+        Self::within(env, memory_store(), DEFAULT_COUNT).await
+    }
+
     async fn over(store: MemoryStore, event_limit: i64) -> Self {
+        Self::within(Env::system(), store, event_limit).await
+    }
+
+    async fn within(env: Env, store: MemoryStore, event_limit: i64) -> Self {
         let tasks = Tasks::new("test");
         let settings = Settings::of([
             ("history.workflowIdReuseMinimalInterval", Value::from("0s")),
@@ -162,7 +182,7 @@ impl World {
             incarnation: 1,
         });
         let (history, matching) = (HistoryClient::local(4), MatchingClient::local());
-        let (env, metrics) = (Env::system(), Metrics::new());
+        let metrics = Metrics::new();
         let (clock, network) = (env.clock.clone(), env.network.clone());
         let mut handles = store.store();
         let reads = HeldReads::before(handles.history.clone());

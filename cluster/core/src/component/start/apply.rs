@@ -109,6 +109,9 @@ impl MutableState {
         if !backoff.is_zero() {
             scope.at(event, self.start.execution_time, TaskKind::WorkflowBackoff);
         }
+        if let Some(at) = self.orphan_check(scope.limits) {
+            scope.at(event, at, TaskKind::WorkflowBackoff);
+        }
         self.add_callbacks(event, "", &a.completion_callbacks, scope);
         self.schedule_started(event, a, scope);
         self.batch_started(event, a, scope);
