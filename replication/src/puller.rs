@@ -295,6 +295,7 @@ impl Pullers {
             deps: self.0.deps.clone(),
             status: status.clone(),
             meters: self.0.meters.clone(),
+            failures: Mutex::default(),
         };
         let reconnects = self.0.reconnects.clone();
         let cancel = CancellationToken::new();

@@ -89,6 +89,10 @@ impl<'a> Applying<'a> {
                     }
                 }
             }
+            self.stream
+                .failures
+                .lock()
+                .forget(waiting.task.source_task_id);
             self.queue.finish(&key);
             return Some(waiting);
         }
@@ -136,13 +140,16 @@ impl<'a> Applying<'a> {
     fn failed(&mut self, key: WorkflowKey, waiting: Waiting, number: u64, status: Status) {
         let (stream, now) = (self.stream, Instant::now());
         let settings = &stream.deps.settings;
-        let around = Around {
+        let mut around = Around {
             succeeded: self.succeeded,
             is_crowded: self.len() > settings.get(&OUTSTANDING_MAX) / 2,
             is_alone: self.first_attempts.is_empty() && self.later.is_empty(),
+            is_overdue: false,
             attempts_max: settings.get(&APPLY_ATTEMPTS_MAX),
             in_the_way_max: settings.get(&APPLY_TIMEOUT),
         };
+        let task = waiting.task.source_task_id;
+        around.is_overdue = stream.failures.lock().note(task, now, around);
         let failing = self
             .failing
             .entry(key.clone())

@@ -23,6 +23,7 @@ use tonic::{Code, Request, Status};
 use super::{
     APPLY_TIMEOUT, PullStatus, PullerDeps,
     connection::Connection,
+    failing::Failures,
     lanes::Lane,
     received::{Undecoded, Unusable},
 };
@@ -48,6 +49,7 @@ pub(super) struct PullStream {
     pub deps: PullerDeps,
     pub status: Arc<Mutex<PullStatus>>,
     pub meters: Received,
+    pub failures: Mutex<Failures>,
 }
 
 /// Why a connection ended.

@@ -5,7 +5,9 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use cluster_membership::{Member, Membership, Role};
 use cluster_rpc::{ChannelOptions, Channels, ReplicationClient, Security};
-use cluster_runtime::{Metrics, Settings, SystemClock, Tasks, network::SystemNetwork};
+use cluster_runtime::{
+    Metrics, Settings, SystemClock, Tasks, network::SystemNetwork, settings::Value,
+};
 use namespaces::{ClusterInfo, Clusters};
 use parking_lot::Mutex;
 use proto_messages::{
@@ -385,6 +387,33 @@ async fn a_stream_that_has_reached_its_lifetime_acknowledges_all_that_it_applied
     drop(stream);
     world.opened.recv().await.unwrap();
     assert_eq!(*world.applier.order.lock(), Vec::from_iter(1..acked));
+}
+
+#[tokio::test]
+async fn attempts_count_on_over_streams_that_are_renewed() {
+    // No stream lives for so many attempts.
+    let mut world = world_with(Settings::of([
+        (LIFETIME.name(), Value::from("300ms")),
+        (APPLY_TIMEOUT.name(), Value::from("200ms")),
+        (APPLY_ATTEMPTS_MAX.name(), Value::Int(15)),
+    ]))
+    .await;
+    let serve = async {
+        for other in 2.. {
+            let mut stream = world.opened.recv().await.unwrap();
+            stream.send(vec![task(1, "down")], 2).await;
+            stream.send(vec![task(other, "a")], other + 1).await;
+            while let Ok(Some(_)) = stream.acks.message().await {}
+        }
+    };
+    let given_up = crate::world::until("it is given up", || async {
+        world.dlq.read("east", 0, 10).await.unwrap().len() == 1
+    });
+    tokio::select! {
+        biased;
+        () = given_up => {}
+        () = serve => unreachable!(),
+    }
 }
 
 #[tokio::test]
