@@ -124,6 +124,16 @@ impl Snapshot {
         }))
     }
 
+    /// Whether the row is about a pending activity that has not changed since a transition.
+    fn has_unchanged(&self, row: &QueuedTask, since: VersionedTransition) -> bool {
+        let TaskKind::SyncActivity { scheduled_event_id } = row.task.kind else {
+            return false;
+        };
+        let activity = self.state.activity_infos.get(&scheduled_event_id.get());
+        let changed = activity.and_then(|activity| activity.last_update_versioned_transition);
+        changed.is_some_and(|at| at.transition_count <= since.transition_count)
+    }
+
     fn verification(&self) -> Attributes {
         Attributes::VerifyVersionedTransitionTaskAttributes(
             VerifyVersionedTransitionTaskAttributes {
@@ -143,6 +153,8 @@ pub(super) async fn message(
     shard: &Shard,
     row: &QueuedTask,
     progress: &Progress,
+    is_for_temporal: bool,
+    is_active: bool,
 ) -> Result<Option<ReplicationTask>, SourceError> {
     // A state that a crash could take back would give its transition's number to another one.
     let Some(Ok(run)) = present(shard.read_stored(&row.run, Snapshot::of).await)? else {
@@ -172,6 +184,11 @@ pub(super) async fn message(
     let (since, from) = sent
         .filter(|(sent, _)| sent.transition_count <= at.transition_count)
         .unzip();
+    // The row may be a repair, for a receiver that has lost what it was sent. A Temporal Server sees that by its transitions and
+    // asks for the state; a Meridian keeps none, and fetches events only.
+    if !is_for_temporal && since.is_some_and(|since| run.has_unchanged(row, since)) {
+        return hydrate::message(shard, row, is_active).await;
+    }
     let mut task = if since == Some(at) {
         hydrate::task(
             row,

@@ -8,7 +8,7 @@ use proto_ids::{ClusterName, ShardId, TaskId};
 use proto_messages::temporal::server::api::replication::v1::ReplicationTask;
 
 use super::{
-    BY_STATE,
+    BY_STATE, Peer,
     aside::UnsentRows,
     by_state::{self, Progress},
     hydrate,
@@ -24,6 +24,7 @@ pub struct ShardSource {
     aside: UnsentRows,
     settings: Settings,
     progress: Progress,
+    is_for_temporal: bool,
 }
 
 impl ShardSource {
@@ -42,6 +43,15 @@ impl ShardSource {
             aside,
             settings,
             progress: Progress::default(),
+            is_for_temporal: false,
+        }
+    }
+
+    /// For the stream to this peer.
+    pub(crate) fn towards(self, peer: &Peer) -> Self {
+        Self {
+            is_for_temporal: peer.is_temporal,
+            ..self
         }
     }
 }
@@ -110,8 +120,14 @@ impl TaskSource for ShardSource {
         if self
             .settings
             .get_for_namespace(&BY_STATE, namespace.name.as_str())
-            && let Some(task) =
-                Box::pin(by_state::message(&self.shard, row, &self.progress)).await?
+            && let Some(task) = Box::pin(by_state::message(
+                &self.shard,
+                row,
+                &self.progress,
+                self.is_for_temporal,
+                is_active,
+            ))
+            .await?
         {
             return Ok(Some(task));
         }

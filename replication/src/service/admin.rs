@@ -33,7 +33,7 @@ impl AdminService for ReplicationHost {
         let key = StreamKey::from_headers(request.metadata())?;
         let peer = self.peer(&key, request.metadata()).await?;
         let shard = self.shard(key.server.shard.get()).await?;
-        let source = Arc::new(self.source(shard));
+        let source = Arc::new(self.source(shard).towards(&peer));
         Ok(Response::new(self.senders.open(
             key,
             peer,

@@ -3,6 +3,7 @@
 mod completeness;
 mod dlq;
 mod faults;
+mod forms;
 mod pulling;
 mod reapplying;
 mod rows;

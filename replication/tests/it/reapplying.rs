@@ -32,8 +32,8 @@ use proto_messages::{
 
 use crate::world::{Cluster, NAMESPACE, Pulling, World, key, namespace, outline, until};
 
-const RUN: &str = "2f7e2b30-4c9c-4f6a-9a6c-d4c1a5b0e001";
-const OTHER: &str = "2f7e2b30-4c9c-4f6a-9a6c-d4c1a5b0e002";
+pub const RUN: &str = "2f7e2b30-4c9c-4f6a-9a6c-d4c1a5b0e001";
+pub const OTHER: &str = "2f7e2b30-4c9c-4f6a-9a6c-d4c1a5b0e002";
 
 /// One run that both clusters have; then they are apart, and east takes over without west's knowing.
 async fn apart() -> World {
@@ -465,7 +465,7 @@ fn non_history_state_changes_only_what_was_not_known() {
 }
 
 /// Resets the run in a cluster to its first workflow task, as the history service does it.
-async fn reset(cluster: &Cluster, new_run: &str) {
+pub async fn reset(cluster: &Cluster, new_run: &str) {
     let events = cluster.history("wf", RUN).await;
     let (kept, later): (Vec<_>, Vec<_>) = events.into_iter().partition(|e| e.event_id < 3);
     let key = key("wf", RUN);

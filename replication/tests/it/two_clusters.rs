@@ -57,7 +57,7 @@ async fn digest(cluster: &Cluster, workflow: &str, run: &str) -> HistoryDigest {
         .remove(0)
 }
 
-async fn equal(world: &World, workflow: &str, run: &str) {
+pub async fn equal(world: &World, workflow: &str, run: &str) {
     let waiting = until("histories are equal", || async {
         let (west, east) = (
             digest(&world.west, workflow, run).await,
@@ -85,7 +85,7 @@ async fn equal(world: &World, workflow: &str, run: &str) {
     }
 }
 
-fn signals(events: &[proto_messages::temporal::api::history::v1::HistoryEvent]) -> Vec<String> {
+pub fn signals(events: &[proto_messages::temporal::api::history::v1::HistoryEvent]) -> Vec<String> {
     let name = |attributes: &Attributes| match attributes {
         Attributes::WorkflowExecutionSignaledEventAttributes(a) => Some(a.signal_name.clone()),
         _ => None,
@@ -303,7 +303,7 @@ async fn what_a_backfill_names_and_does_not_bring_is_fetched() {
     assert_eq!(signals(&world.east.history("wf", RUN).await), ["left out"]);
 }
 
-async fn by_state() -> World {
+pub async fn by_state() -> World {
     let world = World::new(1, 1).await;
     world
         .west
@@ -477,7 +477,7 @@ async fn a_closed_run_is_brought_by_force() {
     drop(pulling);
 }
 
-fn schedule_activity(id: &str) -> Command {
+pub fn schedule_activity(id: &str) -> Command {
     Command {
         command_type: CommandType::ScheduleActivityTask as i32,
         attributes: Some(CommandAttributes::ScheduleActivityTaskCommandAttributes(
@@ -505,7 +505,7 @@ fn schedule_activity(id: &str) -> Command {
     }
 }
 
-fn continue_as_new() -> Command {
+pub fn continue_as_new() -> Command {
     Command {
         command_type: CommandType::ContinueAsNewWorkflowExecution as i32,
         attributes: Some(
