@@ -24,7 +24,7 @@ pub use directory::{
 };
 pub use merge::{Merge, merge};
 pub use register::{Registration, register};
-pub use task_queue::{configure_task_queue, merge_task_queue};
+pub use task_queue::{configure_task_queue, merge_task_queue, task_queues_for_temporal};
 pub use update::{ALLOCATED, HANDOVER_MAX, ReplicationChange, Update, deprecate, update};
 pub use version::{VERSION_MAX, next_version, same_cluster};
 pub use workflow_rule::{

@@ -102,6 +102,7 @@ async def attribute(client: Client) -> bool:
 
 async def leave(cells: list[Cell], old: Cluster, new: Cluster) -> None:
     for cell in cells:
+        await has_limit(cell, old)
         described = await typed(new, "namespace", "describe", "--namespace", cell.namespace)
         if described["active_cluster"] != new.name:
             await move(cell, new, "planned")
@@ -112,10 +113,15 @@ async def leave(cells: list[Cell], old: Cluster, new: Cluster) -> None:
         client = await new.client(cell.namespace)
         async with worker(client):
             await client.execute_workflow(basic.Hello.run, "after", id="after", task_queue=QUEUE)
-        queue = await client.workflow_service.describe_task_queue(DescribeTaskQueueRequest(
-            namespace=cell.namespace, task_queue={"name": LIMITED}, task_queue_type=ACTIVITIES, report_config=True))
-        if queue.config.queue_rate_limit.rate_limit.requests_per_second != LIMIT:
-            cell.differs.append("a task queue has lost its rate limit")
+        await has_limit(cell, new)
+
+
+async def has_limit(cell: Cell, cluster: Cluster) -> None:
+    client = await cluster.client(cell.namespace)
+    queue = await client.workflow_service.describe_task_queue(DescribeTaskQueueRequest(
+        namespace=cell.namespace, task_queue={"name": LIMITED}, task_queue_type=ACTIVITIES, report_config=True), metadata=agreement.HERE)
+    if queue.config.queue_rate_limit.rate_limit.requests_per_second != LIMIT:
+        cell.differs.append(f"a task queue lacks its rate limit in {cluster.name}")
 
 
 async def move_about(cell: Cell, together: asyncio.Barrier) -> None:

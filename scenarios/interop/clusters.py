@@ -28,6 +28,7 @@ SETTINGS = {
     "history.enableDeleteWorkflowExecutionReplication": True,
     # Polls that a move has left at a Temporal Server stay there for so long; by default a minute.
     "matching.longPollExpirationInterval": "5s",
+    "frontend.sendTaskQueueConfigToTemporal": True,
     "limit.numPendingActivities.error": 10_000,
     "callback.allowedAddresses": [{"Pattern": "*", "AllowInsecure": True}],
     "component.callbacks.allowedAddresses": [{"Pattern": "*", "AllowInsecure": True}],

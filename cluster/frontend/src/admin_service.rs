@@ -34,6 +34,8 @@ mod namespaces;
 mod search_attributes;
 mod task_queues;
 
+pub(crate) static KEYS: &[&dyn cluster_runtime::AnyKey] = &[&namespaces::TASK_QUEUES_TO_TEMPORAL];
+
 /// Header by which a peer tells the cluster id (UUID) of its store.
 const CLIENT_STORE: &str = "meridian-client-cluster-uuid";
 

@@ -39,6 +39,11 @@ pub use versions::SERVER_VERSION;
 
 /// The live settings that frontends obey.
 pub fn settings() -> impl Iterator<Item = &'static dyn cluster_runtime::AnyKey> {
-    let lists = [limits::KEYS, quota::KEYS, redirect::KEYS];
+    let lists = [
+        admin_service::KEYS,
+        limits::KEYS,
+        quota::KEYS,
+        redirect::KEYS,
+    ];
     lists.into_iter().flatten().copied()
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use proto_ids::ClusterName;
+use proto_ids::{ClusterName, Timestamp};
 use proto_messages::{
     meridian::record::v1::{ConfiguredTaskQueue, ConfiguredTaskQueues},
     temporal::api::{
@@ -11,7 +11,11 @@ use proto_messages::{
             UpdateTaskQueueConfigRequest, update_task_queue_config_request::RateLimitUpdate,
         },
     },
-    temporal::server::api::replication::v1::TaskQueueUserDataAttributes,
+    temporal::server::api::{
+        clock::v1::HybridLogicalClock,
+        replication::v1::{NamespaceTaskAttributes, TaskQueueUserDataAttributes},
+        taskqueue::v1::{TaskQueueTypeUserData, TaskQueueUserData},
+    },
     time,
 };
 
@@ -95,6 +99,34 @@ pub fn merge_task_queue(
         namespace,
         publish: None,
     }))
+}
+
+/// The configurations in a message about a namespace, as a Temporal Server takes them: it replaces all that it has of each queue, unless
+/// it has changed that after `at`. None unless the namespace is active `here`, since the word of another cluster may be old.
+pub fn task_queues_for_temporal(
+    told: &NamespaceTaskAttributes,
+    here: &ClusterName,
+    at: Timestamp,
+) -> Vec<TaskQueueUserDataAttributes> {
+    let active = told.replication_config.as_ref();
+    let is_active = active.is_some_and(|config| config.active_cluster_name == here.as_str());
+    let queues = told.task_queues.iter().filter(|_| is_active);
+    let mut by_name: BTreeMap<&str, TaskQueueUserData> = BTreeMap::new();
+    for queue in queues.flat_map(|all| &all.queues) {
+        let data = by_name.entry(&queue.name).or_default();
+        data.clock = Some(HybridLogicalClock {
+            wall_clock: at.millis(),
+        });
+        let config = queue.config.clone();
+        data.per_type
+            .insert(queue.kind, TaskQueueTypeUserData { config });
+    }
+    let attributes = |(name, data): (&str, _)| TaskQueueUserDataAttributes {
+        namespace_id: told.id.clone(),
+        task_queue_name: name.to_owned(),
+        user_data: Some(data),
+    };
+    by_name.into_iter().map(attributes).collect()
 }
 
 fn check_count(namespace: &Namespace) -> Result<(), Refusal> {

@@ -1,13 +1,28 @@
 //! Namespaces as peers read them: one by one, and as a queue of changes.
 
 use cluster_rpc::{guard::AuthenticatedPeer, status};
-use proto_messages::temporal::server::api::adminservice::v1::{
-    GetNamespaceReplicationMessagesRequest, GetNamespaceReplicationMessagesResponse,
-    GetNamespaceRequest, GetNamespaceResponse, get_namespace_request::Attributes,
+use cluster_runtime::Key;
+use namespaces::rules::task_queues_for_temporal;
+use proto_messages::{
+    temporal::server::api::{
+        adminservice::v1::{
+            GetNamespaceReplicationMessagesRequest, GetNamespaceReplicationMessagesResponse,
+            GetNamespaceRequest, GetNamespaceResponse, get_namespace_request::Attributes,
+        },
+        enums::v1::ReplicationTaskType,
+        replication::v1::{ReplicationTask, replication_task},
+    },
+    time,
 };
 use tonic::Status;
 
 use crate::{edge::ServeHere, frontend::Host, refusal};
+
+pub(super) static TASK_QUEUES_TO_TEMPORAL: Key<bool> = Key::new(
+    "frontend.sendTaskQueueConfigToTemporal",
+    false,
+    "Whether a Temporal Server is told the rate limits and fairness weights of task queues. It then forgets the versions of workers on those queues.",
+);
 
 /// The namespace as stored now.
 impl ServeHere for GetNamespaceRequest {
@@ -62,8 +77,46 @@ pub(super) async fn messages(
     let pulled = host
         .outbox
         .pull(&consumer, store_id.as_deref(), retrieved, processed);
-    let messages = pulled.await;
+    let mut messages = pulled.await.map_err(refusal::of_queue)?;
+    // A Meridian tells the id of its store.
+    if store_id.is_none() {
+        let tasks = std::mem::take(&mut messages.replication_tasks).into_iter();
+        let tasks = tasks.flat_map(|task| {
+            let queues = task_queues(host, &task);
+            std::iter::once(task).chain(queues)
+        });
+        messages.replication_tasks = tasks.collect();
+    }
     Ok(GetNamespaceReplicationMessagesResponse {
-        messages: Some(messages.map_err(refusal::of_queue)?),
+        messages: Some(messages),
     })
+}
+
+/// What a Temporal Server is told of task queues after a message about their namespace.
+fn task_queues(host: &Host, task: &ReplicationTask) -> Vec<ReplicationTask> {
+    use replication_task::Attributes::{NamespaceTaskAttributes, TaskQueueUserDataAttributes};
+    let Some(NamespaceTaskAttributes(told)) = &task.attributes else {
+        return Vec::new();
+    };
+    let name = told.info.as_ref().map_or("", |info| &info.name);
+    if !host
+        .settings
+        .get_for_namespace(&TASK_QUEUES_TO_TEMPORAL, name)
+    {
+        return Vec::new();
+    }
+    // What a consumer without a past is told has no time, and gives way to whatever was set there.
+    let at = task
+        .visibility_time
+        .as_ref()
+        .map(time::from_proto)
+        .unwrap_or_default();
+    let queues = task_queues_for_temporal(told, &host.clusters.current_name(), at);
+    let message = |queue| ReplicationTask {
+        task_type: ReplicationTaskType::TaskQueueUserData.into(),
+        source_task_id: task.source_task_id,
+        attributes: Some(TaskQueueUserDataAttributes(queue)),
+        ..Default::default()
+    };
+    queues.into_iter().map(message).collect()
 }
