@@ -22,5 +22,6 @@ mod peers;
 mod quotas;
 mod schedules;
 mod switches;
+mod two_sides;
 mod workers;
 mod workflow_rules;

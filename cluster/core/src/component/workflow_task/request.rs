@@ -54,8 +54,9 @@ impl Decide for StartWorkflowTask {
         if self.priority.is_some_and(|queued| queued != priority) {
             return Err(Refusal::WorkflowTaskNotFound);
         }
-        if task.attempt > 1 && task.scheduled_event_id != decision.ms.execution_info.next_event_id {
-            // Events came after the failure, so this is not the same task tried again.
+        let has_news = task.scheduled_event_id != decision.ms.execution_info.next_event_id;
+        if task.attempt > 1 && (has_news || task.version < decision.version()) {
+            // Events or a failover came after the failure, so this is not the same task tried again.
             decision.add_workflow_task_scheduled_event()?;
         }
         let messages = start_pending(decision, &self.request_id, &self.identity, true)?;
