@@ -9,7 +9,7 @@ use cluster_core::{TaskKind, request::Fire};
 use cluster_shard::{ExecutionMode, Executor, Outcome, QueuedTask, Shard};
 
 use super::{
-    ExecutorDeps, callback,
+    ExecutorDeps, callback, orphan,
     outcome::{after_update, apply_to_run},
     standby::verify,
     transfer::delete,
@@ -52,6 +52,11 @@ impl Executor for Timer {
         // Each cluster keeps closed runs as long as it was told and deletes its own copy.
         if task.task.kind == TaskKind::Retention {
             return delete::expired(shard, task).await;
+        }
+        if (mode, &task.task.kind) == (ExecutionMode::Active, &TaskKind::WorkflowBackoff)
+            && let Some(outcome) = orphan::release(&self.deps, shard, task).await
+        {
+            return outcome;
         }
         match (mode, &task.task.kind) {
             (ExecutionMode::Active, TaskKind::Callback { id, attempt }) => {

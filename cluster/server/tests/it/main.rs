@@ -23,5 +23,6 @@ mod peers;
 mod quotas;
 mod schedules;
 mod switches;
+mod two_sides;
 mod workers;
 mod workflow_rules;
