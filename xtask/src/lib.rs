@@ -1,5 +1,6 @@
 //! The project's rules about itself, as checks that `cargo test` runs and `cargo xtask` prints.
 
+pub mod checklists;
 pub mod circles;
 pub mod layers;
 pub mod tidy;

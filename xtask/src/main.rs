@@ -8,7 +8,7 @@ fn main() -> anyhow::Result<ExitCode> {
     let root = xtask::root();
     let findings = match std::env::args().nth(1).as_deref() {
         Some("layers") => xtask::layers::check(&root)?,
-        Some("tidy") => xtask::tidy::check(&root)?,
+        Some("tidy") => [xtask::tidy::check(&root)?, xtask::checklists::check(&root)?].concat(),
         Some("compat") => {
             let ended = Command::new("python3")
                 .arg(root.join("scenarios/compat/suites.py"))
@@ -19,7 +19,7 @@ fn main() -> anyhow::Result<ExitCode> {
         }
         _ => {
             eprintln!(
-                "usage: cargo xtask layers|tidy|compat\n  layers  compare the crate graph, and the files of crates, with .ci/layers.toml\n  tidy    module docs, file lengths, unfinished code\n  compat  run the suite of an SDK against Temporal Server and Meridian (--help)"
+                "usage: cargo xtask layers|tidy|compat\n  layers  compare the crate graph, and the files of crates, with .ci/layers.toml\n  tidy    module docs, file lengths, unfinished code, tests that checklists name\n  compat  run the suite of an SDK against Temporal Server and Meridian (--help)"
             );
             return Ok(ExitCode::from(2));
         }

@@ -64,7 +64,7 @@ fn left_to_chance(name: &str, text: &str) -> Vec<String> {
 /// Checks every Rust file of the workspace; each finding is a sentence.
 pub fn check(root: &Path) -> anyhow::Result<Vec<String>> {
     let mut files = Vec::new();
-    collect(root, &mut files)?;
+    collect(root, &["rs"], &mut files)?;
     let mut found = Vec::new();
     for file in files {
         let text =
@@ -107,7 +107,8 @@ pub fn check(root: &Path) -> anyhow::Result<Vec<String>> {
     Ok(found)
 }
 
-fn collect(dir: &Path, into: &mut Vec<PathBuf>) -> anyhow::Result<()> {
+/// The files below a folder that have one of these endings.
+pub(crate) fn collect(dir: &Path, endings: &[&str], into: &mut Vec<PathBuf>) -> anyhow::Result<()> {
     for entry in std::fs::read_dir(dir).with_context(|| format!("list {}", dir.display()))? {
         let path = entry?.path();
         let name = path
@@ -120,9 +121,12 @@ fn collect(dir: &Path, into: &mut Vec<PathBuf>) -> anyhow::Result<()> {
                 && name != "data"
                 && name != "node_modules"
             {
-                collect(&path, into)?;
+                collect(&path, endings, into)?;
             }
-        } else if name.ends_with(".rs") {
+        } else if name
+            .rsplit_once('.')
+            .is_some_and(|(_, ending)| endings.contains(&ending))
+        {
             into.push(path);
         }
     }

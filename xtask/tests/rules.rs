@@ -11,3 +11,9 @@ fn files_are_tidy() {
     let found = xtask::tidy::check(&xtask::root()).expect("files");
     assert!(found.is_empty(), "{}", found.join("\n"));
 }
+
+#[test]
+fn checklists_name_tests_that_exist() {
+    let found = xtask::checklists::check(&xtask::root()).expect("checklists");
+    assert!(found.is_empty(), "{}", found.join("\n"));
+}
