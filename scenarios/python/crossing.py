@@ -137,11 +137,11 @@ class Crossing:
         await service.respond_activity_task_completed(api.RespondActivityTaskCompletedRequest(namespace="default", task_token=task.task_token))
         await service.unpause_workflow_execution(api.UnpauseWorkflowExecutionRequest(namespace="default", workflow_id=self.paused, request_id="u"))
         await self.is_over(client)
+        assert [self.target.taken[id] for id in self.all] == [1] * 4, self.target.taken
 
     async def is_over(self, client: Client) -> None:
         for id in self.all:
             await until(f"{id} was told of", lambda: self.is_told(client, id))
-        assert [self.target.taken[id] for id in self.all] == [1] * 4, self.target.taken
 
 
 def working(client: Client) -> Worker:
@@ -184,7 +184,9 @@ async def drill(meridian: str, folder: Path, target: Target, printed: str) -> No
     async with up(meridian, folder, "--only", "east"):
         for crossing in crossings:
             await crossing.is_over(clients["east"])
-    print("east is back, agrees, and has called nobody again")
+    # Callbacks come at least once: until east hears of the failover, it may call the one that it owed when it died.
+    assert {id for id, calls in target.taken.items() if calls != 1} <= {crossings[-1].owing}, target.taken
+    print("east is back, and agrees")
 
 
 async def main() -> None:

@@ -12,7 +12,7 @@ use proto_messages::temporal::api::{
         CommandType, EventType as E, QueryResultType, WorkflowIdConflictPolicy,
         WorkflowIdReusePolicy as Reuse,
     },
-    failure::v1::Failure,
+    failure::v1::{Failure, failure::FailureInfo},
     history::v1::{WorkflowExecutionStartedEventAttributes, history_event},
     query::v1::WorkflowQuery,
     taskqueue::v1::StickyExecutionAttributes,
@@ -34,6 +34,7 @@ fn something() -> Option<Payloads> {
 
 fn failure() -> Option<Failure> {
     Some(Failure {
+        failure_info: Some(FailureInfo::ApplicationFailureInfo(Default::default())),
         message: "no luck".into(),
         ..Default::default()
     })
