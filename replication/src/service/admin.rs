@@ -201,6 +201,11 @@ impl AdminService for ReplicationHost {
         );
         let removal = match request.category {
             TRANSFER => shard.remove_transfer_task(id),
+            TIMER if due.is_zero() => {
+                return Err(statuses::invalid_argument(
+                    "Invalid task key: a timer is named by its id and its visibility time",
+                ));
+            }
             TIMER => shard.remove_timer_task(id, due),
             CATEGORY | VISIBILITY => {
                 return Err(statuses::unimplemented(

@@ -19,8 +19,11 @@ mod narrow;
 pub(crate) use narrow::Range;
 use narrow::{beyond, stretches};
 
-/// Rows of a [`Range`] that are read and sorted for a page at most.
+/// A [`Range`] with fewer rows is read from its index and sorted, wherever they are.
 const FEW: i64 = 5_000;
+/// So is one that has not `MET` rows among the next `NEXT` in the order of lists.
+const MET: i64 = 20;
+const NEXT: i64 = 2_000;
 /// The order of lists.
 const ORDER: &str = "close_key DESC, start_time DESC, run_id";
 
@@ -75,36 +78,47 @@ pub(crate) struct Statement {
 }
 
 impl Statement {
-    /// Counts the rows of a range until they are many. SQLite keeps no statistics that would tell.
-    pub(crate) fn probe(namespace_id: &str, range: &Range<'_>) -> Self {
+    /// Answers 1 when a page of the range is soon found in the order of lists, else 0. SQLite keeps no statistics that would tell.
+    pub(crate) fn probe(namespace_id: &str, range: &Range<'_>, after: Option<&Position>) -> Self {
         let mut statement = Self::start(Dialect::Sqlite, namespace_id);
-        statement.sql.clear();
+        statement.sql = "WHERE namespace_id = $1".to_owned();
         for term in &range.terms {
             statement.push(" AND ");
             statement.expr(term);
         }
-        statement.sql = format!(
-            "SELECT count(*) FROM (SELECT 1 FROM visibility INDEXED BY {} WHERE namespace_id = $1{} LIMIT {FEW})",
-            range.index, statement.sql
+        let has = |rows: i64, within: String| {
+            format!(
+                "(SELECT count(*) FROM (SELECT 1 FROM {within} {} LIMIT {rows})) = {rows}",
+                statement.sql
+            )
+        };
+        let is_many = has(FEW, format!("visibility INDEXED BY {}", range.index));
+        let is_met = has(
+            MET,
+            format!(
+                "(SELECT * FROM visibility WHERE namespace_id = $1 AND close_key <= {} ORDER BY {ORDER} LIMIT {NEXT})",
+                last_close(after)
+            ),
         );
+        statement.sql = format!("SELECT CASE WHEN {is_many} THEN {is_met} ELSE 0 END");
         statement
     }
 
-    /// A page after a position, one row more than asked for, so that the end shows. Of a range that was probed, few rows are
-    /// taken from its index and sorted; many are soon met in the order of lists.
+    /// A page after a position, one row more than asked for, so that the end shows. `probed` is a range of the filter, and what
+    /// its probe answered.
     pub(crate) fn list(
         dialect: Dialect,
         namespace_id: &str,
         query: &Query,
         page_size: usize,
         after: Option<&Position>,
-        probed: Option<(Range<'_>, i64)>,
+        probed: Option<(Range<'_>, bool)>,
     ) -> Self {
         let mut statement = Self::start(dialect, namespace_id);
         let mut table = "visibility".to_owned();
         match probed {
-            Some((range, rows)) if rows < FEW => table += &format!(" INDEXED BY {}", range.index),
-            Some((range, _)) => statement.unindexed = Some(range.column),
+            Some((range, false)) => table += &format!(" INDEXED BY {}", range.index),
+            Some((range, true)) => statement.unindexed = Some(range.column),
             None => {}
         }
         statement.filter(query);
@@ -134,8 +148,7 @@ impl Statement {
             );
         }
         let _ = write!(order, "{ORDER} LIMIT {limit}");
-        let until = after.filter(|after| after.keys.is_empty());
-        let parts = statement.parts(query, until.map_or(i64::MAX, |after| after.close));
+        let parts = statement.parts(query, last_close(after));
         let rows = match parts.as_slice() {
             [only] => format!("{table}{only}"),
             parts => {
@@ -352,6 +365,12 @@ impl Statement {
         };
         let _ = write!(self.sql, "{column} {sign} {place}");
     }
+}
+
+/// The highest close key that a row behind a position can have.
+fn last_close(after: Option<&Position>) -> i64 {
+    let in_usual_order = after.filter(|after| after.keys.is_empty());
+    in_usual_order.map_or(i64::MAX, |after| after.close)
 }
 
 /// Where the lists of a column's type stand.

@@ -1,5 +1,7 @@
 //! Namespaces as peers read them: one by one, and as a queue of changes.
 
+use std::collections::BTreeSet;
+
 use cluster_rpc::{guard::AuthenticatedPeer, status};
 use cluster_runtime::Key;
 use namespaces::rules::task_queues_for_temporal;
@@ -80,20 +82,29 @@ pub(super) async fn messages(
     let mut messages = pulled.await.map_err(refusal::of_queue)?;
     // A Meridian tells the id of its store.
     if store_id.is_none() {
-        let tasks = std::mem::take(&mut messages.replication_tasks).into_iter();
-        let tasks = tasks.flat_map(|task| {
-            let queues = task_queues(host, &task);
-            std::iter::once(task).chain(queues)
-        });
-        messages.replication_tasks = tasks.collect();
+        // Each message has all queues of its namespace, so the last of a page will do.
+        let (mut told, mut tasks) = (BTreeSet::new(), Vec::new());
+        for task in std::mem::take(&mut messages.replication_tasks)
+            .into_iter()
+            .rev()
+        {
+            tasks.extend(task_queues(host, &task, &mut told).into_iter().rev());
+            tasks.push(task);
+        }
+        tasks.reverse();
+        messages.replication_tasks = tasks;
     }
     Ok(GetNamespaceReplicationMessagesResponse {
         messages: Some(messages),
     })
 }
 
-/// What a Temporal Server is told of task queues after a message about their namespace.
-fn task_queues(host: &Host, task: &ReplicationTask) -> Vec<ReplicationTask> {
+/// What a Temporal Server is told of task queues after a message about their namespace, unless that is among those `done`.
+fn task_queues(
+    host: &Host,
+    task: &ReplicationTask,
+    done: &mut BTreeSet<String>,
+) -> Vec<ReplicationTask> {
     use replication_task::Attributes::{NamespaceTaskAttributes, TaskQueueUserDataAttributes};
     let Some(NamespaceTaskAttributes(told)) = &task.attributes else {
         return Vec::new();
@@ -102,6 +113,7 @@ fn task_queues(host: &Host, task: &ReplicationTask) -> Vec<ReplicationTask> {
     if !host
         .settings
         .get_for_namespace(&TASK_QUEUES_TO_TEMPORAL, name)
+        || done.contains(name)
     {
         return Vec::new();
     }
@@ -112,6 +124,9 @@ fn task_queues(host: &Host, task: &ReplicationTask) -> Vec<ReplicationTask> {
         .map(time::from_proto)
         .unwrap_or_default();
     let queues = task_queues_for_temporal(told, &host.clusters.current_name(), at);
+    if !queues.is_empty() {
+        done.insert(name.to_owned());
+    }
     let message = |queue| ReplicationTask {
         task_type: ReplicationTaskType::TaskQueueUserData.into(),
         source_task_id: task.source_task_id,

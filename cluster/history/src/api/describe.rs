@@ -25,7 +25,8 @@ pub async fn describe(
     let shard = engine.shard_of(&key).await?;
     let now = engine.now();
     let is_on = |key| (engine.deps.settings).get_for_namespace(key, &public.namespace);
-    let links_signals = is_on(&settings::SIGNAL_LINKS);
+    // The server's own calls name no namespace, and have no use for what costs a read of history.
+    let links_signals = !public.namespace.is_empty() && is_on(&settings::SIGNAL_LINKS);
     let look = |ms: &MutableState| {
         let branch = ms.versions.current().branch.clone();
         let reset = is_reset(ms).then(|| (ms.key.clone(), branch));

@@ -31,8 +31,14 @@ impl Timer {
     /// One task ends all attempts of its run whose time is over.
     async fn time_out(&self, shard: &Shard, run: &RunKey, fire: Fire) -> Outcome {
         let updated = change::update(shard, run, |ms, ctx| {
-            let all: Vec<_> = ms.activities.values().map(Attempt::of).collect();
-            attempts::handle(ms, ctx, fire.into(), all)
+            let due = ms.activities.values().filter(|activity| {
+                activity
+                    .deadlines()
+                    .first()
+                    .is_some_and(|(at, _)| *at <= ctx.now)
+            });
+            let due: Vec<_> = due.map(Attempt::of).collect();
+            attempts::handle(ms, ctx, fire.into(), due)
         });
         match updated.await {
             Ok(updated) => {

@@ -481,8 +481,8 @@ impl World {
         run: &str,
     ) -> Result<api::DescribeWorkflowExecutionResponse, Status> {
         let request = api::DescribeWorkflowExecutionRequest {
+            namespace: namespace("here", 1).name.to_string(),
             execution: Some(execution(id, run)),
-            ..Default::default()
         };
         let call = history::DescribeWorkflowExecutionRequest {
             namespace_id: NS.into(),

@@ -309,6 +309,13 @@ async fn a_timer_is_removed_when_it_is_near() {
     let of = |category| RemoveTaskRequest { category, ..near };
     for (request, code) in [
         (far, Code::FailedPrecondition),
+        (
+            RemoveTaskRequest {
+                visibility_time: None,
+                ..far
+            },
+            Code::InvalidArgument,
+        ),
         (of(3), Code::Unimplemented),
         (of(99), Code::InvalidArgument),
         (

@@ -43,7 +43,7 @@ impl VisibilityStore for Visibility {
             query,
             page_size,
             after.as_ref(),
-            self.probe(namespace_id, query).await?,
+            self.probe(namespace_id, query, after.as_ref()).await?,
         );
         let mut records = Vec::new();
         for row in self.rows(statement).await? {
@@ -113,19 +113,19 @@ impl VisibilityStore for Visibility {
 }
 
 impl Visibility {
-    /// The range of a filter and about how many rows it has, where the database would not know.
+    /// The range of a filter and whether its rows are soon met, where the database would not know.
     async fn probe<'a>(
         &self,
         namespace_id: &NamespaceId,
         query: &'a Query,
-    ) -> Result<Option<(Range<'a>, i64)>, StoreError> {
+        after: Option<&Position>,
+    ) -> Result<Option<(Range<'a>, bool)>, StoreError> {
         let range = Range::of(query.filter.as_ref()).filter(|_| DIALECT == Dialect::Sqlite);
         let Some(range) = range else { return Ok(None) };
-        let counted = self
-            .rows(Statement::probe(namespace_id.as_str(), &range))
-            .await?;
-        let rows = counted.first().map_or(Ok(0), |row| row.try_get(0));
-        Ok(Some((range, rows.map_err(fail)?)))
+        let probe = Statement::probe(namespace_id.as_str(), &range, after);
+        let answer = self.rows(probe).await?.pop();
+        let is_met = answer.map_or(Ok(0), |row| row.try_get::<i64, _>(0));
+        Ok(Some((range, is_met.map_err(fail)? == 1)))
     }
 
     /// Runs the statement. Filters differ too much to keep their plans.

@@ -100,7 +100,7 @@ pub(crate) struct Range<'a> {
 }
 
 impl<'a> Range<'a> {
-    /// The first that a filter has.
+    /// The first that a filter has, unless it names a run or a workflow, whose own index is better.
     pub(crate) fn of(filter: Option<&'a Expr>) -> Option<Self> {
         let ranged = |term: &Expr| match term {
             Expr::Compare {
@@ -111,6 +111,19 @@ impl<'a> Range<'a> {
             _ => None,
         };
         let mut terms = terms(filter);
+        let is_named = |term: &&Expr| {
+            matches!(
+                term,
+                Expr::Compare {
+                    column: Column::RunId | Column::WorkflowId,
+                    op: Op::Eq,
+                    ..
+                }
+            )
+        };
+        if terms.iter().any(is_named) {
+            return None;
+        }
         let mut columns = terms.iter().filter_map(|term| ranged(term));
         let (column, index) = columns.find_map(|column| Some((column, index_of(column)?)))?;
         terms.retain(|term| ranged(term) == Some(column));

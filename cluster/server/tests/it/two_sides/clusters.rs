@@ -228,7 +228,7 @@ async fn queues_told(cluster: &Cluster) -> Vec<(String, Vec<i32>)> {
 async fn the_active_cluster_tells_a_temporal_server_of_task_queues_where_that_is_on() {
     let folder = tempfile::tempdir().unwrap();
     let q = |kinds: &[i32]| ("q".to_owned(), kinds.to_vec());
-    for (is_on, told) in [("true", vec![q(&[2]), q(&[2, 3])]), ("false", vec![])] {
+    for (is_on, told) in [("true", vec![q(&[2, 3])]), ("false", vec![])] {
         let values = [("frontend.sendTaskQueueConfigToTemporal", is_on)];
         let dynamic = settings(folder.path(), &values);
         let (west, east) = pair(|config| config.dynamic = dynamic.clone()).await;
