@@ -236,13 +236,27 @@ impl Host {
     /// The namespace a request means, by name or by what its token says.
     async fn namespace_of(&self, rpc: &dyn ErasedCall) -> Result<Arc<Namespace>, Status> {
         let name = rpc.namespace();
-        let id = match (rpc.task_token(), rpc.row().token) {
-            (None, _) => None,
-            (Some(task_token), Token::Task) => Some(token::task(task_token)?.namespace_id),
-            (Some(task_token), Token::Query) => Some(token::query(task_token)?.namespace_id),
-        };
-        let Some(id) = id else {
+        let Some(task_token) = rpc.task_token() else {
             return self.namespace_named(name).await;
+        };
+        let found = self.namespace_in(task_token, rpc).await;
+        if found.is_err() && !name.is_empty() {
+            // That the namespace is unknown is told before what is wrong with the token: SDKs have an error for it.
+            self.namespace_named(name).await?;
+        }
+        found
+    }
+
+    /// The namespace of the request's token, unless the request names another.
+    async fn namespace_in(
+        &self,
+        task_token: &[u8],
+        rpc: &dyn ErasedCall,
+    ) -> Result<Arc<Namespace>, Status> {
+        let name = rpc.namespace();
+        let id = match rpc.row().token {
+            Token::Task => token::task(task_token)?.namespace_id,
+            Token::Query => token::query(task_token)?.namespace_id,
         };
         let found = self.registry.resolve_id(&id.as_str().into()).await;
         let namespace = found

@@ -145,6 +145,17 @@ async fn calls_are_refused_as_clients_expect() {
         .await
         .unwrap_err();
     assert_eq!(refused.message(), "Task token not set on request.");
+    for (namespace, code) in [
+        ("orders", Code::InvalidArgument),
+        ("nobody", Code::NotFound),
+    ] {
+        let damaged = api::RespondWorkflowTaskFailedRequest {
+            namespace: namespace.into(),
+            ..token(&[1])
+        };
+        let refused = client.respond_workflow_task_failed(damaged).await;
+        assert_eq!(refused.unwrap_err().code(), code, "{namespace}");
+    }
     let foreign = proto_messages::meridian::history::v1::TaskToken {
         namespace_id: "32049b68-7872-4094-8e63-d0dd59896a83".into(),
         ..Default::default()
