@@ -16,6 +16,7 @@ from xml.etree import ElementTree
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "python"))
 
+import omes
 import sdk_core
 import servers
 from program import run_and_exit
@@ -47,6 +48,8 @@ def of_tap(text: str) -> Outcomes:
 
 
 FORMATS = {"junit": of_junit, "go": of_go, "tap": of_tap}
+# The suites that come as packages, and need no command.
+PACKAGED = {"rust": sdk_core, "go": omes}
 
 
 @contextlib.contextmanager
@@ -54,6 +57,8 @@ def serving(server: str, arguments: argparse.Namespace, log: Path):
     """A server as the SDKs' suites expect theirs; gives its address."""
     settings = PLAN["settings"] | {key: json.loads(value) for key, value in (told.split("=", 1) for told in arguments.set)}
     attributes = dict(told.split("=", 1) for told in arguments.attribute) or PLAN["search_attributes"]
+    if arguments.suite == "go":
+        attributes = attributes | omes.ATTRIBUTES
     address = f"127.0.0.1:{arguments.port}"
     log.unlink(missing_ok=True)
     process = servers.started(servers.command(server, settings, arguments.port), log, arguments.port)
@@ -68,9 +73,11 @@ def outcomes_on(server: str, arguments: argparse.Namespace) -> Outcomes:
     folder = CACHE / "suites" / file_name(arguments.name) / server
     folder.mkdir(parents=True, exist_ok=True)
     print(f"{arguments.name} on {server}; what it prints is in {folder}", flush=True)
-    tests = None if arguments.command else sdk_core.built()
+    tests = None if arguments.command else PACKAGED[arguments.suite].built()
     with serving(server, arguments, folder / "server.log") as address:
-        if tests:
+        if arguments.suite == "go":
+            return of_go(omes.run(tests, address, folder))
+        if arguments.suite == "rust":
             return sdk_core.run(tests, address, PLAN["left_out"], folder)
         results = folder / "results"
         results.unlink(missing_ok=True)
@@ -119,19 +126,24 @@ def main() -> None:
     parser.add_argument("--check", action="store_true", help="write neither results nor table")
     parser.add_argument("--tolerate", type=int, default=0, metavar="N", help="tests that may fail without a known reason")
     parser.add_argument("--table", action="store_true", help="run nothing; make the table of the last results")
+    parser.add_argument("--suite", choices=PACKAGED, help="what is run without a command; by default the tests of the Rust SDK")
     parser.add_argument("--name", help="of the suite that the command runs, with its version")
     parser.add_argument("--format", choices=FORMATS, default="junit", help="of what the command writes to $RESULTS")
     parser.add_argument("--set", action="append", default=[], metavar="KEY=JSON", help="a setting of both servers")
     parser.add_argument("--attribute", action="append", default=[], metavar="NAME=TYPE", help="a search attribute, instead of the usual ones")
     parser.add_argument("--namespace", default="default")
     parser.add_argument("--port", type=int, default=27433)
-    parser.add_argument("command", nargs="*", help="runs a suite against $SERVER; without it, that of temporalio-sdk-core is run")
+    parser.add_argument("command", nargs="*", help="runs a suite against $SERVER")
     arguments = parser.parse_args()
     if arguments.table:
         return write_table()
     if bool(arguments.name) != bool(arguments.command):
         parser.error("--name and a command go together")
-    arguments.name = arguments.name or sdk_core.NAME
+    if arguments.suite and arguments.command:
+        parser.error("--suite or a command, not both")
+    if not arguments.command:
+        arguments.suite = arguments.suite or "rust"
+        arguments.name = PACKAGED[arguments.suite].NAME
     servers.in_environment()
 
     file = HERE / "results" / f"{file_name(arguments.name)}.json"
