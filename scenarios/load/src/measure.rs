@@ -19,6 +19,8 @@ pub enum Timed {
     StartRpc,
     /// From the intended start to the first workflow task in a worker's hands.
     StartToFirstTask,
+    /// From the start's answer to the same; 0 when the worker had it first.
+    Dispatch,
     /// The answer to a workflow task.
     RespondRpc,
     /// The answer to an activity task.
@@ -43,9 +45,10 @@ pub enum Timed {
 
 impl Timed {
     /// All of them, in the order of a report.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::StartRpc,
         Self::StartToFirstTask,
+        Self::Dispatch,
         Self::RespondRpc,
         Self::ActivityRespondRpc,
         Self::SignalRpc,
@@ -65,6 +68,7 @@ impl Timed {
             Self::QueryRpc => "query call",
             Self::ListRpc => "list call",
             Self::StartToFirstTask => "start to first task",
+            Self::Dispatch => "answer to first task",
             Self::RespondRpc => "respond call",
             Self::ActivityRespondRpc => "activity respond call",
             Self::SignalRpc => "signal call",

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use cluster_rpc::status;
 use cluster_server::config::DynamicConfig;
 use futures::FutureExt;
+use futures::{StreamExt, stream::FuturesUnordered};
 use proto_messages::temporal::{
     api::{
         enums::v1::ResourceExhaustedCause,
@@ -387,14 +388,11 @@ async fn where_starts_use_up_the_rate_what_workers_answer_is_taken() {
     let task = worker.poll_workflow_task_queue(within(poll_request(), 10_000));
     let task = task.await.unwrap().into_inner();
     assert!(!task.task_token.is_empty());
-    let mut number = 0;
-    let refused = loop {
-        number += 1;
-        if let Err(code) = start(&number.to_string()).await {
-            break code;
-        }
-    };
-    assert_eq!(refused, Code::ResourceExhausted);
+    // At once: one after the other, a busy machine might never reach the rate.
+    let ids: Vec<_> = (0..200).map(|number| number.to_string()).collect();
+    let starts = FuturesUnordered::from_iter(ids.iter().map(|id| start(id)));
+    let refused = starts.any(async |started| started == Err(Code::ResourceExhausted));
+    assert!(refused.await);
     let failed = api::RespondWorkflowTaskFailedRequest {
         namespace: "orders".into(),
         task_token: task.task_token,

@@ -192,6 +192,7 @@ impl Drive {
                 return false;
             }
         };
+        self.observer.started(&id);
         self.recorder.time(Timed::StartRpc, intended.elapsed());
         if !self.feed(client, &id).await {
             return false;

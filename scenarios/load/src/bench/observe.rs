@@ -13,10 +13,10 @@ use crate::{
     worker::{WorkerEvent, WorkerObserver, wall_nanos},
 };
 
-/// Intended starts of workflows whose first task has not arrived, by workflow id.
+/// When workflows whose first task has not arrived were to start, and when that was answered; by workflow id.
 pub(super) struct Observer {
     recorder: Arc<Recorder>,
-    starts: Mutex<HashMap<String, Instant>>,
+    starts: Mutex<HashMap<String, (Instant, Option<Instant>)>>,
     /// Whether runs count as done when their worker closes them, as nobody waits for their results.
     counts_runs: bool,
 }
@@ -32,7 +32,16 @@ impl Observer {
 
     /// Notes that a workflow is about to start.
     pub(super) fn starting(&self, workflow_id: &str, intended: Instant) {
-        self.starts.lock().insert(workflow_id.to_owned(), intended);
+        self.starts
+            .lock()
+            .insert(workflow_id.to_owned(), (intended, None));
+    }
+
+    /// Notes that its start was answered.
+    pub(super) fn started(&self, workflow_id: &str) {
+        if let Some((_, answered)) = self.starts.lock().get_mut(workflow_id) {
+            *answered = Some(Instant::now());
+        }
     }
 
     /// Forgets a workflow that did not start.
@@ -46,7 +55,9 @@ impl WorkerObserver for Observer {
         match event {
             WorkerEvent::FirstTask { workflow_id } => {
                 let intended = self.starts.lock().remove(workflow_id);
-                if let Some(intended) = intended {
+                if let Some((intended, answered)) = intended {
+                    let since = answered.map_or(Duration::ZERO, |at| at.elapsed());
+                    self.recorder.time(Timed::Dispatch, since);
                     self.recorder
                         .time(Timed::StartToFirstTask, intended.elapsed());
                 }
