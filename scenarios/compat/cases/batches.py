@@ -11,6 +11,16 @@ async def job(t, name: str, query="WorkflowType = 'Hand'", **operation):
     await t.until(lambda answer: "closeTime" in answer, "DescribeBatchOperation", seconds=40, jobId=name)
 
 
+async def listed(t, last: str) -> None:
+    """Waits until lists have the last job, and all jobs as ended."""
+
+    def is_whole(answer: dict) -> bool:
+        jobs = answer.get("operationInfo", [])
+        return any(each["jobId"] == last for each in jobs) and all("closeTime" in each for each in jobs)
+
+    await t.until(is_whole, "ListBatchOperations")
+
+
 @case
 async def batches_on_workflows(t):
     stranger = {"namespace": t.namespace, **t.execution()}
@@ -33,7 +43,7 @@ async def batches_on_workflows(t):
     await t.call("DescribeWorkflowExecution", **stranger)
     await job(t, "nothing", "WorkflowType = 'None'", terminationOperation={"identity": "ann"})
     await job(t, "delete", deletionOperation={"identity": "ann"})
-    await t.until(lambda answer: all("closeTime" in each for each in answer["operationInfo"]), "ListBatchOperations")
+    await listed(t, "delete")
 
 
 @case
@@ -54,7 +64,7 @@ async def batches_on_activities(t):
         described = await t.call("DescribeWorkflowExecution", quiet=True, **t.execution())
         pending = {each["activityId"]: [each.get("paused"), each["activityOptions"]["startToCloseTimeout"]] for each in described["pendingActivities"]}
         t.note("paused, and timeout", pending)
-    await t.until(lambda answer: all("closeTime" in each for each in answer["operationInfo"]), "ListBatchOperations")
+    await listed(t, "reset")
     for wrong in [
         {"unpauseActivitiesOperation": {}}, {"resetActivitiesOperation": {}},
         {"updateActivityOptionsOperation": {"type": "Work", "restoreOriginal": True, **changes}},

@@ -25,7 +25,7 @@ async def start_with_every_option(t):
     await t.describe()
     await t.turn(complete("out"))
     await t.closed()
-    await t.until(lambda answer: answer.get("executions"), "ListWorkflowExecutions", query=f"WorkflowId = '{t.name}'")
+    await t.listed("Completed")
 
 
 @case
