@@ -33,6 +33,7 @@ mod described;
 mod repair;
 mod told;
 
+pub use repair::{Repaired, Runs};
 pub use told::{is_complete, names};
 
 /// Runs compared in one call.
@@ -112,6 +113,8 @@ pub struct Check {
     dead_letter_runs: Vec<WorkflowExecution>,
     /// Whether all runs were compared.
     compared: bool,
+    /// Whether it yields to clients.
+    is_background: bool,
     has_repeated_deletions: bool,
     sent_again_per_second: f64,
 }
@@ -149,6 +152,7 @@ impl Check {
             dead_letters: 0,
             dead_letter_runs: Vec::new(),
             compared: false,
+            is_background: false,
             has_repeated_deletions: false,
             sent_again_per_second: 0.0,
         }
@@ -185,6 +189,7 @@ impl Check {
             after: place.after.take(),
             after_namespace_id: std::mem::take(&mut place.after_namespace_id),
             page_size: PAGE as i32,
+            is_background: self.is_background,
             ..Default::default()
         };
         let page = self.shards.list_shard_runs(page).await;
@@ -236,6 +241,7 @@ impl Check {
                     shard_id,
                     namespace_id: self.namespace_id.to_string(),
                     executions: page.to_vec(),
+                    is_background: self.is_background,
                     ..Default::default()
                 };
                 let now = self.shards.list_shard_runs(request).await;

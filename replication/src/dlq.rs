@@ -366,6 +366,8 @@ fn metadata(id: i64, entry: &DeadLetter) -> HistoryDlqTaskMetadata {
         time: entry.time,
         attempts: entry.attempts,
         shard_id: entry.shard_id,
+        payload_bytes: (task.map_or(0, Wire::wire_len) + entry.undecoded_task.len()) as i64,
+        tried_every_seconds: 0,
     }
 }
 

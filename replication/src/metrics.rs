@@ -28,6 +28,8 @@ pub(crate) struct Received {
 pub(crate) struct Sent {
     pub(crate) lag: GaugeVec,
     pub(crate) pending: IntGaugeVec,
+    pub(crate) fill: prometheus::Gauge,
+    pub(crate) needs_resync: IntGaugeVec,
 }
 
 /// The metrics of streams to other clusters.
@@ -130,6 +132,15 @@ impl Sent {
             lag: m.float_gauges(
                 "meridian_replication_lag_seconds",
                 "Age of the oldest task a remote cluster has not acknowledged, over this host's shards.",
+                &["remote_cluster"],
+            ),
+            fill: m.float_gauge(
+                "meridian_replication_kept_ratio",
+                "What the fullest shard of this host keeps for other clusters, as a part of its limit; at 1 the oldest goes.",
+            ),
+            needs_resync: m.gauges(
+                "meridian_replication_streams_needing_resync",
+                "Streams of this host's shards whose remote cluster lost its disk, or was away for longer than tasks are kept.",
                 &["remote_cluster"],
             ),
             pending: m.gauges(

@@ -33,6 +33,7 @@ mod reconnects;
 mod stream;
 
 pub use dead_letters::RETRY_EVERY;
+pub(crate) use dead_letters::was_denied;
 pub use lanes::{Lanes, Mode};
 
 use reconnects::Reconnects;

@@ -19,7 +19,6 @@ use cluster_runtime::{
 };
 use namespaces::{Namespace, Registry};
 use parking_lot::Mutex;
-use prometheus::{IntCounterVec, IntGaugeVec};
 use proto_ids::{ClusterName, NamespaceId, NamespaceName};
 use proto_messages::meridian::replication::v1::GetShardReplicationStatusRequest;
 use tokio::{
@@ -28,9 +27,13 @@ use tokio::{
 };
 
 use crate::{
-    completeness::{Check, ComparisonError},
+    completeness::{Check, ComparisonError, Repaired},
     remotes::{self, Remotes},
 };
+
+mod meters;
+
+use meters::{Known, Meters};
 
 /// Runs that are sent again each second.
 pub static RUNS_PER_SECOND: Key<u32> = Key::new(
@@ -90,8 +93,7 @@ struct Replica {
 struct Running {
     cancel: CancellationToken,
     task: Task<()>,
-    /// Runs that were found lacking when it was compared last.
-    lacking: Arc<Mutex<u64>>,
+    known: Arc<Mutex<Known>>,
 }
 
 impl Drop for Running {
@@ -105,8 +107,7 @@ struct Resync {
     turns: Semaphore,
     /// Clusters that came back with an empty store and have not got everything yet.
     empty: watch::Sender<BTreeSet<ClusterName>>,
-    sent: IntCounterVec,
-    lacking: IntGaugeVec,
+    meters: Meters,
 }
 
 /// Starts the reconciler as a task of `deps.tasks`.
@@ -116,16 +117,7 @@ pub fn start(deps: ResyncDeps) {
         deps,
         turns: Semaphore::new(AT_ONCE),
         empty: watch::Sender::default(),
-        sent: metrics.counters(
-            "meridian_resync_runs_sent_total",
-            "Runs that a remote cluster lacked and that were sent again.",
-            &["remote_cluster"],
-        ),
-        lacking: metrics.gauges(
-            "meridian_resync_lacking_runs",
-            "Runs that a remote cluster was found to lack when last compared, over this host's namespaces.",
-            &["remote_cluster"],
-        ),
+        meters: Meters::new(&metrics),
     });
     tasks.spawn_restarting(TaskKind::Background, "resync", move || {
         reconcile_for_ever(resync.clone())
@@ -190,8 +182,8 @@ impl Resync {
     }
 
     fn spawn(self: Arc<Self>, replica: Replica) -> Running {
-        let (cancel, lacking) = (CancellationToken::new(), Arc::new(Mutex::new(0)));
-        let (cancelled, found) = (cancel.clone(), lacking.clone());
+        let (cancel, known) = (CancellationToken::new(), Arc::<Mutex<Known>>::default());
+        let (cancelled, found) = (cancel.clone(), known.clone());
         let tasks = self.deps.tasks.clone();
         let name = format!("resync-{}-{}", replica.cluster, replica.namespace_id);
         let task = tasks.spawn(TaskKind::Background, name, async move {
@@ -204,19 +196,17 @@ impl Resync {
         Running {
             cancel,
             task,
-            lacking,
+            known,
         }
     }
 
     fn count(&self, running: &BTreeMap<Replica, Running>) {
-        let mut by_cluster: BTreeMap<&ClusterName, u64> = BTreeMap::new();
-        for (replica, one) in running {
-            *by_cluster.entry(&replica.cluster).or_default() += *one.lacking.lock();
-        }
         for remote in self.deps.remotes.clusters().remotes() {
-            let lacking = by_cluster.get(&remote.name).copied().unwrap_or(0);
-            let gauge = self.lacking.with_label_values(&[remote.name.as_str()]);
-            gauge.set(i64::try_from(lacking).unwrap_or(i64::MAX));
+            let there = running
+                .iter()
+                .filter(|(replica, _)| replica.cluster == remote.name);
+            let known: Vec<_> = there.map(|(_, one)| *one.known.lock()).collect();
+            self.meters.set(remote.name.as_str(), &known);
         }
     }
 
@@ -238,22 +228,22 @@ impl Resync {
     }
 
     /// Compares again and again, often while something is lacking.
-    async fn keep_complete(&self, replica: &Replica, lacking: &Mutex<u64>) {
+    async fn keep_complete(&self, replica: &Replica, known: &Mutex<Known>) {
         let mut empty = self.empty.subscribe();
         let mut pauses = AGAIN.pauses();
         tokio::time::sleep(SETTLES).await;
         loop {
             // A comparison that begins now has seen who is empty now.
             empty.mark_unchanged();
-            let began = Instant::now();
+            let (began, before) = (Instant::now(), known.lock().whole);
             let compared = match self.turns.acquire().await {
-                Ok(_turn) => self.compare(replica).await,
+                Ok(_turn) => self.compare(replica, known).await,
                 Err(_) => return,
             };
             let cluster = &replica.cluster;
             let pause = match compared {
                 Ok(0) => {
-                    if std::mem::take(&mut *lacking.lock()) > 0 {
+                    if before.is_some_and(|before| before.lacking.all() > 0) {
                         tracing::info!(namespace = %replica.namespace, %cluster, "the cluster has all of the namespace");
                     }
                     // One that still counts as empty has to be found complete in one go with its other namespaces.
@@ -266,7 +256,6 @@ impl Resync {
                     }
                 }
                 Ok(runs) => {
-                    *lacking.lock() = runs;
                     tracing::info!(namespace = %replica.namespace, %cluster, runs, "what the cluster lacks is sent again");
                     pauses.next_pause()
                 }
@@ -284,7 +273,11 @@ impl Resync {
     }
 
     /// One comparison; how many runs were lacking, and are sent again if they can be read.
-    async fn compare(&self, replica: &Replica) -> Result<u64, ComparisonError> {
+    async fn compare(
+        &self,
+        replica: &Replica,
+        known: &Mutex<Known>,
+    ) -> Result<i64, ComparisonError> {
         let deps = &self.deps;
         let namespace: Option<Arc<Namespace>> = deps.registry.by_id(&replica.namespace_id);
         let per_second = NonZeroU32::new(deps.settings.get(&RUNS_PER_SECOND));
@@ -298,10 +291,24 @@ impl Resync {
             replica.cluster.clone(),
             &deps.env.random,
         );
-        let sent = self.sent.with_label_values(&[replica.cluster.as_str()]);
-        let lacking = check.repair(per_second, |runs| sent.inc_by(runs)).await;
+        let sent = self
+            .meters
+            .sent
+            .with_label_values(&[replica.cluster.as_str()]);
+        let mut counted = 0;
+        let progress = |so_far: Repaired| {
+            sent.inc_by(
+                so_far
+                    .sent
+                    .abs_diff(std::mem::replace(&mut counted, so_far.sent)),
+            );
+            known.lock().so_far = so_far;
+        };
+        let repaired = check.repair(per_second, progress).await;
         check.end().await;
-        lacking
+        let whole = repaired?;
+        known.lock().whole = Some(whole);
+        Ok(whole.lacking.all())
     }
 }
 

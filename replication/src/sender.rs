@@ -30,6 +30,7 @@ use crate::{metrics::Sending, route::StreamKey};
 
 mod acks;
 mod aside;
+mod behind;
 pub(crate) mod by_state;
 mod hydrate;
 mod lane;

@@ -39,6 +39,8 @@ mod raw_history;
 mod runs;
 mod standing;
 
+pub(crate) use aside::AGAIN_EVERY as UNSENT_AGAIN_EVERY;
+
 /// How often the standing of other clusters is counted.
 const COUNT_EVERY: Duration = Duration::from_secs(5);
 

@@ -56,22 +56,26 @@ class Pair:
         async def completed(client) -> int:
             return (await client.count_workflows("ExecutionStatus = 'Completed'", rpc_metadata=HERE)).count
 
-        async def has(runs: int) -> bool:
-            return await completed(standby) >= runs
-
         began = time.monotonic()
         runs, standby = await completed(await self.active.client(namespace)), await self.standby.client(namespace)
-        await until(lambda: has(1), "the first run", 120, 0.1)
+        await until(lambda: completed(standby), "the first run", 120, 0.1)
         first = time.monotonic()
-        await until(lambda: has(runs), "all runs", 3600, 0.5)
+        while (there := await completed(standby)) < runs:
+            if time.monotonic() - began > 3600:
+                raise TimeoutError(f"{there} of {runs} runs have arrived in an hour")
+            # Counting takes from what is measured: it is done seldom, but for the end.
+            rest = (time.monotonic() - first) * (runs - there) / there
+            await asyncio.sleep(min(max(rest / 3, 0.2), 5))
         return {"runs": runs, "seconds": time.monotonic() - began, "runs a second": runs / (time.monotonic() - first)}
 
-    async def beside_load(self, namespace: str, begin, seconds: float) -> dict:
-        """An arrival, and what it does to the load of another namespace in its first seconds."""
-        calm = await self.load("load", seconds)
-        await begin()
+    async def beside_load(self, namespace: str, calm: dict, seconds: float) -> dict:
+        """An arrival, and what it does to the load of another namespace in its first seconds. It is over when that has arrived, too."""
+        began = time.monotonic()
         arrival, busy = await asyncio.gather(self.arrival(namespace), self.load("load", seconds))
-        return arrival | {"start p99 ms, before": p99(calm, "start"), "meanwhile": p99(busy, "start")}
+        await self.arrival("load")
+        arrival["seconds"] = time.monotonic() - began
+        after = await self.load("load", seconds)
+        return arrival | {"start p99 ms, before": p99(calm, "start"), "meanwhile": p99(busy, "start"), "after": p99(after, "start")}
 
 
 def p99(section: dict, step: str) -> float | None:
@@ -109,23 +113,23 @@ async def lag(pair: Pair, arguments):
 
 
 async def catch_up(pair: Pair, arguments):
-    async def heal() -> None:
-        for link in pair.links:
-            link.heal()
-
     await pair.namespace("cut")
+    calm = await pair.load("load", arguments.seconds)
     for link in pair.links:
         link.cut()
     await pair.load("cut", arguments.cut)
-    yield await pair.beside_load("cut", heal, arguments.seconds)
+    for link in pair.links:
+        link.heal()
+    yield await pair.beside_load("cut", calm, arguments.seconds)
 
 
 async def backfill(pair: Pair, arguments):
     # A Temporal Server does not do it by itself.
     if not pair.active.is_temporal:
         await pair.bench(await pair.namespace("late", NAMES[:1]), 3600, "--workflows", str(arguments.runs))
-        add = ["namespace", "update", "--namespace", "late", "--clusters", ",".join(NAMES)]
-        yield await pair.beside_load("late", lambda: accepted(pair.active, *add), arguments.seconds)
+        calm = await pair.load("load", arguments.seconds)
+        await accepted(pair.active, "namespace", "update", "--namespace", "late", "--clusters", ",".join(NAMES))
+        yield await pair.beside_load("late", calm, arguments.seconds)
 
 
 async def giant_history(pair: Pair, _):

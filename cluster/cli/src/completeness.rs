@@ -87,15 +87,16 @@ impl Found {
             0 => String::new(),
             runs => format!("; {runs} with events that wait for the end of a workflow task"),
         };
+        let open = self.checked_runs - self.checked_closed_runs;
         match self.lacking_runs {
             0 if self.dead_letters == 0 => {
                 format!("complete ({} runs compared){buffered}", self.checked_runs)
             }
             lacking => format!(
-                "INCOMPLETE: lacks {} of {} open and {} of {} closed runs{}{buffered}",
-                lacking - self.lacking_closed_runs,
-                self.checked_runs - self.checked_closed_runs,
-                self.lacking_closed_runs,
+                "INCOMPLETE: holds {} of {} open and {} of {} closed runs{}{buffered}",
+                (open - (lacking - self.lacking_closed_runs)).max(0),
+                open,
+                self.checked_closed_runs - self.lacking_closed_runs,
                 self.checked_closed_runs,
                 and_letters(self.dead_letters)
             ),
@@ -256,6 +257,22 @@ fn explain(status: &tonic::Status) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn open_and_closed_runs_are_counted_apart() {
+        let found = Found {
+            known: true,
+            checked_runs: 1_100,
+            checked_closed_runs: 1_000,
+            lacking_runs: 21,
+            lacking_closed_runs: 20,
+            ..Found::default()
+        };
+        assert_eq!(
+            found.brief(),
+            "INCOMPLETE: holds 99 of 100 open and 980 of 1000 closed runs"
+        );
+    }
 
     #[test]
     fn progress_is_told_while_something_lacks_and_is_being_sent() {

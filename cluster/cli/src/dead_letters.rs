@@ -1,10 +1,11 @@
 //! `meridian dlq ...`: tasks that could not be done and were set aside. They wait in queues of their own and
 //! stop no others.
 
-use std::process::ExitCode;
+use std::{process::ExitCode, time::Duration};
 
 use anyhow::{Context, bail};
 use clap::{Args, Subcommand, ValueEnum};
+use proto_messages::Wire;
 use proto_messages::temporal::server::api::{
     adminservice::v1::{
         DescribeDlqJobRequest, DescribeDlqJobResponse, GetDlqMessagesRequest, GetDlqTasksRequest,
@@ -46,7 +47,7 @@ pub enum DlqCommand {
         #[command(flatten)]
         global: GlobalArgs,
     },
-    /// Lists the entries of a queue with their causes.
+    /// Lists the entries of a queue with their causes, and when each is tried next.
     Read(QueueArgs),
     /// Try again, and remove what was taken.
     Replay(QueueArgs),
@@ -102,6 +103,9 @@ struct Entry {
     shard: i32,
     attempts: i32,
     cause: String,
+    payload_bytes: i64,
+    /// The next try is within so long; 0 when it takes a replay.
+    tried_every_seconds: u64,
 }
 
 impl QueueArgs {
@@ -239,6 +243,8 @@ async fn task_entries(server: &Server, args: &QueueArgs) -> anyhow::Result<Vec<E
             shard: m.shard_id,
             attempts: m.attempts,
             cause: m.cause,
+            payload_bytes: m.payload_bytes,
+            tried_every_seconds: m.tried_every_seconds.unsigned_abs(),
         }));
         if page.next_page_token.is_empty() {
             return Ok(entries);
@@ -266,6 +272,8 @@ async fn namespace_entries(server: &Server, args: &QueueArgs) -> anyhow::Result<
         entries.extend(page.replication_tasks.into_iter().map(|task| {
             Entry {
                 message_id: task.source_task_id,
+                payload_bytes: task.wire_len() as i64,
+                tried_every_seconds: 0,
                 time: moment(task.visibility_time.as_ref()),
                 kind: task
                     .task_type()
@@ -366,12 +374,17 @@ fn table(entries: &[Entry]) -> String {
             e.kind.clone(),
             e.workflow_id.clone(),
             e.run_id.clone(),
+            e.payload_bytes.to_string(),
             e.attempts.to_string(),
+            match e.tried_every_seconds {
+                0 => "by replay".to_owned(),
+                every => format!("within {}", output::span(Duration::from_secs(every))),
+            },
             e.cause.clone(),
         ]
     });
     let header = [
-        "message", "time", "kind", "workflow", "run", "attempts", "cause",
+        "message", "time", "kind", "workflow", "run", "bytes", "attempts", "next try", "cause",
     ];
     output::table(&header, rows)
 }

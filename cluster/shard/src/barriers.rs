@@ -42,6 +42,11 @@ impl Frozen {
 }
 
 impl Barriers<'_> {
+    /// Whether writes of any namespace are refused now.
+    pub(crate) fn any(&self) -> bool {
+        self.0.values().any(|until| Instant::now() < *until)
+    }
+
     /// Whether writes of the namespace are refused now.
     pub(crate) fn contains(&self, namespace_id: &NamespaceId) -> bool {
         let until = self.0.get(namespace_id);

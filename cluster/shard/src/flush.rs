@@ -90,6 +90,11 @@ fn measure(host: &Host, dispatcher: &Dispatcher<Shard>, shards: &[Shard]) {
         "waiting",
         shards.iter().map(|s| s.0.wait_list.lock().len()).sum(),
     );
+    let rate = host
+        .background
+        .rate()
+        .filter(|_| crate::limits::yields(&host.deps.settings));
+    meters.background_rate.set(rate.unwrap_or(0.0) as i64);
     meters
         .cache_bytes
         .set(host.cache_bytes.load(Ordering::Relaxed) as i64);

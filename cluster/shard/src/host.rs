@@ -18,8 +18,8 @@ use proto_ids::{ClusterName, NamespaceId, RunKey, Timestamp, maps::HashSet};
 use schema_store::Store;
 
 use crate::{
-    barriers::Frozen, error::TxnError, limits::NamespaceLimits, metrics::Meters,
-    options::ShardsOptions,
+    background::Background, barriers::Frozen, error::TxnError, limits::NamespaceLimits,
+    metrics::Meters, options::ShardsOptions,
 };
 
 /// The dependencies of the kernel.
@@ -50,6 +50,7 @@ pub(crate) struct Host {
     pub(crate) deps: ShardsDeps,
     pub(crate) meters: Meters,
     pub(crate) limits: NamespaceLimits,
+    pub(crate) background: Background,
     /// Namespaces frozen by an explicit barrier.
     pub(crate) frozen: Frozen,
     /// Notified when a shard is lost.
@@ -70,6 +71,7 @@ impl Host {
         Self {
             meters: Meters::new(&deps.metrics),
             limits: NamespaceLimits::new(deps.settings.clone()),
+            background: Background::new(),
             frozen: Frozen::default(),
             lost: tokio::sync::Notify::new(),
             cache_bytes: AtomicUsize::new(0),

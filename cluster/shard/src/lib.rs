@@ -18,6 +18,7 @@
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
 mod after_commit;
+mod background;
 mod barriers;
 mod cache;
 mod changes;

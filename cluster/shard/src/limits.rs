@@ -55,7 +55,13 @@ keys! {
     TASKS_KEPT: usize = "history.replicationTasksKeptMax", 1_000_000, "Replication tasks that a shard keeps for clusters that do not take them; a cluster that is further behind is compared, and sent what it lacks.";
     TASKS_KEPT_BYTES: usize = "history.replicationTasksKeptBytes", 512 << 20, "Estimated bytes of replication tasks that a shard keeps for clusters that do not take them.";
     TASKS_KEPT_FOR: Duration = "history.replicationTasksKeptFor", Duration::ZERO, "How long a shard keeps replication tasks for clusters that do not take them; 0 means as long as there is room.";
+    YIELDS: bool = "history.backgroundWorkYields", true, "Whether a catch-up or a backfill slows down when the transactions of clients get slower than they usually are.";
     EAGER: bool = "system.enableActivityEagerExecution", true, "Whether activities may be handed back with the completion that scheduled them.";
+}
+
+/// Whether background work waits for its turn.
+pub(crate) fn yields(settings: &Settings) -> bool {
+    settings.get(&YIELDS)
 }
 
 /// What a shard keeps for clusters that do not take it.

@@ -30,6 +30,7 @@ pub(crate) struct Meters {
     pub(crate) timer_lateness: Histogram,
     pub(crate) cache_bytes: IntGauge,
     pub(crate) event_cache_bytes: IntGauge,
+    pub(crate) background_rate: IntGauge,
     pub(crate) loads: IntCounter,
     pub(crate) visibility_writes: IntCounter,
     pub(crate) dropped: IntCounterVec,
@@ -92,6 +93,10 @@ impl Meters {
             timer_lateness: m.latency("meridian_timer_lateness_seconds", "How late timers fire."),
             cache_bytes: m.gauge("meridian_workflow_cache_bytes", "Cached workflow state."),
             event_cache_bytes: m.gauge("meridian_history_tail_bytes", "Cached history tails."),
+            background_rate: m.gauge(
+                "meridian_background_runs_per_second_max",
+                "Runs a second that a catch-up or a backfill may send beside the clients of this host; 0 means no limit.",
+            ),
             loads: m.counter("meridian_workflow_loads_total", "Runs read from the store."),
             visibility_writes: m.counter(
                 "meridian_visibility_writes_total",

@@ -388,9 +388,14 @@ impl Txn {
             self.locked.invalidate();
         }
         let answer = self.locked.pending(result);
+        let clients = (self.mode == Mode::Active).then(|| self.locked.stopwatch());
         drop(self);
         submitted?;
-        answer.durable().await?.map_err(TxnError::Decided)
+        let answer = answer.durable().await?;
+        if let Some((shard, began)) = clients {
+            shard.0.host.background.transaction(began);
+        }
+        answer.map_err(TxnError::Decided)
     }
 
     /// The same without waiting for anything.

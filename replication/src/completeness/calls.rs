@@ -23,7 +23,7 @@ use crate::remotes;
 
 /// Runs that are sent again at a time.
 const SENT_AT_ONCE: usize = 16;
-/// How long the target may take to acknowledge what is on its way.
+/// How long the target may acknowledge nothing more of what is on its way.
 const ACKNOWLEDGED_WITHIN: Duration = Duration::from_secs(60);
 
 impl Check {
@@ -113,11 +113,12 @@ impl Check {
 
     /// Waits until the target has acknowledged what was written before this moment.
     pub(super) async fn wait_until_acknowledged(&self) -> Result<(), ComparisonError> {
-        let until = Instant::now() + ACKNOWLEDGED_WITHIN;
+        let (mut until, mut acked) = (Instant::now() + ACKNOWLEDGED_WITHIN, 0);
         let mut written: Option<BTreeMap<i32, i64>> = None;
         loop {
             let request = GetShardReplicationStatusRequest {
                 remote_clusters: vec![self.to.to_string()],
+                streams_only: true,
                 ..Default::default()
             };
             let status = self.shards.get_shard_replication_status(request).await;
@@ -130,6 +131,15 @@ impl Check {
             };
             if !status.shards.is_empty() && !status.shards.iter().any(is_behind) {
                 return Ok(());
+            }
+            let readers = status.shards.iter().flat_map(|shard| {
+                let end = written.get(&shard.shard_id).copied().unwrap_or(0);
+                let readers = shard.remotes.iter();
+                readers.map(move |reader| i128::from(reader.acked_task_id.min(end)))
+            });
+            let by_now = readers.sum();
+            if by_now > acked {
+                (until, acked) = (Instant::now() + ACKNOWLEDGED_WITHIN, by_now);
             }
             if Instant::now() >= until {
                 let text = format!("{} is still behind with what was sent to it", self.to);
@@ -225,6 +235,7 @@ impl Check {
         let request = GenerateLastHistoryReplicationTasksRequest {
             namespace: self.namespace.to_string(),
             execution: run,
+            is_background: self.is_background,
             ..Default::default()
         };
         let (shards, id) = (&self.shards, self.namespace_id.as_str());

@@ -3,10 +3,11 @@
 //! service is served by the frontend. Merging replays entries in this cluster; a job is done when it is answered, so
 //! its token simply holds how it ended.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use ::namespaces::{Clusters, Manager};
 use cluster_rpc::ReplicationClient;
+use cluster_runtime::Settings;
 use cluster_shard::TaskDlq;
 use proto_messages::Wire;
 use proto_messages::temporal::server::api::{
@@ -23,7 +24,7 @@ use tonic::{Request, Response, Status};
 use super::task_dlq;
 use crate::{
     dlq::{DlqEntry, PAGE_MAX, Replayed, ReplicationDlq, source_of, unavailable},
-    namespaces as messages,
+    namespaces as messages, puller, remotes, service,
 };
 
 /// The dependencies of the service.
@@ -36,6 +37,8 @@ pub struct DlqServiceDeps {
     pub shards: ReplicationClient,
     /// Merges namespace entries again.
     pub manager: Manager,
+    /// Live settings.
+    pub settings: Settings,
 }
 
 /// Serves dead letters. Always in an `Arc`.
@@ -89,6 +92,22 @@ impl DlqService {
             false => self.dlq.of(Some(key))?.0,
         };
         Ok(Queue::Replication(dlq, source))
+    }
+
+    /// How often a replication task with this cause is tried again without an operator; zero is never.
+    fn tried_every(&self, source: &str, cause: &str) -> Duration {
+        let DlqServiceDeps {
+            clusters, settings, ..
+        } = &self.deps;
+        match clusters.get(&source.into()) {
+            Some(own) if own.name == clusters.current_name() => service::UNSENT_AGAIN_EVERY,
+            Some(remote)
+                if remotes::may_replicate(&remote, settings) && !puller::was_denied(cause) =>
+            {
+                settings.get(&puller::RETRY_EVERY)
+            }
+            _ => Duration::ZERO,
+        }
     }
 
     /// Whether entries can have come from a cluster: it is in the directory, or left entries when it was.
@@ -315,7 +334,13 @@ impl AdminService for DlqService {
         let category = match self.queue(r.dlq_key.as_ref()).await? {
             Queue::Tasks(category) => category,
             Queue::Replication(dlq, source) => {
-                return dlq.get_tasks(source, r).await.map(Response::new);
+                let mut answer = dlq.get_tasks(source, r).await?;
+                let letters = answer.dlq_tasks.iter_mut();
+                for letter in letters.filter_map(|task| task.metadata.as_mut()) {
+                    let every = self.tried_every(source, &letter.cause);
+                    letter.tried_every_seconds = every.as_secs_f64().ceil() as i64;
+                }
+                return Ok(Response::new(answer));
             }
         };
         let (after, limit) = (after(&r.next_page_token)?, limit(r.page_size));

@@ -51,6 +51,8 @@ pub(super) async fn page(
 fn metadata(id: i64, entry: DlqEntry) -> HistoryDlqTaskMetadata {
     HistoryDlqTaskMetadata {
         message_id: id,
+        payload_bytes: entry.to_bytes().len() as i64,
+        tried_every_seconds: 0,
         namespace_id: entry.run.namespace_id.to_string(),
         workflow_id: entry.run.workflow_id.to_string(),
         run_id: entry.run.run_id.to_string(),

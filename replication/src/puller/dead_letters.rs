@@ -21,9 +21,13 @@ pub static RETRY_EVERY: Key<Duration> = Key::new(
 /// How often the setting is looked at while it says never.
 const LOOK_EVERY: Duration = Duration::from_secs(60);
 
+/// Whether a dead letter's reason is that its sender had no right to send it.
+pub(crate) fn was_denied(reason: &str) -> bool {
+    reason.starts_with(&format!("{:?}", Code::PermissionDenied))
+}
+
 /// Never returns.
 pub(super) async fn keep_trying(deps: PullerDeps) {
-    let denied = format!("{:?}", Code::PermissionDenied);
     loop {
         let every = deps.settings.get(&RETRY_EVERY);
         tokio::time::sleep(if every.is_zero() { LOOK_EVERY } else { every }).await;
@@ -39,7 +43,7 @@ pub(super) async fn keep_trying(deps: PullerDeps) {
             {
                 continue;
             }
-            let is_allowed = |letter: &DeadLetter| !letter.reason.starts_with(&denied);
+            let is_allowed = |letter: &DeadLetter| !was_denied(&letter.reason);
             match deps
                 .dead_letters
                 .replay_if(remote_cluster, is_allowed, i64::MAX, &deps.replication)

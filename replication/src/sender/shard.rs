@@ -105,6 +105,10 @@ impl TaskSource for ShardSource {
         Ok(self.shard.replication_read(from, until, limit).await?)
     }
 
+    async fn turn(&self, most: usize) -> usize {
+        self.shard.background_turn(1.0, most).await
+    }
+
     async fn hydrate(
         &self,
         row: &QueuedTask,

@@ -49,6 +49,9 @@ pub trait TaskSource: Send + Sync + 'static {
         limit: usize,
     ) -> Result<Vec<QueuedTask>, SourceError>;
 
+    /// Waits until clients can bear that old rows are sent; how many, from one to `most`. Dropping the future costs nothing.
+    async fn turn(&self, most: usize) -> usize;
+
     /// The message of a row for a cluster; none when nothing has to be sent: the run or record is gone, or
     /// the namespace does not live in that cluster.
     async fn hydrate(

@@ -26,14 +26,14 @@ use tonic::Status;
 
 use super::{
     IDLE_MESSAGE_EVERY, Inbound, MULTIPLE_BATCHES, Outbound, Peer, ReaderId, SourceError,
-    TaskSource, hydrate, lane::Lane, merge::merge,
+    TaskSource, behind::Behind, hydrate, lane::Lane, merge::merge,
 };
 use crate::{metrics::Sending, remotes, route::StreamKey, watermark::Mark};
 
 /// Rows read at once.
-const PAGE: usize = 500;
+const PAGE: usize = 1_000;
 /// Rows made into messages at once; they are sent in order all the same.
-const HYDRATE_AHEAD: usize = 16;
+const HYDRATE_AHEAD: usize = 64;
 /// How often marks without tasks are sent while the queue grows.
 const MARK_EVERY: Duration = Duration::from_millis(20);
 
@@ -67,6 +67,7 @@ struct Sent<'a> {
     reported: Option<TaskId>,
     /// When that was.
     at: Instant,
+    behind: Behind,
 }
 
 impl Sent<'_> {
@@ -185,6 +186,7 @@ impl SendStream {
             end: begin.min(end),
             reported: None,
             at: Instant::now(),
+            behind: Behind::default(),
         };
         if let Err(end) = self.send_range(&mut sent, end).await {
             return end;
@@ -244,7 +246,11 @@ impl SendStream {
         if self.settings.get(&MULTIPLE_BATCHES) && !self.peer.is_temporal {
             rows = merge(rows);
         }
-        for rows in rows.chunks(HYDRATE_AHEAD) {
+        let mut left = rows.as_slice();
+        while let Some(first) = left.first() {
+            let (times, most) = ((first.at, self.now()), left.len().min(HYDRATE_AHEAD));
+            let rows;
+            (rows, left) = left.split_at(sent.behind.turn(&*self.source, times, most).await);
             // All are made before one is sent: one that is half made may hold the lock of its workflow, and sending waits for the peer.
             let tasks = join_all(rows.iter().map(|row| self.message(row))).await;
             for (row, task) in rows.iter().zip(tasks) {

@@ -28,6 +28,8 @@ struct Queue {
     aside: Mutex<Vec<(i64, String)>>,
     /// Where set-aside rows go is out of reach.
     aside_is_down: watch::Sender<bool>,
+    /// Clients leave no room for old rows.
+    is_busy: watch::Sender<bool>,
     /// The lock of the workflow "slow".
     workflow: tokio::sync::Mutex<()>,
 }
@@ -40,6 +42,7 @@ impl Queue {
             acked: Mutex::default(),
             aside: Mutex::default(),
             workflow: Default::default(),
+            is_busy: watch::Sender::new(false),
             aside_is_down: watch::Sender::new(false),
         })
     }
@@ -87,6 +90,12 @@ impl TaskSource for Queue {
             .take(limit)
             .map(|(_, r)| r.clone())
             .collect())
+    }
+
+    async fn turn(&self, most: usize) -> usize {
+        let mut is_busy = self.is_busy.subscribe();
+        let _ = is_busy.wait_for(|is_busy| !is_busy).await;
+        most
     }
 
     async fn hydrate(
@@ -309,6 +318,32 @@ async fn a_new_client_gets_what_is_left_and_then_everything() {
     // Idle: the same mark again.
     assert_eq!(client.next().await, (vec![], 14));
     assert!(world.tasks.shutdown(Duration::from_secs(5)).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn old_rows_yield_to_clients_but_go_twice_as_fast_as_they_were_written() {
+    let world = World::new(0).await;
+    world.queue.is_busy.send_replace(true);
+    for id in (1..=80).map(|n| n * 100) {
+        world.queue.push(id, "a");
+        let mut rows = world.queue.rows.lock();
+        rows.get_mut(&id).unwrap().at = Timestamp::from_millis(id - 8_000);
+    }
+    let (mut client, began) = (world.open(1), tokio::time::Instant::now());
+    while client.next().await.0 != [4_100] {}
+    assert_eq!(
+        began.elapsed().as_millis() / 100,
+        20,
+        "four seconds of rows"
+    );
+    world.queue.is_busy.send_replace(false);
+    while client.next().await.0 != [8_000] {}
+    assert_eq!(began.elapsed().as_millis() / 100, 20, "the rest at once");
+
+    world.queue.is_busy.send_replace(true);
+    world.queue.push(8_001, "a");
+    while client.next().await.0 != [8_001] {}
+    assert_eq!(began.elapsed().as_millis() / 100, 20, "news never wait");
 }
 
 #[tokio::test(start_paused = true)]

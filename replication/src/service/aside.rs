@@ -12,7 +12,7 @@ use super::{ReplicationHost, runs};
 use crate::metrics::Sending;
 
 /// How often rows are tried again.
-const AGAIN_EVERY: Duration = Duration::from_secs(30);
+pub(crate) const AGAIN_EVERY: Duration = Duration::from_secs(30);
 
 /// Tries for ever.
 pub(super) async fn keep_trying(host: Arc<ReplicationHost>, meters: Sending) {

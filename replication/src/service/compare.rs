@@ -10,7 +10,7 @@ use cluster_core::{
     component::{activity::ActivityInfo, workflow_task::FlushBufferedEvents},
 };
 use cluster_shard::{ReadError, Shard, Txn};
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::{StreamExt, TryStreamExt, future::try_join_all, stream};
 use proto_ids::{ClusterName, EventId, NamespaceId, RunKey, Timestamp};
 use proto_messages::{
     meridian::replication::v1::{
@@ -34,7 +34,9 @@ const PAGE_MAX: usize = 500;
 /// A run that is deleted within this is not asked for: the other cluster's clock may be ahead.
 const CLOCKS_APART_MAX: Duration = Duration::from_secs(3_600);
 /// Runs read at once.
-const AT_ONCE: usize = 8;
+const AT_ONCE: usize = 32;
+/// What it costs to look at a run, against sending it.
+const LOOK_COSTS: f64 = 0.2;
 
 /// The local facts of a run for a comparison.
 struct Local {
@@ -55,7 +57,7 @@ impl ReplicationHost {
         let namespace_id = NamespaceId::new(&request.namespace_id);
         if !request.executions.is_empty() {
             let keys = keys(&request.namespace_id, &request.executions)?;
-            let runs = self.standings(&shard, keys).await?;
+            let runs = self.standings(&shard, keys, request.is_background).await?;
             return Ok(ListShardRunsResponse {
                 runs,
                 ..Default::default()
@@ -74,7 +76,9 @@ impl ReplicationHost {
         let keys = shard.runs(after, limit).await.map_err(status::shard)?;
         let next = keys.last().filter(|_| keys.len() == limit).cloned();
         let wanted = keys.into_iter().filter(|k| k.namespace_id == namespace_id);
-        let runs = self.standings(&shard, wanted.collect()).await?;
+        let runs = self
+            .standings(&shard, wanted.collect(), request.is_background)
+            .await?;
         Ok(ListShardRunsResponse {
             runs: runs.into_iter().filter(|run| !run.gone).collect(),
             next_namespace_id: next
@@ -104,7 +108,7 @@ impl ReplicationHost {
         Ok(ListChangedRunsResponse {
             began: changed.began,
             through: i64::try_from(changed.through).unwrap_or(i64::MAX),
-            runs: self.standings(&shard, changed.runs).await?,
+            runs: self.standings(&shard, changed.runs, false).await?,
             more: changed.more,
             sent_again_per_second: self.sent_again.per_second(shard.id(), &namespace_id),
         })
@@ -132,12 +136,19 @@ impl ReplicationHost {
         &self,
         shard: &Shard,
         keys: Vec<RunKey>,
+        is_background: bool,
     ) -> Result<Vec<RunStanding>, Status> {
-        stream::iter(keys)
-            .map(|key| async move { self.standing(shard, &key).await })
-            .buffered(AT_ONCE)
-            .try_collect()
-            .await
+        let (mut found, mut left) = (Vec::with_capacity(keys.len()), keys.as_slice());
+        while !left.is_empty() {
+            let mut at_once = left.len().min(AT_ONCE);
+            if is_background {
+                at_once = shard.background_turn(LOOK_COSTS, at_once).await;
+            }
+            let keys;
+            (keys, left) = left.split_at(at_once);
+            found.extend(try_join_all(keys.iter().map(|key| self.standing(shard, key))).await?);
+        }
+        Ok(found)
     }
 
     async fn standing(&self, shard: &Shard, key: &RunKey) -> Result<RunStanding, Status> {

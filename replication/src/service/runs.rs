@@ -123,6 +123,10 @@ impl ReplicationHost {
     ) -> Result<GenerateLastHistoryReplicationTasksResponse, Status> {
         let namespace = self.namespace_named(&request.namespace)?;
         let key = run_key(namespace.id.as_str(), request.execution.as_ref())?;
+        let shard = self.shard_of(&key).await?;
+        if request.is_background {
+            shard.background_turn(1.0, 1).await;
+        }
         let (transitions, length) = self
             .stage(&key, |run| {
                 let counts = (
@@ -132,8 +136,7 @@ impl ReplicationHost {
                 (last_tasks(run), counts)
             })
             .await?;
-        self.sent_again
-            .count(self.shard_of(&key).await?.id(), &namespace.id);
+        self.sent_again.count(shard.id(), &namespace.id);
         Ok(GenerateLastHistoryReplicationTasksResponse {
             state_transition_count: transitions,
             history_length: length,

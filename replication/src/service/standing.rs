@@ -172,13 +172,16 @@ async fn pending(
 
 /// Counts how far other clusters are with the shards of this host.
 pub(super) async fn count(host: &ReplicationHost, meters: &Sent) {
-    let mut found = Vec::new();
+    let (mut found, mut given_up, mut fill) = (Vec::new(), Vec::new(), 0.0);
     for shard in host.deps.shards.owned() {
         // A shard that is lost meanwhile is counted elsewhere.
-        if let Ok((_, namespaces)) = of(host, &shard, &[], PAGES_COUNTED).await {
+        if let Ok((status, namespaces)) = of(host, &shard, &[], PAGES_COUNTED).await {
             merge(&mut found, namespaces);
+            given_up.extend(status.remotes.into_iter().filter(|r| r.needs_resync));
+            fill = shard.replication_fill().max(fill);
         }
     }
+    meters.fill.set(fill);
     for remote in host.deps.clusters.remotes() {
         let name = remote.name.as_str();
         let behind = found.iter().filter(|status| status.cluster == name);
@@ -186,6 +189,8 @@ pub(super) async fn count(host: &ReplicationHost, meters: &Sent) {
             let more = time::duration_from_proto(status.lag.as_ref());
             (pending + status.pending_tasks, lag.max(more))
         });
+        let streams = given_up.iter().map(|r| i64::from(r.cluster == name)).sum();
+        meters.needs_resync.with_label_values(&[name]).set(streams);
         meters.pending.with_label_values(&[name]).set(pending);
         meters.lag.with_label_values(&[name]).set(lag.as_secs_f64());
     }

@@ -100,8 +100,11 @@ async fn a_repair_counts_what_it_cannot_send() {
     world.west.start("damaged", &run(0)).await;
     world.west.corrupt("damaged").await;
     let mut check = world.check();
-    let lacking = check.repair(std::num::NonZeroU32::MAX, drop).await;
-    assert_eq!(lacking, Ok(1));
+    let found = check.repair(std::num::NonZeroU32::MAX, drop).await.unwrap();
+    assert_eq!(
+        (found.compared.all(), found.lacking.open, found.sent),
+        (1, 1, 0)
+    );
     drop(pulling);
 }
 

@@ -1,6 +1,7 @@
 //! Dead letters as an operator's tools see them: this cluster's own tasks beside those of replication.
 
 use cluster_shard::DlqEntry;
+use proto_messages::meridian::replication::v1::DeadLetter;
 use proto_messages::temporal::server::api::{
     adminservice::v1::{
         DescribeDlqJobRequest, DescribeDlqJobResponse, GetDlqTasksRequest, ListQueuesRequest,
@@ -74,6 +75,7 @@ async fn tasks_that_were_set_aside_are_read_retried_and_purged() {
         (found[0].cause.as_str(), found[0].attempts),
         ("it never worked", 3)
     );
+    assert!(found[0].payload_bytes > 0 && found[0].tried_every_seconds == 0);
     assert_eq!(found[0].time.as_ref().unwrap().seconds, 1);
 
     let lists = west
@@ -128,4 +130,34 @@ async fn a_wrong_cluster_name_is_an_error() {
     assert!(unknown.message().contains("esat"), "{}", unknown.message());
     let foreign = ask(queue(TRANSFER, "east")).await.unwrap_err();
     assert_eq!(foreign.code(), Code::InvalidArgument);
+}
+
+#[tokio::test]
+async fn a_dead_letter_tells_how_much_is_kept_and_when_it_is_tried_next() {
+    let world = World::new(1, 1).await;
+    for reason in ["Unavailable: not now", "PermissionDenied: not yours"] {
+        let letter = DeadLetter {
+            source_cluster: "west".into(),
+            shard_id: 1,
+            reason: reason.into(),
+            undecoded_task: vec![0; 300].into(),
+            ..Default::default()
+        };
+        world.east.dlq.put(&letter).await.unwrap();
+    }
+    let request = Request::new(GetDlqTasksRequest {
+        dlq_key: queue(REPLICATION, "west"),
+        page_size: 10,
+        ..Default::default()
+    });
+    let answer = world.east.dlq_service.get_dlq_tasks(request).await.unwrap();
+    let told = answer
+        .into_inner()
+        .dlq_tasks
+        .into_iter()
+        .flat_map(|task| task.metadata);
+    let told: Vec<_> = told
+        .map(|m| (m.payload_bytes, m.tried_every_seconds))
+        .collect();
+    assert_eq!(told, [(300, 600), (300, 0)]);
 }

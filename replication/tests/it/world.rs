@@ -239,6 +239,7 @@ async fn cluster(
         clusters,
         shards: client.clone(),
         manager,
+        settings: Settings::new(),
     });
     let tasks_aside = TaskDlq::new(store.queue, name);
     Cluster {

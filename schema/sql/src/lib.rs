@@ -10,6 +10,7 @@
     reason = "statements that both databases read alike are compiled once per driver"
 )]
 
+mod lookups;
 mod migrate;
 mod options;
 mod place;

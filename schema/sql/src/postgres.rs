@@ -157,6 +157,34 @@ impl WalSource {
 }
 
 impl Backend {
+    async fn read_run(
+        &self,
+        shard: ShardId,
+        key: &RunKey,
+    ) -> Result<Option<RunRecord>, StoreError> {
+        let mut conn = self.db.read().await?;
+        let rows = sqlx::query_as(
+            "SELECT CAST(NULL AS BIGINT) AS kind, '' AS id, version, hot, start FROM run
+             WHERE shard_id = $1 AND namespace_id = $2 AND workflow_id = $3 AND run_id = $4
+             UNION ALL
+             SELECT kind, id, NULL, value, NULL FROM run_item
+             WHERE shard_id = $1 AND namespace_id = $2 AND workflow_id = $3 AND run_id = $4",
+        )
+        .bind(i64::from(shard.get()))
+        .bind(key.namespace_id.as_str())
+        .bind(key.workflow_id.as_str())
+        .bind(key.run_id.as_str())
+        .fetch_all(&mut *conn);
+        execution::run_of(key, rows.await.map_err(fail)?)
+    }
+
+    async fn read_stretch(
+        &self,
+        stretch: history::Stretch<'_>,
+    ) -> Result<Vec<history::NodeRow>, StoreError> {
+        stretch.read(&mut *self.db.read().await?).await
+    }
+
     /// A restored database looks like any other; its operator has to say so.
     async fn read_restored(&self) -> Result<bool, StoreError> {
         Ok(false)

@@ -34,6 +34,7 @@ mod execution;
 #[path = "plain/history.rs"]
 mod history;
 mod lock;
+mod lookups;
 mod mark;
 #[path = "plain/namespace.rs"]
 mod namespace;
@@ -70,6 +71,7 @@ struct Backend {
     db: Database,
     stats: Arc<Stats>,
     mark: Mark,
+    lookups: lookups::Lookups,
     /// Held as long as anything uses the files.
     _lock: Arc<FileLock>,
 }
@@ -108,6 +110,7 @@ pub(crate) async fn open(options: &Options, stats: Arc<Stats>) -> Result<Store, 
         db,
         stats,
         mark,
+        lookups: lookups::Lookups::default(),
         _lock: lock.clone(),
     });
     Ok(Store {
@@ -195,7 +198,7 @@ impl ExecutionStore for Backend {
         shard: ShardId,
         key: &RunKey,
     ) -> Result<Option<RunRecord>, StoreError> {
-        self.read_run(shard, key).await
+        self.look_up_run(shard, key).await
     }
 
     async fn current_load(
@@ -204,17 +207,7 @@ impl ExecutionStore for Backend {
         namespace_id: &NamespaceId,
         workflow_id: &WorkflowId,
     ) -> Result<Option<CurrentRecord>, StoreError> {
-        let mut conn = self.db.read().await?;
-        let row = sqlx::query_as(
-            "SELECT run_id, request_id, status, last_write_version, start_time, first_run_id
-             FROM current_run WHERE shard_id = $1 AND namespace_id = $2 AND workflow_id = $3",
-        )
-        .bind(i64::from(shard.get()))
-        .bind(namespace_id.as_str())
-        .bind(workflow_id.as_str())
-        .fetch_optional(&mut *conn);
-        let row: Option<execution::PointerRow> = row.await.map_err(fail)?;
-        row.map(execution::pointer_of).transpose()
+        self.look_up_pointer(shard, namespace_id, workflow_id).await
     }
 
     async fn outbox_read(

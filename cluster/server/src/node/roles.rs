@@ -342,6 +342,7 @@ fn frontend(
                 clusters: context.clusters.clone(),
                 shards: clients.replication.clone(),
                 manager: context.manager.clone(),
+                settings: context.settings.clone(),
             })),
         },
         policy: match config.redirection {

@@ -61,6 +61,18 @@ impl Shard {
         }
     }
 
+    /// Waits until clients can bear more background work, and grants so many pieces of it: from one to `most`. A piece costs `each`
+    /// times as much as sending one run. Dropping the future takes nothing.
+    pub async fn background_turn(&self, each: f64, most: usize) -> usize {
+        let host = &self.0.host;
+        // A switchover waits for what is on its way, and so do the clients whose writes it holds back.
+        let is_held = host.frozen.read().any();
+        match limits::yields(&host.deps.settings) && !is_held {
+            true => host.background.turn(each, most).await,
+            false => most,
+        }
+    }
+
     /// A reader (see [`reader_name`]) of a store with this id opens a stream. From here on rows are kept for
     /// it. A store with another id than before begins anew; an empty id is one that could not be learned, and
     /// goes on as the reader that was there.
@@ -126,6 +138,12 @@ impl Shard {
             tracing::warn!(shard = %self.id(), "changes that wait for another cluster have reached half of what is kept; \
                 `meridian replication status` says for which");
         }
+    }
+
+    /// The tasks that wait for other clusters, as a part of the nearest limit.
+    pub fn replication_fill(&self) -> f64 {
+        let (limit, today) = (limits::tail(&self.0.host.deps.settings), self.0.host.now());
+        self.0.queues.state.lock().replication.fill(limit, today)
     }
 
     /// Readers by name, those among them that are gone included.

@@ -95,6 +95,11 @@ impl Locked {
         Pending::new(value, self.cached.last.clone())
     }
 
+    /// The shard, and since when the lock is held.
+    pub(super) fn stopwatch(&self) -> (Shard, Instant) {
+        (self.shard.clone(), self.since)
+    }
+
     /// Loads the current pointer, if it is not in memory.
     pub(crate) async fn load_current(&mut self) -> Result<(), ShardError> {
         self.current().await.map(|_| ())

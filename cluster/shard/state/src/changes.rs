@@ -90,6 +90,10 @@ impl Changes {
             };
         };
         watch.polled = now;
+        if after >= watch.last {
+            watch.runs.clear();
+            watch.numbers.clear();
+        }
         let mut found = watch.runs.range(after.saturating_add(1)..);
         let page: Vec<_> = found.by_ref().take(limit).collect();
         let more = found.next().is_some();

@@ -1,5 +1,6 @@
 //! The rules of the shard kernel: which tasks are done and what may be trimmed, how writes become one batch,
-//! which timers are in memory, what waits for what, which events stay cached, and who owns a shard.
+//! which timers are in memory, what waits for what, which events stay cached, who owns a shard, and
+//! how much background work its clients can bear.
 //!
 //! Pure: no async, no I/O, no clock, no randomness, no locks. The kernel (`cluster/shard`) holds each of these
 //! values behind a lock, tells it what happened and carries out what it answers. Tests are scripts of what
@@ -10,6 +11,7 @@
 mod attempts;
 mod changes;
 mod event_cache;
+mod headroom;
 mod merge;
 mod ownership;
 mod queues;
@@ -25,6 +27,7 @@ mod write;
 pub use attempts::{Attempts, FIRST_PAUSE};
 pub use changes::{ChangedRuns, Changes};
 pub use event_cache::{Budget, EventCache, HistoryBatch};
+pub use headroom::Headroom;
 pub use merge::{MergedRun, merge};
 pub use ownership::{Exhausted, Ownership, Stage, Taken};
 pub use queues::{AckLevels, Advance, QueueState, Trims};

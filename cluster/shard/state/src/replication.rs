@@ -200,16 +200,18 @@ impl ReplicationQueue {
         self.dropped = self.dropped.max(gone.pop_last().unwrap_or_default().0);
     }
 
+    /// The tasks that wait, as a part of the nearest limit.
+    pub fn fill(&self, limit: TailLimit, today: Timestamp) -> f64 {
+        let oldest = self.open.values().next();
+        let age = oldest.map_or(Duration::ZERO, |(made, _)| today.since(*made));
+        (self.open.len() as f64 / limit.tasks as f64)
+            .max(self.bytes as f64 / limit.bytes as f64)
+            .max(age.div_duration_f64(limit.age))
+    }
+
     /// Whether the tasks that wait have come beyond half of a limit since this was asked last.
     pub fn comes_near(&mut self, limit: TailLimit, today: Timestamp) -> bool {
-        let age = self
-            .open
-            .values()
-            .next()
-            .map(|(made, _)| today.since(*made));
-        let is_near = self.open.len() > limit.tasks / 2
-            || self.bytes > limit.bytes / 2
-            || age > Some(limit.age / 2);
+        let is_near = self.fill(limit, today) > 0.5;
         !std::mem::replace(&mut self.was_near, is_near) && is_near
     }
 

@@ -8,8 +8,8 @@ use schema_store::{
 
 use super::{Backend, fail};
 
-/// A row of the run's one query: the run itself first (kind null), then items in key order.
-type Part = (Option<i64>, String, Option<i64>, Vec<u8>, Option<Vec<u8>>);
+/// A row of a run's one query: the run itself (kind null), or an item.
+pub(super) type Part = (Option<i64>, String, Option<i64>, Vec<u8>, Option<Vec<u8>>);
 
 impl Backend {
     pub(super) async fn read_commit_happened(
@@ -26,48 +26,6 @@ impl Backend {
         Ok(row == Some((seq,)))
     }
 
-    pub(super) async fn read_run(
-        &self,
-        shard: ShardId,
-        key: &RunKey,
-    ) -> Result<Option<RunRecord>, StoreError> {
-        let mut conn = self.db.read().await?;
-        let rows = sqlx::query_as(
-            "SELECT CAST(NULL AS BIGINT) AS kind, '' AS id, version, hot, start FROM run
-             WHERE shard_id = $1 AND namespace_id = $2 AND workflow_id = $3 AND run_id = $4
-             UNION ALL
-             SELECT kind, id, NULL, value, NULL FROM run_item
-             WHERE shard_id = $1 AND namespace_id = $2 AND workflow_id = $3 AND run_id = $4",
-        )
-        .bind(i64::from(shard.get()))
-        .bind(key.namespace_id.as_str())
-        .bind(key.workflow_id.as_str())
-        .bind(key.run_id.as_str())
-        .fetch_all(&mut *conn);
-        let rows: Vec<Part> = rows.await.map_err(fail)?;
-        let mut run = None;
-        let mut items = Vec::with_capacity(rows.len());
-        for (kind, id, version, value, start) in rows {
-            match (kind, version) {
-                (Some(kind), _) => {
-                    let kind = i16::try_from(kind).map_err(|_| {
-                        StoreError::Corrupt(format!("run {key} has an item of kind {kind}"))
-                    })?;
-                    items.push((ItemRowKey { kind, id }, value.into()));
-                }
-                (None, Some(version)) => run = Some((version, value, start.unwrap_or_default())),
-                (None, None) => {}
-            }
-        }
-        items.sort_by(|(a, _), (b, _)| a.cmp(b));
-        Ok(run.map(|(version, hot, start)| RunRecord {
-            version,
-            hot: hot.into(),
-            start: start.into(),
-            items,
-        }))
-    }
-
     pub(super) async fn read_outbox(
         &self,
         shard: ShardId,
@@ -77,7 +35,7 @@ impl Backend {
         let mut conn = self.db.read().await?;
         let rows = sqlx::query_as(
             "SELECT first_task_id, last_task_id, data FROM outbox WHERE shard_id = $1 AND last_task_id > $2
-             ORDER BY last_task_id LIMIT $3",
+             ORDER BY last_task_id LIMIT CAST($3 AS BIGINT)",
         )
         .bind(i64::from(shard.get()))
         .bind(after.get())
@@ -103,7 +61,7 @@ impl Backend {
         let rows = sqlx::query_as(
             "SELECT fire_at, task_id, data FROM timer
              WHERE shard_id = $1 AND (fire_at, task_id) > ($2, $3) AND fire_at <= $4
-             ORDER BY fire_at, task_id LIMIT $5",
+             ORDER BY fire_at, task_id LIMIT CAST($5 AS BIGINT)",
         )
         .bind(i64::from(shard.get()))
         .bind(after.0.nanos())
@@ -131,7 +89,7 @@ impl Backend {
         let rows = sqlx::query_as(
             "SELECT namespace_id, workflow_id, run_id FROM run
              WHERE shard_id = $1 AND (run_id, namespace_id, workflow_id) > ($2, $3, $4)
-             ORDER BY run_id, namespace_id, workflow_id LIMIT $5",
+             ORDER BY run_id, namespace_id, workflow_id LIMIT CAST($5 AS BIGINT)",
         )
         .bind(i64::from(shard.get()))
         .bind(after.run_id.as_str())
@@ -145,6 +103,31 @@ impl Backend {
             .map(|(namespace, workflow, run)| RunKey::new(namespace, workflow, run))
             .collect())
     }
+}
+
+/// The run that rows hold.
+pub(super) fn run_of(key: &RunKey, rows: Vec<Part>) -> Result<Option<RunRecord>, StoreError> {
+    let mut run = None;
+    let mut items = Vec::with_capacity(rows.len());
+    for (kind, id, version, value, start) in rows {
+        match (kind, version) {
+            (Some(kind), _) => {
+                let kind = i16::try_from(kind).map_err(|_| {
+                    StoreError::Corrupt(format!("run {key} has an item of kind {kind}"))
+                })?;
+                items.push((ItemRowKey { kind, id }, value.into()));
+            }
+            (None, Some(version)) => run = Some((version, value, start.unwrap_or_default())),
+            (None, None) => {}
+        }
+    }
+    items.sort_by(|(a, _), (b, _)| a.cmp(b));
+    Ok(run.map(|(version, hot, start)| RunRecord {
+        version,
+        hot: hot.into(),
+        start: start.into(),
+        items,
+    }))
 }
 
 /// A stored pointer without its key.
@@ -164,7 +147,7 @@ pub(super) fn pointer_of(row: PointerRow) -> Result<CurrentRecord, StoreError> {
     })
 }
 
-/// A limit as the databases take it.
+/// A limit as the databases take it. Statements on hot paths cast it: SQLite plans one with a bare limit anew for each call.
 pub(super) fn limit_of(limit: usize) -> i64 {
     i64::try_from(limit).unwrap_or(i64::MAX)
 }

@@ -70,7 +70,7 @@ impl TaskQueueStore for Backend {
         let mut conn = self.db.read().await?;
         let rows = sqlx::query_as(
             "SELECT task_id, data FROM backlog_task
-             WHERE namespace_id = $1 AND name = $2 AND kind = $3 AND task_id > $4 ORDER BY task_id LIMIT $5",
+             WHERE namespace_id = $1 AND name = $2 AND kind = $3 AND task_id > $4 ORDER BY task_id LIMIT CAST($5 AS BIGINT)",
         )
         .bind(key.namespace_id.as_str())
         .bind(&key.name)

@@ -1,30 +1,23 @@
-//! Looking up current pointers, which every start does. The first caller that gets a connection asks for all
-//! that wait, so that a busy server pays one round trip for several starts, and an idle one does not wait for
-//! company.
+//! Looking up current pointers, which every start does: one round trip for all that wait.
 
-use parking_lot::Mutex;
 use proto_ids::{NamespaceId, ShardId, WorkflowId};
 use schema_store::{StoreError, execution::CurrentRecord};
 use sqlx::postgres::PgConnectOptions;
-use tokio::sync::oneshot;
 
-use super::{execution, fail, lanes::Lanes};
+use super::{
+    execution::{self, PointerRow},
+    fail,
+    lanes::{Lane, Lanes},
+};
+use crate::lookups::{self, by_position};
 
 /// Lookups that share round trips.
 pub(super) struct Lookups {
     connections: Lanes,
-    waiting: Mutex<Vec<Wanted>>,
+    pointers: lookups::Lookups<Wanted, Vec<PointerRow>>,
 }
 
-type Found = Result<Option<CurrentRecord>, StoreError>;
-
-/// One lookup that waits.
-struct Wanted {
-    shard: ShardId,
-    namespace_id: NamespaceId,
-    workflow_id: WorkflowId,
-    answer: oneshot::Sender<Found>,
-}
+type Wanted = (ShardId, NamespaceId, WorkflowId);
 
 type Row = (i64, String, String, i64, i64, i64, String);
 
@@ -39,7 +32,7 @@ impl Lookups {
         ];
         Self {
             connections: Lanes::new(options.options(by_key), connections),
-            waiting: Mutex::default(),
+            pointers: lookups::Lookups::default(),
         }
     }
 
@@ -49,65 +42,35 @@ impl Lookups {
         shard: ShardId,
         namespace_id: &NamespaceId,
         workflow_id: &WorkflowId,
-    ) -> Found {
-        loop {
-            let (answer, mut answered) = oneshot::channel();
-            self.waiting.lock().push(Wanted {
-                shard,
-                namespace_id: namespace_id.clone(),
-                workflow_id: workflow_id.clone(),
-                answer,
-            });
-            let mut connection = tokio::select! {
-                biased;
-                found = &mut answered => match found {
-                    Ok(found) => return found,
-                    // The caller that asked for this one failed, or went away.
-                    Err(_) => continue,
-                },
-                connection = self.connections.take() => connection.map_err(fail)?,
-            };
-            let mut wanted = std::mem::take(&mut *self.waiting.lock());
-            wanted.retain(|w| !w.answer.is_closed());
-            if !wanted.is_empty() {
-                ask(&mut connection.conn, wanted).await?;
-            }
-            connection.release();
-            if let Ok(found) = answered.await {
-                return found;
-            }
-        }
+    ) -> Result<Option<CurrentRecord>, StoreError> {
+        let wanted = (shard, namespace_id.clone(), workflow_id.clone());
+        let connect = || async { self.connections.take().await.map_err(fail) };
+        let mut rows = self.pointers.get(wanted, connect, ask).await?;
+        rows.pop().map(execution::pointer_of).transpose()
     }
 }
 
-/// Asks for all of them at once. When that fails, those who wait ask again by themselves.
-async fn ask(conn: &mut super::Connection, wanted: Vec<Wanted>) -> Result<(), StoreError> {
-    let shards: Vec<_> = wanted.iter().map(|w| i64::from(w.shard.get())).collect();
-    let namespaces: Vec<_> = wanted.iter().map(|w| w.namespace_id.as_str()).collect();
-    let workflows: Vec<_> = wanted.iter().map(|w| w.workflow_id.as_str()).collect();
-    let rows = sqlx::query_as(
-        "SELECT w.position, c.run_id, c.request_id, c.status, c.last_write_version, c.start_time, c.first_run_id
-         FROM unnest($1::BIGINT[], $2::TEXT[], $3::TEXT[]) WITH ORDINALITY
-             AS w (shard_id, namespace_id, workflow_id, position)
-         JOIN current_run AS c ON c.shard_id = w.shard_id AND c.namespace_id = w.namespace_id
-             AND c.workflow_id = w.workflow_id",
-    )
-    .bind(shards)
-    .bind(namespaces)
-    .bind(workflows)
-    .fetch_all(conn);
-    let rows: Vec<Row> = rows.await.map_err(fail)?;
-    let mut found: Vec<Found> = wanted.iter().map(|_| Ok(None)).collect();
-    for (position, run, request, status, version, start, first) in rows {
-        let record = execution::pointer_of((run, request, status, version, start, first));
-        let at = usize::try_from(position - 1).unwrap_or(usize::MAX);
-        if let Some(place) = found.get_mut(at) {
-            *place = record.map(Some);
-        }
+async fn ask(mut lane: Lane<'_>, wanted: Vec<Wanted>) -> Result<Vec<Vec<PointerRow>>, StoreError> {
+    let mut rows: Vec<Row> = Vec::new();
+    if !wanted.is_empty() {
+        let shards: Vec<_> = wanted.iter().map(|w| i64::from(w.0.get())).collect();
+        let namespaces: Vec<_> = wanted.iter().map(|w| w.1.as_str()).collect();
+        let workflows: Vec<_> = wanted.iter().map(|w| w.2.as_str()).collect();
+        let asked = sqlx::query_as(
+            "SELECT w.position - 1, c.run_id, c.request_id, c.status, c.last_write_version, c.start_time, c.first_run_id
+             FROM unnest($1::BIGINT[], $2::TEXT[], $3::TEXT[]) WITH ORDINALITY
+                 AS w (shard_id, namespace_id, workflow_id, position)
+             JOIN current_run AS c ON c.shard_id = w.shard_id AND c.namespace_id = w.namespace_id
+                 AND c.workflow_id = w.workflow_id",
+        )
+        .bind(shards)
+        .bind(namespaces)
+        .bind(workflows)
+        .fetch_all(&mut lane.conn);
+        rows = asked.await.map_err(fail)?;
     }
-    for (wanted, found) in wanted.into_iter().zip(found) {
-        // A caller that went away does not get it.
-        let _ = wanted.answer.send(found);
-    }
-    Ok(())
+    lane.release();
+    let rows = rows.into_iter();
+    let rows = rows.map(|r| (r.0, (r.1, r.2, r.3, r.4, r.5, r.6)));
+    Ok(by_position(wanted.len(), rows))
 }

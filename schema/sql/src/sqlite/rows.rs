@@ -85,6 +85,13 @@ impl Rows {
         (self.json, self.bytes)
     }
 
+    /// The JSON of the one row that was begun, to be joined with those of others.
+    pub(super) fn only_row(mut self) -> String {
+        self.json.remove(0);
+        self.json.push(']');
+        self.json
+    }
+
     fn comma(&mut self) {
         if !self.at_start_of_row {
             self.json.push(',');

@@ -350,3 +350,27 @@ async fn an_activity_keeps_its_progress_its_pause_and_its_token_from_side_to_sid
     assert_eq!(versions_of(&events, E::ActivityTaskCompleted), [21]);
     stop([west, east]).await;
 }
+
+#[tokio::test]
+async fn a_copy_that_an_operator_removes_stays_in_the_other_cluster() {
+    use proto_messages::temporal::server::api::adminservice::v1::DeleteWorkflowExecutionRequest;
+
+    let (west, east) = replicating().await;
+    let run_id = west.begin(starting("a")).await;
+    alike(&west, &east, &["a"]).await;
+    let request = DeleteWorkflowExecutionRequest {
+        namespace: "orders".into(),
+        execution: run("a", &run_id),
+        ..Default::default()
+    };
+    west.admin()
+        .delete_workflow_execution(request)
+        .await
+        .unwrap();
+    assert!(west.events("a", &run_id).await.is_empty());
+    // A deletion would come before what is written next of the same id.
+    west.begin(starting("a")).await;
+    alike(&west, &east, &["a"]).await;
+    assert!(!east.events("a", &run_id).await.is_empty());
+    stop([west, east]).await;
+}
