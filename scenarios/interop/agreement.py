@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from datetime import datetime, timedelta
 
 import servers
-from clusters import Cluster
+from clusters import HERE, Cluster
 from google.protobuf import json_format
 from steps import NOTHING
 from temporalio.api.common.v1 import WorkflowExecution
@@ -18,8 +18,6 @@ from temporalio.api.workflowservice.v1 import (
 )
 from temporalio.client import Client
 
-# Answered by the cluster that is asked, wherever the namespace is active.
-HERE = {"xdc-redirection": "false"}
 # What each cluster counts or notes for itself. Callbacks are judged by what their target gets.
 OWN = {"taskId", "historySizeBytes", "stateTransitionCount", "callbacks"}
 # What a Temporal Server does not derive from events alone, neither from another one's nor from Meridian's: which requests made a
@@ -34,11 +32,11 @@ OWN |= {"startTime", "executionTime", "lastResetTime", "executionDuration"}
 Run = tuple[str, str]
 
 
-async def runs(client: Client) -> dict[Run, str]:
+async def runs(client: Client, query: str = "") -> dict[Run, str]:
     """The runs that a cluster lists, with their status."""
-    found, request = {}, ListWorkflowExecutionsRequest(namespace=client.namespace, page_size=1000)
+    found, request = {}, ListWorkflowExecutionsRequest(namespace=client.namespace, query=query, page_size=1000)
     while True:
-        page = await client.workflow_service.list_workflow_executions(request, metadata=HERE)
+        page = await client.workflow_service.list_workflow_executions(request, metadata=HERE, retry=True)
         for each in page.executions:
             found[each.execution.workflow_id, each.execution.run_id] = _plain(each)["status"]
         if not page.next_page_token:
@@ -51,7 +49,7 @@ async def history(client: Client, run: Run) -> list[dict]:
     events = []
     request = GetWorkflowExecutionHistoryRequest(namespace=client.namespace, execution=_execution(run))
     while True:
-        page = await client.workflow_service.get_workflow_execution_history(request, metadata=HERE)
+        page = await client.workflow_service.get_workflow_execution_history(request, metadata=HERE, retry=True)
         events += [_plain(event) for event in page.history.events]
         if not page.next_page_token:
             return events
@@ -61,11 +59,15 @@ async def history(client: Client, run: Run) -> list[dict]:
 async def description(client: Client, run: Run) -> dict:
     """The answer of DescribeWorkflowExecution."""
     request = DescribeWorkflowExecutionRequest(namespace=client.namespace, execution=_execution(run))
-    described = await client.workflow_service.describe_workflow_execution(request, metadata=HERE)
+    described = await client.workflow_service.describe_workflow_execution(request, metadata=HERE, retry=True)
     if described.workflow_execution_info.HasField("close_time"):
         # Each shows in its own way what was pending when the run was terminated.
         described.ClearField("pending_workflow_task")
         described.ClearField("pending_activities")
+    for activity in described.pending_activities:
+        # Its name says it all; see ../compat/intended.toml.
+        activity.activity_options.task_queue.ClearField("kind")
+        activity.activity_options.task_queue.ClearField("normal_name")
     return _plain(described)
 
 

@@ -7,25 +7,26 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 import agreement
+import errands
 import workflows as basic
-from clusters import Cluster, Pairing, accepted, connect, operated, typed, until
+from clusters import HERE, Cluster, Pairing, accepted, connect, has_moved, operated, typed, until
 from errands import Errands, Target
-from journey import QUEUE, WORKFLOWS, Traveller, worker, workers
-from temporalio.api.enums.v1 import IndexedValueType, TaskQueueType
-from temporalio.api.operatorservice.v1 import AddSearchAttributesRequest
+from journey import END_WITHIN, QUEUE, TRAVELLERS, WORKFLOWS, Traveller, Workers, go_on, worker
+from temporalio.api.enums.v1 import TaskQueueType
 from temporalio.api.workflowservice.v1 import DescribeTaskQueueRequest, UpdateTaskQueueConfigRequest
 from temporalio.client import Client, WorkflowHistory
 from temporalio.worker import Replayer, UnsandboxedWorkflowRunner
 
-TRAVELLERS = ["journey", "go-journey"]
 CLOSED_BEFORE = 4
 IDLE = 2
 # A task queue with a rate limit.
 LIMITED, LIMIT, ACTIVITIES = "limited", 7, TaskQueueType.TASK_QUEUE_TYPE_ACTIVITY
-# Seconds of work between two moves, and until a workflow has to end that was told to.
-BETWEEN_MOVES, END_WITHIN = 4, 180
-# Seconds until a Temporal Server has opened all streams again; it tells nobody.
-RECONNECTS_WITHIN = 15
+# An errand that stays open, with its child, from before there is a second cluster until the old one is gone.
+PARKED = "parked"
+# Of journeys, by the search attribute that they set.
+EARLIER_RUNS = "Stage > 0 AND ExecutionStatus = 'ContinuedAsNew'"
+# Writes of each traveller at each cluster between two moves, and in the partition.
+BETWEEN_MOVES, APART = 2, 3
 
 
 @dataclass
@@ -38,6 +39,7 @@ class Cell:
     steps: list[dict] = field(default_factory=list)
     travellers: list[Traveller] = field(default_factory=list)
     target: Target = field(default_factory=Target)
+    parked: bytes = b""
     runs: int = 0
     began: float = field(default_factory=time.monotonic)
 
@@ -56,16 +58,12 @@ async def play(pairing: Pairing, port: int, folder: Path) -> list[dict]:
     """The two cells of a pair of clusters."""
     async with pairing.clusters(port, folder) as (old, new):
         cells = [Cell(pairing, old, new, "from-old"), Cell(pairing, new, old, "from-new")]
-        # A Temporal Server as most run it, before anybody thought of a second cluster.
-        await asyncio.to_thread(old.start, is_global=False)
-        await asyncio.to_thread(new.start, is_global=True)
-        await asyncio.gather(*(before(cell) for cell in cells))
-        await asyncio.to_thread(old.stop)
-        await asyncio.to_thread(old.start, is_global=True)
-        await connect(old, new)
-        together = asyncio.Barrier(len(cells))
-        await asyncio.gather(*(move_about(cell, together) for cell in cells))
-        await step(cells[0], "the new cluster goes on alone", leave(cells, old, new))
+        try:
+            await play_cells(cells, old, new)
+        except* Exception as errors:
+            # What no step survives ends this pair, and no other.
+            for cell in cells:
+                cell.differs += [f"the pair was given up: {told(error)}" for error in errors.exceptions]
     return [{
         "pair": str(pairing), "cell": cell.namespace,
         "runs": cell.runs, "writes": sum(len(each.acknowledged) for each in cell.travellers),
@@ -73,11 +71,28 @@ async def play(pairing: Pairing, port: int, folder: Path) -> list[dict]:
     } for cell in cells]
 
 
+async def play_cells(cells: list[Cell], old: Cluster, new: Cluster) -> None:
+    # A Temporal Server as most run it, before anybody thought of a second cluster.
+    await asyncio.to_thread(old.start, is_global=False)
+    await asyncio.to_thread(new.start, is_global=True)
+    async with asyncio.timeout(2 * END_WITHIN), asyncio.TaskGroup() as both:
+        for cell in cells:
+            both.create_task(before(cell))
+    await asyncio.to_thread(old.stop)
+    await asyncio.to_thread(old.start, is_global=True)
+    await connect(old, new)
+    together = asyncio.Barrier(len(cells))
+    async with asyncio.TaskGroup() as both:
+        for cell in cells:
+            both.create_task(move_about(cell, together))
+    await step(cells[0], "the new cluster goes on alone", leave(cells, old, new))
+
+
 async def before(cell: Cell) -> None:
     """A namespace of one cluster, with runs that are closed, idle, or under way."""
     await accepted(cell.first, "namespace", "register", "--namespace", cell.namespace)
     client = await cell.first.client(cell.namespace)
-    await until(lambda: attribute(client), "the search attribute")
+    await errands.add_stage(client)
     await client.workflow_service.update_task_queue_config(UpdateTaskQueueConfigRequest(
         namespace=cell.namespace, task_queue=LIMITED, task_queue_type=ACTIVITIES,
         update_queue_rate_limit={"rate_limit": {"requests_per_second": LIMIT}}), retry=True)
@@ -90,14 +105,13 @@ async def before(cell: Cell) -> None:
             await idle.query(basic.Basket.content)
         cell.travellers = [Traveller(name, [client]) for name in TRAVELLERS]
         await asyncio.gather(*(each.start() for each in cell.travellers))
-        await asyncio.sleep(2)
+        cell.parked = await errands.take(client, PARKED)
+
+        async def has_child() -> bool:
+            return (await client.count_workflows("WorkflowType = 'Leg'")).count > 0
+
+        await until(has_child, "a journey to be under way", every=0.5)
     cell.say("has runs in one cluster")
-
-
-async def attribute(client: Client) -> bool:
-    await client.operator_service.add_search_attributes(AddSearchAttributesRequest(
-        namespace=client.namespace, search_attributes={"Stage": IndexedValueType.INDEXED_VALUE_TYPE_INT}))
-    return True
 
 
 async def leave(cells: list[Cell], old: Cluster, new: Cluster) -> None:
@@ -106,6 +120,7 @@ async def leave(cells: list[Cell], old: Cluster, new: Cluster) -> None:
         described = await typed(new, "namespace", "describe", "--namespace", cell.namespace)
         if described["active_cluster"] != new.name:
             await move(cell, new, "planned")
+            await has_moved(await new.client(cell.namespace), await old.client(cell.namespace))
         await accepted(new, "namespace", "update", "--namespace", cell.namespace, "--clusters", new.name)
     await accepted(new, "cluster", "remove", "--name", old.name)
     old.kill()
@@ -113,13 +128,14 @@ async def leave(cells: list[Cell], old: Cluster, new: Cluster) -> None:
         client = await new.client(cell.namespace)
         async with worker(client):
             await client.execute_workflow(basic.Hello.run, "after", id="after", task_queue=QUEUE)
+            await errands.complete(client, PARKED, cell.parked)
         await has_limit(cell, new)
 
 
 async def has_limit(cell: Cell, cluster: Cluster) -> None:
     client = await cluster.client(cell.namespace)
     queue = await client.workflow_service.describe_task_queue(DescribeTaskQueueRequest(
-        namespace=cell.namespace, task_queue={"name": LIMITED}, task_queue_type=ACTIVITIES, report_config=True), metadata=agreement.HERE)
+        namespace=cell.namespace, task_queue={"name": LIMITED}, task_queue_type=ACTIVITIES, report_config=True), metadata=HERE, retry=True)
     if queue.config.queue_rate_limit.rate_limit.requests_per_second != LIMIT:
         cell.differs.append(f"a task queue lacks its rate limit in {cluster.name}")
 
@@ -130,18 +146,21 @@ async def move_about(cell: Cell, together: asyncio.Barrier) -> None:
     for each in cell.travellers:
         each.clients = clients
     enough = asyncio.Event()
-    async with await cell.target.listen(), workers(cell.first, clients[0]), workers(cell.other, clients[1]):
+    async with await cell.target.listen(), Workers(cell.first, clients[0]) as here, Workers(cell.other, clients[1]) as there:
         writing = [asyncio.create_task(each.write(enough)) for each in cell.travellers]
         await step(cell, "planned, there", planned(cell, cell.other, *clients))
         await step(cell, "planned, back", planned(cell, cell.first, *reversed(clients)))
-        await step(cell, "forced, there", move(cell, cell.other, "forced"))
-        await asyncio.sleep(BETWEEN_MOVES)
+        await asyncio.gather(here.drop_cache(), there.drop_cache())
+        await step(cell, "forced, there", forced(cell, cell.other, *clients))
         await together.wait()
-        await step(cell, "forced back in a partition", split_brain(cell, cell.first))
+        await step(cell, "forced back in a partition", split_brain(cell, clients, together))
+        await step(cell, "each journey has continued as new", continued(clients[0]))
         enough.set()
         await step(cell, "clients stop", asyncio.gather(*writing))
         await step(cell, "every workflow ends", finish(cell, clients[0]))
+        await step(cell, "no open work is without an owner", at_rest(cell, clients))
     await step(cell, "both say the same", agree(cell, clients))
+    await step(cell, "both find the same", find(clients))
     await step(cell, "nothing is set aside", nothing_aside(cell))
     # Events do not tell a Temporal Server which callbacks are done.
     if cell.pairing.form == "state":
@@ -149,38 +168,48 @@ async def move_about(cell: Cell, together: asyncio.Barrier) -> None:
 
 
 async def planned(cell: Cell, to: Cluster, old: Client, new: Client) -> None:
-    errands = Errands(to.name, cell.target)
-    await errands.begin(old)
+    across = Errands(to.name, cell.target)
+    await across.begin(old)
     await move(cell, to, "planned")
-    counted = await errands.end(new)
-    # A Temporal Server drops a deletion that comes before all of its services have heard that it is active no more.
-    await asyncio.sleep(BETWEEN_MOVES)
-    await errands.delete(new, old)
+    # A Temporal Server drops a deletion that comes before it has heard that it is active no more.
+    await has_moved(new, old)
+    counted, _ = await asyncio.gather(across.end(new), go_on(cell.travellers, BETWEEN_MOVES))
+    await across.delete(new, old)
     if counted != 1 and cell.pairing.form == "state":
         cell.differs.append(f"a signal that was sent again after the move to {to.name} counts {counted} times")
 
 
-async def split_brain(cell: Cell, to: Cluster) -> None:
-    """Both clusters are active for a while, and take writes."""
+async def forced(cell: Cell, to: Cluster, old: Client, new: Client) -> None:
+    await move(cell, to, "forced")
+    await has_moved(new, old)
+    await go_on(cell.travellers, BETWEEN_MOVES)
+
+
+async def split_brain(cell: Cell, clients: list[Client], together: asyncio.Barrier) -> None:
+    """Both clusters are active for a while, and take writes. The first one wins."""
     links = [cell.first.link, cell.other.link]
+    idle = [client.get_workflow_handle("idle-0") for client in clients]
     for link in links:
         link.cut()
+    for each in cell.travellers:
+        each.maybe_twice.add(each.under_way)
     try:
-        await move(cell, to, "forced")
-        await asyncio.sleep(2 * BETWEEN_MOVES)
-        idle = [(await cluster.client(cell.namespace)).get_workflow_handle("idle-0") for cluster in [cell.first, cell.other]]
+        await move(cell, cell.first, "forced")
+        await go_on(cell.travellers, APART)
         for handle in idle:
             await handle.signal(basic.Basket.add, "apart")
-        await asyncio.sleep(1)
     finally:
+        # The links are the other cell's, too.
+        await together.wait()
         for link in links:
             link.heal()
 
     async def has_both() -> bool:
         return (await idle[0].query(basic.Basket.content)).count("apart") == 2
 
+    await has_moved(*clients, END_WITHIN)
     await until(has_both, "the signals of both sides", END_WITHIN, 1)
-    await asyncio.sleep(RECONNECTS_WITHIN)
+    await go_on(cell.travellers, 1)
 
 
 async def nothing_aside(cell: Cell) -> None:
@@ -209,19 +238,30 @@ async def add_cluster(cell: Cell) -> list[Client]:
     both = f"{cell.first.name},{cell.other.name}"
     await accepted(cell.first, "namespace", "update", "--namespace", cell.namespace, "--clusters", both)
     clients = [await cluster.client(cell.namespace) for cluster in [cell.first, cell.other]]
-    await step(cell, "what was there before goes over", send_before(cell))
+    await step(cell, "what was there before goes over", send_before(cell, *clients))
     return clients
 
 
-async def send_before(cell: Cell) -> None:
+async def send_before(cell: Cell, client: Client, other: Client) -> None:
     if cell.first.is_temporal:
-        # Its history service looks at namespaces every two seconds, and tells nobody. Until then it drops what it is to send.
-        await asyncio.sleep(5)
+        await sends_changes(client, other)
         await operated(cell.first, "force-replication", {
             "Namespace": cell.namespace, "OverallRps": 100, "GetParentInfoRPS": 100, "ConcurrentActivityCount": 4,
             "EnableVerification": True, "TargetClusterName": cell.other.name, "VerifyIntervalInSeconds": 1})
     else:
-        await until(lambda: complete(cell), "Temporal to have everything", 180)
+        await until(lambda: complete(cell), "Temporal to have everything", END_WITHIN, 1)
+
+
+async def sends_changes(client: Client, other: Client) -> None:
+    """Waits until a Temporal Server sends what is written. Until then it also drops what it is told to send."""
+    herald = await client.start_workflow(basic.Basket.run, id="herald", task_queue=QUEUE)
+
+    async def has_arrived():
+        await herald.signal(basic.Basket.add, "anybody there?")
+        return await other.get_workflow_handle(herald.id).describe(rpc_metadata=HERE)
+
+    await until(has_arrived, "the first change to go over", every=0.5)
+    await herald.signal(basic.Basket.finish)
 
 
 async def complete(cell: Cell) -> bool:
@@ -240,7 +280,7 @@ async def move(cell: Cell, to: Cluster, how: str) -> None:
         await accepted(away, "namespace", "switchover", *words, "--max-pause", "20s")
     else:
         await operated(away, "namespace-handover", {
-            "Namespace": cell.namespace, "RemoteCluster": to.name, "AllowedLaggingSeconds": 10, "HandoverTimeoutSeconds": 10})
+            "Namespace": cell.namespace, "RemoteCluster": to.name, "AllowedLaggingSeconds": 10, "HandoverTimeoutSeconds": 30})
 
 
 async def finish(cell: Cell, client: Client) -> None:
@@ -249,7 +289,7 @@ async def finish(cell: Cell, client: Client) -> None:
     for each in idle:
         await each.signal(basic.Basket.finish)
     results = await asyncio.gather(
-        *(asyncio.wait_for(each.finish(), END_WITHIN) for each in cell.travellers),
+        *(each.finish() for each in cell.travellers),
         *(asyncio.wait_for(each.result(), END_WITHIN) for each in idle),
         return_exceptions=True)
     for each, given in zip(cell.travellers, results):
@@ -258,44 +298,51 @@ async def finish(cell: Cell, client: Client) -> None:
             cell.differs.append(f"{each.name} does not end: {told(given)}; {agreement.brief(last[-14:])}")
         else:
             cell.differs += [f"{each.name}: {what}" for what in each.lost(given)]
-
-    async def all_have_ended() -> bool:
-        return not (await client.count_workflows("ExecutionStatus = 'Running'")).count
-
-    await until(all_have_ended, "children of branches that lost")
     for at, given in enumerate(results[len(cell.travellers):]):
         if given != ["before", "apart", "apart"][:1 if at else 3]:
             cell.differs.append(f"idle-{at} ends with {given}")
 
 
+async def listed(cell: Cell, clients: list[Client]) -> list[dict[agreement.Run, str]]:
+    """The runs of each cluster, with their status."""
+    one, other = [await agreement.runs(client) for client in clients]
+    # A Temporal Server does not list a run that had lost its place when it came. It has to have it all the same.
+    for own, others, cluster in [(one, other, cell.first), (other, one, cell.other)]:
+        if cluster.is_temporal:
+            own |= {run: status for run, status in others.items() if run not in own and status.endswith("TERMINATED")}
+    return [one, other]
+
+
+async def at_rest(cell: Cell, clients: list[Client]) -> None:
+    """Waits until all has ended that nobody holds open, children of branches that lost too, and each cluster has heard all of it."""
+    async def is_so() -> bool:
+        one, other = await listed(cell, clients)
+        left = {run[0] for runs in [one, other] for run, status in runs.items() if status.endswith("RUNNING")}
+        if left != {PARKED, f"{PARKED}-child"}:
+            raise RuntimeError(f"open are {sorted(left)}")
+        if one != other:
+            raise RuntimeError("they list other runs")
+        states = [await agreement.states(cluster, cell.namespace, sorted(one)) for cluster in [cell.first, cell.other]]
+        return states[0] == states[1]
+
+    await until(is_so, "both clusters to come to rest", END_WITHIN, 2)
+
+
 async def agree(cell: Cell, clients: list[Client]) -> None:
     """Compares every run in both clusters."""
-    async def settled():
-        one, other = [await agreement.runs(client) for client in clients]
-        # A Temporal Server does not list a run that had lost its place when it came. It has to have it all the same.
-        for listed, others, cluster in [(one, other, cell.first), (other, one, cell.other)]:
-            if cluster.is_temporal:
-                listed |= {run: status for run, status in others.items() if run not in listed and status.endswith("TERMINATED")}
-        return one if one == other else None
-
-    try:
-        runs = await until(settled, "both to list the same runs", 30)
-    except TimeoutError:
-        one, other = [await agreement.runs(client) for client in clients]
-        for run in {**one, **other}:
-            cell.note("listed", run, [("status", f"{one.get(run)} / {other.get(run)}")] if one.get(run) != other.get(run) else [])
-        runs = {run: status for run, status in one.items() if run in other}
-    cell.runs = len(runs)
-    asked = sorted(runs)
-    replayer = Replayer(workflows=WORKFLOWS, workflow_runner=UnsandboxedWorkflowRunner())
-    worked = [run for run in asked if runs[run].endswith(("COMPLETED", "CONTINUED_AS_NEW"))]
-    in_go = [run for run in worked if run[0].startswith("go-")]
+    one, other = await listed(cell, clients)
+    for run in one | other:
+        cell.note("listed", run, [("status", f"{one.get(run)} / {other.get(run)}")] if one.get(run) != other.get(run) else [])
+    asked = sorted(one.keys() & other.keys())
+    cell.runs = len(asked)
+    worked = [run for run in asked if one[run].endswith(("COMPLETED", "CONTINUED_AS_NEW"))]
+    in_go, in_python = [run for run in worked if run[0].startswith("go-")], []
     for run in asked:
         histories = [await agreement.history(client, run) for client in clients]
         cell.note("history", run, agreement.differences(*histories))
         cell.note("timers", run, agreement.timers(histories[0]))
         if run in worked and run not in in_go:
-            await replayer.replay_workflow(WorkflowHistory.from_json(run[0], {"events": histories[1]}))
+            in_python.append(WorkflowHistory.from_json(run[0], {"events": histories[1]}))
         descriptions = [await agreement.description(client, run) for client in clients]
         cell.note("description", run, agreement.differences(*descriptions))
     states = [await agreement.states(cluster, cell.namespace, asked) for cluster in [cell.first, cell.other]]
@@ -304,6 +351,28 @@ async def agree(cell: Cell, clients: list[Client]) -> None:
     for (what, where), runs in cell.noted.items():
         cell.differs.append(f"{what} {where} in {len(runs)} runs: {runs[0]}")
     await agreement.in_go("replay", cell.other, cell.namespace, in_go)
+    await replay(in_python)
+
+
+async def replay(histories: list[WorkflowHistory]) -> None:
+    async def each():
+        for history in histories:
+            yield history
+
+    await Replayer(workflows=WORKFLOWS, workflow_runner=UnsandboxedWorkflowRunner(), debug_mode=True).replay_workflows(each())
+
+
+async def continued(client: Client) -> None:
+    async def each_has() -> bool:
+        return {id for id, _ in await agreement.runs(client, EARLIER_RUNS)} == set(TRAVELLERS)
+
+    await until(each_has, "earlier runs of all journeys", END_WITHIN, 1)
+
+
+async def find(clients: list[Client]) -> None:
+    found = [sorted(await agreement.runs(client, EARLIER_RUNS)) for client in clients]
+    if found[0] != found[1]:
+        raise RuntimeError(f"{found[0]} / {found[1]}")
 
 
 def told(error: BaseException) -> str:

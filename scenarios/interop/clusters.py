@@ -4,20 +4,23 @@ import asyncio
 import contextlib
 import json
 import os
+import re
 import subprocess
 import time
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import timedelta
 from pathlib import Path
 
 import servers
 from link import Link
 from temporalio.client import Client
-from temporalio.service import RPCError, TLSConfig
+from temporalio.service import RPCError, RPCStatusCode, TLSConfig
 
 # The first is what a Temporal Server is called that nobody gave a name.
 NAMES = ["active", "meridian"]
 MERIDIAN = "meridian"
+# Answered by the cluster that is asked, wherever the namespace is active.
+HERE = {"xdc-redirection": "false"}
 SETTINGS = {
     # The moments after which a change of clusters or namespaces counts everywhere; by default up to a minute.
     "system.clusterMetadataRefreshInterval": "1s",
@@ -32,6 +35,14 @@ SETTINGS = {
     "limit.numPendingActivities.error": 10_000,
     "callback.allowedAddresses": [{"Pattern": "*", "AllowInsecure": True}],
     "component.callbacks.allowedAddresses": [{"Pattern": "*", "AllowInsecure": True}],
+}
+# What costs a Temporal Server time and is no part of replication. migrate.py has one that does it all.
+THRIFT = {
+    "matching.numTaskqueueReadPartitions": 1,
+    "matching.numTaskqueueWritePartitions": 1,
+    "worker.perNamespaceWorkerCount": 0,
+    "worker.historyScannerEnabled": False,
+    "worker.taskQueueScannerEnabled": False,
 }
 FORMS = {
     "default": {},
@@ -50,13 +61,15 @@ class Pairing:
     # What both send: a key of FORMS.
     form: str = "default"
     tls: bool = False
+    # Dynamic configuration of both.
+    tuning: dict = field(default_factory=SETTINGS.copy)
 
     def __str__(self) -> str:
         return "-".join([*self.servers, self.form, *map(str, self.shards), "tls" if self.tls else "plain"])
 
     def settings(self) -> dict:
         """Streams have two lanes where the second cluster has fewer shards."""
-        return SETTINGS | FORMS[self.form] | {"history.EnableReplicationTaskTieredProcessing": self.shards[0] > self.shards[1]}
+        return self.tuning | FORMS[self.form] | {"history.EnableReplicationTaskTieredProcessing": self.shards[0] > self.shards[1]}
 
     @contextlib.asynccontextmanager
     async def clusters(self, port: int, folder: Path):
@@ -93,8 +106,8 @@ class Cluster:
             service: {"grpcPort": port + 2 * n, "membershipPort": port + 2 * n + 1, "bindOnIP": "127.0.0.1"}
             for n, service in enumerate(services)
         }
-        settings = self.folder / "settings.yaml"
-        settings.write_text(json.dumps({key: [{"value": value}] for key, value in pairing.settings().items()}))
+        self.settings = self.folder / "settings.yaml"
+        self.settings.write_text(json.dumps({key: [{"value": value}] for key, value in pairing.settings().items()}))
         store = {"pluginName": "sqlite", "databaseName": str(self.folder / "store.db")}
         if self.is_temporal:
             store |= {"connectAddr": "localhost", "connectProtocol": "tcp", "maxConns": 1, "maxIdleConns": 1}
@@ -114,10 +127,10 @@ class Cluster:
                 },
             },
             "publicClient": {"hostPort": self.address},
-            "dynamicConfigClient": {"filepath": str(settings), "pollInterval": "10s"},
+            "dynamicConfigClient": {"filepath": str(self.settings), "pollInterval": "10s"},
         }
-        # How clients get in.
-        self.tls, self.environment = False, dict(os.environ)
+        # How clients get in. Without the variable the Go SDK takes a second without a processor for a deadlock.
+        self.tls, self.environment = False, os.environ | {"TEMPORAL_DEBUG": "true"}
         if pairing.tls:
             self.secure(folder / "certs")
 
@@ -137,12 +150,14 @@ class Cluster:
             "TEMPORAL_TLS_SERVER_CA_CERT_PATH": authority, "TEMPORAL_TLS_CLIENT_CERT_PATH": certificate,
             "TEMPORAL_TLS_CLIENT_KEY_PATH": key}
 
-    def start(self, *, is_global: bool) -> None:
-        """Starts it. Only with global namespaces it can replicate."""
+    def start(self, *, is_global: bool, printed: str = "") -> None:
+        """Starts it. Only with global namespaces it can replicate. The sections of `printed`, which is YAML, replace its own."""
         self.configuration["clusterMetadata"]["enableGlobalNamespace"] = is_global
         self.configuration["dcRedirectionPolicy"] = {"policy": "all-apis-forwarding" if is_global else "noop"}
+        replaced = re.findall(r"(?m)^(\w+):", printed)
+        own = [f"{key}: {json.dumps(value)}\n" for key, value in self.configuration.items() if key not in replaced]
         file = self.folder / "configuration.yaml"
-        file.write_text(json.dumps(self.configuration, indent=1))
+        file.write_text("".join([*own, printed]))
         program = [servers.temporal_server(self.release)] if self.is_temporal else [servers.meridian(), "server"]
         self.server = servers.started([*program, "--config", str(file)], self.log, self.port)
 
@@ -180,6 +195,25 @@ async def until(attempt, what: str, seconds: float = 60, every: float = 0.2):
         if time.monotonic() > end:
             raise TimeoutError(f"waited {seconds:.0f} s for {what}: {why}")
         await asyncio.sleep(every)
+
+
+async def is_active(client: Client) -> bool:
+    """What the service that writes has heard, which may be seconds behind DescribeNamespace. Raises during a hand-over."""
+    try:
+        await client.get_workflow_handle("nobody").signal("nothing", rpc_metadata=HERE)
+    except RPCError as error:
+        if error.status not in [RPCStatusCode.NOT_FOUND, RPCStatusCode.FAILED_PRECONDITION]:
+            raise
+        return error.status == RPCStatusCode.NOT_FOUND
+    return True
+
+
+async def has_moved(to: Client, away: Client, seconds: float = 60) -> None:
+    """Waits until both clusters act on a move."""
+    async def both_know() -> bool:
+        return await is_active(to) and not await is_active(away)
+
+    await until(both_know, "both clusters to act on the move", seconds, 0.5)
 
 
 async def typed(at: Cluster, *words: str) -> dict:

@@ -7,11 +7,11 @@ from collections import Counter
 from datetime import timedelta
 
 import workflows as basic
-from agreement import HERE
-from clusters import until
-from journey import QUEUE, Errand
+from clusters import HERE, until
+from journey import QUEUE, STAGE, Errand
 from temporalio.api import workflowservice
-from temporalio.api.enums.v1 import CallbackState
+from temporalio.api.enums.v1 import CallbackState, IndexedValueType
+from temporalio.api.operatorservice.v1 import AddSearchAttributesRequest
 from temporalio.client import Client
 
 api = workflowservice.v1
@@ -36,6 +36,34 @@ class Target:
             await request.read()
 
 
+async def add_stage(client: Client) -> None:
+    """Adds the search attribute of journeys, and waits until it counts."""
+    async def counts() -> bool:
+        await client.operator_service.add_search_attributes(AddSearchAttributesRequest(
+            namespace=client.namespace, search_attributes={STAGE.name: IndexedValueType.INDEXED_VALUE_TYPE_INT}))
+        return not (await client.count_workflows(f"{STAGE.name} > 0")).count
+
+    await until(counts, "the search attribute", every=0.5)
+
+
+async def take(client: Client, id: str) -> bytes:
+    """Starts an errand and takes its activity; the token."""
+    await client.start_workflow(Errand.run, id=id, task_queue=QUEUE)
+    poll = api.PollActivityTaskQueueRequest(namespace=client.namespace, task_queue={"name": id})
+
+    async def token() -> bytes:
+        return (await client.workflow_service.poll_activity_task_queue(poll, timeout=timedelta(seconds=30))).task_token
+
+    return await until(token, f"the activity of {id}", 120)
+
+
+async def complete(client: Client, id: str, token: bytes) -> None:
+    """Completes that activity in this very cluster, and waits for the errand's end."""
+    await client.workflow_service.respond_activity_task_completed(
+        api.RespondActivityTaskCompletedRequest(namespace=client.namespace, task_token=token), metadata=HERE, retry=True)
+    await client.get_workflow_handle(id).result()
+
+
 class Errands:
     def __init__(self, name: str, target: Target) -> None:
         self.target, self.token = target, b""
@@ -44,14 +72,11 @@ class Errands:
 
     async def begin(self, client: Client) -> None:
         service, namespace = client.workflow_service, client.namespace
-        await client.start_workflow(Errand.run, id=self.activity, task_queue=QUEUE)
-        poll = api.PollActivityTaskQueueRequest(namespace=namespace, task_queue={"name": self.activity})
-        while not self.token:
-            self.token = (await service.poll_activity_task_queue(poll, timeout=timedelta(seconds=30))).task_token
+        self.token = await take(client, self.activity)
         for id in [self.told, self.open]:
             await service.start_workflow_execution(api.StartWorkflowExecutionRequest(
                 namespace=namespace, workflow_id=id, request_id=id, workflow_type={"name": "Basket"}, task_queue={"name": QUEUE},
-                completion_callbacks=[{"nexus": {"url": f"{self.target.url}/{id}"}}]))
+                completion_callbacks=[{"nexus": {"url": f"{self.target.url}/{id}"}}]), retry=True)
         await self.signal(client)
         await self.finish(client, self.told)
         for id in [self.reset, self.deleted]:
@@ -60,10 +85,7 @@ class Errands:
     async def end(self, client: Client) -> int:
         """How often the signal counted that was sent twice."""
         service, namespace = client.workflow_service, client.namespace
-        # Until the cluster has heard that it is active, it would pass calls on to the other.
-        await until(lambda: service.respond_activity_task_completed(
-            api.RespondActivityTaskCompletedRequest(namespace=namespace, task_token=self.token), metadata=HERE), "the token", 20)
-        await client.get_workflow_handle(self.activity).result()
+        await complete(client, self.activity, self.token)
         await self.signal(client)
         await service.reset_workflow_execution(api.ResetWorkflowExecutionRequest(
             namespace=namespace, workflow_execution={"workflow_id": self.reset}, request_id=self.reset,
@@ -72,13 +94,14 @@ class Errands:
         return len(await self.finish(client, self.open))
 
     async def delete(self, client: Client, other: Client) -> None:
+        async def is_listed(times: int) -> bool:
+            counts = [await each.count_workflows(f"WorkflowId = '{self.deleted}'", rpc_metadata=HERE) for each in [client, other]]
+            return all(each.count == times for each in counts)
+
+        await until(lambda: is_listed(1), "both clusters to list what is to be deleted", every=0.5)
         request = api.DeleteWorkflowExecutionRequest(namespace=client.namespace, workflow_execution={"workflow_id": self.deleted})
         await client.workflow_service.delete_workflow_execution(request, retry=True)
-
-        async def is_gone() -> bool:
-            return not (await other.count_workflows(f"WorkflowId = '{self.deleted}'", rpc_metadata=HERE)).count
-
-        await until(is_gone, "the deletion to reach the other cluster")
+        await until(lambda: is_listed(0), "the deletion to reach both clusters", 120, 0.5)
 
     async def signal(self, client: Client) -> None:
         await client.workflow_service.signal_workflow_execution(api.SignalWorkflowExecutionRequest(
@@ -94,5 +117,5 @@ class Errands:
             states = [callback.state for callback in (await handle.describe()).raw_description.callbacks]
             return states == [CallbackState.CALLBACK_STATE_SUCCEEDED]
 
-        await until(is_told, f"the callback of {id}", 20)
+        await until(is_told, f"the callback of {id}")
         return content

@@ -4,6 +4,7 @@ import argparse
 import asyncio
 import json
 import logging
+import os
 import sys
 import tempfile
 from pathlib import Path
@@ -32,13 +33,15 @@ def main() -> None:
     logging.basicConfig(level=logging.CRITICAL)
     from temporalio.runtime import LoggingConfig, Runtime, TelemetryConfig
 
-    from clusters import MERIDIAN, Pairing
+    from clusters import MERIDIAN, SETTINGS, THRIFT, Pairing
 
     # The SDK tells of everything that a move interrupts, and here that is wanted.
     Runtime.set_default(Runtime(telemetry=TelemetryConfig(logging=LoggingConfig(filter="off"))))
+    # Programs in Go take more memory for less of the processors.
+    os.environ.setdefault("GOGC", "400")
 
     pairings = [
-        Pairing((release, new), tuple(map(int, shards.split(":"))), form, security == "tls")
+        Pairing((release, new), tuple(map(int, shards.split(":"))), form, security == "tls", SETTINGS | THRIFT)
         for release in releases for form in arguments.forms.split(",") for shards in arguments.shards.split(",")
         for security in arguments.security.split(",") for new in [MERIDIAN, release][:1 + arguments.baseline]]
     with tempfile.TemporaryDirectory(prefix="interop-") as temporary:

@@ -3,7 +3,9 @@
 import asyncio
 import contextlib
 import subprocess
+import time
 import uuid
+from collections import Counter
 from datetime import timedelta
 
 from temporalio import workflow
@@ -20,11 +22,14 @@ from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 
 import servers
 import workflows as basic
-from clusters import Cluster
+from clusters import Cluster, until
 
 QUEUE, GO_QUEUE = "journeys", "journeys-go"
 STAGE = SearchAttributeKey.for_int("Stage")
+TRAVELLERS = ["journey", "go-journey"]
 ROUNDS_OF_A_RUN = 6
+# Seconds until a workflow has to go on, or to end when it was told to.
+END_WITHIN = 180
 # An attempt whose start a forced move left behind is made again when this is over.
 LOST_AFTER = timedelta(seconds=5)
 
@@ -92,51 +97,74 @@ class Journey:
 
 @workflow.defn
 class Errand:
-    """An activity with one attempt, which is taken and completed by hand."""
+    """An activity with one attempt, which is taken and completed by hand. A child and a timer wait meanwhile."""
 
     @workflow.run
     async def run(self) -> None:
-        await workflow.execute_activity(
-            "by-hand", task_queue=workflow.info().workflow_id, start_to_close_timeout=timedelta(hours=1),
-            retry_policy=RetryPolicy(maximum_attempts=1))
+        name = workflow.info().workflow_id
+        child = await workflow.start_child_workflow(basic.Basket.run, id=f"{name}-child")
+        errand = workflow.start_activity(
+            "by-hand", task_queue=name, start_to_close_timeout=timedelta(hours=1), retry_policy=RetryPolicy(maximum_attempts=1))
+        await workflow.wait_condition(errand.done, timeout=timedelta(hours=2))
+        await errand
+        await child.signal(basic.Basket.finish)
+        await child
 
 
 WORKFLOWS = [Journey, Leg, Errand, basic.Basket, basic.Hello]
 
 
-def worker(client: Client) -> Worker:
-    """A worker as they run beside each cluster."""
+def worker(client: Client, cached_runs: int = 1000) -> Worker:
+    """A worker as they run beside each cluster. Without `debug_mode` it takes two seconds without a processor for a deadlock."""
     return Worker(
-        client, task_queue=QUEUE, workflows=WORKFLOWS,
+        client, task_queue=QUEUE, workflows=WORKFLOWS, max_cached_workflows=cached_runs, debug_mode=True,
         activities=[basic.greet, basic.fails_twice], workflow_runner=UnsandboxedWorkflowRunner(),
         graceful_shutdown_timeout=timedelta(seconds=1))
 
 
-@contextlib.asynccontextmanager
-async def workers(cluster: Cluster, client: Client):
+class Workers(contextlib.AsyncExitStack):
     """That one, and one of the Go SDK."""
-    with open(cluster.folder / f"{client.namespace}.go.log", "a") as log:
-        command = [servers.temporal_server(), "work", cluster.address, client.namespace]
-        in_go = subprocess.Popen(command, env=cluster.environment, stdout=log, stderr=log)
-    try:
-        async with worker(client):
-            yield
-    finally:
-        in_go.kill()
-        in_go.wait()
+
+    def __init__(self, cluster: Cluster, client: Client) -> None:
+        super().__init__()
+        self.cluster, self.client, self.in_python = cluster, client, contextlib.AsyncExitStack()
+
+    async def __aenter__(self) -> "Workers":
+        with open(self.cluster.folder / f"{self.client.namespace}.go.log", "a") as log:
+            command = [servers.temporal_server(), "work", self.cluster.address, self.client.namespace]
+            in_go = self.enter_context(subprocess.Popen(command, env=self.cluster.environment, stdout=log, stderr=log))
+        self.callback(in_go.kill)
+        await self.enter_async_context(self.in_python)
+        await self.in_python.enter_async_context(worker(self.client))
+        return self
+
+    async def drop_cache(self) -> None:
+        """The one in Python goes on without a cache, as it has to where histories branch, whatever the servers.
+
+        Given the whole history of a run that it has in memory, it skips as many events as it has seen, though they be of another
+        branch, and answers from what it remembers. The Go SDK begins anew then, and keeps its cache here. To restart the workers of
+        the losing side would not do: with forwarding, those of both sides have had its tasks.
+        """
+        await self.in_python.aclose()
+        await self.in_python.enter_async_context(worker(self.client, cached_runs=0))
 
 
 class Traveller:
     """A client of one workflow: it signals and updates, and knows what was acknowledged."""
 
-    def __init__(self, name: str, clients: list[Client]) -> None:
-        self.name, self.clients = name, clients
-        self.tried: list[str] = []
+    def __init__(self, name: str, clients: list[Client], patience: float = 10) -> None:
+        self.name, self.clients, self.patience = name, clients, patience
         self.acknowledged: list[str] = []
+        self.acknowledged_by: Counter[Client] = Counter()
         self.refused: list[str] = []
+        self.under_way: str | None = None
+        # Writes whose answer a partition may have taken. The SDK sends them again, and then each side has them.
+        self.maybe_twice: set[str | None] = set()
+        # Seconds, for a signal and for an update.
+        self.longest = {"signal": 0.0, "update": 0.0}
 
-    def handle(self, at: int = 0) -> WorkflowHandle:
-        return self.clients[at % len(self.clients)].get_workflow_handle(self.name)
+    def handle(self) -> WorkflowHandle:
+        return self.clients[0].get_workflow_handle(self.name)
 
     async def start(self) -> None:
         await self.clients[0].start_workflow(
@@ -144,30 +172,52 @@ class Traveller:
             search_attributes=TypedSearchAttributes([SearchAttributePair(STAGE, 0)]))
 
     async def write(self, until_set: asyncio.Event) -> None:
-        """Signals and updates in turn, at one cluster and at the other."""
+        """Two signals and an update, again and again, at one cluster and at the other in turn."""
         at = 0
         while not until_set.is_set():
             at += 1
-            is_signal = at % 3 > 0
-            item = f"{'signal' if is_signal else 'update'}-{at}-{uuid.uuid4().hex[:8]}"
-            handle = self.handle(at // 3)
-            self.tried.append(item)
+            kind, client, began = "signal" if at % 3 else "update", self.clients[at % len(self.clients)], time.monotonic()
+            item = self.under_way = f"{kind}-{at}-{uuid.uuid4().hex[:8]}"
+            handle = client.get_workflow_handle(self.name)
             try:
-                if is_signal:
-                    await handle.signal(Journey.add, item, rpc_timeout=timedelta(seconds=10))
+                if kind == "signal":
+                    await handle.signal(Journey.add, item, rpc_timeout=timedelta(seconds=self.patience))
                 else:
-                    await asyncio.wait_for(handle.execute_update(Journey.put, item, id=item), 10)
+                    await asyncio.wait_for(handle.execute_update(Journey.put, item, id=item), self.patience)
                 self.acknowledged.append(item)
+                self.acknowledged_by[client] += 1
             except (TemporalError, TimeoutError) as error:
-                self.refused.append(f"{item}: {error}")
+                self.refused.append(f"{item}: {error!r}")
+            self.under_way, self.longest[kind] = None, max(self.longest[kind], time.monotonic() - began)
             await asyncio.sleep(1)
 
+    async def goes_on(self, writes: int) -> None:
+        """Waits until each cluster has acknowledged so many more."""
+        before = self.acknowledged_by.copy()
+
+        async def has_written() -> bool:
+            return all(self.acknowledged_by[client] >= before[client] + writes for client in self.clients)
+
+        await until(has_written, f"writes to {self.name}", END_WITHIN)
+
     async def finish(self) -> list[str]:
-        """Tells it to finish; what it was given."""
+        """Tells it to finish once it has all writes, of which a side that lost may still owe some; what it was given."""
+        async def has_all() -> bool:
+            history = b"".join([event.SerializeToString() async for event in self.handle().fetch_history_events()])
+            return all(item.encode() in history for item in self.acknowledged)
+
+        # `lost` tells which ones never came.
+        with contextlib.suppress(TimeoutError):
+            await until(has_all, "all writes", END_WITHIN / 2, 1)
         await self.handle().signal(Journey.finish)
-        return await self.handle().result()
+        return await asyncio.wait_for(self.handle().result(), END_WITHIN)
 
     def lost(self, given: list[str]) -> list[str]:
-        """What was acknowledged and is not there, or is there twice."""
+        """What was acknowledged and is not there, or is there too often."""
         lost = [f"{item} is lost" for item in self.acknowledged if item not in given]
-        return lost + [f"{item} is there {given.count(item)} times" for item in set(given) if given.count(item) > 1]
+        often = Counter(given).items()
+        return lost + [f"{item} is there {times} times" for item, times in often if times > 1 + (item in self.maybe_twice)]
+
+
+async def go_on(travellers: list[Traveller], writes: int) -> None:
+    await asyncio.gather(*(each.goes_on(writes) for each in travellers))
