@@ -87,15 +87,16 @@ impl Applier {
         lost: &[HistoryEvent],
     ) -> Result<(), Status> {
         // A Temporal Server gets what was written here from the stream, and forgets what it was given when its run continues as new.
+        // It passes over events of its own versions, but takes those without one, from before the namespace was global, for lost.
         let here = self.here();
         let is_temporal = self
             .deps()
             .remotes
             .is_temporal(active, &key.namespace_id)
             .await;
-        let lost = lost
-            .iter()
-            .filter(|event| !(is_temporal && here.wrote(event.version.into())));
+        let lost = lost.iter().filter(|event| {
+            !(is_temporal && (event.version == 0 || here.wrote(event.version.into())))
+        });
         let delivered = shard
             .read(key, |run| run.execution_info.reapplied.clone())
             .await;
