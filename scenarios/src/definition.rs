@@ -13,7 +13,7 @@ use serde::Deserialize;
 
 pub use span::Span;
 pub use step::{
-    Action, Certificates, Ends, Flow, Line, Step, StoreCalls, SwitchoverStep, Untrusted, Way,
+    Action, Certificates, Ends, Flow, Line, Share, Step, StoreCalls, SwitchoverStep, Untrusted, Way,
 };
 
 /// One drill.
@@ -332,6 +332,9 @@ impl Drill {
                     shorten(shortest);
                     shorten(longest);
                     *count = (f64::from(*count) * self.short.rate).ceil() as u32;
+                }
+                Action::GrowGiant { tasks, .. } => {
+                    *tasks = (f64::from(*tasks) * self.short.time).ceil() as u32;
                 }
                 _ => {}
             }

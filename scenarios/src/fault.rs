@@ -30,8 +30,10 @@ mod batch;
 mod buffered;
 mod changes;
 mod command;
+mod giant;
 mod poison;
 mod secrets;
+mod streams;
 mod switchover;
 pub(crate) mod troubles;
 
@@ -181,8 +183,25 @@ impl Hands<'_> {
                 calls,
             } => self.hurt_store(cluster, *fails, *slow, calls)?,
             Action::MendStore { cluster } => self.hurt_store(cluster, 0.0, None, &[])?,
+            Action::Settings { to } => {
+                let mut clusters = self.world.clusters.iter();
+                clusters.try_for_each(|cluster| cluster.replace_settings(to))?;
+            }
             Action::Backup { cluster } => self.world.cluster_mut(cluster)?.back_up().await?,
             Action::Restore { cluster } => self.restore(cluster).await?,
+            Action::RestoreUntold { cluster } => self.restore_untold(cluster).await?,
+            Action::DeclareRestored { cluster } => self.declare_restored(cluster).await?,
+            Action::Rename { cluster, to } => return self.rename(cluster, to).await,
+            Action::GrowGiant { cluster, tasks } => return self.grow_giant(cluster, *tasks).await,
+            Action::WatchGiant {
+                cluster,
+                has,
+                within,
+            } => return self.watch_giant(cluster, *has, within.get()).await,
+            Action::EndGiant { cluster } => self.end_giant(cluster).await?,
+            Action::ExpectStreams { from, to, within } => {
+                return self.expect_streams((from, to), within.get()).await;
+            }
             Action::UpdateNamespace {
                 cluster,
                 clusters,

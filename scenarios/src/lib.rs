@@ -10,6 +10,7 @@ pub mod check;
 mod command;
 pub mod definition;
 mod fault;
+mod giant;
 pub mod oracle;
 mod reading;
 pub mod report;

@@ -26,7 +26,10 @@ pub(crate) use proxy::{Link, Mode};
 pub(crate) use setup::{describe, fail_over, update_namespace};
 pub(crate) use tables::{Place, Value};
 
-use crate::definition::{Drill, Store};
+use crate::{
+    definition::{Drill, Store},
+    giant::Giant,
+};
 use postgres::Postgres;
 use tokens::Tokens;
 
@@ -54,6 +57,8 @@ pub(crate) struct World {
     pub(crate) tokens: Option<Tokens>,
     /// The damage that a step did, for the one that mends it.
     pub(crate) poisoned: Option<Poisoned>,
+    /// The run with a very long history, once a step has started it.
+    pub(crate) giant: Giant,
     postgres: Option<Postgres>,
 }
 
@@ -118,6 +123,7 @@ impl World {
             certificates,
             tokens,
             poisoned: None,
+            giant: Giant::default(),
             postgres,
         };
         for cluster in &mut world.clusters {

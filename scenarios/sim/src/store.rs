@@ -12,6 +12,7 @@ use std::{
 
 use cluster_runtime::Random;
 use futures::future::BoxFuture;
+use namespaces::{clusters::restored, rules::OwnCluster};
 use parking_lot::Mutex;
 use schema_store::{
     Capabilities, Store,
@@ -109,6 +110,16 @@ impl Disk {
             *self.0.store.lock() = kept;
         }
         is_kept
+    }
+
+    /// Does what `meridian schema restored` does. No process may be using it.
+    pub async fn declare_restored(&self, cluster: &str) -> anyhow::Result<()> {
+        let own = OwnCluster {
+            name: cluster.into(),
+            ..Default::default()
+        };
+        restored::settle(&own, &self.rows().store(), &self.0.random).await?;
+        Ok(())
     }
 
     /// Its rows, to be changed behind the back of the processes that use it.

@@ -1,10 +1,15 @@
 //! The steps of a drill: what the operator does and what goes wrong.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Deserializer, de::Error};
 
 use super::Span;
 
 mod told;
+mod words;
+
+pub use words::{Certificates, Ends, Flow, Share, StoreCalls, SwitchoverStep, Untrusted, Way};
 
 /// One step and what to tell the reader about it.
 #[derive(Clone, Debug)]
@@ -219,10 +224,32 @@ pub enum Action {
         /// The cluster.
         cluster: String,
     },
-    /// Ends a cluster and starts it with what `backup` copied.
+    /// Ends a cluster and starts it with what `backup` copied, which it knows to be a copy.
     Restore {
         /// The cluster.
         cluster: String,
+    },
+    /// The same, and nothing tells it that it is a copy.
+    RestoreUntold {
+        /// The cluster.
+        cluster: String,
+    },
+    /// Ends a cluster, declares its database as restored, and starts it.
+    DeclareRestored {
+        /// The cluster.
+        cluster: String,
+    },
+    /// Ends a cluster, checks that it does not start under another name, and starts it under its own.
+    Rename {
+        /// The cluster.
+        cluster: String,
+        /// The other name.
+        to: String,
+    },
+    /// Replaces the live settings that `world.settings` gave to all clusters. They read them within a second.
+    Settings {
+        /// All that hold from now on.
+        to: BTreeMap<String, toml::Value>,
     },
     /// Changes the namespace.
     UpdateNamespace {
@@ -299,6 +326,36 @@ pub enum Action {
         /// The longest timer.
         longest: Span,
     },
+    /// Starts the one run with a very long history, or lets it go on.
+    GrowGiant {
+        /// Where.
+        cluster: String,
+        /// By so many workflow tasks, of 100 events, 95 kB and 20 pending activities each.
+        tasks: u32,
+    },
+    /// Checks that clusters show only what that run once was, until one has a share of it.
+    WatchGiant {
+        /// The one that is waited for.
+        cluster: String,
+        /// What it has to show.
+        has: Share,
+        /// At most this long.
+        within: Span,
+    },
+    /// Completes one of that run's activities, and ends it.
+    EndGiant {
+        /// Where.
+        cluster: String,
+    },
+    /// Checks that writes all over the shards travel from one cluster to another.
+    ExpectStreams {
+        /// Where they are written.
+        from: String,
+        /// Where they are looked for.
+        to: String,
+        /// From the step's beginning to the last arrival.
+        within: Span,
+    },
     /// Ends the database server at once, as a crash would.
     StopStore {},
     /// Starts the database server again.
@@ -328,129 +385,6 @@ pub struct Line {
 
 fn once() -> u32 {
     1
-}
-
-/// Calls of a store that can fail while others work.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum StoreCalls {
-    /// Reads of runs, histories and queues.
-    Read,
-    /// Writes of runs.
-    Commit,
-    /// A shard gets an owner.
-    Acquire,
-    /// What matching keeps.
-    TaskQueue,
-    /// Lists.
-    Visibility,
-    /// Namespaces, clusters, and the rest.
-    Other,
-}
-
-/// How a command of the operator ends, told by its exit code.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Ends {
-    /// It did what it was asked for.
-    #[default]
-    Done,
-    /// A check or the server refused it; nothing was changed.
-    Refused,
-    /// Writes were held back, and go on where they were.
-    RolledBack,
-    /// It is unknown what would be lost, so nothing was changed.
-    Unknown,
-    /// One way or another.
-    Any,
-}
-
-impl Ends {
-    /// Whether a command that ended with this exit code ended so.
-    pub fn is(self, code: u8) -> bool {
-        match self {
-            Self::Done => code == 0,
-            Self::Refused => code == cluster_cli::REFUSED,
-            Self::RolledBack => code == cluster_cli::ROLLED_BACK,
-            Self::Unknown => code == cluster_cli::UNKNOWN,
-            Self::Any => true,
-        }
-    }
-}
-
-/// How a failover is asked for.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Way {
-    /// By `UpdateNamespace`, as the tools of Temporal do.
-    Api,
-    /// By this binary's own command.
-    #[default]
-    Command,
-}
-
-/// The progress events of a switchover.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum SwitchoverStep {
-    /// Writes are held back; the target does not have everything yet.
-    Hold,
-    /// The target has everything; the namespace still belongs to the old side, or has just changed hands.
-    Drain,
-    /// The namespace belongs to the target, which may not be notified of it yet.
-    Flip,
-    /// The command says that it is done.
-    Done,
-}
-
-impl SwitchoverStep {
-    /// As the command prints it.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Hold => "hold",
-            Self::Drain => "drain",
-            Self::Flip => "flip",
-            Self::Done => "done",
-        }
-    }
-}
-
-/// Certificates to put in place of those in use.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Certificates {
-    /// New ones of the same authority.
-    Fresh,
-    /// The file of trusted authorities gains the next authority; certificates stay.
-    TrustNextAuthority,
-    /// New ones of the next authority.
-    NextAuthority,
-    /// The file of trusted authorities holds the next authority only.
-    DropOldAuthority,
-    /// New ones of the authority in use that are over in a few seconds.
-    ShortLived,
-}
-
-/// Certificates that must be refused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Untrusted {
-    /// Of a trusted authority, but its time is over.
-    Expired,
-    /// Of an authority that is not trusted.
-    Foreign,
-    /// None at all.
-    Absent,
-}
-
-/// The expectation on replication.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Flow {
-    /// The write arrives.
-    Arrives,
-    /// It does not.
-    Blocked,
 }
 
 impl Step {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use scenarios_sim::{StoreCall, StoreFaults};
 
-use super::Hands;
+use super::{Done, Hands};
 use crate::{
     definition::{Span, StoreCalls},
     world::only_simulated,
@@ -75,7 +75,52 @@ impl Hands<'_> {
         let world = self.world.cluster_mut(cluster)?;
         world.kill(None, None).await;
         world.restore()?;
+        // Files of SQLite tell by themselves.
+        if world.disk().is_some() {
+            world.declare_restored().await?;
+        }
         world.start()?;
         world.wait_ready().await
+    }
+
+    /// The same with a store that looks like any other.
+    pub(super) async fn restore_untold(&mut self, cluster: &str) -> anyhow::Result<()> {
+        let world = self.world.cluster_mut(cluster)?;
+        if world.disk().is_none() {
+            return Err(only_simulated("a copy that is not told from the original"));
+        }
+        world.kill(None, None).await;
+        world.restore()?;
+        world.start()?;
+        world.wait_ready().await
+    }
+
+    /// Ends a cluster, says that its store was put back, and starts it.
+    pub(super) async fn declare_restored(&mut self, cluster: &str) -> anyhow::Result<()> {
+        let world = self.world.cluster_mut(cluster)?;
+        world.kill(None, None).await;
+        world.declare_restored().await?;
+        world.start()?;
+        world.wait_ready().await
+    }
+
+    /// Starts a cluster under another name, which it has to refuse, and then under its own.
+    pub(super) async fn rename(&mut self, cluster: &str, to: &str) -> anyhow::Result<Done> {
+        let world = self.world.cluster_mut(cluster)?;
+        world.kill(None, None).await;
+        world.configure_name(cluster, to)?;
+        world.start()?;
+        let renamed = world.wait_ready().await;
+        world.kill(None, None).await;
+        world.configure_name(to, cluster)?;
+        world.start()?;
+        world.wait_ready().await?;
+        Ok(match renamed.map_err(|error| format!("{error:#}")) {
+            Ok(()) => Done::Expected(false, format!("{cluster} has started as {to}")),
+            Err(said) => {
+                let names_owner = said.contains(&format!("belongs to cluster `{cluster}`"));
+                Done::Expected(names_owner, said)
+            }
+        })
     }
 }

@@ -53,9 +53,9 @@ impl Inspection {
     pub(super) fn begin(world: &World, drill: &Drill, clock: RunClock) -> Option<Self> {
         let disk_of = |(cluster, initial_version): (&Cluster, i64)| {
             let loses = |action: &Action| match action {
-                Action::Wipe { cluster: lost } | Action::Restore { cluster: lost } => {
-                    *lost == cluster.name
-                }
+                Action::Wipe { cluster: lost }
+                | Action::Restore { cluster: lost }
+                | Action::RestoreUntold { cluster: lost } => *lost == cluster.name,
                 _ => false,
             };
             Some(Looked {

@@ -1,6 +1,6 @@
 //! One cluster of a drill: its processes, their files and ports, and how clients reach it.
 
-use std::{net::SocketAddr, path::PathBuf, time::Duration};
+use std::{collections::BTreeMap, net::SocketAddr, path::PathBuf, time::Duration};
 
 use anyhow::Context;
 use proto_messages::temporal::api::workflowservice::v1::GetSystemInfoRequest;
@@ -31,6 +31,9 @@ const METRICS_WITHIN: Duration = Duration::from_secs(5);
 
 /// The file of a store that needs no server; others beside it begin with the same name.
 const DATABASE: &str = "meridian.db";
+
+/// The file of its live settings.
+const LIVE_SETTINGS: &str = "live.yaml";
 
 /// The folder of its backup.
 const BACKUP: &str = "backup";
@@ -79,7 +82,7 @@ impl Cluster {
         let store = plan.database.clone().unwrap_or_else(
             || json!({ "pluginName": "sqlite", "databaseName": plan.dir.join(DATABASE) }),
         );
-        let live_settings = (!plan.world.settings.is_empty()).then(|| plan.dir.join("live.yaml"));
+        let live_settings = (!plan.world.settings.is_empty()).then(|| plan.dir.join(LIVE_SETTINGS));
         if let Some(path) = &live_settings {
             std::fs::write(path, config::live_settings(&plan.world.settings))?;
         }
@@ -382,6 +385,36 @@ impl Cluster {
             let name = path.file_name().unwrap_or_default();
             std::fs::copy(&path, self.dir.join(name))
                 .with_context(|| format!("restore {}", path.display()))?;
+        }
+        Ok(())
+    }
+
+    /// Says that what is stored was put back from a copy. Its processes do not run.
+    pub(crate) async fn declare_restored(&self) -> anyhow::Result<()> {
+        if let Some(disk) = &self.disk {
+            return disk.declare_restored(&self.name).await;
+        }
+        let first = self.processes.first().context("a cluster has a process")?;
+        first.run_tool(&["schema", "restored"]).await
+    }
+
+    /// Replaces the file of its live settings at once.
+    pub(crate) fn replace_settings(
+        &self,
+        by: &BTreeMap<String, toml::Value>,
+    ) -> anyhow::Result<()> {
+        let path = self.dir.join(LIVE_SETTINGS);
+        anyhow::ensure!(path.exists(), "this step needs some world.settings");
+        let new = path.with_extension("new");
+        std::fs::write(&new, config::live_settings(by))?;
+        std::fs::rename(&new, &path).context("replace the live settings")
+    }
+
+    /// Replaces the cluster's name in the configuration of its processes.
+    pub(crate) fn configure_name(&self, from: &str, to: &str) -> anyhow::Result<()> {
+        for path in self.processes.iter().map(Process::config) {
+            let text = std::fs::read_to_string(path)?;
+            std::fs::write(path, config::renamed(&text, from, to))?;
         }
         Ok(())
     }

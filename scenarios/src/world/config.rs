@@ -43,6 +43,18 @@ pub(super) fn text(settings: &Settings<'_>) -> String {
     text
 }
 
+/// The text of a file with another name for the cluster. Paths stay as they are.
+pub(super) fn renamed(text: &str, from: &str, to: &str) -> String {
+    let lines = text.lines().map(|line| {
+        let is_name = line.contains("ClusterName") || line.trim_matches([' ', '"', ':']) == from;
+        match line.rsplit_once(from).filter(|_| is_name) {
+            Some((before, after)) => format!("{before}{to}{after}\n"),
+            None => format!("{line}\n"),
+        }
+    });
+    lines.collect()
+}
+
 fn document(s: &Settings<'_>) -> Value {
     let mut services = Map::new();
     for ports in s.services {

@@ -43,6 +43,11 @@ impl Process {
         &self.log
     }
 
+    /// Its configuration file.
+    pub(super) fn config(&self) -> &Path {
+        &self.config
+    }
+
     /// A process on a machine; `disk` is what simulated ones store on.
     pub(super) fn new(
         machine: &Machine,
@@ -138,7 +143,7 @@ impl Process {
     }
 
     /// Runs another command of the program with the process's configuration.
-    async fn run_tool(&self, words: &[&str]) -> anyhow::Result<()> {
+    pub(super) async fn run_tool(&self, words: &[&str]) -> anyhow::Result<()> {
         let Body::Program { binary, .. } = &self.body else {
             return Ok(());
         };

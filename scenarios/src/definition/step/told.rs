@@ -41,15 +41,24 @@ impl Action {
             | Self::MendStore { cluster }
             | Self::Backup { cluster }
             | Self::Restore { cluster }
+            | Self::RestoreUntold { cluster }
+            | Self::DeclareRestored { cluster }
+            | Self::Rename { cluster, .. }
+            | Self::GrowGiant { cluster, .. }
+            | Self::WatchGiant { cluster, .. }
+            | Self::EndGiant { cluster }
             | Self::Freeze { cluster, .. }
             | Self::Thaw { cluster }
             | Self::ExpectRefused { cluster, .. }
             | Self::ChangeGossipKey { cluster }
             | Self::RotateCertificates { cluster, .. } => vec![cluster],
-            Self::ExpectReplication { from, to, .. } => vec![from, to],
+            Self::ExpectReplication { from, to, .. } | Self::ExpectStreams { from, to, .. } => {
+                vec![from, to]
+            }
             Self::Run { meanwhile, .. } => meanwhile.iter().map(|l| l.cluster.as_str()).collect(),
             Self::Delay { .. }
             | Self::Heal {}
+            | Self::Settings { .. }
             | Self::RotateTokens {}
             | Self::Reconnect { .. }
             | Self::StopStore {}
@@ -61,7 +70,7 @@ impl Action {
     /// Whether only simulated processes can do it.
     pub fn is_simulated_only(&self) -> bool {
         match self {
-            Self::SetClock { .. } | Self::HurtStore { .. } => true,
+            Self::SetClock { .. } | Self::HurtStore { .. } | Self::RestoreUntold { .. } => true,
             Self::Switchover { meanwhile, .. } => {
                 let mut meanwhile = meanwhile.iter();
                 meanwhile.any(|action| action.is_simulated_only())
@@ -90,6 +99,9 @@ impl Action {
                 | Self::StopStore {}
                 | Self::HurtStore { .. }
                 | Self::Restore { .. }
+                | Self::RestoreUntold { .. }
+                | Self::DeclareRestored { .. }
+                | Self::Rename { .. }
                 | Self::Partition { .. }
         )
     }
@@ -138,8 +150,18 @@ impl Action {
                 format!("the store of {cluster} fails {percent:.0} % of calls{kinds}{slow}")
             }
             Self::MendStore { cluster } => format!("the store of {cluster} works again"),
+            Self::Settings { .. } => "change the live settings".to_owned(),
             Self::Backup { cluster } => format!("back up {cluster}"),
             Self::Restore { cluster } => format!("restore {cluster} from its backup"),
+            Self::RestoreUntold { cluster } => format!("put an old copy in the place of {cluster}"),
+            Self::DeclareRestored { cluster } => format!("declare {cluster} as restored"),
+            Self::Rename { cluster, to } => format!("{cluster} does not start as {to}"),
+            Self::GrowGiant { cluster, .. } => format!("a history grows in {cluster}"),
+            Self::WatchGiant { cluster, .. } => format!("the long history arrives in {cluster}"),
+            Self::EndGiant { cluster } => format!("the long run goes on in {cluster}, and ends"),
+            Self::ExpectStreams { from, to, within } => {
+                format!("all streams from {from} to {to} work within {within}")
+            }
             Self::UpdateNamespace {
                 clusters,
                 promote,
