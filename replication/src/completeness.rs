@@ -61,6 +61,9 @@ pub enum ComparisonError {
     /// The comparison has to begin anew.
     #[error("{0}")]
     Interrupted(String),
+    /// The peer runs on an old copy of its store, and is refused.
+    #[error("{0}")]
+    OldCopy(String),
 }
 
 /// A run, by (workflow id, run id).
@@ -157,7 +160,7 @@ impl Check {
     /// Compares all runs. Waits a while for tasks that are on their way; `progress` is notified of how many
     /// were compared.
     pub async fn all(&mut self, progress: impl Fn(u64)) -> Result<(), ComparisonError> {
-        self.count_dead_letters().await?;
+        self.begin().await?;
         let mut place = Place::default();
         while self.next_page(&mut place).await? {
             progress(self.checked);
@@ -449,6 +452,7 @@ impl Check {
         differences.extend(buffered.into_iter().take(TOLD_MAX - differences.len()));
         Completeness {
             unknown: String::new(),
+            old_copy: false,
             checked_runs: i64::try_from(self.checked).unwrap_or(i64::MAX),
             lacking_runs: i64::try_from(lacking.len() + self.more_open).unwrap_or(i64::MAX),
             differences,

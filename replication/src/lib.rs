@@ -14,7 +14,7 @@
 //!   and the [`dead_letters`]. Whatever is bound to a shard goes through the client above. [`switchover`]
 //!   moves a namespace without loss; [`completeness`] tells what another cluster lacks of one.
 //!
-//! All of them call other clusters by one [`remotes::Remotes`].
+//! All of them call other clusters by one [`remotes::Remotes`], and refuse one that runs on an old copy of its store (`tally`).
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
@@ -35,6 +35,7 @@ pub mod route;
 pub mod sender;
 pub mod service;
 pub mod switchover;
+mod tally;
 pub mod watermark;
 pub mod wire;
 

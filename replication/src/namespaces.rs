@@ -1,5 +1,6 @@
 //! Namespaces follow their clusters. One loop per remote cluster, on the worker host that owns it in the
 //! ring, pulls that cluster's namespace queue and merges what it tells; the position is kept by the source.
+//! Beside it, that cluster's audit log is copied and its tally kept.
 //! A message that cannot be merged becomes a dead letter. [`Refresher`] fetches one namespace at once, when
 //! history arrives for a namespace that is not known here or is known in an older version.
 
@@ -143,7 +144,9 @@ impl Running {
             let (cancelled, deps, cluster) = (cancelled.clone(), deps.clone(), cluster.clone());
             async move {
                 let copying = crate::audit::copy(&deps.remotes, &deps.audit_copies, &cluster);
-                let pulling = futures::future::join(pull_for_ever(&deps, &cluster), copying);
+                let counting = crate::tally::keep(&deps.remotes, &cluster);
+                let pulling =
+                    futures::future::join3(pull_for_ever(&deps, &cluster), copying, counting);
                 cancelled.run_until_cancelled(pulling).await;
             }
         });

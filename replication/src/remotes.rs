@@ -15,11 +15,14 @@ use proto_services::{
         server::api::adminservice::v1::admin_service_client::AdminServiceClient,
     },
 };
+use schema_store::queue::QueueStore;
 use tonic::{
     Request, Status,
     metadata::{AsciiMetadataValue, MetadataMap},
     transport::Channel,
 };
+
+use crate::tally::Tallies;
 
 /// Whether histories go over connections of which the directory says that replication is disabled, as Temporal
 /// Server has it by default.
@@ -46,6 +49,7 @@ pub struct Remotes {
     clusters: Clusters,
     channels: Arc<dyn Fn(&str) -> Channels + Send + Sync>,
     token: ClusterToken,
+    tallies: Option<Tallies>,
 }
 
 impl Remotes {
@@ -63,6 +67,7 @@ impl Remotes {
             clusters,
             channels: Arc::new(channels),
             token: ClusterToken::default(),
+            tallies: None,
         }
     }
 
@@ -70,6 +75,17 @@ impl Remotes {
     #[must_use]
     pub fn with_token(self, token: ClusterToken) -> Self {
         Self { token, ..self }
+    }
+
+    /// The same, keeping tallies in a store, by which clusters that run on an old copy of theirs are refused.
+    #[must_use]
+    pub fn with_tallies(self, store: Arc<dyn QueueStore>) -> Self {
+        let tallies = Some(Tallies::new(store));
+        Self { tallies, ..self }
+    }
+
+    pub(crate) fn tallies(&self) -> Option<&Tallies> {
+        self.tallies.as_ref()
     }
 
     /// The headers that show this cluster's token.

@@ -40,11 +40,12 @@ const INTRODUCTION: &str = "DescribeCluster";
 
 /// What the replication service answers to other clusters; the rest is for operators.
 const EXTENSION: &str = "meridian.replication.v1.ReplicationExtensionService";
-const EXTENSION_BETWEEN_CLUSTERS: [&str; 4] = [
+const EXTENSION_BETWEEN_CLUSTERS: [&str; 5] = [
     "CompareRuns",
     "GetHistoryDigests",
     "GetNamespaceView",
     "GetHandoff",
+    "Tally",
 ];
 
 /// The row of a call by its path. Only administrators may call what has none: operators' commands on replication, and what

@@ -22,6 +22,8 @@ pub(crate) struct Found {
     pub known: bool,
     /// Why not.
     pub reason: String,
+    /// Whether the cluster is refused, since it runs on an old copy of its database.
+    pub old_copy: bool,
     pub checked_runs: i64,
     pub lacking_runs: i64,
     /// The closed ones among either.
@@ -80,6 +82,9 @@ impl Found {
 
     /// In a cell of a table.
     pub(crate) fn brief(&self) -> String {
+        if self.old_copy {
+            return "REFUSED: an old copy".to_owned();
+        }
         if !self.known {
             return format!("unknown: {}", self.reason);
         }
@@ -179,6 +184,7 @@ impl From<Completeness> for Found {
         Self {
             known: found.unknown.is_empty(),
             reason: found.unknown,
+            old_copy: found.old_copy,
             checked_runs: found.checked_runs,
             lacking_runs: found.lacking_runs,
             checked_closed_runs: found.checked_closed_runs,

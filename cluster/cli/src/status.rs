@@ -48,6 +48,8 @@ pub enum ReplicationCommand {
 struct Status {
     /// What the server has to tell beside.
     warnings: Vec<String>,
+    /// Of each cluster that is refused as an old copy: what happened, and the remedy.
+    old_copies: Vec<String>,
     remotes: Vec<Remote>,
     namespaces: Vec<Held>,
 }
@@ -106,6 +108,7 @@ pub(crate) async fn run(command: ReplicationCommand) -> anyhow::Result<ExitCode>
     };
     let shown = Status {
         warnings,
+        old_copies: status.old_copies.clone(),
         remotes: summary(status, &complete(&namespaces)),
         namespaces,
     };
@@ -114,7 +117,7 @@ pub(crate) async fn run(command: ReplicationCommand) -> anyhow::Result<ExitCode>
         .namespaces
         .iter()
         .all(|h| h.completeness.is_complete());
-    Ok(match complete {
+    Ok(match complete && shown.old_copies.is_empty() {
         true => ExitCode::SUCCESS,
         false => ExitCode::from(crate::REFUSED),
     })
@@ -209,6 +212,9 @@ fn text(status: &Status) -> String {
         for line in remote.lines() {
             text.push_str(&format!("\n  {}: {line}", remote.cluster));
         }
+    }
+    for refusal in &status.old_copies {
+        text.push_str(&format!("\n  {refusal}"));
     }
     for warning in &status.warnings {
         text.push_str(&format!("\nwarning: {warning}"));
@@ -314,6 +320,7 @@ mod tests {
         };
         text(&Status {
             warnings: Vec::new(),
+            old_copies: Vec::new(),
             remotes: summary(
                 GetReplicationStatusResponse {
                     shards: vec![shard],

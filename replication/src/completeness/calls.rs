@@ -19,7 +19,10 @@ use tokio::time::Instant;
 use tonic::{Code, Status};
 
 use super::{Check, ComparisonError, LOOK_EVERY, Look, PAGE, here, is_complete};
-use crate::remotes;
+use crate::{
+    remotes,
+    tally::{self, Doubt},
+};
 
 /// Runs that are sent again at a time.
 const SENT_AT_ONCE: usize = 16;
@@ -66,7 +69,13 @@ impl Check {
         Ok((look, changed.more))
     }
 
-    pub(super) async fn count_dead_letters(&mut self) -> Result<(), ComparisonError> {
+    /// Checks that the target is no old copy, and counts its dead letters.
+    pub(super) async fn begin(&mut self) -> Result<(), ComparisonError> {
+        let checked = tally::check(&self.remotes, &self.to).await;
+        checked.map_err(|doubt| match doubt {
+            Doubt::OldCopy(copy) => ComparisonError::OldCopy(copy.to_string()),
+            Doubt::Unknown(status) => self.unknown(&status),
+        })?;
         let answer = self.call(Vec::new(), true).await?;
         self.dead_letters = answer.dead_letters;
         self.dead_letter_runs = answer.dead_letter_runs;

@@ -18,7 +18,7 @@ impl Check {
         per_second: NonZeroU32,
         found: impl Fn(u64) + Sync,
     ) -> Result<u64, ComparisonError> {
-        self.count_dead_letters().await?;
+        self.begin().await?;
         let (mut place, mut lacking, mut goes_on) = (Place::default(), 0, true);
         let per_second = f64::from(per_second.get());
         while goes_on {

@@ -39,6 +39,7 @@ pub(super) async fn check_completeness(
         () = progress.closed() => Err(ComparisonError::Unknown(String::new())),
     };
     let mut result = check.findings();
+    result.old_copy = matches!(compared, Err(ComparisonError::OldCopy(_)));
     match compared {
         Ok(()) if request.send_again => match check.send_again().await {
             Ok(sent) => result.sent_again = sent,

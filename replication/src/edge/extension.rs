@@ -5,7 +5,11 @@
 use std::sync::Arc;
 
 use cluster_audit::{Action, Actor, AuditLog, Begun};
-use cluster_rpc::{INTERNAL_MESSAGE_BYTES_MAX, guard::AuthenticatedPeer, origin, status};
+use cluster_rpc::{
+    INTERNAL_MESSAGE_BYTES_MAX,
+    guard::{AuthenticatedPeer, check_speaks_for},
+    origin, status,
+};
 use cluster_runtime::task::{TaskKind, Tasks};
 use namespaces::{Namespace, Registry};
 use proto_ids::{ClusterName, NamespaceId, NamespaceName, ShardId};
@@ -31,6 +35,7 @@ use tonic::{
 
 use crate::{
     dlq::ReplicationDlq, edge::compared::check_completeness, remotes, switchover::Switchovers,
+    tally,
 };
 
 mod access;
@@ -108,6 +113,15 @@ impl Extension {
                 told.append(WARNING_HEADER, line);
             }
         }
+    }
+
+    /// What is to be said of clusters that run on an old copy of their store.
+    async fn old_copies(&self) -> Vec<String> {
+        let remotes = &self.0.switchovers.remotes;
+        let others = remotes.clusters().remotes();
+        let glances = others.iter().map(|c| tally::glance(remotes, &c.name));
+        let found = futures::future::join_all(glances).await;
+        found.iter().flatten().map(ToString::to_string).collect()
     }
 
     /// The namespace as it is now, for the audit log.
@@ -206,6 +220,7 @@ impl ReplicationExtensionService for Extension {
             },
             dead_letters_known: dlq.is_some(),
             dead_letters: dlq.unwrap_or_default(),
+            old_copies: self.old_copies().await,
         });
         self.warn(&request, answer.metadata_mut());
         Ok(answer)
@@ -449,6 +464,15 @@ impl ReplicationExtensionService for Extension {
         self.0.tasks.spawn(TaskKind::Request, "switchover", work);
         let messages = tokio_stream::StreamExt::map(ReceiverStream::new(receive), Ok);
         Ok(Response::new(Box::pin(messages)))
+    }
+
+    async fn tally(
+        &self,
+        request: Request<TallyRequest>,
+    ) -> Result<Response<TallyResponse>, Status> {
+        check_speaks_for(request.extensions(), &request.get_ref().cluster_name)?;
+        let answer = tally::answer(&self.0.switchovers.remotes, request.into_inner());
+        answer.await.map(Response::new)
     }
 
     async fn get_handoff(

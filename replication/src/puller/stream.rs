@@ -32,7 +32,7 @@ use crate::{
     metrics::Received,
     remotes::{add_store, add_version_headers},
     route::StreamKey,
-    wire,
+    tally, wire,
 };
 
 /// Attempts, about ten seconds of them, after which a task that still waits is worth a warning.
@@ -106,6 +106,9 @@ impl PullStream {
         let opened =
             stream_encoded_replication_messages(channel, INTERNAL_MESSAGE_BYTES_MAX, request);
         let messages = opened.await?.into_inner();
+        // An old copy may write a second history under a version of the first. Asked only now, so that it is about who answered.
+        let admitted = Box::pin(tally::check_together(&self.deps.remotes, &self.cluster));
+        admitted.await.map_err(Status::from)?;
         Connection::new(self, acks).work(messages).await
     }
 

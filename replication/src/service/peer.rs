@@ -16,13 +16,11 @@ use crate::{
     remotes::{self, CLIENT_STORE},
     route::{self, StreamKey},
     sender::Peer,
+    tally::{self, Doubt, ID_LENGTH_MAX},
 };
 
 /// How long an id counts that a cluster was asked for. All its streams come at the same time.
 const ASKED_FOR: Duration = Duration::from_secs(10);
-
-/// The longest id; a UUID has 36 characters.
-const ID_LENGTH_MAX: usize = 64;
 
 /// The stores at the other ends, as far as they were learned.
 #[derive(Default)]
@@ -78,6 +76,12 @@ impl ReplicationHost {
             Some(id) => id.to_owned(),
             None => self.look_up(&client.name).await,
         };
+        // What an old copy is sent does no harm, so one that cannot be asked is not kept waiting.
+        if store_id.is_some()
+            && let Some(copy) = Box::pin(tally::glance(&self.deps.remotes, &client.name)).await
+        {
+            return Err(Doubt::OldCopy(copy).into());
+        }
         self.note(&client.name, &incarnation, &client.cluster_id);
         Ok(Peer {
             name: client.name.clone(),

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::{Run, Stop, refused};
 use crate::{
     completeness::{self, Check, ComparisonError},
-    remotes,
+    remotes, tally,
 };
 
 /// A target that is further behind than this does not get to the hold.
@@ -63,6 +63,9 @@ impl Run {
             missing = self.missing_shards(&self.standing().await);
         }
         if missing > 0 {
+            if let Some(copy) = tally::glance(&self.deps.remotes, &self.to).await {
+                return Err(refused(copy.to_string()));
+            }
             return Err(refused(format!(
                 "{} of {} shards have no stream to {}; see `meridian replication status`",
                 missing,
@@ -165,7 +168,9 @@ impl Run {
                     ..Default::default()
                 })));
             }
-            Err(ComparisonError::Interrupted(why)) => return Err(refused(why)),
+            Err(ComparisonError::Interrupted(why) | ComparisonError::OldCopy(why)) => {
+                return Err(refused(why));
+            }
         }
         let found = check.findings();
         if completeness::is_complete(&found) {

@@ -222,6 +222,9 @@ async fn make_active(args: &FailoverArgs, server: &Server) -> anyhow::Result<i64
 
 /// The reason why it is not done with these limits, and the exit code.
 fn refusal(args: &FailoverArgs, report: &Report) -> Option<(u8, String)> {
+    if report.lacking.old_copy {
+        return Some((REFUSED, report.lacking.reason.clone()));
+    }
     let limit = args.accept_loss?;
     let at_least = report.tail.workflows;
     let lacking = usize::try_from(report.lacking.runs_left_behind()).unwrap_or(usize::MAX);

@@ -121,6 +121,9 @@ async fn send_lacking(server: &Server, args: &RepairArgs, to: &str) -> anyhow::R
             found.brief()
         )];
         lines.extend(found.lines().into_iter().map(|line| format!("  {line}")));
+        if found.old_copy {
+            lines.push(found.reason.clone());
+        }
         if found.sent_again > 0 {
             lines.push(format!(
                 "{} runs are sent again; `meridian replication status` tells when they have arrived",
@@ -135,6 +138,7 @@ async fn send_lacking(server: &Server, args: &RepairArgs, to: &str) -> anyhow::R
     })?;
     Ok(match found.known {
         true => ExitCode::SUCCESS,
+        false if found.old_copy => ExitCode::from(crate::REFUSED),
         false => ExitCode::from(crate::UNKNOWN),
     })
 }

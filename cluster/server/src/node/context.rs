@@ -171,7 +171,9 @@ impl NodeContext {
     /// Clients of other clusters.
     pub(super) fn remotes(&self) -> Remotes {
         let remotes = Remotes::new(self.clusters.clone(), self.remote_channels.clone());
-        remotes.with_token(self.cluster_token.clone())
+        remotes
+            .with_token(self.cluster_token.clone())
+            .with_tallies(self.store.queue.clone())
     }
 
     /// The keys of gossip, which may change while this process runs.

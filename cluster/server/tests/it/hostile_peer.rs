@@ -118,6 +118,7 @@ fn about(descriptors: &DescriptorPool, path: &str, name: &str, id: &str, cluster
     let pulls = [
         "GetNamespaceReplicationMessages",
         "GetAuditReplicationEntries",
+        "Tally",
     ]
     .contains(&method.name());
     for (field, value) in [
@@ -151,7 +152,7 @@ fn about(descriptors: &DescriptorPool, path: &str, name: &str, id: &str, cluster
 fn is_for_clusters(path: &str, rpc: &Rpc, shares: bool, is_authorized: bool) -> bool {
     let (service, method) = path[1..].split_once('/').unwrap();
     match (method, service == ADMIN_SERVICE.name) {
-        ("GetAuditReplicationEntries", _) => true,
+        ("GetAuditReplicationEntries" | "Tally", _) => true,
         ("CompareRuns" | "GetHistoryDigests" | "GetNamespaceView" | "GetHandoff", _) => shares,
         // An operator's command that is passed on.
         ("GetReplicationStatus", _) => !is_authorized,

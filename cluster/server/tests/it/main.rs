@@ -17,6 +17,7 @@ mod hostile_peer;
 mod http;
 mod impostor;
 mod monitoring;
+mod old_copies;
 mod operating;
 mod partitions;
 mod peers;

@@ -1,0 +1,240 @@
+//! How a cluster knows that another one runs on an old copy of its store. The copy has the original's name and id, and whatever
+//! it counts by itself, range ids and task ids, soon overtakes what the original had. So the two keep a tally: every few seconds one
+//! asks the other to count one more for it, and notes the count once it is durable there. A copy tells less than was noted, and
+//! goes on doing so, since a count that is behind is not advanced.
+//!
+//! There is no false alarm: neither number ever falls, the count is stored before it is told, and what was noted is read before the
+//! other cluster reads its count from its store. Which hosts ask and answer, and how late, does not matter. Counts belong to the id
+//! of a store, so one that was wiped or declared as restored begins anew. A Temporal Server keeps none.
+
+use std::{sync::Arc, time::Duration};
+
+use parking_lot::Mutex;
+use proto_ids::{ClusterName, maps::HashMap};
+use proto_messages::meridian::replication::v1::{TallyRequest, TallyResponse};
+use schema_store::queue::QueueStore;
+use tokio::time::Instant;
+use tonic::{Code, Status};
+
+use crate::{
+    dlq::unavailable,
+    remotes::{Remotes, request},
+};
+
+/// Positions in a queue without messages, since those never fall: what this store has counted, by the cluster that asks.
+const COUNTED: &str = "tally-counted";
+/// The same for what was heard, by cluster and id of its store.
+const HEARD: &str = "tally-heard";
+
+/// How often another cluster counts. A copy that is younger may pass for the original.
+const EVERY: Duration = Duration::from_secs(5);
+/// How often one is asked that keeps no tally: it may be replaced by one that does.
+const WITHOUT_EVERY: Duration = Duration::from_secs(60);
+/// How long those wait for an answer who can go on without it.
+const GLANCE: Duration = Duration::from_secs(1);
+
+/// The longest id of a store; a UUID has 36 characters.
+pub(crate) const ID_LENGTH_MAX: usize = 64;
+
+/// A cluster has forgotten what it once told this one.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "cluster {cluster} is refused: it runs on an old copy of its database, which has counted to {count} where {heard} was heard of \
+     it before. Stop it, declare the copy with `meridian schema restored --config FILE` and start it again; it is then sent what it \
+     lacks"
+)]
+pub(crate) struct OldCopy {
+    cluster: ClusterName,
+    count: i64,
+    heard: i64,
+}
+
+/// Why a cluster is not admitted.
+#[derive(Clone, Debug, thiserror::Error)]
+pub(crate) enum Doubt {
+    #[error(transparent)]
+    OldCopy(OldCopy),
+    /// It, or the store here, cannot tell now.
+    #[error(transparent)]
+    Unknown(#[from] Status),
+}
+
+/// This cluster's side of the tallies. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Tallies {
+    store: Arc<dyn QueueStore>,
+    /// The inner lock is held while a cluster is asked.
+    asked: Arc<Mutex<HashMap<ClusterName, Arc<tokio::sync::Mutex<Asked>>>>>,
+}
+
+/// The last question to a cluster. Its streams all come at once, and share answers.
+#[derive(Default)]
+struct Asked {
+    /// When it was begun, and what came of it.
+    last: Option<(Instant, Result<(), Doubt>)>,
+}
+
+/// What a question does.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    Look,
+    Advance,
+}
+
+/// A cluster that was not found to be an old copy.
+enum Passed {
+    Counted,
+    KeepsNone,
+}
+
+impl From<Doubt> for Status {
+    fn from(doubt: Doubt) -> Self {
+        match doubt {
+            Doubt::OldCopy(copy) => Self::failed_precondition(copy.to_string()),
+            Doubt::Unknown(status) => status,
+        }
+    }
+}
+
+impl Tallies {
+    pub(crate) fn new(store: Arc<dyn QueueStore>) -> Self {
+        Self {
+            store,
+            asked: Arc::default(),
+        }
+    }
+}
+
+/// Answers another cluster.
+pub(crate) async fn answer(
+    remotes: &Remotes,
+    asked: TallyRequest,
+) -> Result<TallyResponse, Status> {
+    let tallies = remotes.tallies();
+    let tallies = tallies.ok_or_else(|| Status::unimplemented("no tally is kept here"))?;
+    let (store, caller) = (&tallies.store, &asked.cluster_name);
+    if caller.contains('\0') {
+        return Err(Status::invalid_argument("the name has a NUL character"));
+    }
+    let cluster_id = remotes.clusters().current().cluster_id.clone();
+    let counted = store.queue_ack_get(COUNTED, caller).await;
+    let mut count = counted.map_err(unavailable)?.unwrap_or(0);
+    // Strangers take no room here.
+    let is_known = remotes.clusters().get(&ClusterName::new(caller)).is_some();
+    if asked.advance && is_known && asked.cluster_id == cluster_id && asked.heard <= count {
+        count = count.saturating_add(1);
+        let stored = store.queue_ack_set(COUNTED, caller, count).await;
+        stored.map_err(unavailable)?;
+    }
+    Ok(TallyResponse { cluster_id, count })
+}
+
+/// Checks that a cluster is no old copy, as it is now.
+pub(crate) async fn check(remotes: &Remotes, cluster: &ClusterName) -> Result<(), Doubt> {
+    ask(remotes, cluster, Purpose::Look).await.map(drop)
+}
+
+/// The same for many at once: a question that was begun after this call counts for it.
+pub(crate) async fn check_together(remotes: &Remotes, cluster: &ClusterName) -> Result<(), Doubt> {
+    let Some(tallies) = remotes.tallies() else {
+        return Ok(());
+    };
+    let came = Instant::now();
+    let asked = Arc::clone(tallies.asked.lock().entry(cluster.clone()).or_default());
+    let mut asked = asked.lock().await;
+    if let Some((_, found)) = asked.last.as_ref().filter(|(begun, _)| came <= *begun) {
+        return found.clone();
+    }
+    let begun = Instant::now();
+    let found = check(remotes, cluster).await;
+    asked.last = Some((begun, found.clone()));
+    found
+}
+
+/// That a cluster is an old copy, if it shows at once.
+pub(crate) async fn glance(remotes: &Remotes, cluster: &ClusterName) -> Option<OldCopy> {
+    match tokio::time::timeout(GLANCE, check_together(remotes, cluster)).await {
+        Ok(Err(Doubt::OldCopy(copy))) => Some(copy),
+        _ => None,
+    }
+}
+
+/// Has a cluster count for ever, and says once when it turns out to be an old copy.
+pub(crate) async fn keep(remotes: &Remotes, cluster: &ClusterName) {
+    let mut is_refused = false;
+    loop {
+        let found = ask(remotes, cluster, Purpose::Advance).await;
+        match &found {
+            Ok(_) if std::mem::take(&mut is_refused) => {
+                tracing::info!(remote_cluster = %cluster, "the cluster is no longer refused");
+            }
+            Err(Doubt::OldCopy(copy)) if !std::mem::replace(&mut is_refused, true) => {
+                tracing::error!(remote_cluster = %cluster, "{copy}");
+            }
+            // That a cluster or the store is away is told by others.
+            _ => {}
+        }
+        let keeps_none = matches!(found, Ok(Passed::KeepsNone));
+        tokio::time::sleep(if keeps_none { WITHOUT_EVERY } else { EVERY }).await;
+    }
+}
+
+async fn ask(remotes: &Remotes, cluster: &ClusterName, purpose: Purpose) -> Result<Passed, Doubt> {
+    let Some(Tallies { store, .. }) = remotes.tallies() else {
+        return Ok(Passed::KeepsNone);
+    };
+    let listed = remotes.clusters().get(cluster);
+    let mut id = listed.map(|c| c.cluster_id.clone()).unwrap_or_default();
+    // The directory may name a store that is gone; what was heard of the new one has to be read before that is asked.
+    for _ in 0..2 {
+        let key = format!("{cluster}/{id}");
+        let heard = store.queue_ack_get(HEARD, &key).await;
+        let heard = heard.map_err(unavailable)?.unwrap_or(0);
+        let question = request(TallyRequest {
+            cluster_name: remotes.clusters().current_name().to_string(),
+            cluster_id: id.clone(),
+            heard,
+            advance: purpose == Purpose::Advance,
+        });
+        let TallyResponse { cluster_id, count } =
+            match remotes.extension(cluster)?.tally(question).await {
+                Ok(told) => told.into_inner(),
+                Err(status) if is_passing(&status) => return Err(status.into()),
+                // Proxies and authorizers have many ways to say that there is no such call.
+                Err(_) => return Ok(Passed::KeepsNone),
+            };
+        if cluster_id != id {
+            if cluster_id.len() > ID_LENGTH_MAX || cluster_id.contains('\0') {
+                break;
+            }
+            id = cluster_id;
+            continue;
+        }
+        if count < heard {
+            let cluster = cluster.clone();
+            return Err(Doubt::OldCopy(OldCopy {
+                cluster,
+                count,
+                heard,
+            }));
+        }
+        if purpose == Purpose::Advance {
+            let noted = store.queue_ack_set(HEARD, &key, count).await;
+            noted.map_err(unavailable)?;
+        }
+        return Ok(Passed::Counted);
+    }
+    Err(Status::unavailable(format!(
+        "cluster {cluster} does not tell which store it has"
+    ))
+    .into())
+}
+
+fn is_passing(status: &Status) -> bool {
+    // With a source it was made here, of a connection that broke.
+    std::error::Error::source(status).is_some()
+        || matches!(
+            status.code(),
+            Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::ResourceExhausted
+        )
+}
