@@ -47,7 +47,7 @@ impl Check {
         mut progress: impl FnMut(Repaired) + Send,
     ) -> Result<Repaired, ComparisonError> {
         self.is_background = true;
-        self.count_dead_letters().await?;
+        self.begin().await?;
         let (mut place, mut done, mut goes_on) = (Place::default(), Repaired::default(), true);
         let (per_second, mut reminded) = (f64::from(per_second.get()), Instant::now());
         while goes_on {
