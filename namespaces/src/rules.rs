@@ -19,8 +19,8 @@ pub use attributes::{add_search_attributes, remove_search_attributes};
 pub use change::{Change, Stamp};
 pub use delete::{delete, deleted_names, wiped};
 pub use directory::{
-    OwnCluster, SHARDS_MAX, Topology, boot, check_directory, check_owner, check_remote,
-    check_removal,
+    OwnCluster, SHARDS_MAX, Topology, boot, check_directory, check_multiples, check_owner,
+    check_remote, check_removal,
 };
 pub use merge::{Merge, merge};
 pub use register::{Registration, register};

@@ -1,5 +1,5 @@
 //! Which shard of one cluster answers to which of another, and the four headers that name both ends of a
-//! stream. Shard counts are equal or one is a multiple of the other; shards are numbered from 1.
+//! stream. Shards are numbered from 1.
 
 use proto_ids::ShardId;
 use tonic::{
@@ -85,13 +85,13 @@ impl StreamKey {
     }
 }
 
-/// Shards of a cluster that is replicated with. Each costs streams and memory here, whatever it holds.
+/// Shards of a cluster that is replicated with, and pairs of joined shards. Each costs streams and memory here, whatever it holds.
 pub const SHARDS_MAX: i32 = 16_384;
 
 /// Whether two clusters with these shard counts can replicate.
 pub fn counts_fit(a: i32, b: i32) -> bool {
     let known = 1..=SHARDS_MAX;
-    known.contains(&a) && known.contains(&b) && (a % b == 0 || b % a == 0)
+    known.contains(&a) && known.contains(&b) && ShardId::pairs(a, b) <= i64::from(SHARDS_MAX)
 }
 
 /// The shards of a cluster with `target` shards that hold what shard `shard` of one with `source` holds.
@@ -105,11 +105,13 @@ pub fn is_joined(a: ShardId, a_count: i32, b: ShardId, b_count: i32) -> bool {
     counts_fit(a_count, b_count)
         && known(a, a_count)
         && known(b, b_count)
-        && (a.get() - b.get()) % a_count.min(b_count) == 0
+        && a.mapped(a_count, b_count).contains(&b)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
     #[test]
@@ -127,8 +129,29 @@ mod tests {
         }
         assert!(!is_joined(1.into(), 4, 2.into(), 4));
         assert!(!is_joined(17.into(), 16, 1.into(), 4));
-        assert!(!is_joined(1.into(), 4, 1.into(), 6));
+        assert!(!counts_fit(511, 512));
         assert!(counts_fit(4, SHARDS_MAX) && !counts_fit(4, SHARDS_MAX + 4));
+    }
+
+    #[test]
+    fn shards_are_joined_exactly_where_they_share_workflows() {
+        for (ours, theirs) in [(7, 12), (1, 64), (64, 1), (4, 6), (512, 768)] {
+            let hashes = 0..ours * theirs;
+            let sharing: BTreeSet<_> = hashes
+                .map(|hash| (hash % ours + 1, hash % theirs + 1))
+                .collect();
+            let joined = (1..=ours).flat_map(|own| {
+                let others = mapped_shards(own.into(), ours, theirs).into_iter();
+                others.map(move |other| (own, other.get()))
+            });
+            assert_eq!(joined.collect::<BTreeSet<_>>(), sharing);
+            assert_eq!(ShardId::pairs(ours, theirs), sharing.len() as i64);
+            assert!(
+                sharing
+                    .iter()
+                    .all(|(a, b)| is_joined((*b).into(), theirs, (*a).into(), ours))
+            );
+        }
     }
 
     #[test]

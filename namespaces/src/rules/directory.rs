@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use proto_ids::{ClusterName, FailoverVersion};
+use proto_ids::{ClusterName, FailoverVersion, ShardId};
 
 use crate::{
     clusters::ClusterInfo,
@@ -198,6 +198,16 @@ fn check_one(cluster: &ClusterInfo) -> Result<(), Refusal> {
     Ok(())
 }
 
+/// What a Temporal Server demands of the numbers of shards of two clusters. Numbers that none can have are left to [`check_remote`].
+pub fn check_multiples(ours: i32, theirs: i32) -> Result<(), Refusal> {
+    if (1..=SHARDS_MAX).contains(&theirs) && ours.max(theirs) % ours.min(theirs).max(1) != 0 {
+        return Err(Refusal::invalid(
+            "Remote cluster shard number and local cluster shard number are not multiples.",
+        ));
+    }
+    Ok(())
+}
+
 /// Whether a remote cluster, as it described itself, can be connected with this one.
 pub fn check_remote(topology: &Topology, remote: &ClusterInfo) -> Result<(), Refusal> {
     let current = topology.current()?;
@@ -222,10 +232,12 @@ pub fn check_remote(topology: &Topology, remote: &ClusterInfo) -> Result<(), Ref
             "Cannot add remote cluster: it claims {theirs} history shards, and {SHARDS_MAX} is the most that there can be"
         )));
     }
-    if ours.max(theirs) % ours.min(theirs).max(1) != 0 {
-        return Err(Refusal::invalid(
-            "Remote cluster shard number and local cluster shard number are not multiples.",
-        ));
+    let streams = ShardId::pairs(ours, theirs);
+    if streams > i64::from(SHARDS_MAX) {
+        return Err(Refusal::Invalid(format!(
+            "Cannot add remote cluster: {ours} and {theirs} history shards would take {streams} streams, and {SHARDS_MAX} is the most \
+             that there can be. Choose numbers with a larger common divisor"
+        )));
     }
     if !remote.is_global_namespace_enabled {
         return Err(Refusal::invalid(

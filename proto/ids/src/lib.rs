@@ -155,19 +155,19 @@ number_id!(
 );
 
 impl ShardId {
-    /// The shards of a cluster with `target` shards that hold what this shard of one with `source` holds. One
-    /// of the counts divides the other.
+    /// The shards of a cluster with `target` shards that hold some of what this shard of one with `source` holds: those that
+    /// leave the same remainder by the greatest common divisor of the counts (the Chinese remainder theorem).
     pub fn mapped(self, source: i32, target: i32) -> Vec<Self> {
-        if target < 1 {
-            return Vec::new();
-        }
-        if source >= target {
-            return vec![Self((self.0 - 1) % target + 1)];
-        }
-        (self.0..=target)
-            .step_by(usize::try_from(source.max(1)).unwrap_or(1))
+        let step = common_divisor(source, target);
+        ((self.0 - 1) % step + 1..=target)
+            .step_by(step.unsigned_abs() as usize)
             .map(Self)
             .collect()
+    }
+
+    /// How many pairs of shards two clusters with these counts have that are [`mapped`](Self::mapped) to each other.
+    pub fn pairs(one: i32, other: i32) -> i64 {
+        i64::from(one / common_divisor(one, other)) * i64::from(other)
     }
 
     /// The shard of a workflow in a cluster of `count` shards. The hash is on the wire between clusters:
@@ -176,6 +176,14 @@ impl ShardId {
         let text = format!("{namespace_id}_{workflow_id}");
         let hash = farmhash::fingerprint32(text.as_bytes());
         Self::new((hash % count.max(1) as u32) as i32 + 1)
+    }
+}
+
+/// The greatest one; at least 1.
+fn common_divisor(one: i32, other: i32) -> i32 {
+    match other {
+        ..=0 => one.max(1),
+        _ => common_divisor(other, one % other),
     }
 }
 

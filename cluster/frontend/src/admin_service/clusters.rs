@@ -61,6 +61,7 @@ impl ServeHere for DescribeClusterRequest {
             is_global_namespace_enabled: cluster.is_global_namespace_enabled,
             tags: cluster.tags.clone(),
             http_address: cluster.http_address.clone(),
+            joins_any_shard_count: true,
         })
     }
 }

@@ -78,6 +78,11 @@ pub(crate) async fn connect(host: &Host, wanted: Connection) -> Result<(), Statu
         ));
     }
     let said = host.remotes.describe(&wanted.address).await?;
+    if !said.joins_any_shard_count {
+        let ours = host.clusters.current().shard_count;
+        namespaces::rules::check_multiples(ours, said.history_shard_count)
+            .map_err(|refused| status::invalid_argument(refused.to_string()))?;
+    }
     let remote = ClusterInfo::described(said, wanted.address, wanted.connect, wanted.replicate);
     host.clusters
         .upsert(remote)

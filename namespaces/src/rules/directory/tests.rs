@@ -76,13 +76,13 @@ fn a_remote_has_to_agree() {
     assert!(text(cluster("west", 1)).contains("current cluster"));
     assert!(text(cluster("north", 2)).contains("initial failover version"));
     assert!(text(cluster("north", 0)).contains("initial failover version 0"));
-    assert!(
-        text(ClusterInfo {
-            shard_count: 6,
-            ..cluster("north", 3)
-        })
-        .contains("multiples")
-    );
+    let of_shards = |shard_count| ClusterInfo {
+        shard_count,
+        ..cluster("north", 3)
+    };
+    check_remote(&topology, &of_shards(6)).unwrap();
+    assert!(text(of_shards(5_001)).contains("20004 streams"));
+    assert!(check_multiples(4, 6).is_err() && check_multiples(8, 4).is_ok());
     assert!(
         text(ClusterInfo {
             shard_count: 0,
