@@ -132,3 +132,39 @@ async fn ask<R: for<'r> FromRow<'r, SqliteRow>>(
     let rows: Result<Vec<(i64, R)>, sqlx::Error> = rows.iter().map(read).collect();
     Ok(by_position(keys.len(), rows.map_err(fail)?.into_iter()))
 }
+
+#[cfg(test)]
+mod tests {
+    use sqlx::Connection;
+
+    use super::*;
+    use crate::migrate::SQLITE;
+
+    #[tokio::test]
+    async fn every_lookup_goes_by_the_whole_key() {
+        let mut conn = SqliteConnection::connect("sqlite::memory:")
+            .await
+            .expect("open");
+        for step in SQLITE {
+            sqlx::raw_sql(step.sql)
+                .execute(&mut conn)
+                .await
+                .expect("migrate");
+        }
+        for (statement, last) in [
+            (POINTERS, "workflow_id=?"),
+            (RUNS, "workflow_id=?"),
+            (NODES, "node_id<?"),
+        ] {
+            let explain = sqlx::AssertSqlSafe(format!("EXPLAIN QUERY PLAN {statement}"));
+            let plan = sqlx::query_as(explain).fetch_all(&mut conn);
+            let plan: Vec<(i64, i64, i64, String)> = plan.await.expect(statement);
+            let mut reads = plan.into_iter().map(|(.., step)| step).collect::<Vec<_>>();
+            reads.retain(|step| step.starts_with('S') && !step.contains("VIRTUAL TABLE"));
+            assert!(
+                !reads.is_empty() && reads.iter().all(|step| step.contains(last)),
+                "{reads:?}"
+            );
+        }
+    }
+}

@@ -421,3 +421,25 @@ pub(super) async fn odd_texts_and_bytes_come_back(store: Store) {
         .expect("outbox");
     assert_eq!(tasks, vec![outbox(i64::MAX - 1, i64::MAX)]);
 }
+
+/// Many runs at once, of which every second one is there.
+pub(super) async fn runs_at_once_get_their_own(store: Store) {
+    let fence = acquire(&store, SHARD).await;
+    let runs: Vec<_> = (0..20).map(|n| key("w", &format!("r{n}"))).collect();
+    let with_item = |run: &proto_ids::RunKey| RunUpdate {
+        items: vec![item(1, run.run_id.as_str(), Some("1"))],
+        ..creation(run.clone())
+    };
+    let updates = runs.iter().step_by(2).map(with_item).collect();
+    let committed = store.execution.commit(batch(fence, 1, updates));
+    committed.await.expect("commit");
+    let loads = runs.iter().map(|run| store.execution.run_load(SHARD, run));
+    for (n, found) in futures::future::join_all(loads)
+        .await
+        .into_iter()
+        .enumerate()
+    {
+        let wanted = (n % 2 == 0).then(|| vec![(item_key(1, &format!("r{n}")), blob("1"))]);
+        assert_eq!(found.expect("load").map(|run| run.items), wanted);
+    }
+}

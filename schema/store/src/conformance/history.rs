@@ -152,6 +152,29 @@ pub(super) async fn pages_go_both_ways(store: Store) {
     );
 }
 
+/// Short ranges, which a store may read together, are what they are of a long one.
+pub(super) async fn ranges_at_once_get_their_own(store: Store) {
+    grow(&store).await;
+    let directions = [Direction::Forward, Direction::Reverse];
+    let mut ranges = Vec::new();
+    for (of, direction) in ["a", "c", "d"]
+        .into_iter()
+        .flat_map(|of| directions.map(|d| (of, d)))
+    {
+        ranges.extend((1..12).map(|from| (of, from, direction)));
+    }
+    let reads = ranges
+        .iter()
+        .map(|(of, from, way)| read(&store, of, *from, from + 8, 8, *way));
+    for (found, (of, from, way)) in futures::future::join_all(reads).await.iter().zip(&ranges) {
+        assert_eq!(
+            *found,
+            read(&store, of, *from, from + 8, 7, *way).await,
+            "{of} from {from}"
+        );
+    }
+}
+
 pub(super) async fn deleting_keeps_what_others_read(store: Store) {
     grow(&store).await;
     let all = async |of| read(&store, of, 1, i64::MAX, 100, Direction::Forward).await;
