@@ -1,5 +1,5 @@
 //! The pace of a lane that is behind. Old rows are background work and wait for their turn, but never for so long that the lane
-//! would go less than twice as fast as they were written: a catch-up takes no longer than the outage did.
+//! would go less than a quarter faster than they were written: the lag shrinks whatever clients feel.
 
 use std::time::Duration;
 
@@ -10,8 +10,8 @@ use super::TaskSource;
 
 /// Rows are old from this age on.
 const OLD: Duration = Duration::from_secs(1);
-/// The least speed, in seconds of the past for each second.
-const SPEED_MIN: u32 = 2;
+/// The least speed, in seconds of the past for each second. Old rows go joined, so this costs less than keeping up with news did.
+const SPEED_MIN: f64 = 1.25;
 /// The receiver hears of the stream at least this often.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 /// Rows that go at once when they have waited long enough.
@@ -34,7 +34,7 @@ impl Behind {
             return most;
         }
         let (before, sent) = self.0.unwrap_or((written, Instant::now()));
-        let due = sent + (written.since(before) / SPEED_MIN).min(WAIT_MAX);
+        let due = sent + written.since(before).div_f64(SPEED_MIN).min(WAIT_MAX);
         let rows = tokio::select! {
             biased;
             rows = source.turn(most) => rows,

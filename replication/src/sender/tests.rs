@@ -321,7 +321,7 @@ async fn a_new_client_gets_what_is_left_and_then_everything() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn old_rows_yield_to_clients_but_go_twice_as_fast_as_they_were_written() {
+async fn old_rows_yield_to_clients_but_go_faster_than_they_were_written() {
     let world = World::new(0).await;
     world.queue.is_busy.send_replace(true);
     for id in (1..=80).map(|n| n * 100) {
@@ -333,17 +333,17 @@ async fn old_rows_yield_to_clients_but_go_twice_as_fast_as_they_were_written() {
     while client.next().await.0 != [4_100] {}
     assert_eq!(
         began.elapsed().as_millis() / 100,
-        20,
+        32,
         "four seconds of rows"
     );
     world.queue.is_busy.send_replace(false);
     while client.next().await.0 != [8_000] {}
-    assert_eq!(began.elapsed().as_millis() / 100, 20, "the rest at once");
+    assert_eq!(began.elapsed().as_millis() / 100, 32, "the rest at once");
 
     world.queue.is_busy.send_replace(true);
     world.queue.push(8_001, "a");
     while client.next().await.0 != [8_001] {}
-    assert_eq!(began.elapsed().as_millis() / 100, 20, "news never wait");
+    assert_eq!(began.elapsed().as_millis() / 100, 32, "news never wait");
 }
 
 #[tokio::test(start_paused = true)]
