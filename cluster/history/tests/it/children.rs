@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use cluster_core::component::workflow_task::CompleteWorkflowTask;
+use proto_ids::RunKey;
 use proto_messages::meridian::history::v1 as history;
 use proto_messages::temporal::api::{
     command::v1::{
@@ -305,4 +307,45 @@ async fn an_orphan_from_before_a_failover_begins_by_itself_a_minute_after_it() {
         "its parent may still replace it"
     );
     assert_eq!(have_begun_after(10).await, 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_orphan_does_not_begin_while_its_parent_is_about_to_start_a_child_of_its_id() {
+    let world = World::in_paused_time().await;
+    let parent = world.start("parent").await;
+    for id in ["wanted", "other"] {
+        orphan_of(&world, &parent, id).await;
+    }
+    world.fail_over("here", 11);
+    let task = world.poll().await;
+    let request = CompleteWorkflowTask {
+        scheduled_event_id: (task.started_event_id - 1).into(),
+        started_event_id: task.started_event_id.into(),
+        attempt: 1,
+        request: Box::new(completion(&task, vec![start_child("wanted")])),
+        queries_pending: false,
+    };
+    let key = RunKey::new(NS, "parent", parent.as_str());
+    let shard = world
+        .shards
+        .for_workflow(&key.namespace_id, &key.workflow_id)
+        .await
+        .unwrap();
+    // Without the task that starts the child, as if that were far behind.
+    let initiated = shard.update(&key, |run, ctx| {
+        let mut transition = run.handle(request, ctx)?;
+        transition.tasks.clear();
+        Ok((transition, ()))
+    });
+    initiated.await.unwrap();
+    let has_begun =
+        async |id| kinds(&world.events(id, "").await).contains(&E::WorkflowTaskScheduled);
+    tokio::time::sleep(Duration::from_secs(600)).await;
+    assert!(has_begun("other").await && !has_begun("wanted").await);
+    terminate(&world, "parent").await;
+    tokio::time::sleep(Duration::from_secs(600)).await;
+    assert!(
+        has_begun("wanted").await,
+        "a parent that has ended starts nothing"
+    );
 }
