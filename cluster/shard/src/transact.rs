@@ -124,31 +124,29 @@ impl Shard {
     /// Deletes a run with its history: branches first, so that a crash leaves the run, and with it the
     /// reason to come again. Allowed on a standby. A run that does not exist is deleted.
     pub async fn delete_run(&self, key: &RunKey) -> Result<(), ShardError> {
-        let branches = match self.read(key, |w| w.versions.clone()).await {
-            Ok(versions) => versions.histories,
-            Err(ReadError::NotFound) => return Ok(()),
-            Err(ReadError::Shard(error)) => return Err(error),
+        // All under the lock: the store keeps shared events only for branches that it has. A reset has stored its branch before, or
+        // finds the run gone.
+        let delete = async |txn: &mut Txn| {
+            let Some(run) = txn.peek(&key.run_id).await? else {
+                return Ok(());
+            };
+            let branches = run.versions.histories.clone();
+            txn.earlier_writes().await?;
+            for history in &branches {
+                let branch = record::branch_record(self.id(), &history.branch);
+                self.0.event_cache.forget(&self.0.host, &branch.branch_id);
+                self.0
+                    .host
+                    .deps
+                    .store
+                    .history
+                    .history_delete(&branch)
+                    .await?;
+            }
+            txn.delete(&key.run_id)
         };
-        for history in &branches {
-            let branch = record::branch_record(self.id(), &history.branch);
-            self.0.event_cache.forget(&self.0.host, &branch.branch_id);
-            self.0
-                .host
-                .deps
-                .store
-                .history
-                .history_delete(&branch)
-                .await?;
-        }
         let deleted = self
-            .replicate(
-                &key.namespace_id,
-                &key.workflow_id,
-                async |txn: &mut Txn| match txn.run(&key.run_id).await? {
-                    Some(_) => txn.delete(&key.run_id),
-                    None => Ok(()),
-                },
-            )
+            .replicate(&key.namespace_id, &key.workflow_id, delete)
             .await;
         match deleted {
             Ok(()) => Ok(()),

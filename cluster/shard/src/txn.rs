@@ -10,9 +10,7 @@ use cluster_core::{
 use cluster_shard_state::{QueuedTask, Rescheduled, WorkflowKey};
 use namespaces::Namespace;
 use proto_ids::{FailoverVersion, RunId, Timestamp};
-use proto_messages::Wire;
-use proto_messages::temporal::api::history::v1::History;
-use schema_store::execution::{BranchRecord, CurrentRecord, HistoryNode};
+use schema_store::execution::{BranchRecord, CurrentRecord};
 
 use crate::{
     cache::Slot,
@@ -29,7 +27,7 @@ mod submit;
 use handed_out::HandedOut;
 pub(crate) use locked::Locked;
 pub use staged::CurrentChange;
-use staged::Staged;
+use staged::{Staged, node_of, stronger};
 
 /// The context of one decision: its time, the namespace's failover version, limits, and a fresh seed.
 #[derive(Clone, Debug)]
@@ -147,7 +145,16 @@ impl Txn {
         }
     }
 
-    /// The workflow id's current pointer.
+    /// The run that is current with what is staged so far.
+    pub async fn current_run(&mut self) -> Result<Option<RunId>, ShardError> {
+        let becomes = |s: &&Staged| s.current == CurrentChange::Become;
+        match self.staged.iter().rfind(becomes) {
+            Some(staged) => Ok(Some(staged.run_id.clone())),
+            None => Ok(self.current().await?.map(|record| record.run_id)),
+        }
+    }
+
+    /// The workflow id's current pointer, as it was when the transaction began.
     pub async fn current(&mut self) -> Result<Option<CurrentRecord>, ShardError> {
         self.locked.current().await.cloned()
     }
@@ -171,6 +178,11 @@ impl Txn {
             self.handed_out.push(HandedOut::new(ms));
         }
         Ok(Some(ms))
+    }
+
+    /// Returns when the store has what earlier transactions on this workflow id wrote.
+    pub(crate) async fn earlier_writes(&mut self) -> Result<(), ShardError> {
+        self.locked.pending(()).durable().await
     }
 
     /// Invalidates what is in memory of this workflow id: it is dropped when the transaction ends, whatever it
@@ -464,34 +476,10 @@ impl Drop for Txn {
     }
 }
 
-/// The stronger of two durabilities, for several decisions of one transaction.
-fn stronger(a: Durability, b: Durability) -> Durability {
-    let rank = |d: Durability| match d {
-        Durability::None => 0,
-        Durability::Volatile => 1,
-        Durability::WriteBehind => 2,
-        Durability::Durable => 3,
-    };
-    if rank(a) >= rank(b) { a } else { b }
-}
-
 fn branch_of(ms: &MutableState) -> Result<BranchToken, ShardError> {
     let versions = &ms.versions;
     match versions.histories.get(versions.current) {
         Some(history) => Ok(history.branch.clone()),
         None => Err(ShardError::Corrupt(format!("run {} has no branch", ms.key))),
-    }
-}
-
-fn node_of(branch: &BranchToken, batch: EventBatch) -> HistoryNode {
-    HistoryNode {
-        tree_id: branch.tree_id.clone(),
-        branch_id: branch.branch_id.clone(),
-        node_id: batch.first_event_id().get(),
-        next_node_id: batch.next_event_id().get(),
-        data: History {
-            events: batch.events,
-        }
-        .to_wire(),
     }
 }

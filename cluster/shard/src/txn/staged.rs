@@ -1,8 +1,9 @@
 //! What a transaction writes to one run, until it is submitted.
 
-use cluster_core::{Delta, Durability, Task, TaskKind};
+use cluster_core::{BranchToken, Delta, Durability, EventBatch, Task, TaskKind};
 use cluster_shard_state::Rescheduled;
 use proto_ids::RunId;
+use proto_messages::{Wire, temporal::api::history::v1::History};
 use schema_store::execution::{BranchRecord, HistoryNode};
 
 /// The change of the workflow id's current pointer.
@@ -52,5 +53,29 @@ impl Staged {
                     | RunTimeout
             )
         });
+    }
+}
+
+/// The stronger of two durabilities, for several decisions of one transaction.
+pub(super) fn stronger(a: Durability, b: Durability) -> Durability {
+    let rank = |d: Durability| match d {
+        Durability::None => 0,
+        Durability::Volatile => 1,
+        Durability::WriteBehind => 2,
+        Durability::Durable => 3,
+    };
+    if rank(a) >= rank(b) { a } else { b }
+}
+
+pub(super) fn node_of(branch: &BranchToken, batch: EventBatch) -> HistoryNode {
+    HistoryNode {
+        tree_id: branch.tree_id.clone(),
+        branch_id: branch.branch_id.clone(),
+        node_id: batch.first_event_id().get(),
+        next_node_id: batch.next_event_id().get(),
+        data: History {
+            events: batch.events,
+        }
+        .to_wire(),
     }
 }
