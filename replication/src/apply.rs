@@ -31,6 +31,7 @@ mod activity;
 mod admission;
 mod again;
 mod backfill;
+mod base;
 mod pointer;
 pub(crate) mod rebuild;
 mod reopen;
@@ -185,7 +186,10 @@ impl Applier {
                 }
                 Round::More => {}
                 Round::Gap(missing) => {
-                    if self.close(at, key, missing, progress).await? == Pulled::Gone {
+                    let base = work.non_history.base.as_ref();
+                    if !base::share(at, key, base, &work.items).await?
+                        && self.close(at, key, missing, progress).await? == Pulled::Gone
+                    {
                         return Ok(Outcome::Skipped);
                     }
                 }
@@ -229,6 +233,13 @@ impl Applier {
             Err(error) => return Err(status::txn(error, &work.key)),
         };
         self.reapply_event(at, &work.key, &absorbed.lost).await?;
+        for lost in absorbed.displaced {
+            let key = RunKey {
+                run_id: lost.run_id,
+                ..work.key.clone()
+            };
+            Box::pin(self.reapply_event(at, &key, &lost.events)).await?;
+        }
         progress.events += absorbed.events;
         work.batches.drain(..absorbed.batches);
         Ok(if work.batches.is_empty() {

@@ -93,6 +93,7 @@ pub fn of_state(mut state: WorkflowMutableState) -> [u8; 16] {
         info.workflow_was_reset = false;
         info.cancel_request_id.clear();
         info.reset_run_id.clear();
+        info.base_execution_info = None;
         info.sticky_task_queue.clear();
         info.sticky_schedule_to_start_timeout = None;
         info.workflow_task_version = 0;

@@ -7,6 +7,7 @@ use prost::Message;
 use proto_ids::{EventId, FailoverVersion, RunId, RunKey};
 use proto_messages::temporal::api::history::v1::HistoryEvent;
 
+mod foreign;
 mod scope;
 
 pub(crate) use scope::{Placing, Scope};
@@ -160,6 +161,7 @@ impl MutableState {
         event: &HistoryEvent,
         scope: &mut Scope<'_>,
     ) -> Result<(), Corrupt> {
+        self.execution_info.0.has_foreign_state |= foreign::has_state(event);
         let Some(attributes) = &event.attributes else {
             // An event type of a later release: nothing here can depend on it.
             return Ok(());

@@ -41,7 +41,7 @@ mod view;
 pub use component::start::Start;
 pub use context::{DecisionContext, IdSeed, Limits, OtherNamespace};
 pub use item::ItemKey;
-pub use limits::{RESETTER, SERVER};
+pub use limits::{RESETTER, SERVER, VERSION_CONFLICT};
 pub use message::{MessageAnswer, MessageEnd};
 pub use mutable_state::MutableState;
 pub use record::{ItemRow, RecordError};

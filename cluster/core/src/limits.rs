@@ -15,6 +15,9 @@ pub const SERVER: &str = "history-service";
 /// The identity under which a reset ends the run that it replaces.
 pub const RESETTER: &str = "history-resetter";
 
+/// Why the server terminates a run that has lost its place to another cluster's, as Temporal words it.
+pub const VERSION_CONFLICT: &str = "Terminate Workflow Due To Version Conflict.";
+
 const COUNT: &str = "Workflow history count exceeds limit.";
 const SIZE: &str = "Workflow history size exceeds limit.";
 const STATE_SIZE: &str = "Workflow mutable state size exceeds limit.";

@@ -140,6 +140,10 @@ pub struct ExecutionInfo {
     pub pause: Option<component::activity::Pause>,
     /// The chain's workflow-task heartbeat began here; zero when the last completion made progress.
     pub workflow_task_heartbeat_since: Timestamp,
+    /// Its history tells of state that a Temporal Server keeps and this one does not, such as a Nexus operation.
+    pub has_foreign_state: bool,
+    /// It was terminated because another cluster's run of its workflow id took its place.
+    pub ended_by_conflict: bool,
 }
 
 impl MutableState {

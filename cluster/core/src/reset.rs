@@ -9,7 +9,7 @@ use proto_messages::temporal::api::{
 
 use crate::{
     DecisionContext, MutableState, Refusal,
-    component::{activity, child, signal},
+    component::{activity, child, signal, start::BaseRun},
     decision::Decision,
     event::Attributes,
     limits::SERVER,
@@ -137,6 +137,10 @@ fn fork(
     for batch in kept {
         ms.apply(batch, ctx.limits).map_err(Refusal::Corrupt)?;
     }
+    ms.start.0.base = ms.versions.current().last().map(|last_shared| BaseRun {
+        run_id: base.key.run_id.clone(),
+        last_shared,
+    });
     Ok(ms)
 }
 

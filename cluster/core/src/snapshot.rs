@@ -17,14 +17,16 @@ pub const TRANSIENT_EVENT: i64 = -124;
 pub enum NoSnapshot {
     /// Events have had their effect and have no place in history yet.
     Buffered,
-    /// Its last change was no transition of this cluster, or a part of it has no place in Temporal's message.
+    /// Its last change was no transition of this cluster, a part of it has no place in Temporal's message, or a part of that is not kept here.
     EventsOnly,
 }
 
 impl MutableState {
     /// The last transition and the state that it led to, without the branches of the history.
     pub fn to_snapshot(&self) -> Result<(VersionedTransition, WorkflowMutableState), NoSnapshot> {
-        let fits = self.has_worker() && self.callbacks.values().all(|c| c.update_id.is_empty());
+        let fits = self.has_worker()
+            && !self.execution_info.has_foreign_state
+            && self.callbacks.values().all(|c| c.update_id.is_empty());
         let latest = self
             .transitions
             .latest()

@@ -4,7 +4,11 @@ use std::collections::BTreeSet;
 
 use proto_ids::RunId;
 
-use crate::{MutableState, component::callback::SettledCallbacks, transition::Delta};
+use crate::{
+    MutableState,
+    component::{callback::SettledCallbacks, start::BaseRun},
+    transition::Delta,
+};
 
 /// State of a run that no event records. Each part but the callbacks is valid on every branch of the run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -15,6 +19,8 @@ pub struct NonHistoryState {
     pub cancel_request_id: String,
     /// The run that a reset put in its place; empty for none.
     pub reset_run_id: RunId,
+    /// What a reset made it of.
+    pub base: Option<BaseRun>,
     /// Events of losing branches and runs that it was given: (run, event id, version).
     pub reapplied: BTreeSet<(RunId, i64, i64)>,
     /// Callbacks that need no more attempts.
@@ -35,6 +41,10 @@ impl MutableState {
         let mut changed = false;
         if self.start.request_id.is_empty() && !non_history.create_request_id.is_empty() {
             self.start.0.request_id = non_history.create_request_id;
+            delta.start = true;
+        }
+        if self.start.base.is_none() && non_history.base.is_some() {
+            self.start.0.base = non_history.base;
             delta.start = true;
         }
         // Only where the request itself is part of the history.
@@ -77,6 +87,7 @@ impl MutableState {
             create_request_id: other.start.0.request_id,
             cancel_request_id: other.execution_info.0.cancel_request.unwrap_or_default(),
             reset_run_id: other.execution_info.0.reset_run_id,
+            base: other.start.0.base,
             reapplied: other.execution_info.0.reapplied,
             ..NonHistoryState::default()
         });

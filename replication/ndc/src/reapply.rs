@@ -2,7 +2,7 @@
 //! it that [`is_reappliable`] names, unless they were delivered before or are not lost at all.
 
 use proto_ids::{
-    EventId, RunId,
+    EventId, FailoverVersion, RunId,
     mutant::{self, Mutant},
 };
 use proto_messages::temporal::api::history::v1::HistoryEvent;
@@ -32,8 +32,10 @@ pub struct Source<'a> {
     pub facts: RunFacts,
     /// Its branches.
     pub versions: &'a VersionHistories,
-    /// It lost to the current run.
-    pub is_zombie: bool,
+    /// It lost its place to another run: it is a zombie, or was terminated for that.
+    pub is_displaced: bool,
+    /// The version under which a run began that followed it. Whoever began that did not know what was written under a higher one.
+    pub followed_under: FailoverVersion,
 }
 
 impl Source<'_> {
@@ -45,7 +47,26 @@ impl Source<'_> {
             version: event.version.into(),
         };
         let is_kept = branch::contains(&self.versions.current().items, item);
-        !is_kept || (self.is_zombie && !self.facts.precedes(current))
+        !is_kept || (self.is_displaced && !self.was_known(item, current))
+    }
+
+    /// Whether the cluster that let `current` follow this run had the event.
+    fn was_known(&self, event: VersionItem, current: &RunFacts) -> bool {
+        if !self.facts.precedes(current) || self.followed_under < event.version {
+            return false;
+        }
+        let ended_on = self.versions.histories.iter().filter_map(|local| {
+            let end = local
+                .items
+                .iter()
+                .find(|item| item.version == self.followed_under)?;
+            Some((end.event_id, &local.items))
+        });
+        match ended_on.max_by_key(|(end, _)| *end) {
+            Some((_, items)) => branch::contains(items, event),
+            // Its end in that cluster is still to come, and here it has another one. What a reset has copied is known by its ids.
+            None => self.facts.open || !self.facts.was_reset_to(current),
+        }
     }
 }
 
@@ -186,10 +207,11 @@ mod tests {
             original: id.into(),
             ..RunFacts::default()
         };
-        let source = |is_zombie| Source {
+        let source = |is_displaced| Source {
             facts: facts("run", 1),
             versions: &versions,
-            is_zombie,
+            is_displaced,
+            followed_under: 1.into(),
         };
         // On the branch that lost, on the one that won, and of a run that lost as a whole.
         assert!(source(false).lost(&signal(7), &facts("run", 1)));
@@ -200,5 +222,11 @@ mod tests {
             ..facts("other", 2)
         };
         assert!(!source(true).lost(&signal(4), &continues));
+        // Another cluster went on with the run that had been continued.
+        let later = HistoryEvent {
+            version: 2,
+            ..signal(7)
+        };
+        assert!(source(true).lost(&later, &continues));
     }
 }

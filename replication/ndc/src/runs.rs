@@ -93,10 +93,12 @@ impl RunFacts {
         let is_written_before = self.last_version == current.first_version
             && self.last_clock != 0
             && self.last_clock < current.first_clock;
-        is_written_before
-            || current.continues == self.run_id
-            || current.original == self.run_id
-            || current.run_id == self.replaced_by
+        is_written_before || current.continues == self.run_id || self.was_reset_to(current)
+    }
+
+    /// Whether resets made `current` of this run.
+    pub(crate) fn was_reset_to(&self, current: &Self) -> bool {
+        current.original == self.run_id || current.run_id == self.replaced_by
     }
 }
 

@@ -18,8 +18,8 @@ use proto_messages::temporal::api::{
     history::v1::{HistoryEvent, history_event::Attributes},
 };
 use replication_ndc::{
-    Absent, BatchDecision, BranchRole, Broken, Incoming, Missing, Plan, Refused, Target,
-    batch_decision::fork_token, reapply,
+    Absent, BatchDecision, BranchRole, Broken, Incoming, Missing, Plan, Reappliable, Refused,
+    Target, batch_decision::fork_token, reapply,
 };
 
 use super::{LocalCluster, again, pointer, rebuild};
@@ -50,6 +50,8 @@ pub(super) struct Absorbed {
     pub events: usize,
     /// Events of this run that lost their place and may have to be reapplied.
     pub lost: Vec<HistoryEvent>,
+    /// The same of other runs, which were terminated for this one.
+    pub displaced: Vec<Reappliable>,
 }
 
 /// The reason why a transaction was given up.
@@ -100,7 +102,7 @@ pub(super) async fn absorb(
         if !work.is_pulled && absorbed.events > 0 && absorbed.batches + 1 == work.batches.len() {
             // The last batch may close the run. One that has lost its place becomes a zombie before that, as it would if the
             // batches came one by one; or nobody would get its signals.
-            pointer::update_current_run(txn, &work.key.run_id, here).await?;
+            settle_place(txn, &work.key.run_id, here, &mut absorbed).await?;
         }
         let done = take_batch(txn, work, batch, here, &mut absorbed).await?;
         if !done {
@@ -113,7 +115,7 @@ pub(super) async fn absorb(
         note_reset(txn, work, absorbed.batches).await?;
     }
     if absorbed.events > 0 {
-        pointer::update_current_run(txn, &work.key.run_id, here).await?;
+        settle_place(txn, &work.key.run_id, here, &mut absorbed).await?;
     }
     let run_id = &work.key.run_id;
     if txn.peek(run_id).await?.is_some_and(|run| !run.is_running()) {
@@ -144,9 +146,25 @@ pub(super) async fn absorb(
         absorbed.events += new_run.batch.events.len();
         create(txn, key, new_run.batch.clone())?;
         take_non_history(txn, &new_run.run_id, new_run.non_history.clone()).await?;
-        pointer::update_current_run(txn, &new_run.run_id, here).await?;
+        settle_place(txn, &new_run.run_id, here, &mut absorbed).await?;
     }
     Ok(absorbed)
+}
+
+/// Gives a run its place among those of its workflow id, and sees to what another one loses by that.
+async fn settle_place(
+    txn: &mut Txn,
+    run_id: &RunId,
+    here: &LocalCluster,
+    absorbed: &mut Absorbed,
+) -> Result<(), ApplyError> {
+    let Some(lost) = pointer::update_current_run(txn, run_id, here).await? else {
+        return Ok(());
+    };
+    if !deliver_own(txn, run_id, &lost.run_id, &lost.events, here).await? {
+        absorbed.displaced.push(lost);
+    }
+    Ok(())
 }
 
 /// Takes over state of a run outside history.
@@ -250,10 +268,11 @@ async fn take_batch(
                 return Ok(false);
             }
             let lost = rebuild::switch(txn, run_id, &plan, batch).await?;
+            // Before anything is delivered: the run that is current now may not stay so.
+            settle_place(txn, run_id, here, absorbed).await?;
             // A standby tells the active cluster what it loses, which may not have it from the stream.
-            match txn.namespace().is_active_in(&here.name) {
-                true => deliver_own(txn, run_id, &lost, here).await?,
-                false => absorbed.lost.extend(lost),
+            if !deliver_own(txn, run_id, run_id, &lost, here).await? {
+                absorbed.lost.extend(lost);
             }
         }
     }
@@ -261,22 +280,32 @@ async fn take_batch(
     Ok(true)
 }
 
-/// Delivers again what the active cluster had on the branch that lost. No other cluster would: it has sent the
-/// same events to every cluster before, as its history.
+/// Delivers again what the active cluster had in `loser`, now that `written` has got events. No other cluster would: it has sent the
+/// same events to every cluster before, as its history. False when that has to wait for the commit: on a standby, and when `written` has
+/// closed, since a reset of it reads its events from the store.
 async fn deliver_own(
     txn: &mut Txn,
-    run_id: &RunId,
+    written: &RunId,
+    loser: &RunId,
     lost: &[HistoryEvent],
     here: &LocalCluster,
-) -> Result<(), ApplyError> {
-    if lost.is_empty() {
-        return Ok(());
+) -> Result<bool, ApplyError> {
+    if lost.is_empty() || !txn.namespace().is_active_in(&here.name) {
+        return Ok(lost.is_empty());
     }
     if txn.namespace().handover {
         let text = "writes are held back, and events of a losing branch have to be delivered again";
         return Err(ApplyError::Blocked(text.to_owned()));
     }
-    again::deliver(txn, run_id, lost, here).await
+    if !txn
+        .peek(written)
+        .await?
+        .is_some_and(MutableState::is_running)
+    {
+        return Ok(false);
+    }
+    again::deliver(txn, loser, lost, here).await?;
+    Ok(true)
 }
 
 /// Whether the current branch holds the batch.

@@ -9,10 +9,12 @@
 
 use std::collections::BTreeMap;
 
-use cluster_core::{Durability, NonHistoryState, Refusal, Transition, request::Reapply};
+use cluster_core::{
+    Durability, MutableState, NonHistoryState, Refusal, Transition, request::Reapply,
+};
 use cluster_shard::{Shard, Txn};
 use proto_ids::{
-    ClusterName, RunId, RunKey,
+    ClusterName, EventId, FailoverVersion, RunId, RunKey,
     mutant::{self, Mutant},
 };
 use proto_messages::{
@@ -145,38 +147,50 @@ pub(super) async fn deliver(
     if mutant::is(Mutant::NeverReapplied) {
         return Ok(());
     }
-    let Some((target, picked)) = pick(txn, source, events, here).await? else {
+    let Some(current) = &txn.current_run().await? else {
         return Ok(());
     };
-    if give(txn, &target, &picked).await? && *source != target {
+    let Some(picked) = pick(txn, current, source, events, here).await? else {
+        return Ok(());
+    };
+    if give(txn, current, &picked).await? && source != current {
         mark(txn, picked.keys()).await?;
     }
     Ok(())
 }
 
-/// The current run, and what it has to be given.
+/// What the current run has to be given.
 async fn pick(
     txn: &mut Txn,
+    current: &RunId,
     source: &RunId,
     events: &[HistoryEvent],
     here: &LocalCluster,
-) -> Result<Option<(RunId, Reappliable)>, ApplyError> {
-    let Some(current) = txn.current().await? else {
-        return Ok(None);
-    };
-    let Some(target) = txn.peek(&current.run_id).await? else {
+) -> Result<Option<Reappliable>, ApplyError> {
+    let Some(target) = txn.peek(current).await? else {
         return Ok(None);
     };
     let (facts, marks) = (
         pointer::facts(target),
         target.execution_info.reapplied.clone(),
     );
+    let mut followed_under = began_under(target);
+    let replaced_by = txn
+        .peek(source)
+        .await?
+        .map(|run| run.execution_info.reset_run_id.clone());
+    if let Some(replaced_by) = replaced_by.filter(|run_id| !run_id.is_empty())
+        && let Some(next) = txn.peek(&replaced_by).await?
+    {
+        followed_under = followed_under.min(began_under(next));
+    }
     let picked = match txn.peek(source).await? {
         Some(run) => {
             let from = Source {
                 facts: pointer::facts(run),
                 versions: &run.versions,
-                is_zombie: run.execution_info.zombie,
+                is_displaced: run.execution_info.zombie || run.execution_info.ended_by_conflict,
+                followed_under,
             };
             let lost = events.iter().filter(|event| from.lost(event, &facts));
             Reappliable::pick(source, lost, |key| {
@@ -191,7 +205,17 @@ async fn pick(
             Reappliable::pick(source, lost, |key| marks.contains(key))
         }
     };
-    Ok((!picked.is_empty()).then_some((current.run_id, picked)))
+    Ok((!picked.is_empty()).then_some(picked))
+}
+
+/// The version of the first event that a run shares with no other; of its last one where that is not known.
+fn began_under(run: &MutableState) -> FailoverVersion {
+    let first = match &run.start.base {
+        Some(base) => Some(base.last_shared.event_id.next()),
+        None => (run.start.original_run_id == run.key.run_id).then(|| EventId::new(1)),
+    };
+    let version = first.and_then(|first| run.versions.current().version_of(first));
+    version.unwrap_or_else(|| run.last_version())
 }
 
 /// Gives events to the current run. Returns whether nothing more has to be done about them.

@@ -1,42 +1,51 @@
 //! Which run of a workflow id is current, after events arrived for one of them. Inside the transaction that
 //! wrote the events, so that there is never more than one open run that is not a zombie.
 
-use cluster_core::{Durability, MutableState, Transition, component::close::Terminate};
+use cluster_core::{
+    Durability, MutableState, Transition, VERSION_CONFLICT, component::close::Terminate,
+};
 use cluster_shard::Txn;
-use proto_ids::{FailoverVersion, RunId};
+use proto_ids::{EventId, RunId};
 use proto_messages::temporal::api::common::v1::{Payload, Payloads};
-use replication_ndc::{Arbitration, RunFacts, Suppress, reapply::SERVER_IDENTITY, runs};
+use replication_ndc::{
+    Arbitration, Reappliable, RunFacts, Suppress, reapply::SERVER_IDENTITY, runs,
+};
 
 use super::{
     LocalCluster,
     absorb::{ApplyError, keep_tasks, loaded},
+    rebuild,
 };
 
-/// Why a run that lost its place was terminated, as Temporal words it.
-const VERSION_CONFLICT: &str = "Terminate Workflow Due To Version Conflict.";
-
-/// Lets the run take the current place, keep it, or become a zombie beside it.
+/// Lets the run take the current place, keep it, or become a zombie beside it. Returns what a run that was terminated for it had
+/// accepted: like a branch that loses, it has sent that to other clusters as its history, and they may have taken it so.
 pub(super) async fn update_current_run(
     txn: &mut Txn,
     run_id: &RunId,
     here: &LocalCluster,
-) -> Result<(), ApplyError> {
-    let current_id = txn.current().await?.map(|record| record.run_id);
+) -> Result<Option<Reappliable>, ApplyError> {
+    let current_id = txn.current_run().await?;
     let target = facts(loaded(txn, run_id).await?);
     let current = match &current_id {
         Some(id) => txn.peek(id).await?.map(facts),
         None => None,
     };
-    match runs::arbitrate(&target, current.as_ref(), |version| here.wrote(version)) {
-        Arbitration::Current => take_place(txn, run_id).await,
-        Arbitration::Takes(suppress) => {
-            if let Some(loser) = &current_id {
-                self::suppress(txn, loser, suppress, target.last_version).await?;
-            }
-            take_place(txn, run_id).await
+    let mut lost = None;
+    match (
+        runs::arbitrate(&target, current.as_ref(), |version| here.wrote(version)),
+        &current_id,
+    ) {
+        (Arbitration::Beside, _) => return suppress_as_zombie(txn, run_id).await.map(|()| None),
+        (Arbitration::Takes(Suppress::Zombie), Some(loser)) => {
+            suppress_as_zombie(txn, loser).await?
         }
-        Arbitration::Beside => suppress_as_zombie(txn, run_id).await,
+        (Arbitration::Takes(Suppress::Terminate), Some(loser)) => {
+            lost = Some(Box::pin(terminate(txn, loser, &target)).await?);
+        }
+        (Arbitration::Takes(_) | Arbitration::Current, _) => {}
     }
+    take_place(txn, run_id).await?;
+    Ok(lost)
 }
 
 /// The facts that order a run among the others of its workflow id.
@@ -92,28 +101,25 @@ async fn suppress_as_zombie(txn: &mut Txn, run_id: &RunId) -> Result<(), ApplyEr
     Ok(())
 }
 
-async fn suppress(
-    txn: &mut Txn,
-    loser: &RunId,
-    how: Suppress,
-    winner: FailoverVersion,
-) -> Result<(), ApplyError> {
-    match how {
-        Suppress::Closed => Ok(()),
-        Suppress::Zombie => suppress_as_zombie(txn, loser).await,
-        Suppress::Terminate => terminate(txn, loser, winner).await,
-    }
-}
-
 /// Terminates a run that this cluster wrote last, under the version it was written under. Other clusters
-/// hear of it.
+/// hear of it. Returns those of its events that came from outside.
 async fn terminate(
     txn: &mut Txn,
     loser: &RunId,
-    winner: FailoverVersion,
-) -> Result<(), ApplyError> {
+    winner: &RunFacts,
+) -> Result<Reappliable, ApplyError> {
     let context = txn.decision_context();
     let run = loaded(txn, loser).await?;
+    let (key, branch) = (run.key.clone(), run.versions.current().branch.clone());
+    let shared = run
+        .start
+        .base
+        .as_ref()
+        .filter(|base| base.run_id == winner.run_id);
+    let first = shared.map_or(EventId::new(1), |base| base.last_shared.event_id.next());
+    let next = run.execution_info.next_event_id;
+    let stored = rebuild::read(txn, &key, &branch, first, next).await?;
+    let (run, winner) = (loaded(txn, loser).await?, winner.last_version);
     tracing::warn!(
         run = %run.key,
         version = %run.last_version(),
@@ -144,8 +150,14 @@ async fn terminate(
     };
     match run.handle(request, &ctx) {
         Ok(transition) => {
+            // Events that were buffered have got their place just now.
+            let events = stored
+                .iter()
+                .chain(&transition.events)
+                .flat_map(|batch| &batch.events);
+            let lost = Reappliable::pick(loser, events, |_| false);
             txn.put(loser, transition)?;
-            Ok(())
+            Ok(lost)
         }
         Err(refusal) => {
             txn.invalidate();

@@ -7,7 +7,7 @@ use proto_messages::meridian::replication::v1::Outcome;
 use replication_ndc::{Missing, branch};
 use tonic::Status;
 
-use super::{Applier, ApplyTarget, Progress, absorb, backfill::Pulled, status};
+use super::{Applier, ApplyTarget, Progress, absorb, backfill::Pulled, base, status};
 use crate::wire::IncomingState;
 
 impl Applier {
@@ -23,6 +23,7 @@ impl Applier {
         {
             return Ok(Outcome::Skipped);
         }
+        base::share(at, key, state.non_history.base.as_ref(), &state.items).await?;
         if self.reach(at, key, &state.items, progress).await? == Outcome::Skipped {
             return Ok(Outcome::Skipped);
         }

@@ -2,7 +2,11 @@
 //! a stream is a snapshot, later ones are mutations, and a row that an earlier task has covered asks the receiver to verify.
 //!
 //! Whatever cannot go this way goes as events, which every receiver takes at any time: a row of a branch that lost, a run with
-//! buffered events, one that another cluster changed last. So a row that is acknowledged has arrived, as without this module.
+//! buffered events or with state that is not kept here, one that another cluster changed last. So a row that is acknowledged has
+//! arrived, as without this module.
+//!
+//! No row goes as a backfill. That is the same events with the number of their transition, which a row does not know; its receiver
+//! puts them on a branch that is not current and delivers them again, as it does with any events that lose.
 
 use cluster_core::{MutableState, NoSnapshot, TaskKind, VersionHistory, VersionItem};
 use cluster_shard::{QueuedTask, Shard};

@@ -2,7 +2,10 @@
 
 use cluster_core::{
     MutableState, TRANSIENT_EVENT, TaskKind, VersionHistories, VersionHistory, VersionItem,
-    component::activity::{ActivityInfo, Pause},
+    component::{
+        activity::{ActivityInfo, Pause},
+        start::BaseRun,
+    },
 };
 use cluster_rpc::INTERNAL_MESSAGE_BYTES_MAX;
 use cluster_shard::{HistoryBatch, QueuedTask, ReadError, Shard};
@@ -18,6 +21,7 @@ use proto_messages::{
             SyncWorkflowStateTaskAttributes, VerifyVersionedTransitionTaskAttributes,
             replication_task::Attributes,
         },
+        workflow::v1::BaseExecutionInfo,
     },
     time,
 };
@@ -221,6 +225,7 @@ async fn history(
         Some(run_id) => first_batch(shard, &row.run, run_id).await?.unzip(),
         None => (None, None),
     };
+    let base_execution_info = base_to_fork(shard, &row.run, run_state.as_ref(), first).await?;
     let mut blobs: Vec<_> = page
         .batches
         .into_iter()
@@ -238,7 +243,7 @@ async fn history(
             _ => String::new(),
         },
         new_run_events: new_run_events.map(|batch| wire::blob(batch.data)),
-        base_execution_info: None,
+        base_execution_info,
         events_batches: blobs,
         run_state,
         new_run_state: new_run_state.flatten(),
@@ -247,6 +252,49 @@ async fn history(
         ReplicationTaskType::HistoryV2Task,
         Some(Attributes::HistoryTaskAttributes(attributes)),
     ))))
+}
+
+/// What a Temporal Server is told of the base of a run that a reset made.
+async fn base_to_fork(
+    shard: &Shard,
+    key: &RunKey,
+    state: Option<&RunState>,
+    first: EventId,
+) -> Result<Option<BaseExecutionInfo>, SourceError> {
+    let Some(base) = state.and_then(|state| state.base.as_ref()) else {
+        return Ok(None);
+    };
+    let can = Box::pin(forks_at(shard, key, &BaseRun::from_replica(base), first)).await?;
+    Ok(can.then(|| base.clone()))
+}
+
+/// Whether a Temporal Server can fork the base's branch for events that begin with `first`. It cannot cut a batch, and would fail for
+/// good if it were told to; told nothing, it fetches the run from its start.
+async fn forks_at(
+    shard: &Shard,
+    key: &RunKey,
+    base: &BaseRun,
+    first: EventId,
+) -> Result<bool, SourceError> {
+    let last = base.last_shared;
+    if last.event_id.next() != first {
+        return Ok(false);
+    }
+    let key = RunKey {
+        run_id: base.run_id.clone(),
+        ..key.clone()
+    };
+    let look =
+        |run: &MutableState| holder(&run.versions, last).map(|history| history.branch.clone());
+    let Some(branch) = present(shard.read(&key, look).await)?.flatten() else {
+        return Ok(false);
+    };
+    let page = present(
+        shard
+            .history(&key, Some(&branch), last.event_id, first, 1)
+            .await,
+    )?;
+    Ok(page.is_some_and(|page| page.batches.iter().any(|batch| batch.next == first)))
 }
 
 /// The first batch of the run that continues another one, and what no event tells of it.

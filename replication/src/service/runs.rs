@@ -262,7 +262,8 @@ fn last_tasks(run: &MutableState) -> Vec<Task> {
         fire_at: None,
         kind,
     };
-    if !run.is_running() {
+    // A Temporal Server would take the state for the whole of it.
+    if !run.is_running() && !run.execution_info.has_foreign_state {
         return vec![task(TaskKind::SyncWorkflowState)];
     }
     let Some(last) = run.versions.current().last() else {

@@ -1,6 +1,6 @@
 //! A task as it arrives, taken apart and checked.
 
-use cluster_core::{EventBatch, NonHistoryState, VersionItem};
+use cluster_core::{EventBatch, NonHistoryState, VersionItem, component::start::BaseRun};
 use proto_ids::{EventId, RunId, RunKey, TaskId};
 use proto_messages::meridian::replication::v1::RunState;
 use proto_messages::temporal::server::api::{
@@ -142,11 +142,15 @@ impl IncomingHistory {
             }),
             _ => None,
         };
+        let mut non_history = non_history(a.run_state.as_ref());
+        if let Some(base) = &a.base_execution_info {
+            non_history.base = Some(BaseRun::from_replica(base));
+        }
         Ok(Self {
             items: items_from_wire(&a.version_history_items),
             batches,
             new_run,
-            non_history: non_history(a.run_state.as_ref()),
+            non_history,
         })
     }
 

@@ -1,11 +1,14 @@
-//! State of a run outside history, on the wire: request ids, the run that a reset put in its place, which lost events it was
-//! given, and which callbacks were taken.
+//! State of a run outside history, on the wire: request ids, the runs that resets put before and after it, which lost events it
+//! was given, and which callbacks were taken.
 
 use std::collections::BTreeMap;
 
 use cluster_core::{
     MutableState, NonHistoryState, VersionItem,
-    component::callback::{SettledCallback, SettledCallbacks},
+    component::{
+        callback::{SettledCallback, SettledCallbacks},
+        start::BaseRun,
+    },
 };
 use proto_ids::{RunId, Timestamp};
 use proto_messages::meridian::replication::v1::{self as wire, ReappliedEvents, RunState};
@@ -31,6 +34,7 @@ pub fn non_history_to_wire(run: &MutableState) -> Option<RunState> {
             .clone()
             .unwrap_or_default(),
         reset_run_id: run.execution_info.reset_run_id.to_string(),
+        base: run.start.base.as_ref().map(BaseRun::to_replica),
         reapplied: reapplied
             .into_iter()
             .map(|((run_id, version), event_ids)| ReappliedEvents {
@@ -55,6 +59,7 @@ pub fn non_history_from_wire(state: &RunState) -> NonHistoryState {
         create_request_id: state.create_request_id.clone(),
         cancel_request_id: state.cancel_request_id.clone(),
         reset_run_id: RunId::new(&state.reset_run_id),
+        base: state.base.as_ref().map(BaseRun::from_replica),
         reapplied: keys.take(REAPPLIED_MAX).collect(),
         callbacks: state
             .callbacks

@@ -1,4 +1,4 @@
-//! A store whose rows of one workflow cannot be read.
+//! A store whose rows of one workflow cannot be read, and whose writes can be held back.
 
 use std::sync::Arc;
 
@@ -8,24 +8,104 @@ use parking_lot::Mutex;
 use proto_ids::{NamespaceId, RunKey, ShardId, TaskId, Timestamp, WorkflowId};
 use schema_store::{
     Capabilities, CommitError, Store, StoreError,
-    execution::{CommitBatch, CurrentRecord, ExecutionStore, OutboxRow, RunRecord, TimerRow},
+    execution::{
+        BranchRecord, CommitBatch, CurrentRecord, ExecutionStore, HistoryNode, OutboxRow,
+        RunRecord, TimerRow,
+    },
+    history::{HistoryRange, HistoryStore},
 };
+use tokio::sync::watch;
 
 /// The store, and what is wrong with it.
 pub struct Faults {
     inner: Arc<dyn ExecutionStore>,
+    history: Arc<dyn HistoryStore>,
     /// The workflow whose runs hold garbage.
     pub corrupt: Mutex<Option<&'static str>>,
+    pub commits: Gate,
+    /// Those of branches.
+    pub deletions: Gate,
+    /// They are done, and answered with an error.
+    pub deletions_fail: Mutex<bool>,
+}
+
+/// Holds calls back.
+#[derive(Default)]
+pub struct Gate {
+    is_closed: watch::Sender<bool>,
+    calls: watch::Sender<usize>,
+}
+
+impl Gate {
+    pub fn close(&self) {
+        self.is_closed.send_replace(true);
+    }
+
+    pub async fn one_waits(&self) {
+        self.calls
+            .subscribe()
+            .wait_for(|calls| *calls > 0)
+            .await
+            .unwrap();
+    }
+
+    /// Returns when the calls that waited are done.
+    pub async fn open(&self) {
+        self.is_closed.send_replace(false);
+        self.calls
+            .subscribe()
+            .wait_for(|calls| *calls == 0)
+            .await
+            .unwrap();
+    }
+
+    async fn pass<T>(&self, call: impl Future<Output = T>) -> T {
+        self.calls.send_modify(|calls| *calls += 1);
+        self.is_closed.subscribe().wait_for(|is| !is).await.unwrap();
+        let answer = call.await;
+        self.calls.send_modify(|calls| *calls -= 1);
+        answer
+    }
 }
 
 impl Faults {
     pub fn before(store: &mut Store) -> Arc<Self> {
         let faults = Arc::new(Self {
             inner: store.execution.clone(),
+            history: store.history.clone(),
             corrupt: Mutex::default(),
+            commits: Gate::default(),
+            deletions: Gate::default(),
+            deletions_fail: Mutex::default(),
         });
+        store.history = faults.clone();
         store.execution = faults.clone();
         faults
+    }
+}
+
+#[async_trait]
+impl HistoryStore for Faults {
+    async fn history_read(&self, range: HistoryRange) -> Result<Vec<HistoryNode>, StoreError> {
+        self.history.history_read(range).await
+    }
+
+    async fn history_branches(
+        &self,
+        shard: ShardId,
+        tree_id: &str,
+    ) -> Result<Vec<BranchRecord>, StoreError> {
+        self.history.history_branches(shard, tree_id).await
+    }
+
+    async fn history_delete(&self, branch: &BranchRecord) -> Result<(), StoreError> {
+        self.deletions
+            .pass(self.history.history_delete(branch))
+            .await?;
+        match *self.deletions_fail.lock() {
+            true => Err(StoreError::Unavailable("the connection broke".to_owned())),
+            false => Ok(()),
+        }
     }
 }
 
@@ -36,7 +116,7 @@ impl ExecutionStore for Faults {
     }
 
     async fn commit(&self, batch: CommitBatch) -> Result<(), CommitError> {
-        self.inner.commit(batch).await
+        self.commits.pass(self.inner.commit(batch)).await
     }
 
     async fn commit_happened(

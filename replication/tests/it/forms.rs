@@ -34,28 +34,51 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Status, Streaming};
 
 use crate::{
-    reapplying::{OTHER, RUN, reset},
+    reapplying::{OTHER, RUN},
+    resets::reset_to,
     two_clusters::{by_state, continue_as_new, equal, schedule_activity, signals},
-    world::{NAMESPACE, World, key, namespace, until},
+    world::{Cluster, NAMESPACE, World, key, namespace, until},
 };
 
-/// West's stream to east, read by hand.
-struct Stream {
+/// A stream, read by hand.
+pub struct Stream {
     messages: Streaming<StreamWorkflowReplicationMessagesResponse>,
     _acks: mpsc::Sender<StreamWorkflowReplicationMessagesRequest>,
 }
 
 impl Stream {
+    /// West's to east.
     async fn open(world: &World) -> Self {
+        Self::between(&world.west, &world.east).await
+    }
+
+    /// What a new stream brings until it has caught up.
+    pub async fn all(from: &Cluster, to: &Cluster) -> Vec<ReplicationTask> {
+        let end = *from.shard("wf").await.replication_watermark().borrow();
+        let (mut stream, mut tasks) = (Self::between(from, to).await, Vec::new());
+        loop {
+            let message = stream.messages.message().await.unwrap().unwrap();
+            let Sent::Messages(message) = message.attributes.unwrap();
+            tasks.extend(message.replication_tasks);
+            if message.exclusive_high_watermark >= end.get() {
+                return tasks;
+            }
+        }
+    }
+
+    async fn between(from: &Cluster, to: &Cluster) -> Self {
         let (acks, outbound) = mpsc::channel(1);
         let mut request = Request::new(ReceiverStream::new(outbound));
-        let [server, client] = [1, 2].map(|cluster| End {
-            cluster,
+        let [server, client] = [from, to].map(|of| End {
+            cluster: of.remotes.clusters().current().initial_failover_version as _,
             shard: 1.into(),
         });
         StreamKey { client, server }.to_headers(request.metadata_mut());
-        add_store(&mut request, world.east.remotes.clusters());
-        let mut admin = world.east.remotes.admin(&"west".into()).unwrap();
+        add_store(&mut request, to.remotes.clusters());
+        let mut admin = to
+            .remotes
+            .admin(&from.remotes.clusters().current_name())
+            .unwrap();
         let opened = admin.stream_workflow_replication_messages(request).await;
         Self {
             messages: opened.unwrap().into_inner(),
@@ -81,7 +104,7 @@ impl Stream {
     }
 }
 
-async fn apply(world: &World, task: &ReplicationTask) -> Result<Outcome, Status> {
+pub async fn apply(world: &World, task: &ReplicationTask) -> Result<Outcome, Status> {
     let request = ApplyRequest {
         shard_id: 1,
         source_cluster: "west".into(),
@@ -239,11 +262,43 @@ async fn state_goes_whole_then_as_changes_and_a_receiver_fetches_what_it_missed(
 }
 
 #[tokio::test]
+async fn rows_of_a_branch_that_lost_go_as_events_where_state_is_sent() {
+    let world = by_state().await;
+    let (west, east) = (&world.west, &world.east);
+    west.start("wf", RUN).await;
+    apply(&world, &Stream::all(west, east).await[0])
+        .await
+        .unwrap();
+    east.registry.set(vec![namespace("east", 2)]);
+    west.signal("wf", RUN, "west").await;
+    east.signal("wf", RUN, "east").await;
+    world.fail_over("west", 11);
+    let pulling = west.pull().await;
+    until("west has delivered its own signal again", || async {
+        signals(&west.history("wf", RUN).await) == ["east", "west"]
+    })
+    .await;
+    pulling.stop().await;
+    let apart = Settings::of([(BY_STATE.name(), true), (MULTIPLE_BATCHES.name(), false)]);
+    west.settings.publish(apart.published());
+    let tasks = Stream::all(west, east).await;
+    let types: Vec<_> = tasks.iter().map(ReplicationTask::task_type).collect();
+    let state = Type::SyncVersionedTransitionTask;
+    assert_eq!(types, [state, Type::HistoryV2Task, state]);
+    for task in &tasks {
+        apply(&world, task).await.unwrap();
+    }
+    equal(&world, "wf", RUN).await;
+    let branches = east.read("wf", RUN, |run| run.versions.histories.len());
+    assert_eq!(branches.await, Some(2));
+}
+
+#[tokio::test]
 async fn the_state_of_a_reset_run_is_given_where_state_is_sent() {
     let world = World::new(1, 1).await;
     let west = &world.west;
     west.start("wf", RUN).await;
-    reset(west, OTHER).await;
+    reset_to(west, RUN, 3, OTHER).await;
     let wanted = SyncWorkflowStateRequest {
         namespace_id: NAMESPACE.into(),
         execution: Some(WorkflowExecution {

@@ -3,9 +3,12 @@
 mod completeness;
 mod dlq;
 mod faults;
+mod foreign;
 mod forms;
+mod laws;
 mod pulling;
 mod reapplying;
+mod resets;
 mod rows;
 mod setbacks;
 mod two_clusters;

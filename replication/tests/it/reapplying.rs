@@ -1,14 +1,13 @@
 //! What was acknowledged on the losing side of a conflict: it holds on the winning side, once.
 
 use cluster_core::{
-    BranchToken, EventBatch, MutableState, NonHistoryState, Reset,
+    BranchToken, MutableState, NonHistoryState,
     component::{
         cancel::RequestCancel, close::Terminate, signal::Signal, start::StartInfo,
         workflow_task::CompleteWorkflowTask,
     },
     mutable_state::ExecutionInfo,
 };
-use cluster_shard::{CurrentChange, ShardError, Txn, TxnError};
 use proto_messages::{
     Wire,
     meridian::replication::v1::GetShardReplicationStatusRequest,
@@ -30,7 +29,10 @@ use proto_messages::{
     },
 };
 
-use crate::world::{Cluster, NAMESPACE, Pulling, World, key, namespace, outline, until};
+use crate::{
+    resets::reset_to,
+    world::{Cluster, NAMESPACE, Pulling, World, key, namespace, outline, until},
+};
 
 pub const RUN: &str = "2f7e2b30-4c9c-4f6a-9a6c-d4c1a5b0e001";
 pub const OTHER: &str = "2f7e2b30-4c9c-4f6a-9a6c-d4c1a5b0e002";
@@ -464,44 +466,6 @@ fn non_history_state_changes_only_what_was_not_known() {
     assert_eq!(run.execution_info.cancel_request.as_deref(), Some("c"));
 }
 
-/// Resets the run in a cluster to its first workflow task, as the history service does it.
-pub async fn reset(cluster: &Cluster, new_run: &str) {
-    let events = cluster.history("wf", RUN).await;
-    let (kept, later): (Vec<_>, Vec<_>) = events.into_iter().partition(|e| e.event_id < 3);
-    let key = key("wf", RUN);
-    let shard = cluster.shard("wf").await;
-    let made = shard
-        .transact(
-            &key.namespace_id,
-            &key.workflow_id,
-            async |txn: &mut Txn| {
-                let ask = Reset {
-                    new_run_id: new_run.into(),
-                    finish_event_id: 3.into(),
-                    request_id: "reset".to_owned(),
-                    ..Reset::default()
-                };
-                let (ending, context) = (txn.decision_context(), txn.decision_context());
-                let base = txn.run(&key.run_id).await.unwrap().unwrap();
-                let kept = vec![EventBatch { events: kept }];
-                let new =
-                    MutableState::reset(base, kept, later, &ask, &context.borrowed()).unwrap();
-                base.replaced_by(&new_run.into(), &ending.borrowed());
-                let end = terminate("history-resetter");
-                let ended = base.handle(end, &ending.borrowed()).unwrap();
-                txn.put(&key.run_id, ended)?;
-                txn.insert(
-                    new.mutable_state,
-                    new.events,
-                    new.tasks,
-                    CurrentChange::Become,
-                )
-            },
-        )
-        .await;
-    made.unwrap_or_else(|error: TxnError<ShardError>| panic!("{error:?}"));
-}
-
 #[tokio::test]
 async fn a_reset_is_told_to_the_other_cluster() {
     // An id that sorts before the first run's, so that the order of ids does not help.
@@ -511,7 +475,7 @@ async fn a_reset_is_told_to_the_other_cluster() {
     world.west.start("wf", RUN).await;
     world.west.signal("wf", RUN, "kept").await;
     both_end_alike_when_there(&world, RUN).await;
-    reset(&world.west, new_run).await;
+    reset_to(&world.west, RUN, 3, new_run).await;
     both_end_alike_when_there(&world, new_run).await;
     until("east follows", || async {
         world.east.current("wf").await.as_deref() == Some(new_run)

@@ -38,7 +38,7 @@ use crate::world::{Cluster, NAMESPACE, World, key, outline, until};
 const RUN: &str = "0b7e2b30-4c9c-4f6a-9a6c-d4c1a5b0e001";
 const OTHER: &str = "0b7e2b30-4c9c-4f6a-9a6c-d4c1a5b0e002";
 
-async fn digest(cluster: &Cluster, workflow: &str, run: &str) -> HistoryDigest {
+pub async fn digest(cluster: &Cluster, workflow: &str, run: &str) -> HistoryDigest {
     let shard = cluster.shard(workflow).await.id();
     let request = GetShardHistoryDigestsRequest {
         shard_id: shard.get(),

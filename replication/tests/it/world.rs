@@ -36,7 +36,7 @@ use proto_ids::{NamespaceId, RunId, RunKey};
 use proto_messages::temporal::{
     api::{
         command::v1::Command,
-        common::v1::{WorkflowExecution, WorkflowType},
+        common::v1::{Callback, WorkflowExecution, WorkflowType},
         history::v1::{History, HistoryEvent},
         taskqueue::v1::TaskQueue,
         workflowservice::v1::{RespondWorkflowTaskCompletedRequest, StartWorkflowExecutionRequest},
@@ -61,8 +61,7 @@ use replication::{
 };
 use schema_store::{conformance::memory_store, shard::ShardStore};
 use tokio::net::TcpListener;
-use tokio_stream::wrappers::TcpListenerStream;
-use tonic::transport::Server;
+use tonic::transport::{Server, server::TcpIncoming};
 
 use crate::faults::Faults;
 
@@ -232,7 +231,7 @@ async fn cluster(
             .add_optional_service(
                 (!is_temporal).then(|| ReplicationExtensionServiceServer::from_arc(extension)),
             )
-            .serve_with_incoming(TcpListenerStream::new(listener)),
+            .serve_with_incoming(TcpIncoming::from(listener).with_nodelay(Some(true))),
     );
     let dlq_service = DlqService::new(DlqServiceDeps {
         queues: store.queue.clone(),
@@ -390,6 +389,10 @@ impl Cluster {
     }
 
     pub async fn start(&self, workflow: &str, run: &str) {
+        self.start_with(workflow, run, Vec::new()).await;
+    }
+
+    pub async fn start_with(&self, workflow: &str, run: &str, callbacks: Vec<Callback>) {
         let key = key(workflow, run);
         let request = StartWorkflowExecutionRequest {
             workflow_id: workflow.to_owned(),
@@ -401,6 +404,7 @@ impl Cluster {
                 ..Default::default()
             }),
             request_id: run.to_owned(),
+            completion_callbacks: callbacks,
             ..Default::default()
         };
         let shard = self.shard(workflow).await;

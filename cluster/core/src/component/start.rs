@@ -16,7 +16,7 @@ pub(crate) use self::{
 };
 pub use self::{
     request::Start,
-    state::{Carried, Parent, StartInfo},
+    state::{BaseRun, Carried, Parent, StartInfo},
 };
 use super::Component;
 use crate::task::TaskType;

@@ -15,7 +15,9 @@ mod state;
 use proto_messages::temporal::api::enums::v1::{EventType, WorkflowTaskFailedCause as Cause};
 pub use proto_messages::temporal::api::update::v1::Request;
 
-pub(crate) use self::reapply::{admitted_again, callbacks_in, is_taken};
+pub(crate) use self::reapply::{
+    admitted_again, callbacks_in, is_being_asked, is_taken, take_waiting,
+};
 pub use self::{
     in_flight::InFlightUpdates,
     stage::UpdateStage,

@@ -54,6 +54,8 @@ pub(super) fn encode(w: &MutableState) -> Vec<u8> {
         sdk_version: h.sdk_version.clone(),
         workflow_task_heartbeat_since: h.workflow_task_heartbeat_since.nanos(),
         close_attempted: h.close_attempted,
+        has_foreign_state: h.has_foreign_state,
+        ended_by_conflict: h.ended_by_conflict,
         last_running_clock: h.last_running_clock,
         pause: h.pause.as_ref().map(pause),
         failed_workflow_tasks: h.workflow_task_problems.attempts as u64,
@@ -104,6 +106,8 @@ pub(super) fn decode(
         sdk_version: h.sdk_version,
         workflow_task_heartbeat_since: Timestamp::from_nanos(h.workflow_task_heartbeat_since),
         close_attempted: h.close_attempted,
+        has_foreign_state: h.has_foreign_state,
+        ended_by_conflict: h.ended_by_conflict,
         last_running_clock: h.last_running_clock,
         pause: h.pause.map(read_pause),
         workflow_task_problems: Problems {

@@ -48,6 +48,15 @@ pub struct Reapply {
 
 impl Decide for Reapply {
     fn decide(self, decision: &mut Decision<'_>) -> Result<(), Refusal> {
+        if self
+            .events
+            .iter()
+            .any(|event| update::is_being_asked(decision.ms, event))
+        {
+            return Err(Refusal::NotReady(
+                "a worker is being asked for the same update".into(),
+            ));
+        }
         let mut applied = false;
         for event in self.events {
             if !decision.ms.is_running() {
@@ -101,6 +110,7 @@ pub(crate) fn reapply_event(
     event: HistoryEvent,
 ) -> Result<bool, Refusal> {
     let update = update::admitted_again(decision.ms, &event);
+    let waiting = update::take_waiting(decision.ms, &event);
     let callbacks = update::callbacks_in(&event);
     let taken_at = event_time(&event);
     let attributes = match event.attributes {
@@ -132,5 +142,6 @@ pub(crate) fn reapply_event(
     again.links = event.links;
     again.user_metadata = event.user_metadata;
     decision.record_event(again)?;
+    callback::repeat_for_updates(decision, waiting.as_slice())?;
     Ok(true)
 }

@@ -549,6 +549,7 @@ fn difference(replayed: &MutableState, live: &MutableState) -> String {
 /// The state without what history does not tell: attempts in flight, who asked, counters of decisions.
 fn durable(mut ms: MutableState, live: &MutableState) -> MutableState {
     ms.start = StartInfo {
+        base: None,
         request_id: String::new(),
         ..(*ms.start).clone()
     }

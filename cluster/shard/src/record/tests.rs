@@ -153,6 +153,7 @@ fn start(v: &mut Values) -> StartInfo {
         // Not in version 1.
         carried: None,
         clock: 0,
+        base: None,
     }
 }
 
@@ -214,6 +215,8 @@ fn execution_info(v: &mut Values) -> ExecutionInfo {
         workflow_task_problems: Problems::default(),
         build_ids: Vec::new(),
         close_attempted: false,
+        has_foreign_state: false,
+        ended_by_conflict: false,
         last_running_clock: 0,
     }
 }
@@ -506,12 +509,18 @@ fn what_is_written_is_read() {
     // Fields that came after the frozen samples.
     let mut later = w;
     later.start = StartInfo {
+        base: Some(cluster_core::component::start::BaseRun {
+            run_id: "base".into(),
+            last_shared: later.versions.current().items[0],
+        }),
         clock: 7,
         ..(*later.start).clone()
     }
     .into();
     later.execution_info = ExecutionInfo {
         last_running_clock: 8,
+        has_foreign_state: true,
+        ended_by_conflict: true,
         ..(*later.execution_info).clone()
     }
     .into();

@@ -6,7 +6,10 @@ use std::collections::HashMap;
 
 use cluster_core::{
     NonHistoryState, VersionItem,
-    component::callback::{SettledCallback, SettledCallbacks},
+    component::{
+        callback::{SettledCallback, SettledCallbacks},
+        start::BaseRun,
+    },
 };
 use proto_ids::RunId;
 use proto_messages::{
@@ -203,6 +206,7 @@ fn of_parts(
             .unwrap_or_default(),
         cancel_request_id: info.cancel_request_id.clone(),
         reset_run_id: RunId::new(&info.reset_run_id),
+        base: info.base_execution_info.as_ref().map(BaseRun::from_replica),
         ..NonHistoryState::default()
     };
     state.settle_machines(&info.sub_state_machines_by_type);

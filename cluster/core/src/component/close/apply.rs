@@ -9,6 +9,7 @@ use crate::{
     MutableState,
     apply::Scope,
     event::{Attributes, event_time},
+    limits::{SERVER, VERSION_CONFLICT},
     task::TaskKind,
     transition::Corrupt,
 };
@@ -38,7 +39,11 @@ impl MutableState {
                 (S::TimedOut, a.new_execution_run_id.as_str())
             }
             A::WorkflowExecutionCanceledEventAttributes(_) => (S::Canceled, ""),
-            A::WorkflowExecutionTerminatedEventAttributes(_) => (S::Terminated, ""),
+            A::WorkflowExecutionTerminatedEventAttributes(a) => {
+                self.execution_info.0.ended_by_conflict =
+                    a.identity == SERVER && a.reason == VERSION_CONFLICT;
+                (S::Terminated, "")
+            }
             A::WorkflowExecutionContinuedAsNewEventAttributes(a) => {
                 (S::ContinuedAsNew, a.new_execution_run_id.as_str())
             }

@@ -95,6 +95,7 @@ impl MutableState {
                 search_attributes: a.search_attributes.clone(),
             }),
             clock: event.task_id,
+            base: None,
         };
         self.execution_info.0.status = WorkflowExecutionStatus::Running;
         self.execution_info.0.workflow_task_attempt = 1;

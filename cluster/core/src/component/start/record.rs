@@ -7,8 +7,11 @@ use prost::Message;
 use proto_ids::{EventId, RunKey, Timestamp};
 use proto_messages::meridian::record::v1 as stored;
 
-use super::{Carried, Parent, StartInfo};
-use crate::record::{RecordError, decode_message, nanos, read_nanos};
+use super::{BaseRun, Carried, Parent, StartInfo};
+use crate::{
+    VersionItem,
+    record::{RecordError, decode_message, nanos, read_nanos},
+};
 
 pub(crate) fn encode(s: &StartInfo) -> Vec<u8> {
     let stored = stored::Start {
@@ -42,6 +45,11 @@ pub(crate) fn encode(s: &StartInfo) -> Vec<u8> {
             search_attributes: c.search_attributes.clone(),
         }),
         clock: s.clock,
+        base: s.base.as_ref().map(|base| stored::BaseRun {
+            run_id: base.run_id.to_string(),
+            event_id: base.last_shared.event_id.get(),
+            version: base.last_shared.version.get(),
+        }),
     };
     stored.encode_to_vec()
 }
@@ -79,6 +87,13 @@ pub(crate) fn decode(data: &[u8]) -> Result<StartInfo, RecordError> {
             search_attributes: c.search_attributes,
         }),
         clock: s.clock,
+        base: s.base.map(|base| BaseRun {
+            run_id: base.run_id.into(),
+            last_shared: VersionItem {
+                event_id: base.event_id.into(),
+                version: base.version.into(),
+            },
+        }),
         ..StartInfo::default()
     })
 }

@@ -1,11 +1,36 @@
 //! The part that the first event determined, as other clusters and tools see it.
 
-use proto_messages::temporal::server::api::persistence::v1 as wire;
+use proto_messages::temporal::server::api::{
+    persistence::v1 as wire, workflow::v1::BaseExecutionInfo,
+};
 
+use super::BaseRun;
 use crate::{
-    MutableState,
+    MutableState, VersionItem,
     view::{at, execution, lasting},
 };
+
+impl BaseRun {
+    /// As other clusters are told of it.
+    pub fn to_replica(&self) -> BaseExecutionInfo {
+        BaseExecutionInfo {
+            run_id: self.run_id.to_string(),
+            lowest_common_ancestor_event_id: self.last_shared.event_id.get(),
+            lowest_common_ancestor_event_version: self.last_shared.version.get(),
+        }
+    }
+
+    /// As another cluster tells of it, unchecked.
+    pub fn from_replica(told: &BaseExecutionInfo) -> Self {
+        Self {
+            run_id: told.run_id.as_str().into(),
+            last_shared: VersionItem {
+                event_id: told.lowest_common_ancestor_event_id.into(),
+                version: told.lowest_common_ancestor_event_version.into(),
+            },
+        }
+    }
+}
 
 pub(super) fn replicate(ms: &MutableState, to: &mut wire::WorkflowMutableState) {
     let start = &ms.start;
@@ -23,6 +48,7 @@ pub(super) fn replicate(ms: &MutableState, to: &mut wire::WorkflowMutableState) 
     info.attempt = start.attempt;
     info.cron_schedule = start.cron_schedule.clone();
     info.priority = start.priority.clone();
+    info.base_execution_info = start.base.as_ref().map(BaseRun::to_replica);
     if let Some(parent) = &start.parent {
         info.parent_namespace_id = parent.key.namespace_id.to_string();
         info.parent_workflow_id = parent.key.workflow_id.to_string();

@@ -12,6 +12,8 @@ use proto_messages::temporal::api::{
     sdk::v1::UserMetadata,
 };
 
+use crate::VersionItem;
+
 /// The part of the state that the first event determined.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct StartInfo {
@@ -71,6 +73,8 @@ pub struct StartInfo {
     /// The attributes that the next run of a retry or cron schedule begins with, though this run changes its
     /// own. `None` where there can be no such next run, and in runs that an earlier release stored.
     pub carried: Option<Carried>,
+    /// What a reset made the run of. No event tells for certain where the two part: the cluster that made it does.
+    pub base: Option<BaseRun>,
 }
 
 impl StartInfo {
@@ -90,6 +94,15 @@ pub struct Carried {
     pub memo: Option<Memo>,
     /// Search attributes.
     pub search_attributes: Option<SearchAttributes>,
+}
+
+/// The run that a reset made another one of.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct BaseRun {
+    /// The run.
+    pub run_id: RunId,
+    /// The last event that the two share.
+    pub last_shared: VersionItem,
 }
 
 /// A run's parent.

@@ -42,13 +42,31 @@ pub(crate) fn is_taken(event: &HistoryEvent) -> bool {
     request(event).is_some()
 }
 
+/// The id of the update that an event took, if the run's history does not tell of it.
+fn lacked<'a>(ms: &MutableState, event: &'a HistoryEvent) -> Option<&'a str> {
+    let update_id = &request(event)?.meta.as_ref()?.update_id;
+    (!ms.updates.contains_key(update_id)).then_some(update_id)
+}
+
+/// Whether a worker is being asked for the event's update just now. Its answer tells whether the run lacks it.
+pub(crate) fn is_being_asked(ms: &MutableState, event: &HistoryEvent) -> bool {
+    let in_flight = lacked(ms, event).and_then(|id| ms.updates_in_flight.find(id));
+    in_flight.is_some_and(|update| update.sent) && ms.has_started_workflow_task()
+}
+
+/// Takes a request for the event's update out of memory, where it may be lost; the event that admits it again answers its caller, too.
+/// Returns its callbacks.
+pub(crate) fn take_waiting(
+    ms: &mut MutableState,
+    event: &HistoryEvent,
+) -> Option<WorkflowUpdateOptionsUpdate> {
+    let update_id = lacked(ms, event)?;
+    callbacks_of(&ms.updates_in_flight.remove(update_id)?.request)
+}
+
 /// The event's attributes in a run that does not know the update.
 pub(crate) fn admitted_again(ms: &MutableState, event: &HistoryEvent) -> Option<Attributes> {
-    let request = request(event)?;
-    let update_id = &request.meta.as_ref()?.update_id;
-    if ms.updates.contains_key(update_id) || ms.updates_in_flight.find(update_id).is_some() {
-        return None;
-    }
+    let request = lacked(ms, event).and(request(event))?;
     Some(Attributes::WorkflowExecutionUpdateAdmittedEventAttributes(
         WorkflowExecutionUpdateAdmittedEventAttributes {
             request: Some(request.clone()),
