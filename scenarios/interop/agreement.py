@@ -66,6 +66,7 @@ async def description(client: Client, run: Run) -> dict:
         # Each shows in its own way what was pending when the run was terminated.
         described.ClearField("pending_workflow_task")
         described.ClearField("pending_activities")
+        described.ClearField("pending_nexus_operations")
     return _plain(described)
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import agreement
 import workflows as basic
 from clusters import Cluster, Pairing, accepted, connect, operated, typed, until
-from errands import Errands, Target
+from errands import Errands, Operation, Target
 from journey import QUEUE, WORKFLOWS, Traveller, worker, workers
 from temporalio.api.enums.v1 import IndexedValueType, TaskQueueType
 from temporalio.api.operatorservice.v1 import AddSearchAttributesRequest
@@ -132,8 +132,15 @@ async def move_about(cell: Cell, together: asyncio.Barrier) -> None:
     enough = asyncio.Event()
     async with await cell.target.listen(), workers(cell.first, clients[0]), workers(cell.other, clients[1]):
         writing = [asyncio.create_task(each.write(enough)) for each in cell.travellers]
+        operation = Operation() if cell.first.is_temporal else None
+        if operation:
+            await step(cell, "a Nexus operation begins", operation.begin(clients[0]))
         await step(cell, "planned, there", planned(cell, cell.other, *clients))
+        if operation:
+            await step(cell, "its run goes on there", operation.change(clients[1]))
         await step(cell, "planned, back", planned(cell, cell.first, *reversed(clients)))
+        if operation:
+            await step(cell, "it is still pending", operation.end(clients[0]))
         await step(cell, "forced, there", move(cell, cell.other, "forced"))
         await asyncio.sleep(BETWEEN_MOVES)
         await together.wait()
