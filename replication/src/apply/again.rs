@@ -20,7 +20,10 @@ use proto_ids::{
 use proto_messages::{
     Wire,
     temporal::{
-        api::{common::v1::WorkflowExecution, history::v1::HistoryEvent},
+        api::{
+            common::v1::WorkflowExecution,
+            history::v1::{HistoryEvent, history_event::Attributes},
+        },
         server::api::adminservice::v1::ReapplyEventsRequest,
     },
 };
@@ -184,7 +187,7 @@ async fn pick(
     {
         followed_under = followed_under.min(began_under(next));
     }
-    let picked = match txn.peek(source).await? {
+    let mut picked = match txn.peek(source).await? {
         Some(run) => {
             let from = Source {
                 facts: pointer::facts(run),
@@ -205,7 +208,31 @@ async fn pick(
             Reappliable::pick(source, lost, |key| marks.contains(key))
         }
     };
+    if let Some(target) = txn.peek(current).await? {
+        leave_out_early_callbacks(&mut picked.events, target);
+    }
     Ok((!picked.is_empty()).then_some(picked))
+}
+
+/// Callbacks of an update that has not been delivered yet would be dropped, and count as delivered. Left out, they come again with it.
+fn leave_out_early_callbacks(events: &mut Vec<HistoryEvent>, target: &MutableState) {
+    let mut coming = Vec::new();
+    events.retain(|event| {
+        let request = match &event.attributes {
+            Some(Attributes::WorkflowExecutionUpdateAdmittedEventAttributes(a)) => &a.request,
+            Some(Attributes::WorkflowExecutionUpdateAcceptedEventAttributes(a)) => {
+                &a.accepted_request
+            }
+            Some(Attributes::WorkflowExecutionOptionsUpdatedEventAttributes(a)) => {
+                let mut ids = a.workflow_update_options.iter().map(|to| &to.update_id);
+                return ids.all(|id| target.updates.contains_key(id) || coming.contains(id));
+            }
+            _ => return true,
+        };
+        let meta = request.as_ref().and_then(|request| request.meta.as_ref());
+        coming.extend(meta.map(|meta| meta.update_id.clone()));
+        true
+    });
 }
 
 /// The version of the first event that a run shares with no other; of its last one where that is not known.

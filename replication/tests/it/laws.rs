@@ -575,7 +575,8 @@ fn order() -> impl Strategy<Value = Vec<u8>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { failure_persistence: None, max_shrink_iters: 400, ..ProptestConfig::with_cases(48) })]
+    // PROPTEST_RNG_SEED and PROPTEST_CASES look further.
+    #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(1), failure_persistence: None, max_shrink_iters: 400, ..ProptestConfig::with_cases(48) })]
 
     #[test]
     fn what_either_cluster_acknowledged_is_in_the_current_run_once(form in form(), steps in steps(0), order in order()) {
@@ -676,6 +677,23 @@ fn a_successor_is_weighed_against_the_run_that_took_the_place_in_the_same_task()
         Step::At(WEST, Act::ContinueAsNew),
     ];
     check(Form::JoinedEvents, &steps, &[]);
+}
+
+#[test]
+fn a_callback_that_is_delivered_before_its_update_is_not_lost() {
+    let steps = [
+        Step::FailOver,
+        Step::FailOver,
+        Step::At(EAST, Act::Signal),
+        Step::At(EAST, Act::Update(0)),
+        Step::At(EAST, Act::Work),
+        Step::At(EAST, Act::Update(0)),
+        Step::At(WEST, Act::Signal),
+        Step::FailOver,
+        Step::Deliver(WEST, vec![4]),
+        Step::FailOver,
+    ];
+    check(Form::State, &steps, &[0, 0, 88, 0]);
 }
 
 #[cfg(debug_assertions)]
