@@ -64,6 +64,7 @@ async def description(client: Client, run: Run) -> dict:
         # Each shows in its own way what was pending when the run was terminated.
         described.ClearField("pending_workflow_task")
         described.ClearField("pending_activities")
+        described.ClearField("pending_nexus_operations")
     for activity in described.pending_activities:
         # Its name says it all; see ../compat/intended.toml.
         activity.activity_options.task_queue.ClearField("kind")

@@ -10,7 +10,7 @@ import agreement
 import errands
 import workflows as basic
 from clusters import HERE, Cluster, Pairing, accepted, connect, has_moved, operated, typed, until
-from errands import Errands, Target
+from errands import Errands, Operation, Target
 from journey import END_WITHIN, QUEUE, TRAVELLERS, WORKFLOWS, Traveller, Workers, go_on, worker
 from temporalio.api.enums.v1 import TaskQueueType
 from temporalio.api.workflowservice.v1 import DescribeTaskQueueRequest, UpdateTaskQueueConfigRequest
@@ -148,8 +148,15 @@ async def move_about(cell: Cell, together: asyncio.Barrier) -> None:
     enough = asyncio.Event()
     async with await cell.target.listen(), Workers(cell.first, clients[0]) as here, Workers(cell.other, clients[1]) as there:
         writing = [asyncio.create_task(each.write(enough)) for each in cell.travellers]
+        operation = Operation() if cell.first.is_temporal else None
+        if operation:
+            await step(cell, "a Nexus operation begins", operation.begin(clients[0]))
         await step(cell, "planned, there", planned(cell, cell.other, *clients))
+        if operation:
+            await step(cell, "its run goes on there", operation.change(clients[1]))
         await step(cell, "planned, back", planned(cell, cell.first, *reversed(clients)))
+        if operation:
+            await step(cell, "it is still pending", operation.end(clients[0]))
         await asyncio.gather(here.drop_cache(), there.drop_cache())
         await step(cell, "forced, there", forced(cell, cell.other, *clients))
         await together.wait()
