@@ -39,9 +39,17 @@ const BATCHES_MAX: usize = 100;
 /// Runs of which a stream remembers what it sent. To forget costs a snapshot.
 const RUNS_MAX: usize = 1_024;
 
-/// The last transition of each run that a stream has sent, and the next event then.
+/// Runs whose rows are made into messages side by side.
+const LINES: usize = 8;
+
+/// What a stream has sent.
 #[derive(Default)]
-pub(super) struct Progress(Mutex<HashMap<RunKey, (VersionedTransition, EventId)>>);
+pub(super) struct Progress {
+    /// The last transition of each run, and the next event then.
+    runs: Mutex<HashMap<RunKey, (VersionedTransition, EventId)>>,
+    /// The rows of a run take turns, or an earlier one could ask to verify a state that only a later one brings.
+    lines: [tokio::sync::Mutex<()>; LINES],
+}
 
 /// A run at one moment.
 pub(crate) struct Snapshot {
@@ -56,11 +64,11 @@ pub(crate) struct Snapshot {
 impl Progress {
     /// The run goes as events, after which its receiver has no transition to build on.
     pub(super) fn forget(&self, run: &RunKey) {
-        self.0.lock().remove(run);
+        self.runs.lock().remove(run);
     }
 
     fn note(&self, run: &RunKey, sent: (VersionedTransition, EventId)) {
-        let mut runs = self.0.lock();
+        let mut runs = self.runs.lock();
         if runs.len() >= RUNS_MAX {
             runs.clear();
         }
@@ -160,6 +168,8 @@ pub(super) async fn message(
     is_for_temporal: bool,
     is_active: bool,
 ) -> Result<Option<ReplicationTask>, SourceError> {
+    let line = row.run.run_id.as_str().bytes().last().unwrap_or_default();
+    let _turn = progress.lines[usize::from(line) % LINES].lock().await;
     // A state that a crash could take back would give its transition's number to another one.
     let Some(Ok(run)) = present(shard.read_stored(&row.run, Snapshot::of).await)? else {
         return Ok(None);
@@ -181,7 +191,7 @@ pub(super) async fn message(
         TaskKind::SyncActivity { .. } | TaskKind::SyncWorkflowState => next,
         _ => return Ok(None),
     };
-    let sent = progress.0.lock().get(&row.run).copied();
+    let sent = progress.runs.lock().get(&row.run).copied();
     // Under another version the run may have had another branch.
     let sent =
         sent.filter(|(sent, _)| sent.namespace_failover_version == at.namespace_failover_version);
