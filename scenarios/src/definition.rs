@@ -13,7 +13,8 @@ use serde::Deserialize;
 
 pub use span::Span;
 pub use step::{
-    Action, Certificates, Ends, Flow, Line, Share, Step, StoreCalls, SwitchoverStep, Untrusted, Way,
+    Action, Certificates, Ends, Flow, Line, Share, SharedStart, Step, StoreCalls, SwitchoverStep,
+    Untrusted, Way,
 };
 
 /// One drill.
@@ -185,6 +186,8 @@ pub struct Workload {
     pub neighbours: u32,
     /// One order in this many has the same workflow id on every side; 0 for none.
     pub shared_order_every: u32,
+    /// How those are begun, one way after the other; all plainly when empty.
+    pub shared_starts: Vec<SharedStart>,
     /// The clusters whose frontends clients call first; all when empty.
     pub clients: Vec<String>,
     /// Whether clients stay with their side when it fails, as users cut off from the other side do.
@@ -216,6 +219,7 @@ impl Default for Workload {
             schedules: 0,
             neighbours: 0,
             shared_order_every: 0,
+            shared_starts: Vec::new(),
             clients: Vec::new(),
             clients_stay: false,
             workers: Vec::new(),
@@ -336,6 +340,7 @@ impl Drill {
                 Action::GrowGiant { tasks, .. } => {
                     *tasks = (f64::from(*tasks) * self.short.time).ceil() as u32;
                 }
+                Action::Poison { crowd, .. } => *crowd = crowd.div_ceil(50),
                 _ => {}
             }
         }

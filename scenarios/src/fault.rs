@@ -31,7 +31,9 @@ mod buffered;
 mod changes;
 mod command;
 mod giant;
+mod lists;
 mod poison;
+mod replay;
 mod secrets;
 mod streams;
 mod switchover;
@@ -118,7 +120,19 @@ impl Hands<'_> {
                 return self.expect_batch(cluster, within.get()).await;
             }
             Action::Wipe { cluster } => self.wipe(cluster).await?,
-            Action::Poison { from, to } => self.poison(from, to).await?,
+            Action::AddAttribute { cluster, name } => self.add_attribute(cluster, name).await?,
+            Action::ExpectAttribute { name, within } => {
+                return Ok(self.expect_attribute(name, within.get()).await);
+            }
+            Action::LoseLists { cluster } => self.lose_lists(cluster).await?,
+            Action::CrashInReplay { cluster, from } => {
+                return self.crash_in_replay(cluster, from).await;
+            }
+            Action::ExpectLogged { text } => {
+                let times = self.world.logged(text).len();
+                return Ok(Done::Expected(times > 0, format!("{times} times")));
+            }
+            Action::Poison { from, to, crowd } => self.poison(from, to, *crowd).await?,
             Action::ExpectSetAside { from, to } => return self.expect_set_aside(from, to).await,
             Action::Mend { from, to } => return self.mend(from, to).await,
             Action::ExpectActive { cluster, within } => {
@@ -154,22 +168,34 @@ impl Hands<'_> {
             }
             Action::Thaw { cluster } => self.pause(cluster, None, false).await?,
             Action::Restart { cluster } => self.world.cluster_mut(cluster)?.restart().await?,
-            Action::Partition { from, to } => {
-                self.world.cut(from.as_deref(), to.as_deref());
+            Action::Partition {
+                from,
+                to,
+                both_ways,
+            } => {
+                self.world.cut(from.as_deref(), to.as_deref(), *both_ways);
             }
-            Action::Delay { by, jitter } => self.world.links(Mode::Delay {
+            Action::Delay {
+                by,
+                jitter,
+                lost_per_mille,
+                torn_per_mille,
+            } => self.world.links(Mode::Delay {
                 by: by.get(),
                 jitter: jitter.map_or(Duration::ZERO, Span::get),
+                lost_per_mille: *lost_per_mille,
+                torn_per_mille: *torn_per_mille,
             }),
             Action::Heal {} => self.world.links(Mode::Pass),
-            Action::Reconnect { times, every } => {
-                for nth in 0..*times {
-                    if nth > 0 {
-                        tokio::time::sleep(every.map_or(Duration::ZERO, Span::get)).await;
-                    }
-                    let links = self.world.links.iter();
-                    links.for_each(world::Link::break_connections);
-                }
+            Action::Reconnect {
+                times,
+                every,
+                received_per_applied_max,
+            } => {
+                let every = every.map_or(Duration::ZERO, Span::get);
+                return self
+                    .reconnect(*times, every, *received_per_applied_max)
+                    .await;
             }
             Action::SetClock {
                 cluster,

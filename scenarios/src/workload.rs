@@ -8,6 +8,7 @@ mod mix;
 mod neighbours;
 mod probe;
 mod schedules;
+mod shared;
 mod updates;
 mod workers;
 
@@ -21,6 +22,7 @@ use tokio_util::sync::CancellationToken;
 pub(crate) use clients::{FINISH, Traffic};
 pub(crate) use mix::FROM_MESSENGER;
 pub(crate) use probe::Markers;
+pub(crate) use shared::{start_as, start_request};
 pub(crate) use workers::Workers;
 
 use neighbours::Neighbours;

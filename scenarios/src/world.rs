@@ -23,7 +23,7 @@ pub(crate) use cluster::Cluster;
 pub(crate) use config::VERSION_INCREMENT;
 pub(crate) use machine::{Machine, not_simulated, only_simulated};
 pub(crate) use proxy::{Link, Mode};
-pub(crate) use setup::{describe, fail_over, update_namespace};
+pub(crate) use setup::{add_keyword, describe, fail_over, update_namespace};
 pub(crate) use tables::{Place, Value};
 
 use crate::{
@@ -70,6 +70,8 @@ pub(crate) struct Poisoned {
     pub(crate) source_runs: Vec<Value>,
     /// Runs of the target.
     pub(crate) target_runs: Vec<Value>,
+    /// More workflows whose copies cannot be read.
+    pub(crate) crowd: Vec<String>,
     /// Workflows that nobody works on.
     pub(crate) ended: Vec<String>,
 }
@@ -190,12 +192,16 @@ impl World {
     }
 
     /// Cuts what one cluster sends, what is sent to one, or both; all links when neither is named.
-    pub(crate) fn cut(&self, from: Option<&str>, to: Option<&str>) {
+    /// With `both_ways` also what goes in the other direction.
+    pub(crate) fn cut(&self, from: Option<&str>, to: Option<&str>, both_ways: bool) {
+        let is_named = |sender: &str, receiver: &str| {
+            from.is_none_or(|from| from == sender) && to.is_none_or(|to| to == receiver)
+        };
         for link in &self.links {
             // Whoever calls, both send.
             let mode = |sender: &str, receiver: &str| {
                 let is_meant =
-                    from.is_none_or(|from| from == sender) && to.is_none_or(|to| to == receiver);
+                    is_named(sender, receiver) || (both_ways && is_named(receiver, sender));
                 if is_meant { Mode::Cut } else { Mode::Pass }
             };
             link.set_ways([mode(&link.from, &link.to), mode(&link.to, &link.from)]);

@@ -111,7 +111,7 @@ impl<'a> Stored<'a> {
     /// `None` if the cluster does not know the namespace.
     async fn read(cluster: Audited<'a>, namespace: &str) -> anyhow::Result<Option<Self>> {
         let copy = cluster.disk.copy();
-        let store = copy.store();
+        let store = cluster.disk.with_lists(copy.store());
         let name = namespace.into();
         let Some(record) = store.namespace.namespace_get_by_name(&name).await? else {
             return Ok(None);
@@ -188,7 +188,12 @@ impl<'a> Stored<'a> {
         let wanted = visibility_of(run);
         let is_visible = row.as_ref().is_some_and(|row| is_same(row, &wanted));
         let mut tasks = part.tasks_of(run);
-        if !is_visible && !tasks.any(|t| t.task.kind.category() == Category::Visibility) {
+        // Lists that were lost are filled from the runs.
+        let is_filled = self.store.visibility.visibility_is_complete(shard).await?;
+        if is_filled
+            && !is_visible
+            && !tasks.any(|t| t.task.kind.category() == Category::Visibility)
+        {
             faults.push(format!(
                 "nobody will write its visibility row, which is {row:?} and should be {wanted:?}"
             ));

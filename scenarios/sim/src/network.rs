@@ -31,6 +31,8 @@ use socket::pair;
 const LATENCY_MIN: Duration = Duration::from_micros(200);
 /// What chance adds to it, at most.
 const LATENCY_MORE: Duration = Duration::from_millis(2);
+/// How long TCP waits for an acknowledgement beyond a round trip.
+const SENT_AGAIN_AFTER: Duration = Duration::from_millis(200);
 /// Ports that are given out; those of configuration files are below.
 const FIRST_FREE_PORT: u64 = 40_000;
 
@@ -43,6 +45,33 @@ pub struct Way {
     pub delay: Duration,
     /// What chance adds to it, at most. What follows on the same connection arrives behind it.
     pub jitter: Duration,
+    /// Of a thousand pieces so many are lost, and sent again by TCP. Doubled and overtaken packets look no worse.
+    pub lost_per_mille: u16,
+    /// Of a thousand pieces so many arrive in part, and their connection ends: TLS does that to a damaged one.
+    pub torn_per_mille: u16,
+}
+
+impl Way {
+    /// How long a piece is on it. `chance` gives numbers from 0 to below 1, and is asked only for what is left to it.
+    pub fn takes(&self, chance: impl Fn() -> f64) -> Duration {
+        let mut takes = self.delay;
+        if !self.jitter.is_zero() {
+            takes += self.jitter.mul_f64(chance());
+        }
+        if strikes(self.lost_per_mille, &chance) {
+            takes += SENT_AGAIN_AFTER + self.delay * 2;
+        }
+        takes
+    }
+
+    /// How many bytes of a piece arrive, if it is torn.
+    pub fn tears(&self, bytes: usize, chance: impl Fn() -> f64) -> Option<usize> {
+        strikes(self.torn_per_mille, &chance).then(|| (bytes as f64 * chance()) as usize)
+    }
+}
+
+fn strikes(per_mille: u16, chance: impl Fn() -> f64) -> bool {
+    per_mille > 0 && chance() * 1_000.0 < f64::from(per_mille)
 }
 
 /// The wires of a simulation.

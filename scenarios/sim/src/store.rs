@@ -76,6 +76,8 @@ pub struct Disk(Arc<DiskInner>);
 struct DiskInner {
     random: Random,
     store: Mutex<MemoryStore>,
+    /// Takes the place of the visibility of `store` once that is lost.
+    lists: Mutex<Option<MemoryStore>>,
     faults: Mutex<BTreeMap<StoreCall, StoreFaults>>,
     is_down: AtomicBool,
     backup: Mutex<Option<MemoryStore>>,
@@ -86,6 +88,7 @@ impl Disk {
         Self(Arc::new(DiskInner {
             random,
             store: Mutex::new(empty()),
+            lists: Mutex::default(),
             faults: Mutex::default(),
             is_down: AtomicBool::new(false),
             backup: Mutex::default(),
@@ -95,6 +98,12 @@ impl Disk {
     /// Loses everything. No process may be using it.
     pub fn wipe(&self) {
         *self.0.store.lock() = empty();
+        *self.0.lists.lock() = None;
+    }
+
+    /// Loses the rows of lists, which are kept apart from now on and are in no copy. No process may be using it.
+    pub fn lose_lists(&self) {
+        *self.0.lists.lock() = Some(empty());
     }
 
     /// Keeps a copy of what is on it now; processes may be using it.
@@ -108,6 +117,7 @@ impl Disk {
         let is_kept = kept.is_some();
         if let Some(kept) = kept {
             *self.0.store.lock() = kept;
+            *self.0.lists.lock() = None;
         }
         is_kept
     }
@@ -132,6 +142,14 @@ impl Disk {
         self.0.store.lock().copy()
     }
 
+    /// A store of this disk, with the lists that have replaced lost ones.
+    pub(crate) fn with_lists(&self, mut store: Store) -> Store {
+        if let Some(lists) = &*self.0.lists.lock() {
+            store.visibility = lists.store().visibility;
+        }
+        store
+    }
+
     /// Sets what goes wrong with a kind of calls from now on.
     pub fn set_faults(&self, calls: StoreCall, faults: StoreFaults) {
         self.0.faults.lock().insert(calls, faults);
@@ -144,7 +162,7 @@ impl Disk {
 
     /// The store as a process sees it, as long as it lives.
     pub(crate) fn store_of(&self, host: &Arc<Host>) -> Store {
-        let store = self.0.store.lock().store();
+        let store = self.with_lists(self.rows().store());
         let observer = DiskOfHost {
             disk: self.clone(),
             host: host.clone(),

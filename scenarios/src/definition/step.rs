@@ -9,7 +9,9 @@ use super::Span;
 mod told;
 mod words;
 
-pub use words::{Certificates, Ends, Flow, Share, StoreCalls, SwitchoverStep, Untrusted, Way};
+pub use words::{
+    Certificates, Ends, Flow, Share, SharedStart, StoreCalls, SwitchoverStep, Untrusted, Way,
+};
 
 /// One step and what to tell the reader about it.
 #[derive(Clone, Debug)]
@@ -111,6 +113,9 @@ pub enum Action {
         from: String,
         /// The cluster that lacks what cannot be sent.
         to: String,
+        /// So many more workflows whose copies cannot take a change; a fiftieth of them in the short form.
+        #[serde(default)]
+        crowd: u32,
     },
     /// Checks that every spoilt row was set aside and told of, and that the rest goes on.
     ExpectSetAside {
@@ -174,6 +179,9 @@ pub enum Action {
         from: Option<String>,
         /// Only what is sent to this cluster; to everybody when absent.
         to: Option<String>,
+        /// What is sent the other way, too.
+        #[serde(default)]
+        both_ways: bool,
     },
     /// Adds a delay to every link between clusters.
     Delay {
@@ -181,6 +189,12 @@ pub enum Action {
         by: Span,
         /// What chance adds to it for every piece, at most.
         jitter: Option<Span>,
+        /// Of a thousand pieces so many are lost and sent again, and hold up what follows them.
+        #[serde(default)]
+        lost_per_mille: u16,
+        /// Of a thousand pieces so many arrive in part and end their connection, as damage does that TLS finds.
+        #[serde(default)]
+        torn_per_mille: u16,
     },
     /// Mends all links.
     Heal {},
@@ -191,6 +205,39 @@ pub enum Action {
         times: u32,
         /// Pause between two times.
         every: Option<Span>,
+        /// Meanwhile clusters may receive at most so many tasks for each that they apply.
+        received_per_applied_max: Option<f64>,
+    },
+    /// Adds a search attribute, and starts a few workflows that have it.
+    AddAttribute {
+        /// The cluster that is asked.
+        cluster: String,
+        /// The attribute.
+        name: String,
+    },
+    /// Checks that every cluster lists and counts those workflows by it.
+    ExpectAttribute {
+        /// The attribute.
+        name: String,
+        /// How long it may take.
+        within: Span,
+    },
+    /// Ends a cluster and starts it with an empty store for its lists.
+    LoseLists {
+        /// The cluster.
+        cluster: String,
+    },
+    /// Kills a cluster while it replays dead letters and starts it; checks that each is left or has had its effect.
+    CrashInReplay {
+        /// The cluster that has the letters.
+        cluster: String,
+        /// The cluster they came from.
+        from: String,
+    },
+    /// Checks that a server has logged something: that what the drill is about has happened.
+    ExpectLogged {
+        /// A part of the line.
+        text: String,
     },
     /// Sets the wall clocks of a cluster, ahead of the right time or behind it; right again without either.
     SetClock {

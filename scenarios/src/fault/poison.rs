@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use anyhow::Context;
+use futures::future::try_join_all;
 use proto_messages::temporal::api::workflowservice::v1::TerminateWorkflowExecutionRequest;
 use scenarios_load::{
     client::{CALL_TIMEOUT, Client, Whose, execution},
@@ -35,6 +36,8 @@ const TIMER: &str = "poison-timer";
 const LIST: &str = "poison-list";
 /// It cannot be read at the target.
 const COPY: &str = "poison-copy";
+/// How the ids of more such workflows begin.
+const CROWD: &str = "poison-crowd-";
 
 /// The signal that the target cannot apply.
 const SIGNAL: &str = "after-the-poison";
@@ -97,6 +100,8 @@ struct Refused {
 struct Seen {
     /// The letter of each of [`EXPECTED`].
     letters: Vec<Option<Letter>>,
+    /// How many of the crowd have a letter with a cause, and how many they are.
+    crowd: (usize, usize),
     /// Messages by `dlq list`, of both sides.
     listed: (i64, i64),
     /// Messages by metrics, of both sides.
@@ -111,7 +116,7 @@ struct Seen {
 impl Hands<'_> {
     /// Has workflows begin, spoils their rows while both clusters are down and cut off from each other, and lets
     /// all go on.
-    pub(super) async fn poison(&mut self, from: &str, to: &str) -> anyhow::Result<()> {
+    pub(super) async fn poison(&mut self, from: &str, to: &str, crowd: u32) -> anyhow::Result<()> {
         let client = Client::new(self.world.cluster(from)?.connections(), NAMESPACE, QUEUE);
         let waits = |step| Script {
             steps: vec![step],
@@ -122,8 +127,13 @@ impl Hands<'_> {
         let timer = waits(Step::Timers(vec![millis])).input(0);
         let worked = self.side(from)?.client.clone();
         let timer_run = self.begin(&worked, from, TIMER, &timer).await?;
-        let copy_run = self.begin(&client, from, COPY, &until).await?;
-        self.wait_for_copy(to, &copy_run).await?;
+        let crowd: Vec<_> = (0..crowd).map(|nth| format!("{CROWD}{nth}")).collect();
+        let copies = [&[COPY.to_owned()], &*crowd].concat();
+        let copy_runs = try_join_all(copies.iter().map(async |id| {
+            let run = self.begin(&client, from, id, &until).await?;
+            self.wait_for_copy(to, id, &run).await.map(|()| run)
+        }))
+        .await?;
         let timer_rows = self.rows(from, Place::Timer, &timer_run).await?;
         // From here on nothing reaches the target: what is begun now waits in the source's queue.
         self.world.links(Mode::Cut);
@@ -138,7 +148,10 @@ impl Hands<'_> {
         }
         let task_rows = self.rows(from, Place::Outbox, &runs[0]).await?;
         let source_run = self.rows(from, Place::Run, &runs[1]).await?;
-        let target_run = self.rows(to, Place::Run, &copy_run).await?;
+        let mut target_run = Vec::new();
+        for run in &copy_runs {
+            target_run.extend(self.rows(to, Place::Run, run).await?);
+        }
         let mut source = self.world.cluster(from)?.tables(false).await?;
         for row in task_rows.iter().chain(&timer_rows) {
             source.cut(row).await?;
@@ -158,15 +171,16 @@ impl Hands<'_> {
             self.world.cluster_mut(cluster)?.wait_ready().await?;
         }
         self.world.links(Mode::Pass);
-        self.signal_copy(&client, from).await?;
+        try_join_all(copies.iter().map(|id| self.signal_copy(&client, from, id))).await?;
+        let text = format!("rows of {} workflows were spoilt", 5 + crowd.len());
+        self.timeline.mark(Kind::Note, Some(from), text);
         self.world.poisoned = Some(Poisoned {
             tasks: task_rows,
             source_runs: source_run,
             target_runs: target_run,
-            ended: [ROW, RUN, LIST, COPY].map(str::to_owned).to_vec(),
+            crowd,
+            ended: [&[ROW, RUN, LIST].map(str::to_owned), &*copies].concat(),
         });
-        let text = "rows of five workflows were spoilt".to_owned();
-        self.timeline.mark(Kind::Note, Some(from), text);
         Ok(())
     }
 
@@ -186,11 +200,11 @@ impl Hands<'_> {
         Ok(run)
     }
 
-    async fn wait_for_copy(&self, to: &str, run: &str) -> anyhow::Result<()> {
+    async fn wait_for_copy(&self, to: &str, id: &str, run: &str) -> anyhow::Result<()> {
         let side = self.side(to)?;
         let begun = Instant::now();
-        while side.client.history(COPY, run, Whose::Own).await.is_err() {
-            anyhow::ensure!(begun.elapsed() < PATIENCE, "{COPY} did not come to {to}");
+        while side.client.history(id, run, Whose::Own).await.is_err() {
+            anyhow::ensure!(begun.elapsed() < PATIENCE, "{id} did not come to {to}");
             tokio::time::sleep(LOOK_EVERY).await;
         }
         Ok(())
@@ -211,21 +225,21 @@ impl Hands<'_> {
     }
 
     /// The target has to apply it on a run it cannot read.
-    async fn signal_copy(&self, client: &Client, from: &str) -> anyhow::Result<()> {
+    async fn signal_copy(&self, client: &Client, from: &str, id: &str) -> anyhow::Result<()> {
         let begun = Instant::now();
         loop {
             let asked = Instant::now();
-            match client.signal(COPY, SIGNAL, SIGNAL).await {
+            match client.signal(id, SIGNAL, SIGNAL).await {
                 Ok(()) => {
                     let op = Op::Signal {
                         name: SIGNAL.to_owned(),
                     };
                     self.oracle
-                        .record(from, op, COPY, "", asked.elapsed(), Ok(()));
+                        .record(from, op, id, "", asked.elapsed(), Ok(()));
                     return Ok(());
                 }
                 Err(_) if begun.elapsed() < PATIENCE => tokio::time::sleep(LOOK_EVERY).await,
-                Err(status) => return Err(status).with_context(|| format!("signal {COPY}")),
+                Err(status) => return Err(status).with_context(|| format!("signal {id}")),
             }
         }
     }
@@ -285,6 +299,18 @@ impl Hands<'_> {
             self.counted_letters(to).await?,
         );
         let poisoned = self.world.poisoned.as_ref().context("nothing was spoilt")?;
+        let found: Vec<Letter> = self
+            .read_json(to, "read", &["--source-cluster", from])
+            .await?;
+        let is_told = |id: &&String| {
+            found
+                .iter()
+                .any(|l| l.workflow_id == **id && !l.cause.is_empty())
+        };
+        seen.crowd = (
+            poisoned.crowd.iter().filter(is_told).count(),
+            poisoned.crowd.len(),
+        );
         let mut tables = self.world.cluster(from)?.tables(false).await?;
         seen.passed = true;
         for row in &poisoned.tasks {
@@ -303,7 +329,7 @@ impl Hands<'_> {
         Ok(sum_of("meridian_dead_letters", &text))
     }
 
-    async fn read_json<T: serde::de::DeserializeOwned>(
+    pub(super) async fn read_json<T: serde::de::DeserializeOwned>(
         &self,
         at: &str,
         verb: &str,
@@ -389,7 +415,7 @@ fn flags_of<'a>(flags: &[&'a str], from: &'a str) -> Vec<&'a str> {
 }
 
 /// The sum of a metric over its labels.
-fn sum_of(metric: &str, text: &str) -> i64 {
+pub(super) fn sum_of(metric: &str, text: &str) -> i64 {
     let lines = text.lines().filter_map(|line| line.strip_prefix(metric));
     let values = lines.filter(|rest| rest.starts_with('{'));
     let values = values.filter_map(|rest| rest.rsplit(' ').next()?.parse::<f64>().ok());
@@ -401,6 +427,7 @@ impl Seen {
     fn is_set_aside(&self) -> bool {
         let known = self.letters.iter().filter(|l| l.is_some()).count();
         known == EXPECTED.len()
+            && self.crowd.0 == self.crowd.1
             && self.passed
             && self.counted.0 >= 4
             && self.counted.1 >= 1
@@ -418,6 +445,11 @@ fn judge(seen: &Seen) -> Done {
         };
         rules.push((letter.is_some_and(|l| !l.cause.is_empty()), text));
     }
+    let (told, crowd) = seen.crowd;
+    rules.push((
+        told == crowd,
+        format!("{told} of {crowd} more workflows are dead letters"),
+    ));
     rules.push((
         seen.listed.0 >= 4 && seen.listed.1 >= 1 && seen.counted == seen.listed,
         format!(
@@ -482,6 +514,7 @@ mod tests {
         };
         Seen {
             letters: EXPECTED.iter().map(|(.., id)| Some(letter(id))).collect(),
+            crowd: (2, 2),
             listed: (4, 1),
             counted: (4, 1),
             passed: true,
@@ -498,13 +531,14 @@ mod tests {
     #[test]
     fn each_thing_that_is_not_told_fails() {
         assert!(holds(&good()));
-        let changes: [fn(&mut Seen); 13] = [
+        let changes: [fn(&mut Seen); 14] = [
             |s| s.letters[0] = None,
             |s| s.letters[4] = None,
             |s| s.letters.clear(),
             |s| s.letters[1] = Some(Letter::default()),
             |s| s.listed = (0, 0),
             |s| s.counted = (3, 1),
+            |s| s.crowd.0 = 1,
             |s| s.passed = false,
             |s| s.status.success = true,
             |s| s.status.text = s.status.text.replace(RUN, ""),

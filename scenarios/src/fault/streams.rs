@@ -1,4 +1,4 @@
-//! Whether all streams from one cluster to another carry what is written.
+//! Whether all streams from one cluster to another carry what is written, and how much of it again when they break.
 
 use std::time::Duration;
 
@@ -7,8 +7,8 @@ use futures::future::try_join_all;
 use scenarios_load::{client::Whose, script::Script};
 use tokio::time::Instant;
 
-use super::{Done, Hands};
-use crate::oracle::Op;
+use super::{Done, Hands, poison::sum_of};
+use crate::{oracle::Op, world::Link};
 
 /// Enough to leave no host of a drill without one.
 const WORKFLOWS: usize = 24;
@@ -16,6 +16,44 @@ const WORKFLOWS: usize = 24;
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
 impl Hands<'_> {
+    /// Breaks all connections between clusters again and again; with a bound, judges how much was sent twice.
+    pub(super) async fn reconnect(
+        &self,
+        times: u32,
+        every: Duration,
+        bound: Option<f64>,
+    ) -> anyhow::Result<Done> {
+        let before = match bound {
+            Some(bound) => Some((bound, self.received_and_applied().await?)),
+            None => None,
+        };
+        for nth in 0..times {
+            if nth > 0 {
+                tokio::time::sleep(every).await;
+            }
+            self.world.links.iter().for_each(Link::break_connections);
+        }
+        let Some((bound, before)) = before else {
+            return Ok(Done::Plainly);
+        };
+        let after = self.received_and_applied().await?;
+        let (received, applied) = (after.0 - before.0, after.1 - before.1);
+        let held = applied > 0 && received as f64 <= bound * applied as f64;
+        let text = format!("{received} tasks were received, {applied} of them applied");
+        Ok(Done::Expected(held, text))
+    }
+
+    async fn received_and_applied(&self) -> anyhow::Result<(i64, i64)> {
+        let mut text = String::new();
+        for cluster in &self.world.clusters {
+            text += &cluster.metrics().await?;
+        }
+        Ok((
+            sum_of("replication_tasks_recv", &text),
+            sum_of("replication_tasks_applied", &text),
+        ))
+    }
+
     /// Starts workflows all over the shards; each has to be in the other cluster in time.
     pub(super) async fn expect_streams(
         &self,

@@ -15,7 +15,7 @@ use tonic::{Code, Status};
 
 use super::{Side, heartbeats, interventions, mix, schedules, updates};
 use crate::{
-    definition::{Drill, Kind},
+    definition::{Drill, Kind, SharedStart},
     oracle::{Op, Oracle, repeatable},
 };
 
@@ -39,6 +39,7 @@ pub(crate) struct Traffic {
     pub(super) carts: Vec<String>,
     pub(super) updates_per_second: f64,
     shared_every: u64,
+    shared_starts: Vec<SharedStart>,
     order: Payloads,
     pub(super) oracle: Oracle,
     pub(super) stop: CancellationToken,
@@ -72,6 +73,7 @@ impl Traffic {
             carts: (0..load.carts).map(|n| format!("cart-{n}")).collect(),
             updates_per_second: load.updates_per_second,
             shared_every: u64::from(load.shared_order_every),
+            shared_starts: load.shared_starts.clone(),
             order: Script {
                 steps: vec![
                     Step::Activities(load.order_activities),
@@ -155,11 +157,16 @@ impl Traffic {
         let order = |k: u64| {
             let k = k + 1;
             let is_shared = self.shared_every > 0 && k.is_multiple_of(self.shared_every);
-            let id = match is_shared {
-                true => format!("order-shared-{k}"),
-                false => format!("order-{}-{k}", self.sides[home].cluster),
+            let (id, how) = match is_shared {
+                true => {
+                    let mut ways = self.shared_starts.iter().copied().cycle();
+                    let how = ways.nth((k / self.shared_every) as usize);
+                    (format!("order-shared-{k}"), how)
+                }
+                false => (format!("order-{}-{k}", self.sides[home].cluster), None),
             };
-            self.clone().one_order(n, home, id)
+            self.clone()
+                .one_order(n, home, id, how.unwrap_or(SharedStart::Plain))
         };
         on_schedule(&self.stop, gap, order).await;
     }
@@ -171,8 +178,8 @@ impl Traffic {
     }
 
     /// An order: start it and, a little later, signal it.
-    async fn one_order(self: Arc<Self>, n: usize, home: usize, id: String) {
-        if self.start(home, &id, &self.order).await.is_none() {
+    async fn one_order(self: Arc<Self>, n: usize, home: usize, id: String, how: SharedStart) {
+        if !self.begin(how, home, &id, &self.order).await {
             return;
         }
         // Spread over the workflow's life, and never the same on two sides.

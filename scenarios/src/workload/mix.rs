@@ -118,21 +118,9 @@ impl<'a> Thing<'a> {
             format!("approved-{}", self.name),
         );
         let input = input(vec![Step::Signals(1)]);
-        let (id, signal, input) = (&id, &signal, &input);
-        let called = self.traffic.insist(self.home, |at| async move {
-            let side = &self.traffic.sides[at];
-            let begun = Instant::now();
-            let outcome = side.client.signal_with_start(id, id, input, signal).await;
-            let run = outcome.as_deref().unwrap_or_default();
-            let name = signal.clone();
-            for op in [Op::Start, Op::Signal { name }] {
-                let known = outcome.as_ref().map(drop);
-                let oracle = &self.traffic.oracle;
-                oracle.record(&side.cluster, op, id, run, begun.elapsed(), known);
-            }
-            outcome
-        });
-        let _ = called.await;
+        self.traffic
+            .signal_with_start(self.home, (&id, &id), &input, &signal)
+            .await;
     }
 
     /// One attempt: nobody is promised an answer.

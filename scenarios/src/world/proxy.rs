@@ -31,6 +31,10 @@ pub(crate) enum Mode {
         by: Duration,
         /// What chance adds, at most.
         jitter: Duration,
+        /// See [`scenarios_sim::Way`].
+        lost_per_mille: u16,
+        /// The same.
+        torn_per_mille: u16,
     },
     /// Swallows it.
     Cut,
@@ -38,14 +42,23 @@ pub(crate) enum Mode {
 
 impl Mode {
     fn way(self) -> scenarios_sim::Way {
-        let (delay, jitter) = match self {
-            Self::Delay { by, jitter } => (by, jitter),
-            Self::Pass | Self::Cut => Default::default(),
-        };
-        scenarios_sim::Way {
-            is_cut: self == Self::Cut,
-            delay,
-            jitter,
+        match self {
+            Self::Delay {
+                by,
+                jitter,
+                lost_per_mille,
+                torn_per_mille,
+            } => scenarios_sim::Way {
+                is_cut: false,
+                delay: by,
+                jitter,
+                lost_per_mille,
+                torn_per_mille,
+            },
+            Self::Pass | Self::Cut => scenarios_sim::Way {
+                is_cut: self == Self::Cut,
+                ..Default::default()
+            },
         }
     }
 }
@@ -233,9 +246,12 @@ async fn pump(
             else {
                 return;
             };
-            if let Mode::Delay { by, jitter } = mode {
-                let more = jitter.mul_f64(rand::random());
-                tokio::time::sleep_until(read_at + by + more).await;
+            if let Mode::Delay { .. } = mode {
+                tokio::time::sleep_until(read_at + mode.way().takes(rand::random)).await;
+            }
+            if let Some(kept) = mode.way().tears(chunk.len(), rand::random) {
+                let _ = to.write_all(&chunk[..kept]).await;
+                break;
             }
             if to.write_all(&chunk).await.is_err() {
                 return;
@@ -276,6 +292,23 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_torn_piece_arrives_in_part_and_is_the_last() {
+        let (target, _server) = echo().await;
+        let machine = Machine::real().expect("this program");
+        let link = Link::open(&machine, "west", "east", target)
+            .await
+            .expect("link");
+        link.set(Mode::Delay {
+            by: Duration::ZERO,
+            jitter: Duration::ZERO,
+            lost_per_mille: 0,
+            torn_per_mille: 1_000,
+        });
+        let mut stream = TcpStream::connect(link.address).await.expect("connect");
+        assert!(round_trip(&mut stream).await.is_err());
+    }
+
+    #[tokio::test]
     async fn a_cut_link_is_silent_and_breaks_when_mended() {
         let (target, _server) = echo().await;
         let machine = Machine::real().expect("this program");
@@ -288,6 +321,8 @@ mod tests {
         link.set(Mode::Delay {
             by: Duration::from_millis(40),
             jitter: Duration::ZERO,
+            lost_per_mille: 0,
+            torn_per_mille: 0,
         });
         let took = round_trip(&mut stream).await.expect("passes late");
         assert!(took >= Duration::from_millis(80), "{took:?}");

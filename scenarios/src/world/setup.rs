@@ -117,24 +117,24 @@ impl World {
         })
         .await
         .context("register the namespace")?;
-        let request = AddSearchAttributesRequest {
-            namespace: NAMESPACE.to_owned(),
-            search_attributes: [(
-                SEARCH_ATTRIBUTE.to_owned(),
-                IndexedValueType::Keyword as i32,
-            )]
-            .into(),
-        };
-        retry(async || {
-            let mut operator = OperatorServiceClient::new(connections.channel());
-            operator
-                .add_search_attributes(timed(request.clone(), CALL))
-                .await
-        })
-        .await
-        .context("add the search attribute")?;
-        Ok(())
+        add_keyword(&connections, SEARCH_ATTRIBUTE).await
     }
+}
+
+/// Adds a search attribute to the namespace.
+pub(crate) async fn add_keyword(connections: &Connections, name: &str) -> anyhow::Result<()> {
+    let request = AddSearchAttributesRequest {
+        namespace: NAMESPACE.to_owned(),
+        search_attributes: [(name.to_owned(), IndexedValueType::Keyword as i32)].into(),
+    };
+    retry(async || {
+        let mut operator = OperatorServiceClient::new(connections.channel());
+        operator
+            .add_search_attributes(timed(request.clone(), CALL))
+            .await
+    })
+    .await
+    .context("add the search attribute")
 }
 
 /// The namespace as the cluster itself describes it.

@@ -100,16 +100,14 @@ impl Arriving {
         };
         let connection = self.connection.clone();
         let mut due = left + connection.ends[self.nth].hub.latency();
+        let chance = || connection.ends[0].hub.random.part();
+        let mut taken = Way::default();
         if let Some(way) = &mut self.way
             && let Ok(path) = way.wait_for(|path| !path.is_cut).await
         {
-            due += path.delay;
-            if !path.jitter.is_zero() {
-                due += path
-                    .jitter
-                    .mul_f64(connection.ends[self.nth].hub.random.part());
-            }
+            taken = *path;
         }
+        due += taken.takes(chance);
         for end in &self.connection.ends {
             end.runs().await;
         }
@@ -123,7 +121,12 @@ impl Arriving {
             let whole = whole.get_or_insert_with(|| BytesMut::from(first.as_ref()));
             whole.extend_from_slice(&more.1);
         }
-        Some(whole.map_or(first, BytesMut::freeze))
+        let mut piece = whole.map_or(first, BytesMut::freeze);
+        if let Some(kept) = taken.tears(piece.len(), chance) {
+            piece.truncate(kept);
+            connection.broken.cancel();
+        }
+        Some(piece)
     }
 }
 

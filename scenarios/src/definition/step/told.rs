@@ -17,14 +17,15 @@ impl Action {
             Self::Failover { to, .. } => vec![to],
             Self::BufferedSignals { to, kill, .. } => vec![kill, to],
             Self::ExpectActive { cluster, .. } => cluster.iter().map(String::as_str).collect(),
-            Self::Partition { from, to } => from.iter().chain(to).map(String::as_str).collect(),
+            Self::Partition { from, to, .. } => from.iter().chain(to).map(String::as_str).collect(),
             Self::UpdateNamespace {
                 cluster, clusters, ..
             } => {
                 let others = clusters.iter().map(String::as_str);
                 std::iter::once(cluster.as_str()).chain(others).collect()
             }
-            Self::Poison { from, to }
+            Self::Poison { from, to, .. }
+            | Self::CrashInReplay { cluster: to, from }
             | Self::ExpectSetAside { from, to }
             | Self::Mend { from, to } => vec![from, to],
             Self::Wipe { cluster } => vec![cluster],
@@ -34,6 +35,8 @@ impl Action {
             | Self::StartBatch { cluster, .. }
             | Self::ExpectBatch { cluster, .. }
             | Self::Start { cluster }
+            | Self::AddAttribute { cluster, .. }
+            | Self::LoseLists { cluster }
             | Self::Command { cluster, .. }
             | Self::Restart { cluster }
             | Self::SetClock { cluster, .. }
@@ -58,6 +61,8 @@ impl Action {
             Self::Run { meanwhile, .. } => meanwhile.iter().map(|l| l.cluster.as_str()).collect(),
             Self::Delay { .. }
             | Self::Heal {}
+            | Self::ExpectAttribute { .. }
+            | Self::ExpectLogged { .. }
             | Self::Settings { .. }
             | Self::RotateTokens {}
             | Self::Reconnect { .. }
@@ -70,7 +75,10 @@ impl Action {
     /// Whether only simulated processes can do it.
     pub fn is_simulated_only(&self) -> bool {
         match self {
-            Self::SetClock { .. } | Self::HurtStore { .. } | Self::RestoreUntold { .. } => true,
+            Self::SetClock { .. }
+            | Self::HurtStore { .. }
+            | Self::RestoreUntold { .. }
+            | Self::LoseLists { .. } => true,
             Self::Switchover { meanwhile, .. } => {
                 let mut meanwhile = meanwhile.iter();
                 meanwhile.any(|action| action.is_simulated_only())
@@ -94,6 +102,8 @@ impl Action {
             Self::Kill { .. }
                 | Self::BufferedSignals { .. }
                 | Self::Wipe { .. }
+                | Self::LoseLists { .. }
+                | Self::CrashInReplay { .. }
                 | Self::Poison { .. }
                 | Self::Freeze { .. }
                 | Self::StopStore {}
@@ -186,7 +196,12 @@ impl Action {
             Self::StartBatch { workflows, .. } => format!("signal {workflows} workflows in batch"),
             Self::ExpectBatch { .. } => "the batch job ends".to_owned(),
             Self::Wipe { cluster } => format!("wipe the disk of {cluster}"),
-            Self::Poison { from, to } => format!("spoil rows of {from} and {to}"),
+            Self::AddAttribute { cluster, name } => format!("{cluster} adds and uses {name}"),
+            Self::ExpectAttribute { name, .. } => format!("all clusters find runs by {name}"),
+            Self::LoseLists { cluster } => format!("{cluster} loses its lists"),
+            Self::CrashInReplay { cluster, .. } => format!("kill -9 {cluster} in a replay"),
+            Self::ExpectLogged { text } => format!("a server has logged {text:?}"),
+            Self::Poison { from, to, .. } => format!("spoil rows of {from} and {to}"),
             Self::ExpectSetAside { from, .. } => {
                 format!("{from} sets aside what it cannot work with")
             }
@@ -213,13 +228,19 @@ impl Action {
                 )
             }
             Self::Thaw { cluster } => format!("thaw {cluster}"),
-            Self::Partition { from, to } => match (from, to) {
+            Self::Partition {
+                from,
+                to,
+                both_ways,
+            } => match (from, to) {
+                (Some(from), Some(to)) if *both_ways => format!("cut {from} and {to} apart"),
+                (Some(one), None) | (None, Some(one)) if *both_ways => format!("cut {one} off"),
                 (None, None) => "cut the links".to_owned(),
                 (Some(from), None) => format!("cut what {from} sends"),
                 (None, Some(to)) => format!("cut what is sent to {to}"),
                 (Some(from), Some(to)) => format!("cut what {from} sends to {to}"),
             },
-            Self::Delay { by, jitter } => match jitter {
+            Self::Delay { by, jitter, .. } => match jitter {
                 Some(more) => format!("delay the links by {by} and up to {more} more"),
                 None => format!("delay the links by {by}"),
             },

@@ -134,3 +134,15 @@ pub enum Share {
     /// All.
     All,
 }
+
+/// How an order is begun whose workflow id other sides use, too.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SharedStart {
+    /// By a start that is refused while the workflow runs.
+    Plain,
+    /// By such a start, and a second later by one that terminates what runs.
+    TerminateRunning,
+    /// By a signal that starts the workflow unless it runs.
+    WithSignal,
+}
