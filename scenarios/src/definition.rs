@@ -400,7 +400,7 @@ impl Drill {
                 "a store that can be stopped is a server of its own: store = \"postgres\""
             );
             anyhow::ensure!(
-                self.world.store == Store::Sqlite || !matches!(step.action, Action::Poison { .. }),
+                self.world.store == Store::Sqlite || !step.action.spoils_rows(),
                 "rows are spoilt in files of the clusters' own: store = \"sqlite\""
             );
             if let Action::Switchover { meanwhile, at, .. } = &step.action {

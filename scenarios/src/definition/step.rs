@@ -227,7 +227,7 @@ pub enum Action {
         /// The cluster.
         cluster: String,
     },
-    /// Kills a cluster while it replays dead letters and starts it; checks that each is left or has had its effect.
+    /// Makes dead letters, kills their cluster in their replay and starts it; checks that each is left or has had its effect.
     CrashInReplay {
         /// The cluster that has the letters.
         cluster: String,

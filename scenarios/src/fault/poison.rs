@@ -39,6 +39,9 @@ const COPY: &str = "poison-copy";
 /// How the ids of more such workflows begin.
 const CROWD: &str = "poison-crowd-";
 
+/// How many workflows a command names.
+const NAMED_MAX: usize = 5;
+
 /// The signal that the target cannot apply.
 const SIGNAL: &str = "after-the-poison";
 
@@ -129,11 +132,7 @@ impl Hands<'_> {
         let timer_run = self.begin(&worked, from, TIMER, &timer).await?;
         let crowd: Vec<_> = (0..crowd).map(|nth| format!("{CROWD}{nth}")).collect();
         let copies = [&[COPY.to_owned()], &*crowd].concat();
-        let copy_runs = try_join_all(copies.iter().map(async |id| {
-            let run = self.begin(&client, from, id, &until).await?;
-            self.wait_for_copy(to, id, &run).await.map(|()| run)
-        }))
-        .await?;
+        let copy_runs = self.begin_copied(&client, (from, to), &copies).await?;
         let timer_rows = self.rows(from, Place::Timer, &timer_run).await?;
         // From here on nothing reaches the target: what is begun now waits in the source's queue.
         self.world.links(Mode::Cut);
@@ -147,23 +146,13 @@ impl Hands<'_> {
             self.world.cluster_mut(cluster)?.kill(None, None).await;
         }
         let task_rows = self.rows(from, Place::Outbox, &runs[0]).await?;
-        let source_run = self.rows(from, Place::Run, &runs[1]).await?;
-        let mut target_run = Vec::new();
-        for run in &copy_runs {
-            target_run.extend(self.rows(to, Place::Run, run).await?);
-        }
+        let source_run = self.spoil_runs(from, &runs[1..2]).await?;
+        let target_run = self.spoil_runs(to, &copy_runs).await?;
         let mut source = self.world.cluster(from)?.tables(false).await?;
         for row in task_rows.iter().chain(&timer_rows) {
             source.cut(row).await?;
         }
-        for row in &source_run {
-            source.spoil(row).await?;
-        }
-        let mut target = self.world.cluster(to)?.tables(false).await?;
-        for row in &target_run {
-            target.spoil(row).await?;
-        }
-        drop((source, target, lists));
+        drop((source, lists));
         for cluster in [from, to] {
             self.world.cluster_mut(cluster)?.start()?;
         }
@@ -182,6 +171,73 @@ impl Hands<'_> {
             ended: [&[ROW, RUN, LIST].map(str::to_owned), &*copies].concat(),
         });
         Ok(())
+    }
+
+    /// Has changes of so many workflows become dead letters, by copies that cannot be read until then; their ids.
+    pub(super) async fn make_letters(
+        &mut self,
+        from: &str,
+        to: &str,
+        count: usize,
+    ) -> anyhow::Result<Vec<String>> {
+        let client = Client::new(self.world.cluster(from)?.connections(), NAMESPACE, QUEUE);
+        let now = self.timeline.clock().now_ms();
+        let ids: Vec<_> = (0..count)
+            .map(|nth| format!("letter-{now}-{nth}"))
+            .collect();
+        let runs = self.begin_copied(&client, (from, to), &ids).await?;
+        self.world.cluster_mut(to)?.kill(None, None).await;
+        let rows = self.spoil_runs(to, &runs).await?;
+        self.world.cluster_mut(to)?.start()?;
+        self.world.cluster_mut(to)?.wait_ready().await?;
+        try_join_all(ids.iter().map(|id| self.signal_copy(&client, from, id))).await?;
+        let begun = Instant::now();
+        loop {
+            let found: Vec<Letter> = self
+                .read_json(to, "read", &["--source-cluster", from])
+                .await?;
+            if ids
+                .iter()
+                .all(|id| found.iter().any(|l| l.workflow_id == *id))
+            {
+                break;
+            }
+            anyhow::ensure!(begun.elapsed() < PATIENCE * 2, "{to} has only {found:?}");
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+        let mut tables = self.world.cluster(to)?.tables(false).await?;
+        for row in &rows {
+            tables.mend(row).await?;
+        }
+        Ok(ids)
+    }
+
+    /// Starts workflows that nobody works on, and waits for their copies; their runs.
+    async fn begin_copied(
+        &self,
+        client: &Client,
+        (from, to): (&str, &str),
+        ids: &[String],
+    ) -> anyhow::Result<Vec<String>> {
+        let input = Script::default().input(0);
+        try_join_all(ids.iter().map(async |id| {
+            let run = self.begin(client, from, id, &input).await?;
+            self.wait_for_copy(to, id, &run).await.map(|()| run)
+        }))
+        .await
+    }
+
+    /// Makes runs of a cluster that is down unreadable; the rows as they were.
+    async fn spoil_runs(&self, cluster: &str, runs: &[String]) -> anyhow::Result<Vec<Value>> {
+        let mut rows = Vec::new();
+        for run in runs {
+            rows.extend(self.rows(cluster, Place::Run, run).await?);
+        }
+        let mut tables = self.world.cluster(cluster)?.tables(false).await?;
+        for row in &rows {
+            tables.spoil(row).await?;
+        }
+        Ok(rows)
     }
 
     /// Starts a workflow and notes that it was acknowledged.
@@ -389,7 +445,7 @@ impl Hands<'_> {
     }
 
     /// Ends workflows that nobody works on. That it can be done shows that their rows are good.
-    async fn end_all(&self, at: &str, ids: &[String]) -> anyhow::Result<()> {
+    pub(super) async fn end_all(&self, at: &str, ids: &[String]) -> anyhow::Result<()> {
         for id in ids {
             let request = TerminateWorkflowExecutionRequest {
                 namespace: NAMESPACE.to_owned(),
@@ -461,7 +517,12 @@ fn judge(seen: &Seen) -> Done {
         seen.passed,
         "the queue goes on behind the cut row".to_owned(),
     ));
-    let names = |text: &str| [ROW, RUN, COPY].iter().all(|id| text.contains(id));
+    // Of many, the first are named and the others counted.
+    let rest = format!(" and {} more", (crowd + 3).saturating_sub(NAMED_MAX));
+    let names = |text: &str| match crowd + 3 <= NAMED_MAX {
+        true => [ROW, RUN, COPY].iter().all(|id| text.contains(id)),
+        false => text.contains(COPY) && text.contains(&rest),
+    };
     rules.push((
         !seen.status.success && seen.status.text.contains("INCOMPLETE") && names(&seen.status.text),
         "the status names what the target lacks".to_owned(),

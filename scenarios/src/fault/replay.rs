@@ -9,7 +9,9 @@ use tokio::time::Instant;
 use super::{Done, Hands};
 use crate::{check::RunKey, reading};
 
-/// How long a replay may take to remove a letter, and a run to be as far as it was at its source.
+/// How many letters are made, beside those that are there.
+const LETTERS: usize = 16;
+/// How long a run may take to be as far as it was at its source.
 const PATIENCE: Duration = Duration::from_secs(40);
 /// Pause between two looks at a run.
 const LOOK_EVERY: Duration = Duration::from_millis(300);
@@ -31,8 +33,9 @@ impl Letter {
 }
 
 impl Hands<'_> {
-    /// Types `dlq replay`, kills the cluster when the first letter has left, and starts it again.
+    /// Has letters come about, types `dlq replay`, kills the cluster when the first letter has left, and starts it again.
     pub(super) async fn crash_in_replay(&mut self, at: &str, from: &str) -> anyhow::Result<Done> {
+        let made = self.make_letters(from, at, LETTERS).await?;
         let before = self.letters(at, from).await?;
         let runs = before.iter().map(Letter::run).collect();
         let at_source = reading::histories(self.side(from)?, &runs).await;
@@ -64,7 +67,9 @@ impl Hands<'_> {
         }
         let (all, left) = (before.len(), before.intersection(&after).count());
         let text = format!("{left} of {all} letters are left, the others have had their effect");
-        Ok(Done::Expected(true, text))
+        self.end_all(from, &made).await?;
+        // Otherwise the crash was not in the middle.
+        Ok(Done::Expected(0 < left && left < all, text))
     }
 
     async fn letters(&self, at: &str, from: &str) -> anyhow::Result<BTreeSet<Letter>> {

@@ -77,7 +77,7 @@ impl Inspection {
         });
         let looking = disks.clone();
         let mut steps = drill.steps.iter();
-        let is_spoilt = steps.any(|step| matches!(step.action, Action::Poison { .. }));
+        let is_spoilt = steps.any(|step| step.action.spoils_rows());
         let looks = tokio::spawn(async move {
             while !is_spoilt && looking.look() {
                 tokio::time::sleep(EVERY).await;

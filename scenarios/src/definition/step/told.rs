@@ -88,6 +88,11 @@ impl Action {
         }
     }
 
+    /// Whether it changes rows behind a server's back.
+    pub fn spoils_rows(&self) -> bool {
+        matches!(self, Self::Poison { .. } | Self::CrashInReplay { .. })
+    }
+
     /// Whether it hurts something, so that time to recovery counts from it.
     pub fn is_fault(&self) -> bool {
         match self {
