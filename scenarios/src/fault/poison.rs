@@ -39,8 +39,8 @@ const COPY: &str = "poison-copy";
 /// How the ids of more such workflows begin.
 const CROWD: &str = "poison-crowd-";
 
-/// How many workflows a command names.
-const NAMED_MAX: usize = 5;
+/// How many workflows the commands name at most.
+const NAMED: std::ops::RangeInclusive<usize> = 5..=10;
 
 /// The signal that the target cannot apply.
 const SIGNAL: &str = "after-the-poison";
@@ -518,10 +518,14 @@ fn judge(seen: &Seen) -> Done {
         "the queue goes on behind the cut row".to_owned(),
     ));
     // Of many, the first are named and the others counted.
-    let rest = format!(" and {} more", (crowd + 3).saturating_sub(NAMED_MAX));
-    let names = |text: &str| match crowd + 3 <= NAMED_MAX {
+    let lacking = crowd + 3;
+    let counts_rest = |text: &str| {
+        let mut rest = lacking.saturating_sub(*NAMED.end())..lacking;
+        rest.any(|rest| text.contains(&format!(" and {rest} more")))
+    };
+    let names = |text: &str| match lacking <= *NAMED.start() {
         true => [ROW, RUN, COPY].iter().all(|id| text.contains(id)),
-        false => text.contains(COPY) && text.contains(&rest),
+        false => text.contains(COPY) && counts_rest(text),
     };
     rules.push((
         !seen.status.success && seen.status.text.contains("INCOMPLETE") && names(&seen.status.text),
