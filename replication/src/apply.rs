@@ -32,6 +32,7 @@ mod admission;
 mod again;
 mod backfill;
 mod base;
+mod deleted;
 mod pointer;
 pub(crate) mod rebuild;
 mod reopen;
@@ -124,6 +125,9 @@ impl Applier {
         };
         if request.replay && self.is_gone(&at, key).await {
             return Ok(skipped("the run was deleted since its task was set aside"));
+        }
+        if deleted::was_too_late(&at, key, claim.highest).await? {
+            return Ok(skipped("the run was deleted after a failover"));
         }
         let span = tracing::debug_span!("apply", remote_cluster = %at.source, shard = %at.shard.id(),
             namespace = %at.namespace.name, workflow_id = %incoming.key.workflow_id,
@@ -222,11 +226,22 @@ impl Applier {
             .replicate(
                 &work.key.namespace_id,
                 &work.key.workflow_id,
-                async |txn: &mut Txn| absorb::absorb(txn, work, &here).await,
+                async |txn: &mut Txn| {
+                    let version = work
+                        .items
+                        .last()
+                        .map(|last| last.version)
+                        .unwrap_or_default();
+                    match deleted::is_too_late(txn, at, &work.key, version).await? {
+                        true => Ok(None),
+                        false => absorb::absorb(txn, work, &here).await.map(Some),
+                    }
+                },
             )
             .await;
         let absorbed = match done {
-            Ok(absorbed) => absorbed,
+            Ok(Some(absorbed)) => absorbed,
+            Ok(None) => return Ok(Round::Done),
             Err(cluster_shard::TxnError::Decided(ApplyError::Gap(missing))) => {
                 return Ok(Round::Gap(missing));
             }

@@ -4,10 +4,7 @@
 //! by page; afterwards only those that changed meanwhile are, so that the last look, while writes are held back,
 //! does not grow with the namespace. What is lacking can be sent again on the way ([`Check::repair`]).
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::{collections::BTreeMap, time::Duration};
 
 use cluster_rpc::ReplicationClient;
 use cluster_runtime::Random;
@@ -19,7 +16,7 @@ use proto_ids::{
 };
 use proto_messages::{
     meridian::replication::v1::{
-        Completeness, ListShardRunsRequest, RunDifference, RunStanding, run_difference::Kind,
+        ListShardRunsRequest, RunDifference, RunStanding, run_difference::Kind,
     },
     temporal::api::common::v1::WorkflowExecution,
 };
@@ -426,58 +423,6 @@ impl Check {
         let open = std::mem::take(&mut self.open);
         let again = open.into_values().map(|open| open.standing).collect();
         self.take(again).await
-    }
-
-    /// The runs that are lacking.
-    pub fn findings(&self) -> Completeness {
-        let mut lacking: BTreeSet<Key> = self.open.keys().cloned().collect();
-        let mut differences: Vec<_> = self
-            .open
-            .values()
-            .map(|open| open.difference.clone())
-            .take(TOLD_MAX)
-            .collect();
-        for run in &self.dead_letter_runs {
-            if lacking.insert(key_of(Some(run))) && differences.len() < TOLD_MAX {
-                differences.push(RunDifference {
-                    execution: Some(run.clone()),
-                    kind: Kind::Behind as i32,
-                    detail: "a change of it is a dead letter there".to_owned(),
-                    ..Default::default()
-                });
-            }
-        }
-        let buffered = self
-            .buffered
-            .iter()
-            .filter(|(key, _)| !lacking.contains(*key));
-        let buffered: Vec<_> = buffered
-            .map(|(key, events)| told::buffered(key, *events))
-            .collect();
-        let buffered_runs = buffered.len();
-        differences.extend(buffered.into_iter().take(TOLD_MAX - differences.len()));
-        Completeness {
-            unknown: String::new(),
-            old_copy: false,
-            checked_runs: i64::try_from(self.checked).unwrap_or(i64::MAX),
-            lacking_runs: i64::try_from(lacking.len() + self.more_open).unwrap_or(i64::MAX),
-            differences,
-            dead_letters: self.dead_letters,
-            sent_again: 0,
-            sent_again_per_second: self.sent_again_per_second,
-            checked_closed_runs: self.checked_closed,
-            lacking_closed_runs: self.more_closed
-                + told::closed(self.open.values().map(|open| &open.standing)),
-            buffered_runs: i64::try_from(buffered_runs).unwrap_or(i64::MAX),
-        }
-    }
-
-    fn names(&self) -> String {
-        let found = self.findings();
-        match found.buffered_runs {
-            0 => names(&found),
-            runs => format!("{}; {runs} workflows have buffered events", names(&found)),
-        }
     }
 
     fn shard_of(&self, workflow_id: &str) -> i32 {

@@ -13,7 +13,7 @@ use cluster_shard_state::{
     AckLevels, Ownership, QueueState, Regenerations, Stage, WaitList, WorkflowKey,
 };
 use parking_lot::Mutex;
-use proto_ids::{NamespaceId, RangeId, RunId, ShardId, WorkflowId, maps::HashMap};
+use proto_ids::{FailoverVersion, NamespaceId, RangeId, RunId, ShardId, WorkflowId, maps::HashMap};
 use tokio::time::Instant;
 
 use crate::{
@@ -27,6 +27,14 @@ use crate::{
     notify::Watchers,
     queues::Queues,
 };
+
+/// The tombstones that were read; none until somebody asks for one.
+#[derive(Default)]
+pub(crate) struct TombstonesRead {
+    /// Place of the last one in its queue.
+    pub(crate) last: i64,
+    pub(crate) versions: HashMap<RunId, FailoverVersion>,
+}
 
 /// A shard this process owns. Cheap to clone; clones are the same shard. After the shard is lost every
 /// method fails, and a new handle has to be asked for.
@@ -45,6 +53,7 @@ pub(crate) struct ShardInner {
     pub(crate) wait_list: Mutex<WaitList<Executable>>,
     pub(crate) watchers: Watchers,
     pub(crate) changes: Changes,
+    pub(crate) tombstones: tokio::sync::Mutex<TombstonesRead>,
     pub(crate) event_cache: EventCache,
     /// Runs whose tasks have to be generated again.
     pub(crate) regenerations: Mutex<Regenerations<Arc<Entry>>>,
@@ -93,6 +102,7 @@ impl Shard {
             wait_list: Mutex::default(),
             watchers: Watchers::default(),
             changes: Changes::default(),
+            tombstones: Default::default(),
             event_cache: EventCache::default(),
             regenerations: Mutex::default(),
             write_behind: Mutex::default(),

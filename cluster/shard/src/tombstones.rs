@@ -1,16 +1,17 @@
 //! The last runs of a shard that clients deleted. A cluster that is restored from a backup, or whose changes were given up,
 //! may have them still, and would go on with them after a failover. No comparison can find them, since the active cluster
-//! may lack a run for worse reasons; so such a cluster is told of the deletions again.
+//! may lack a run for worse reasons; so such a cluster is told of the deletions again. They also keep late events of a cluster
+//! that has lost its role from bringing a run back.
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use prost::Message;
-use proto_ids::{NamespaceId, RunKey, ShardId};
+use proto_ids::{FailoverVersion, NamespaceId, RunId, RunKey, ShardId};
 use schema_store::{StoreError, queue::QueueStore};
 
 use crate::{
     error::{ReadError, ShardError, TxnError},
-    shard::Shard,
+    shard::{Shard, TombstonesRead},
     txn::Txn,
 };
 
@@ -32,6 +33,9 @@ struct Tombstone {
     workflow_id: String,
     #[prost(string, tag = "3")]
     run_id: String,
+    /// The namespace's failover version at the time; 0 in those of earlier releases.
+    #[prost(int64, tag = "4")]
+    version: i64,
 }
 
 fn queue_name(shard: ShardId) -> String {
@@ -63,11 +67,12 @@ impl Shard {
         }
         let deps = &self.0.host.deps;
         let namespace = deps.registry.by_id(&key.namespace_id);
-        if namespace.is_some_and(|namespace| namespace.is_global) {
+        if let Some(namespace) = namespace.filter(|namespace| namespace.is_global) {
             let tombstone = Tombstone {
                 namespace_id: key.namespace_id.to_string(),
                 workflow_id: key.workflow_id.to_string(),
                 run_id: key.run_id.to_string(),
+                version: namespace.failover_version.get(),
             };
             let (name, data) = (
                 queue_name(self.id()),
@@ -79,6 +84,29 @@ impl Shard {
             }
         }
         self.delete_run(key).await
+    }
+
+    /// The failover version under which a run was deleted for good, if it is among the last ones. Asks the store each time.
+    pub async fn deleted_under(
+        &self,
+        run_id: &RunId,
+    ) -> Result<Option<FailoverVersion>, ShardError> {
+        let mut read = self.0.tombstones.lock().await;
+        if read.versions.len() > 2 * KEPT as usize {
+            *read = TombstonesRead::default();
+        }
+        let (queues, name) = (&self.0.host.deps.store.queue, queue_name(self.id()));
+        for row in queues
+            .queue_read(&name, read.last, 2 * KEPT as usize)
+            .await?
+        {
+            read.last = row.id;
+            if let Ok(found) = Tombstone::decode(row.data) {
+                read.versions
+                    .insert(found.run_id.into(), found.version.into());
+            }
+        }
+        Ok(read.versions.get(run_id).copied())
     }
 
     /// Tells other clusters again of the deletions in a namespace, if it is active here. Idempotent.

@@ -39,7 +39,7 @@ pub(super) struct Claim {
     /// The versions it would write.
     written: Vec<FailoverVersion>,
     /// The highest it names.
-    highest: FailoverVersion,
+    pub highest: FailoverVersion,
 }
 
 impl Claim {

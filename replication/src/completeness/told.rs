@@ -1,11 +1,67 @@
 //! The result of a comparison, for people.
 
+use std::collections::BTreeSet;
+
 use proto_messages::{
     meridian::replication::v1::{Completeness, RunDifference, RunStanding, run_difference::Kind},
     temporal::api::{common::v1::WorkflowExecution, enums::v1::WorkflowExecutionStatus},
 };
 
-use super::Key;
+use super::{Check, Key, TOLD_MAX, key_of};
+
+impl Check {
+    /// The runs that are lacking.
+    pub fn findings(&self) -> Completeness {
+        let mut lacking: BTreeSet<Key> = self.open.keys().cloned().collect();
+        let mut differences: Vec<_> = self
+            .open
+            .values()
+            .map(|open| open.difference.clone())
+            .take(TOLD_MAX)
+            .collect();
+        for run in &self.dead_letter_runs {
+            if lacking.insert(key_of(Some(run))) && differences.len() < TOLD_MAX {
+                differences.push(RunDifference {
+                    execution: Some(run.clone()),
+                    kind: Kind::Behind as i32,
+                    detail: "a change of it is a dead letter there".to_owned(),
+                    ..Default::default()
+                });
+            }
+        }
+        let buffered = self
+            .buffered
+            .iter()
+            .filter(|(key, _)| !lacking.contains(*key));
+        let buffered: Vec<_> = buffered
+            .map(|(key, events)| self::buffered(key, *events))
+            .collect();
+        let buffered_runs = buffered.len();
+        differences.extend(buffered.into_iter().take(TOLD_MAX - differences.len()));
+        Completeness {
+            unknown: String::new(),
+            old_copy: false,
+            checked_runs: i64::try_from(self.checked).unwrap_or(i64::MAX),
+            lacking_runs: i64::try_from(lacking.len() + self.more_open).unwrap_or(i64::MAX),
+            differences,
+            dead_letters: self.dead_letters,
+            sent_again: 0,
+            sent_again_per_second: self.sent_again_per_second,
+            checked_closed_runs: self.checked_closed,
+            lacking_closed_runs: self.more_closed
+                + closed(self.open.values().map(|open| &open.standing)),
+            buffered_runs: i64::try_from(buffered_runs).unwrap_or(i64::MAX),
+        }
+    }
+
+    pub(super) fn names(&self) -> String {
+        let found = self.findings();
+        match found.buffered_runs {
+            0 => names(&found),
+            runs => format!("{}; {runs} workflows have buffered events", names(&found)),
+        }
+    }
+}
 
 /// Whether nothing is lacking, as far as is known, once buffered events have their place in history.
 pub fn is_complete(found: &Completeness) -> bool {
@@ -21,7 +77,7 @@ pub(super) fn closed<'a>(runs: impl IntoIterator<Item = &'a RunStanding>) -> i64
 }
 
 /// A run that lacks nothing but buffered events.
-pub(super) fn buffered((workflow_id, run_id): &Key, events: i32) -> RunDifference {
+fn buffered((workflow_id, run_id): &Key, events: i32) -> RunDifference {
     RunDifference {
         execution: Some(WorkflowExecution {
             workflow_id: workflow_id.clone(),

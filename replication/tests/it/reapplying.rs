@@ -104,6 +104,28 @@ fn count(events: &[HistoryEvent], wanted: impl Fn(&Attributes) -> bool) -> usize
 }
 
 #[tokio::test]
+async fn a_run_that_the_winner_has_deleted_does_not_come_back_with_the_losers_events() {
+    let world = apart().await;
+    world.west.signal("wf", RUN, "late").await;
+    let shard = world.east.shard("wf").await;
+    shard.delete_run_for_good(&key("wf", RUN)).await.unwrap();
+    let late = crate::forms::Stream::all(&world.west, &world.east).await;
+    assert!(!late.is_empty());
+    for task in &late {
+        crate::forms::apply(&world, task).await.unwrap();
+    }
+    assert_eq!(status(&world.east, RUN).await, None);
+
+    // The other cluster has gone on with it, and is active again.
+    world.fail_over("west", 11);
+    world.west.signal("wf", RUN, "again").await;
+    for task in &crate::forms::Stream::all(&world.west, &world.east).await {
+        crate::forms::apply(&world, task).await.unwrap();
+    }
+    assert!(status(&world.east, RUN).await.is_some());
+}
+
+#[tokio::test]
 async fn an_operators_termination_on_the_losing_side_holds() {
     let world = apart().await;
     world.west.ask(&key("wf", RUN), terminate("operator")).await;

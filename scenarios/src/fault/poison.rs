@@ -23,6 +23,10 @@ use crate::{
     world::{Mode, NAMESPACE, Place, Poisoned, Value},
 };
 
+mod verdict;
+
+use verdict::judge;
+
 /// No worker polls it: these workflows have their first workflow task only.
 const QUEUE: &str = "poison";
 
@@ -478,146 +482,9 @@ pub(super) fn sum_of(metric: &str, text: &str) -> i64 {
     values.sum::<f64>() as i64
 }
 
-impl Seen {
-    /// Everything that comes by itself after a while.
-    fn is_set_aside(&self) -> bool {
-        let known = self.letters.iter().filter(|l| l.is_some()).count();
-        known == EXPECTED.len()
-            && self.crowd.0 == self.crowd.1
-            && self.passed
-            && self.counted.0 >= 4
-            && self.counted.1 >= 1
-            && self.counted == self.listed
-    }
-}
-
-fn judge(seen: &Seen) -> Done {
-    let mut rules = Vec::new();
-    for (n, (at, _, workflow)) in EXPECTED.iter().enumerate() {
-        let letter = seen.letters.get(n).and_then(Option::as_ref);
-        let text = match letter {
-            Some(letter) => format!("{workflow} at the {at:?}: {}", letter.cause),
-            None => format!("{workflow} is no dead letter at the {at:?}"),
-        };
-        rules.push((letter.is_some_and(|l| !l.cause.is_empty()), text));
-    }
-    let (told, crowd) = seen.crowd;
-    rules.push((
-        told == crowd,
-        format!("{told} of {crowd} more workflows are dead letters"),
-    ));
-    rules.push((
-        seen.listed.0 >= 4 && seen.listed.1 >= 1 && seen.counted == seen.listed,
-        format!(
-            "dead letters: {:?} listed, {:?} by metrics, at source and target",
-            seen.listed, seen.counted
-        ),
-    ));
-    rules.push((
-        seen.passed,
-        "the queue goes on behind the cut row".to_owned(),
-    ));
-    // Of many, the first are named and the others counted.
-    let lacking = crowd + 3;
-    let counts_rest = |text: &str| {
-        let mut rest = lacking.saturating_sub(*NAMED.end())..lacking;
-        rest.any(|rest| text.contains(&format!(" and {rest} more")))
-    };
-    let names = |text: &str| match lacking <= *NAMED.start() {
-        true => [ROW, RUN, COPY].iter().all(|id| text.contains(id)),
-        false => text.contains(COPY) && counts_rest(text),
-    };
-    rules.push((
-        !seen.status.success && seen.status.text.contains("INCOMPLETE") && names(&seen.status.text),
-        "the status names what the target lacks".to_owned(),
-    ));
-    let switchover = &seen.switchover;
-    rules.push((
-        !switchover.success
-            && switchover.text.contains("is incomplete")
-            && !switchover.text.contains("writes are held back")
-            && names(&switchover.text),
-        "the switchover is refused by name, before anything is held".to_owned(),
-    ));
-    let failover = &seen.failover;
-    rules.push((
-        // Its comparison has a time of its own, which a busy machine may exceed; that is told, and refused.
-        !failover.success
-            && failover.text.contains("--accept-loss is 0")
-            && (names(&failover.text) || failover.text.contains("unknown: ")),
-        "a failover that accepts no loss is refused, by name or as unknown".to_owned(),
-    ));
-    let held = rules.iter().all(|(held, _)| *held);
-    let mut lines: Vec<String> = rules
-        .iter()
-        .map(|(held, text)| format!("{} {text}", if *held { "ok  " } else { "FAIL" }))
-        .collect();
-    if !held {
-        for said in [&seen.status, &seen.switchover, &seen.failover] {
-            lines.push(said.text.clone());
-        }
-    }
-    lines.push(match held {
-        true => "what cannot be worked with is set aside, and told".to_owned(),
-        false => "not all of what cannot be worked with is set aside and told".to_owned(),
-    });
-    Done::Expected(held, lines.join("\n"))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn good() -> Seen {
-        let refused = |text: &str| Refused {
-            success: false,
-            text: format!("{text} {ROW}, {RUN}, {COPY}"),
-        };
-        let letter = |workflow: &str| Letter {
-            workflow_id: workflow.to_owned(),
-            cause: "damaged".to_owned(),
-        };
-        Seen {
-            letters: EXPECTED.iter().map(|(.., id)| Some(letter(id))).collect(),
-            crowd: (2, 2),
-            listed: (4, 1),
-            counted: (4, 1),
-            passed: true,
-            status: refused("INCOMPLETE"),
-            switchover: refused("east is incomplete:"),
-            failover: refused("--accept-loss is 0"),
-        }
-    }
-
-    fn holds(seen: &Seen) -> bool {
-        matches!(judge(seen), Done::Expected(true, _))
-    }
-
-    #[test]
-    fn each_thing_that_is_not_told_fails() {
-        assert!(holds(&good()));
-        let changes: [fn(&mut Seen); 14] = [
-            |s| s.letters[0] = None,
-            |s| s.letters[4] = None,
-            |s| s.letters.clear(),
-            |s| s.letters[1] = Some(Letter::default()),
-            |s| s.listed = (0, 0),
-            |s| s.counted = (3, 1),
-            |s| s.crowd.0 = 1,
-            |s| s.passed = false,
-            |s| s.status.success = true,
-            |s| s.status.text = s.status.text.replace(RUN, ""),
-            |s| s.switchover.success = true,
-            |s| s.switchover.text += "writes are held back",
-            |s| s.failover.success = true,
-            |s| s.failover.text = s.failover.text.replace(ROW, ""),
-        ];
-        for (n, change) in changes.into_iter().enumerate() {
-            let mut seen = good();
-            change(&mut seen);
-            assert!(!holds(&seen), "change {n}");
-        }
-    }
 
     #[test]
     fn a_metric_is_summed_over_its_labels() {

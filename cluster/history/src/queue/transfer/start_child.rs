@@ -103,7 +103,8 @@ pub async fn start(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask, id: Ev
         Ok(started) => {
             let child = Child {
                 namespace_id,
-                run_id: started.run_id,
+                // A child that a losing branch has started may have gone on in other runs; a parent knows it by its first.
+                run_id: started.first_execution_run_id,
                 header,
             };
             record(deps, shard, task, wanted, child).await
