@@ -49,8 +49,8 @@ mod txn;
 mod workflow_rules;
 
 pub use cluster_shard_state::{
-    AckRefused, ChangedRuns, ExecutionMode, HistoryBatch, Outcome, QueuedTask, Reader, RunProgress,
-    reader_name,
+    AckRefused, ChangedRuns, EndOfRun, ExecutionMode, HistoryBatch, Outcome, QueuedTask, Reader,
+    RunProgress, reader_name,
 };
 pub use controller::Shards;
 pub use dlq::{TaskDlq, dlq_name};

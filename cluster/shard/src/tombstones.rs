@@ -1,4 +1,4 @@
-//! The last runs of a shard that clients deleted. A cluster that is restored from a backup, or whose changes were given up,
+//! The last runs of a shard that clients deleted, or that expired before another cluster had their end. A cluster that is restored from a backup, or whose changes were given up,
 //! may have them still, and would go on with them after a failover. No comparison can find them, since the active cluster
 //! may lack a run for worse reasons; so such a cluster is told of the deletions again. They also keep late events of a cluster
 //! that has lost its role from bringing a run back.
@@ -109,10 +109,13 @@ impl Shard {
         Ok(read.versions.get(run_id).copied())
     }
 
-    /// Tells other clusters again of the deletions in a namespace, if it is active here. Idempotent.
-    pub async fn repeat_deletions(&self, namespace_id: &NamespaceId) -> Result<(), ShardError> {
+    /// Tells other clusters again of the deletions in a namespace, or in all, as far as they are active here. Idempotent.
+    pub async fn repeat_deletions(
+        &self,
+        namespace_id: Option<&NamespaceId>,
+    ) -> Result<(), ShardError> {
         let mut all = tombstones(&*self.0.host.deps.store.queue, self.id()).await?;
-        all.retain(|key| key.namespace_id == *namespace_id);
+        all.retain(|key| namespace_id.is_none_or(|id| key.namespace_id == *id));
         let repeated = stream::iter(all).map(|key| self.repeat_deletion(key));
         repeated.buffer_unordered(AT_ONCE).try_collect().await
     }

@@ -157,6 +157,10 @@ impl TaskSource for ShardSource {
             .replication_open(&reader.name, &reader.incarnation)
     }
 
+    async fn repeat_deletions(&self) -> Result<(), SourceError> {
+        Ok(self.shard.repeat_deletions(None).await?)
+    }
+
     fn ack(&self, reader: &ReaderId, below: TaskId) -> Result<(), AckRefused> {
         self.shard
             .replication_ack(&reader.name, &reader.incarnation, below)

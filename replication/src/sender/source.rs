@@ -72,6 +72,9 @@ pub trait TaskSource: Send + Sync + 'static {
     /// A reader opens a stream: from here on the queue waits for it. Tells how it stands.
     fn open(&self, reader: &ReaderId) -> Reader;
 
+    /// Puts the deletions into the queue again that a reader may have missed with what was given up.
+    async fn repeat_deletions(&self) -> Result<(), SourceError>;
+
     /// Notes that everything below is done at the reader. Kept with the shard, in time for the next trim of
     /// the queue.
     fn ack(&self, reader: &ReaderId, below: TaskId) -> Result<(), AckRefused>;

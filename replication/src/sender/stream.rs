@@ -173,6 +173,12 @@ impl SendStream {
                 "the reader has not got what was trimmed before it came; it needs a resync"
             );
         }
+        // Before anything is acknowledged: a switchover waits for deletions that are in the queue.
+        if reader.needs_resync
+            && let Err(error) = Box::pin(self.source.repeat_deletions()).await
+        {
+            return failed(error);
+        }
         let lanes = self.lanes.iter();
         select_all(lanes.map(|lane| Box::pin(self.send_lane(lane, reader.acked))))
             .await

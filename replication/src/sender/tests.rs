@@ -143,6 +143,10 @@ impl TaskSource for Queue {
         }
     }
 
+    async fn repeat_deletions(&self) -> Result<(), SourceError> {
+        Ok(())
+    }
+
     fn ack(&self, reader: &ReaderId, below: TaskId) -> Result<(), AckRefused> {
         self.acked.lock().insert(reader.name.clone(), below);
         Ok(())

@@ -215,7 +215,9 @@ impl ReplicationApplyService for ReplicationHost {
     ) -> Result<Response<RepeatDeletionsResponse>, Status> {
         let request = request.into_inner();
         let shard = self.shard(request.shard_id).await?;
-        let repeated = shard.repeat_deletions(&request.namespace_id.into()).await;
+        let repeated = shard
+            .repeat_deletions(Some(&request.namespace_id.into()))
+            .await;
         repeated.map_err(status::shard)?;
         Ok(Response::new(RepeatDeletionsResponse {}))
     }

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use cluster_core::task::Category;
-use cluster_shard_state::{AckRefused, QueuedTask, Reader, reader_name};
-use proto_ids::{ClusterName, NamespaceId, ShardId, TaskId};
+use cluster_shard_state::{AckRefused, EndOfRun, QueuedTask, Reader, reader_name};
+use proto_ids::{ClusterName, NamespaceId, ShardId, TaskId, Timestamp};
 use tokio::{sync::watch, time::Instant};
 
 use crate::{error::ShardError, limits, shard::Shard};
@@ -144,6 +144,29 @@ impl Shard {
     pub fn replication_fill(&self) -> f64 {
         let (limit, today) = (limits::tail(&self.0.host.deps.settings), self.0.host.now());
         self.0.queues.state.lock().replication.fill(limit, today)
+    }
+
+    /// What other clusters may lack of a closed run of these times. Only the cluster in which its namespace is active owes them that.
+    pub fn replication_end_of(
+        &self,
+        namespace_id: &NamespaceId,
+        started: Timestamp,
+        closed: Timestamp,
+    ) -> EndOfRun {
+        let deps = &self.0.host.deps;
+        let namespace = deps.registry.by_id(namespace_id);
+        match namespace
+            .is_some_and(|n| n.is_replicated() && n.is_active_in(&deps.clusters.current_name()))
+        {
+            true => self
+                .0
+                .queues
+                .state
+                .lock()
+                .replication
+                .end_of(started, closed),
+            false => EndOfRun::NotOwed,
+        }
     }
 
     /// Readers by name, those among them that are gone included.

@@ -32,7 +32,9 @@ pub use merge::{MergedRun, merge};
 pub use ownership::{Exhausted, Ownership, Stage, Taken};
 pub use queues::{AckLevels, Advance, QueueState, Trims};
 pub use regenerations::{Regeneration, Regenerations};
-pub use replication::{AckRefused, Reader, Remote, ReplicationQueue, TailLimit, reader_name};
+pub use replication::{
+    AckRefused, EndOfRun, Reader, Remote, ReplicationQueue, TailLimit, reader_name,
+};
 pub use row_batch::{FailedBatch, RowBatch};
 pub use task::{ExecutionMode, Outcome, Placement, QueuedTask, Rescheduled};
 pub use timer_heap::{DueItem, TimerHeap};

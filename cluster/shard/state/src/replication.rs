@@ -33,6 +33,20 @@ pub struct Reader {
     pub needs_resync: bool,
 }
 
+/// How far ahead of its acknowledgement a reader may have been sent tasks, in the time at which they were written.
+const SENT_AHEAD: Duration = Duration::from_secs(600);
+
+/// What other clusters may lack of a closed run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EndOfRun {
+    /// Each has its end, or nothing of it.
+    NotOwed,
+    /// One may have it open, and the tasks that end it still wait.
+    Waits,
+    /// One may have it open, and those tasks may be gone.
+    GivenUp,
+}
+
 /// Why an acknowledgement is not taken.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AckRefused {
@@ -89,6 +103,8 @@ pub struct ReplicationQueue {
     bytes: usize,
     /// Whether they were near a limit when that was asked last.
     was_near: bool,
+    /// When the first task was written that this owner gave up, while a reader needs a resync.
+    given_up_since: Option<Timestamp>,
     /// Highest id that may have been trimmed; 0 while every row ever written is there.
     dropped: TaskId,
     readers: BTreeMap<String, Reader>,
@@ -124,6 +140,7 @@ impl ReplicationQueue {
             open: BTreeMap::new(),
             bytes: 0,
             was_near: false,
+            given_up_since: None,
             dropped,
             readers,
             complete: BTreeMap::new(),
@@ -215,6 +232,25 @@ impl ReplicationQueue {
         !std::mem::replace(&mut self.was_near, is_near) && is_near
     }
 
+    /// Whether a reader may have the beginning of a run of these times, and not its end.
+    pub fn end_of(&self, started: Timestamp, closed: Timestamp) -> EndOfRun {
+        let was_sent_by = |away: Timestamp| started < away.plus(SENT_AHEAD);
+        let waiting = self.open.values().next().map(|(made, _)| *made);
+        if self.any_needs_resync() && self.given_up_since.is_none_or(was_sent_by) {
+            EndOfRun::GivenUp
+        } else if waiting
+            .is_some_and(|since| since <= closed.plus(SENT_AHEAD) && was_sent_by(since))
+        {
+            EndOfRun::Waits
+        } else {
+            EndOfRun::NotOwed
+        }
+    }
+
+    fn any_needs_resync(&self) -> bool {
+        self.readers.values().any(|reader| reader.needs_resync)
+    }
+
     /// Gives up the oldest tasks when they are beyond a limit, and wait for clusters that do not take them. Those need a resync.
     /// Returns how many tasks went.
     pub fn shorten(&mut self, limit: TailLimit, today: Timestamp, now: Instant) -> usize {
@@ -231,6 +267,9 @@ impl ReplicationQueue {
             return 0;
         };
         let first = from_last.next().copied().unwrap_or(last.next());
+        let oldest = self.open.values().next().map(|(made, _)| *made);
+        let earlier = self.given_up_since.filter(|_| self.any_needs_resync());
+        self.given_up_since = earlier.or(oldest);
         self.drop_below(first);
         let lacking = self.readers.iter_mut();
         for (name, reader) in lacking.filter(|(_, reader)| reader.acked < first) {

@@ -2,8 +2,10 @@
 
 use proto_ids::RunKey;
 
-use cluster_core::{Task, TaskKind};
-use cluster_shard::{ExecutionMode, Outcome, QueuedTask, Shard, ShardError, Txn, TxnError};
+use cluster_core::{MutableState, Task, TaskKind};
+use cluster_shard::{
+    EndOfRun, ExecutionMode, Outcome, QueuedTask, Shard, ShardError, Txn, TxnError,
+};
 
 use super::close;
 use crate::queue::{
@@ -42,17 +44,25 @@ pub async fn expired(shard: &Shard, task: &QueuedTask) -> Outcome {
 }
 
 async fn remove(shard: &Shard, run: &RunKey, cause: Cause) -> Outcome {
-    match shard
-        .read(run, |ms| ms.is_running() && !ms.execution_info.zombie)
-        .await
-    {
+    let look = |ms: &MutableState| {
+        let info = &ms.execution_info;
+        (
+            ms.is_running() && !info.zombie,
+            ms.start.start_time,
+            info.close_time,
+        )
+    };
+    // A copy that is open in another cluster would go on after a failover, and once the run is gone no comparison finds it.
+    let end = match shard.read(run, look).await {
         // It was replicated back to life; only its end may remove it.
-        Ok(true) if cause == Cause::Retention => return Outcome::Done,
-        Ok(true) => return Outcome::Retry(LATER),
-        Ok(false) => {}
+        Ok((true, ..)) if cause == Cause::Retention => return Outcome::Done,
+        Ok((true, ..)) => return Outcome::Retry(LATER),
+        Ok((false, started, closed)) => {
+            shard.replication_end_of(&run.namespace_id, started, closed)
+        }
         Err(error) => return after_read(error),
-    }
-    if cause == Cause::Asked {
+    };
+    if cause == Cause::Asked || end == EndOfRun::GivenUp {
         let apply_to_run = async |txn: &mut Txn| tell_others(txn, run).await;
         match shard
             .replicate(&run.namespace_id, &run.workflow_id, apply_to_run)
@@ -62,9 +72,9 @@ async fn remove(shard: &Shard, run: &RunKey, cause: Cause) -> Outcome {
             Err(_) => return Outcome::Retry(SOON),
         }
     }
-    let deleted = match cause {
-        Cause::Asked => shard.delete_run_for_good(run).await,
-        Cause::Retention => shard.delete_run(run).await,
+    let deleted = match (cause, end) {
+        (Cause::Retention, EndOfRun::NotOwed) => shard.delete_run(run).await,
+        _ => shard.delete_run_for_good(run).await,
     };
     match deleted {
         Ok(()) => Outcome::Done,
