@@ -103,7 +103,7 @@ pub struct ReplicationQueue {
     bytes: usize,
     /// Whether they were near a limit when that was asked last.
     was_near: bool,
-    /// When the first task was written that this owner gave up, while a reader needs a resync.
+    /// When the first task was written that this owner gave up in the last outage.
     given_up_since: Option<Timestamp>,
     /// Highest id that may have been trimmed; 0 while every row ever written is there.
     dropped: TaskId,
@@ -236,7 +236,11 @@ impl ReplicationQueue {
     pub fn end_of(&self, started: Timestamp, closed: Timestamp) -> EndOfRun {
         let was_sent_by = |away: Timestamp| started < away.plus(SENT_AHEAD);
         let waiting = self.open.values().next().map(|(made, _)| *made);
-        if self.any_needs_resync() && self.given_up_since.is_none_or(was_sent_by) {
+        // A reader that an earlier owner knew may not be among those of this one yet.
+        if self
+            .given_up_since
+            .map_or(self.any_needs_resync(), was_sent_by)
+        {
             EndOfRun::GivenUp
         } else if waiting
             .is_some_and(|since| since <= closed.plus(SENT_AHEAD) && was_sent_by(since))

@@ -95,7 +95,8 @@ async fn tell_others(txn: &mut Txn, run: &RunKey) -> Result<(), ShardError> {
     let Some(ms) = txn.peek(&run.run_id).await? else {
         return Ok(());
     };
-    let version = ms.last_version();
+    // By it a cluster that has not heard of its loss of the namespace yet asks, instead of keeping the run.
+    let version = ms.last_version().max(txn.namespace().failover_version);
     let task = Task {
         version,
         fire_at: None,
