@@ -174,7 +174,7 @@ impl SendStream {
             );
         }
         // Before anything is acknowledged: a switchover waits for deletions that are in the queue.
-        if reader.needs_resync
+        if (reader.needs_resync || reader.acked < reader.complete_since)
             && let Err(error) = Box::pin(self.source.repeat_deletions()).await
         {
             return failed(error);
