@@ -14,7 +14,7 @@ use proto_messages::{
 };
 use tonic::{Code, Status};
 
-use cluster_core::{MutableState, TaskKind};
+use cluster_core::{MutableState, TaskKind, component::child::ChildExecutionInfo};
 use cluster_rpc::HistoryClient;
 use cluster_shard::{Outcome, QueuedTask, Shard};
 
@@ -72,11 +72,7 @@ pub async fn verify_child(
         true => task.run.namespace_id.as_str(),
         false => &child.namespace_id,
     };
-    let execution = WorkflowExecution {
-        workflow_id: child.workflow_id.clone(),
-        run_id: child.run_id.as_str().to_owned(),
-    };
-    let first = match describe(history, namespace_id, execution).await {
+    let first = match describe(history, namespace_id, first_run(&child)).await {
         Ok(first) if was_released(&first) => first,
         Ok(_) => return Outcome::Wait,
         // Not replicated yet, or deleted since.
@@ -144,11 +140,7 @@ pub async fn verify_close(history: &HistoryClient, closed: &Closed) -> Outcome {
         }
     }
     for child in &closed.children {
-        let execution = WorkflowExecution {
-            workflow_id: child.workflow_id.clone(),
-            run_id: child.run_id.as_str().to_owned(),
-        };
-        match describe(history, &child.namespace_id, execution).await {
+        match describe(history, &child.namespace_id, first_run(child)).await {
             Ok(found) if !follows(child.parent_close_policy, &found) => return Outcome::Wait,
             Ok(_) => {}
             Err(status) if status.code() == Code::NotFound => return Outcome::Wait,
@@ -156,6 +148,47 @@ pub async fn verify_close(history: &HistoryClient, closed: &Closed) -> Outcome {
         }
     }
     Outcome::Done
+}
+
+/// Whether an open run of this cluster still waits for the end of a closed one, or should have followed it. Unlike
+/// [`verify_close`] this does not count on runs that may yet arrive, so it holds only for as long as the open one lives.
+pub async fn is_awaited(history: &HistoryClient, closed: &Closed) -> Result<bool, Status> {
+    let find = async |namespace_id: &str, run| match describe(history, namespace_id, run).await {
+        Ok(found) => Ok(Some(found).filter(is_open)),
+        Err(status) if matches!(status.code(), Code::NotFound | Code::DataLoss) => Ok(None),
+        Err(status) => Err(status),
+    };
+    if let Some(parent) = closed.parent_to_notify() {
+        let run = crate::poll::execution(&parent.key);
+        let found = find(parent.key.namespace_id.as_str(), run).await?;
+        if found
+            .iter()
+            .flat_map(|found| &found.pending_children)
+            .any(|child| {
+                child.initiated_id == parent.initiated_event_id.get()
+                    && child.workflow_id == closed.key.workflow_id.as_str()
+            })
+        {
+            return Ok(true);
+        }
+    }
+    for child in &closed.children {
+        let found = find(&child.namespace_id, first_run(child)).await?;
+        if found.is_some_and(|found| !follows(child.parent_close_policy, &found)) {
+            return Ok(true);
+        }
+    }
+    match closed.schedule_to_notify() {
+        Some(call) => schedule_waits(history, call).await,
+        None => Ok(false),
+    }
+}
+
+fn first_run(child: &ChildExecutionInfo) -> WorkflowExecution {
+    WorkflowExecution {
+        workflow_id: child.workflow_id.clone(),
+        run_id: child.run_id.as_str().to_owned(),
+    }
 }
 
 /// Whether the schedule that started a closed workflow still counts it as running.

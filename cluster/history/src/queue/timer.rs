@@ -57,7 +57,7 @@ impl Executor for Timer {
     async fn execute(&self, shard: &Shard, task: &QueuedTask, mode: ExecutionMode) -> Outcome {
         // Each cluster keeps closed runs as long as it was told and deletes its own copy.
         if task.task.kind == TaskKind::Retention {
-            return delete::expired(shard, task).await;
+            return delete::expired(&self.deps, shard, task, mode).await;
         }
         if (mode, &task.task.kind) == (ExecutionMode::Active, &TaskKind::WorkflowBackoff)
             && let Some(outcome) = orphan::release(&self.deps, shard, task).await

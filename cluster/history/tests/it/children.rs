@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use cluster_core::component::workflow_task::CompleteWorkflowTask;
+use cluster_core::{
+    TaskKind,
+    component::{close::Terminate, workflow_task::CompleteWorkflowTask},
+};
 use proto_ids::RunKey;
 use proto_messages::meridian::history::v1 as history;
 use proto_messages::temporal::api::{
@@ -348,4 +351,54 @@ async fn an_orphan_does_not_begin_while_its_parent_is_about_to_start_a_child_of_
         has_begun("wanted").await,
         "a parent that has ended starts nothing"
     );
+}
+
+/// One of a parent and its child ends just before the link is cut for longer than the retention. Returns the other's events
+/// after the failover.
+async fn after_a_long_cut(ends: &str, other: &str) -> Vec<E> {
+    let world = World::in_paused_time().await;
+    world.retain_for(Duration::from_secs(60));
+    world.start("parent").await;
+    let task = world.poll().await;
+    let mut start = start_child("child");
+    if let Some(Attributes::StartChildWorkflowExecutionCommandAttributes(a)) = &mut start.attributes
+    {
+        a.set_parent_close_policy(ParentClosePolicy::Terminate);
+    }
+    world.complete(&task, vec![start]).await.unwrap();
+    let mut key = RunKey::new(NS, ends, "");
+    for task in [world.poll().await, world.poll().await] {
+        world.complete(&task, vec![]).await.unwrap();
+        if id_of(&task) == ends {
+            key.run_id = task.workflow_execution.unwrap().run_id.into();
+        }
+    }
+    let shard = world
+        .shards
+        .for_workflow(&key.namespace_id, &key.workflow_id);
+    let shard = shard.await.unwrap();
+    // Without the task that tells of the end, as if that woke after the retention's.
+    let ended = shard.update(&key, |run, ctx| {
+        let mut transition = run.handle(Terminate::default(), ctx)?;
+        transition.tasks.retain(|task| task.kind != TaskKind::Close);
+        Ok((transition, ()))
+    });
+    ended.await.unwrap();
+    world.fail_over("there", 2);
+    tokio::time::sleep(Duration::from_secs(300)).await;
+    world.fail_over("here", 11);
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    assert!(shard.read(&key, |_| ()).await.is_err(), "then it expires");
+    kinds(&world.events(other, "").await)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_standby_keeps_an_expired_run_until_its_parent_and_its_children_have_heard_of_its_end() {
+    let parent = after_a_long_cut("child", "parent").await;
+    assert!(
+        parent.contains(&E::ChildWorkflowExecutionTerminated),
+        "{parent:?}"
+    );
+    let child = after_a_long_cut("parent", "child").await;
+    assert_eq!(child.last(), Some(&E::WorkflowExecutionTerminated));
 }

@@ -249,7 +249,22 @@ impl World {
 
     /// Makes the namespace active in a cluster, as if the news had just arrived.
     pub fn fail_over(&self, to: &str, version: i64) {
-        self.registry.set(vec![namespace(to, version)]);
+        self.registry.set(vec![Namespace {
+            retention: self.namespace().retention,
+            ..namespace(to, version)
+        }]);
+    }
+
+    /// For runs that close from now on.
+    pub fn retain_for(&self, retention: Duration) {
+        self.registry.set(vec![Namespace {
+            retention,
+            ..self.namespace()
+        }]);
+    }
+
+    fn namespace(&self) -> Namespace {
+        Namespace::clone(&self.registry.by_id(&NS.into()).unwrap())
     }
 
     /// Starts another process over the same store, without a word to the first, as after a crash.

@@ -38,7 +38,8 @@ const REASON: &str = "by parent close policy";
 
 /// The part of a closed run that others have to know.
 pub struct Closed {
-    key: RunKey,
+    /// The run.
+    pub key: RunKey,
     branch: BranchToken,
     status: WorkflowExecutionStatus,
     parent: Option<Parent>,
@@ -53,6 +54,11 @@ pub struct Closed {
 }
 
 impl Closed {
+    /// As far as its state tells; `None` while it is open.
+    pub fn of(ms: &MutableState) -> Option<Self> {
+        (!ms.is_running() && !ms.execution_info.zombie).then(|| closed(ms))
+    }
+
     /// The parent, when this end is the chain's end: a run that continues, or that a reset replaced, goes
     /// on being the same child.
     pub fn parent_to_notify(&self) -> Option<&Parent> {
@@ -103,7 +109,7 @@ pub async fn look(shard: &Shard, run: &RunKey) -> Result<Option<Closed>, Outcome
             ms.execution_info.close_batch_first_event_id,
             ms.execution_info.close_event_id,
         );
-        (!ms.is_running() && !ms.execution_info.zombie).then(|| (closed(ms), at))
+        Closed::of(ms).map(|closed| (closed, at))
     };
     let (mut closed, (batch, id)) = match shard.read(run, look).await {
         Ok(Some(found)) => found,

@@ -4,13 +4,14 @@ use proto_ids::RunKey;
 
 use cluster_core::{MutableState, Task, TaskKind};
 use cluster_shard::{
-    EndOfRun, ExecutionMode, Outcome, QueuedTask, Shard, ShardError, Txn, TxnError,
+    EndOfRun, ExecutionMode, Outcome, QueuedTask, ReadError, Shard, ShardError, Txn, TxnError,
 };
 
-use super::close;
+use super::close::{self, Closed};
 use crate::queue::{
     ExecutorDeps,
     outcome::{LATER, SOON, after_read},
+    standby,
 };
 
 /// The reason of a deletion.
@@ -38,9 +39,38 @@ pub async fn requested(
     remove(shard, &task.run, Cause::Asked).await
 }
 
-/// Its retention has passed.
-pub async fn expired(shard: &Shard, task: &QueuedTask) -> Outcome {
+/// Its retention has passed. A standby keeps it while an open run has not heard of its end: after a cut that outlasts the
+/// retention, nobody else could tell that one.
+pub async fn expired(
+    deps: &ExecutorDeps,
+    shard: &Shard,
+    task: &QueuedTask,
+    mode: ExecutionMode,
+) -> Outcome {
+    let namespace = deps.registry.by_id(&task.run.namespace_id);
+    if namespace.is_some_and(|namespace| namespace.is_global) {
+        let told = match (is_awaited(deps, shard, &task.run).await, mode) {
+            (Ok(false), _) => Outcome::Done,
+            (Ok(true), ExecutionMode::Standby) => Outcome::Wait,
+            // A failover wakes this task and the one that tells of the end together.
+            (Ok(true), ExecutionMode::Active) => close::close(deps, shard, &task.run).await,
+            (Err(outcome), _) => outcome,
+        };
+        if !matches!(told, Outcome::Done) {
+            return told;
+        }
+    }
     remove(shard, &task.run, Cause::Retention).await
+}
+
+async fn is_awaited(deps: &ExecutorDeps, shard: &Shard, run: &RunKey) -> Result<bool, Outcome> {
+    let closed = match shard.read(run, Closed::of).await {
+        Ok(Some(closed)) => closed,
+        Ok(None) | Err(ReadError::NotFound) => return Ok(false),
+        Err(error) => return Err(after_read(error)),
+    };
+    let awaited = standby::is_awaited(&deps.history, &closed).await;
+    awaited.map_err(|_| Outcome::Retry(LATER))
 }
 
 async fn remove(shard: &Shard, run: &RunKey, cause: Cause) -> Outcome {

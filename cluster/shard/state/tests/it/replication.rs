@@ -1,6 +1,8 @@
 use std::time::{Duration, Instant};
 
-use cluster_shard_state::{AckRefused, Reader, Remote, ReplicationQueue, TailLimit, reader_name};
+use cluster_shard_state::{
+    AckRefused, EndOfRun, Reader, Remote, ReplicationQueue, TailLimit, reader_name,
+};
 use proto_ids::{ShardId, TaskId, Timestamp};
 
 use crate::check;
@@ -136,5 +138,43 @@ fn tasks_go_by_their_bytes_after_one_warning() {
             (false, 2),
             (false, 0)
         ]
+    );
+}
+
+#[test]
+fn the_end_of_a_run_is_owed_to_a_reader_that_may_have_its_beginning() {
+    let (at, now) = (
+        |hours: i64| Timestamp::from_millis(hours * 3_600_000),
+        Instant::now(),
+    );
+    let mut queue = ReplicationQueue::new(1.into(), 0.into(), Default::default(), 8);
+    queue.enter("east/1", "store", now);
+    // Runs that ended before the reader went away, that were open then, and that began afterwards.
+    let ends = |queue: &ReplicationQueue| {
+        [(1, 2), (1, 6), (6, 7)].map(|(started, closed)| queue.end_of(at(started), at(closed)))
+    };
+    assert_eq!(ends(&queue), [EndOfRun::NotOwed; 3]);
+    for hour in [5, 6, 7] {
+        queue.open(hour.into(), at(hour), 1);
+    }
+    assert_eq!(
+        ends(&queue),
+        [EndOfRun::NotOwed, EndOfRun::Waits, EndOfRun::NotOwed]
+    );
+    for tasks in [2, 1] {
+        let limit = TailLimit {
+            bytes: usize::MAX,
+            tasks,
+            age: Duration::MAX,
+        };
+        assert_eq!(queue.shorten(limit, at(8), now), 1);
+        assert_eq!(ends(&queue)[1], EndOfRun::GivenUp);
+        assert_ne!(ends(&queue)[2], EndOfRun::GivenUp);
+    }
+    let next_owner = ReplicationQueue::new(8.into(), queue.dropped(), queue.readers().clone(), 8);
+    assert_eq!(
+        ends(&next_owner),
+        [EndOfRun::GivenUp; 3],
+        "it cannot know since when"
     );
 }
