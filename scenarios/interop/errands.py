@@ -52,7 +52,11 @@ async def take(client: Client, id: str) -> bytes:
     poll = api.PollActivityTaskQueueRequest(namespace=client.namespace, task_queue={"name": id})
 
     async def token() -> bytes:
-        return (await client.workflow_service.poll_activity_task_queue(poll, timeout=timedelta(seconds=30))).task_token
+        task = await client.workflow_service.poll_activity_task_queue(poll, timeout=timedelta(seconds=30))
+        if not task.task_token:
+            # A busy Temporal Server may note the start too late to answer the poll. This is refused where no attempt has begun.
+            await client.get_async_activity_handle(workflow_id=id, run_id=None, activity_id="1").fail(RuntimeError("nobody got it"))
+        return task.task_token
 
     return await until(token, f"the activity of {id}", 120)
 

@@ -97,14 +97,13 @@ class Journey:
 
 @workflow.defn
 class Errand:
-    """An activity with one attempt, which is taken and completed by hand. A child and a timer wait meanwhile."""
+    """An activity that is taken and completed by hand. A child and a timer wait meanwhile."""
 
     @workflow.run
     async def run(self) -> None:
         name = workflow.info().workflow_id
         child = await workflow.start_child_workflow(basic.Basket.run, id=f"{name}-child")
-        errand = workflow.start_activity(
-            "by-hand", task_queue=name, start_to_close_timeout=timedelta(hours=1), retry_policy=RetryPolicy(maximum_attempts=1))
+        errand = workflow.start_activity("by-hand", task_queue=name, start_to_close_timeout=timedelta(hours=1))
         await workflow.wait_condition(errand.done, timeout=timedelta(hours=2))
         await errand
         await child.signal(basic.Basket.finish)

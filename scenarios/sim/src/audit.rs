@@ -45,6 +45,8 @@ pub struct Audited<'a> {
     pub version_increment: i64,
     /// Whether it may lack what others do not keep for it, since it lost its disk.
     pub is_incomplete: bool,
+    /// Whether its clock is set forward so far that tasks expire in matching before their timers fire.
+    pub leaps: bool,
 }
 
 /// What one cluster has stored of a namespace.
@@ -263,6 +265,7 @@ impl<'a> Stored<'a> {
                 is_stored(&wanted.kind)
                     || is_in_backlog(scheduled_event_id, attempt)
                     || tasks.any(|task| given(&task.task.kind))
+                    || (self.cluster.leaps && may_expire(run, scheduled_event_id))
             }
             // Heartbeats have put their deadline behind it, and their timer arms it when it fires.
             TaskKind::ActivityTimeout {
@@ -363,6 +366,12 @@ impl<'a> Stored<'a> {
             })
         })
     }
+}
+
+/// Whether matching drops the task of an activity in time. The timer that ends the activity then is looked for by itself.
+fn may_expire(run: &MutableState, scheduled: EventId) -> bool {
+    let activity = run.activities.get(&scheduled);
+    activity.is_some_and(|activity| !activity.schedule_to_start_timeout.is_zero())
 }
 
 /// Whether two rows say the same. The entries of a memo have no order.

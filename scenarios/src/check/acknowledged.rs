@@ -240,6 +240,15 @@ impl<'a> Ended<'a> {
                 _ => {}
             }
         }
+        // A worker does not repeat an answer. If that got no reply, the run may have closed by it.
+        let closing = |call: &&Call| matches!(call.op, Op::WorkflowTask { closing: true, .. });
+        let unanswered = case.calls.iter().filter(closing).filter(|call| {
+            let error = call.error.as_ref();
+            error.is_some_and(|error| !error.starts_with("NotFound"))
+        });
+        ended
+            .runs
+            .extend(unanswered.map(|call| call.run_id.as_str()));
         ended
     }
 

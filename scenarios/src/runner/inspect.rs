@@ -39,6 +39,7 @@ struct Looked {
     initial_version: i64,
     /// Whether the cluster may lack something.
     is_incomplete: bool,
+    leaps: bool,
 }
 
 struct Disks {
@@ -67,6 +68,7 @@ impl Inspection {
                 is_incomplete: drill.outlives_retention()
                     || !drill.world.homes().contains(&cluster.name)
                     || drill.steps.iter().any(|step| loses(&step.action)),
+                leaps: drill.outlives_retention(),
             })
         };
         let disks: Option<Vec<_>> = world.clusters.iter().zip(1..).map(disk_of).collect();
@@ -132,6 +134,7 @@ fn audited(looked: &Looked) -> Audited<'_> {
         initial_version: looked.initial_version,
         version_increment: VERSION_INCREMENT,
         is_incomplete: looked.is_incomplete,
+        leaps: looked.leaps,
     }
 }
 
