@@ -5,15 +5,21 @@
 //! buffered events or with state that is not kept here, one that another cluster changed last. So a row that is acknowledged has
 //! arrived, as without this module.
 //!
+//! Towards a Temporal Server so does whatever came from outside, such as a signal ([`is_safe_for_temporal`]).
+//!
 //! No row goes as a backfill. That is the same events with the number of their transition, which a row does not know; its receiver
 //! puts them on a branch that is not current and delivers them again, as it does with any events that lose.
 
-use cluster_core::{MutableState, NoSnapshot, TaskKind, VersionHistory, VersionItem};
-use cluster_shard::{QueuedTask, Shard};
+use cluster_core::{
+    MutableState, NoSnapshot, TaskKind, VersionHistory, VersionItem, request::is_reappliable,
+};
+use cluster_shard::{HistoryBatch, QueuedTask, Shard};
 use parking_lot::Mutex;
-use proto_ids::{EventId, RunId, RunKey, maps::HashMap};
+use proto_ids::{EventId, RunId, RunKey, TaskId, maps::HashMap};
 use proto_messages::{
+    Wire,
     meridian::replication::v1::RunState,
+    temporal::api::history::v1::History,
     temporal::server::api::{
         enums::v1::ReplicationTaskType,
         history::v1::VersionHistories,
@@ -47,6 +53,8 @@ const LINES: usize = 8;
 pub(super) struct Progress {
     /// The last transition of each run, and the next event then.
     runs: Mutex<HashMap<RunKey, (VersionedTransition, EventId)>>,
+    /// Runs whose last events went as such since they came from outside, with the last of those and its row.
+    outside: Mutex<HashMap<RunKey, (VersionItem, TaskId)>>,
     /// The rows of a run take turns, or an earlier one could ask to verify a state that only a later one brings.
     lines: [tokio::sync::Mutex<()>; LINES],
 }
@@ -66,14 +74,15 @@ impl Progress {
     pub(super) fn forget(&self, run: &RunKey) {
         self.runs.lock().remove(run);
     }
+}
 
-    fn note(&self, run: &RunKey, sent: (VersionedTransition, EventId)) {
-        let mut runs = self.runs.lock();
-        if runs.len() >= RUNS_MAX {
-            runs.clear();
-        }
-        runs.insert(run.clone(), sent);
+/// Returns what was noted of the run before.
+fn note<T>(runs: &Mutex<HashMap<RunKey, T>>, run: &RunKey, sent: T) -> Option<T> {
+    let mut runs = runs.lock();
+    if runs.len() >= RUNS_MAX {
+        runs.clear();
     }
+    runs.insert(run.clone(), sent)
 }
 
 impl Snapshot {
@@ -160,6 +169,49 @@ impl Snapshot {
     }
 }
 
+/// Whether the state would bring a Temporal Server no event from outside that it has not been sent as an event.
+///
+/// Where the run has lost to another one of its workflow id, that server (1.31, 1.32) delivers such events again only if they
+/// come as events; and after a forced failover the side that lost is the last to know. So state goes with a run's newest events
+/// only, unless they came from outside. What no event tells follows with the next row.
+async fn is_safe_for_temporal(
+    shard: &Shard,
+    row: &QueuedTask,
+    run: &Snapshot,
+    sent_before: Option<EventId>,
+    progress: &Progress,
+) -> Result<bool, SourceError> {
+    let next = run.next_event_id();
+    let first = match row.task.kind {
+        TaskKind::ReplicateHistory {
+            first_event_id,
+            next_event_id,
+            ..
+        } if next_event_id == next => first_event_id,
+        // The run is closed, and its events have gone before.
+        TaskKind::SyncWorkflowState => return Ok(true),
+        _ => return Ok(sent_before == Some(next)),
+    };
+    let branch = Some(&run.history.branch);
+    let read = shard.history(&row.run, branch, first, next, BATCHES_MAX);
+    let Some(page) = present(read.await)? else {
+        return Ok(false);
+    };
+    let is_from_inside = |batch: HistoryBatch| {
+        History::from_wire(batch.data).is_ok_and(|batch| !batch.events.iter().any(is_reappliable))
+    };
+    if page.batches.into_iter().all(is_from_inside) {
+        return Ok(true);
+    }
+    // A change without an event, such as a callback that is done, sends the last events once more.
+    let last = VersionItem {
+        event_id: EventId::new(next.get() - 1),
+        version: row.task.version,
+    };
+    let before = note(&progress.outside, &row.run, (last, row.task_id));
+    Ok(before.is_some_and(|(sent, by)| sent == last && by < row.task_id))
+}
+
 /// The message of a row; `None` when it has to go as events.
 pub(super) async fn message(
     shard: &Shard,
@@ -198,6 +250,9 @@ pub(super) async fn message(
     let (since, from) = sent
         .filter(|(sent, _)| sent.transition_count <= at.transition_count)
         .unzip();
+    if is_for_temporal && !is_safe_for_temporal(shard, row, &run, from, progress).await? {
+        return Ok(None);
+    }
     // The row may be a repair, for a receiver that has lost what it was sent. A Temporal Server sees that by its transitions and
     // asks for the state; a Meridian keeps none, and fetches events only.
     if !is_for_temporal && since.is_some_and(|since| run.has_unchanged(row, since)) {
@@ -213,7 +268,7 @@ pub(super) async fn message(
         let Some(artifact) = run.artifact(shard, since, from.unwrap_or(first)).await? else {
             return Ok(None);
         };
-        progress.note(&row.run, (at, next));
+        note(&progress.runs, &row.run, (at, next));
         let attributes = Attributes::SyncVersionedTransitionTaskAttributes(
             SyncVersionedTransitionTaskAttributes {
                 versioned_transition_artifact: Some(artifact),

@@ -262,6 +262,39 @@ async fn state_goes_whole_then_as_changes_and_a_receiver_fetches_what_it_missed(
 }
 
 #[tokio::test]
+async fn a_temporal_server_gets_what_came_from_outside_as_events_and_the_state_after_it() {
+    let world = World::beside_temporal(1, 1).await;
+    let (west, east) = (&world.west, &world.east);
+    west.settings
+        .publish(Settings::of([(BY_STATE.name(), true)]).published());
+    let (events, state) = (Type::HistoryV2Task, Type::SyncVersionedTransitionTask);
+    west.start("wf", RUN).await;
+    west.start_task("wf", RUN, 2).await;
+    west.complete_task("wf", RUN, 3, Vec::new()).await;
+    west.signal("wf", RUN, "one").await;
+    west.start_task("wf", RUN, 6).await;
+    west.complete_task("wf", RUN, 7, Vec::new()).await;
+    let tasks = Stream::all(west, east).await;
+    let (last, earlier) = tasks.split_last().unwrap();
+    assert!(
+        earlier.iter().all(|task| task.task_type() == events),
+        "the state of an earlier row would bring the signal"
+    );
+    assert!(form(last).0, "whole, since events went before");
+
+    let mut stream = Stream::open(&world).await;
+    for task in &tasks {
+        stream.next(task.task_type()).await;
+    }
+    west.signal("wf", RUN, "two").await;
+    stream.next(events).await;
+    west.send_again("wf", RUN).await;
+    stream.next(state).await;
+    west.ask(&key("wf", RUN), Terminate::default()).await;
+    stream.next(events).await;
+}
+
+#[tokio::test]
 async fn rows_of_a_branch_that_lost_go_as_events_where_state_is_sent() {
     let world = by_state().await;
     let (west, east) = (&world.west, &world.east);
