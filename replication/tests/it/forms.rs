@@ -67,6 +67,11 @@ impl Stream {
     }
 
     async fn between(from: &Cluster, to: &Cluster) -> Self {
+        Self::of(from, to, true).await
+    }
+
+    /// A Temporal Server is known by not telling its store.
+    async fn of(from: &Cluster, to: &Cluster, tells_store: bool) -> Self {
         let (acks, outbound) = mpsc::channel(1);
         let mut request = Request::new(ReceiverStream::new(outbound));
         let [server, client] = [from, to].map(|of| End {
@@ -74,7 +79,9 @@ impl Stream {
             shard: 1.into(),
         });
         StreamKey { client, server }.to_headers(request.metadata_mut());
-        add_store(&mut request, to.remotes.clusters());
+        if tells_store {
+            add_store(&mut request, to.remotes.clusters());
+        }
         let mut admin = to
             .remotes
             .admin(&from.remotes.clusters().current_name())
@@ -274,18 +281,13 @@ async fn a_temporal_server_gets_what_came_from_outside_as_events_and_the_state_a
     west.signal("wf", RUN, "one").await;
     west.start_task("wf", RUN, 6).await;
     west.complete_task("wf", RUN, 7, Vec::new()).await;
-    let tasks = Stream::all(west, east).await;
-    let (last, earlier) = tasks.split_last().unwrap();
-    assert!(
-        earlier.iter().all(|task| task.task_type() == events),
-        "the state of an earlier row would bring the signal"
-    );
-    assert!(form(last).0, "whole, since events went before");
-
-    let mut stream = Stream::open(&world).await;
-    for task in &tasks {
-        stream.next(task.task_type()).await;
+    let mut stream = Stream::of(west, east, false).await;
+    // The state would bring the signal with each of the rows before it.
+    let mut task = stream.next(events).await;
+    while task.raw_task_info.unwrap().next_event_id < 8 {
+        task = stream.next(events).await;
     }
+    assert!(form(&stream.next(state).await).0, "whole, after events");
     west.signal("wf", RUN, "two").await;
     stream.next(events).await;
     west.send_again("wf", RUN).await;
