@@ -209,7 +209,22 @@ class Traveller:
         with contextlib.suppress(TimeoutError):
             await until(has_all, "all writes", END_WITHIN / 2, 1)
         await self.handle().signal(Journey.finish)
-        return await asyncio.wait_for(self.handle().result(), END_WITHIN)
+        given = await asyncio.wait_for(self.handle().result(), END_WITHIN)
+        if len(set(given)) < len(given):
+            self.maybe_twice |= await self.asked_twice()
+        return given
+
+    async def asked_twice(self) -> set[str]:
+        """Updates that two runs took from their caller, who had got no answer. A server tells copies apart within a run only."""
+        taken, run = Counter(), None
+        while run != "":
+            events = (await self.clients[0].get_workflow_handle(self.name, run_id=run).fetch_history()).events
+            accepted = {event.workflow_execution_update_accepted_event_attributes.protocol_instance_id for event in events}
+            # One that a server delivers again is admitted first.
+            admitted = {event.workflow_execution_update_admitted_event_attributes.request.meta.update_id for event in events}
+            taken.update(accepted - admitted)
+            run = events[0].workflow_execution_started_event_attributes.continued_execution_run_id
+        return {id for id, runs in taken.items() if runs > 1}
 
     def lost(self, given: list[str]) -> list[str]:
         """What was acknowledged and is not there, or is there too often."""
