@@ -19,6 +19,7 @@ servers.in_environment()
 import giant
 from agreement import HERE
 from clusters import MERIDIAN, NAMES, Cluster, Pairing, accepted, connect, typed, until
+from temporalio.client import Client
 
 
 class Pair:
@@ -51,31 +52,42 @@ class Pair:
         pages = [Path(f"/proc/{each.server.pid}/statm").read_text().split()[1] for each in [self.active, self.standby]]
         return [int(count) * os.sysconf("SC_PAGE_SIZE") / 1e6 for count in pages]
 
-    async def arrival(self, namespace: str) -> dict:
-        """Waits until the standby lists as many completed runs as the active cluster. The rate counts from the first one on."""
-        async def completed(client) -> int:
-            return (await client.count_workflows("ExecutionStatus = 'Completed'", rpc_metadata=HERE)).count
+    async def completed(self, cluster: Cluster, namespace: str) -> int:
+        client = await Client.connect(cluster.address, namespace=namespace)
+        return (await client.count_workflows("ExecutionStatus = 'Completed'", rpc_metadata=HERE)).count
 
-        began = time.monotonic()
-        runs, standby = await completed(await self.active.client(namespace)), await self.standby.client(namespace)
-        await until(lambda: completed(standby), "the first run", 120, 0.1)
-        first = time.monotonic()
-        while (there := await completed(standby)) < runs:
+    async def arrival(self, namespace: str) -> int:
+        """Waits until the standby lists as many completed runs as the active cluster; how many."""
+        runs, began = await self.completed(self.active, namespace), time.monotonic()
+        before = there = await self.completed(self.standby, namespace)
+        while there < runs:
             if time.monotonic() - began > 3600:
                 raise TimeoutError(f"{there} of {runs} runs have arrived in an hour")
             # Counting takes from what is measured: it is done seldom, but for the end.
-            rest = (time.monotonic() - first) * (runs - there) / there
+            rest = (time.monotonic() - began) * (runs - there) / max(there - before, 1)
             await asyncio.sleep(min(max(rest / 3, 0.2), 5))
-        return {"runs": runs, "seconds": time.monotonic() - began, "runs a second": runs / (time.monotonic() - first)}
+            there = await self.completed(self.standby, namespace)
+        return runs
 
-    async def beside_load(self, namespace: str, calm: dict, seconds: float) -> dict:
-        """An arrival, and what it does to the load of another namespace in its first seconds. It is over when that has arrived, too."""
-        began = time.monotonic()
-        arrival, busy = await asyncio.gather(self.arrival(namespace), self.load("load", seconds))
+    async def calm(self, seconds: float) -> list[float]:
+        """The p99 of a start, twice: it swings."""
+        return [p99(await self.load("load", seconds), "start") for _ in range(2)]
+
+    async def beside_load(self, namespace: str, runs: int, calm: list[float], arguments) -> dict:
+        """An arrival of so many runs, and what it does to the load of another namespace. It is over when that has arrived, too."""
+        async def first_run() -> float:
+            await until(lambda: self.completed(self.standby, namespace), "the first run", 120, 0.1)
+            return time.monotonic()
+
+        began, first, busy = time.monotonic(), asyncio.create_task(first_run()), []
+        while len(busy) < arguments.beside and await self.completed(self.standby, namespace) < runs:
+            busy.append(p99(await self.load("load", arguments.seconds), "start"))
+        await self.arrival(namespace)
+        rate = runs / (time.monotonic() - await first)
         await self.arrival("load")
-        arrival["seconds"] = time.monotonic() - began
-        after = await self.load("load", seconds)
-        return arrival | {"start p99 ms, before": p99(calm, "start"), "meanwhile": p99(busy, "start"), "after": p99(after, "start")}
+        found = {"runs": runs, "seconds": time.monotonic() - began, "runs a second": rate}
+        calm = calm + await self.calm(arguments.seconds)
+        return found | {"start p99 ms, before and after": [round(ms) for ms in calm], "meanwhile": [round(ms) for ms in busy]}
 
 
 def p99(section: dict, step: str) -> float | None:
@@ -93,7 +105,7 @@ async def rest(pair: Pair, arguments):
 async def cost(pair: Pair, arguments):
     cpu, sent = pair.cpu(), sum(link.bytes for link in pair.links)
     await pair.load(await pair.namespace("cost"), arguments.seconds)
-    runs = (await pair.arrival("cost"))["runs"]
+    runs = await pair.arrival("cost")
     active, standby = (1000 * (now - then) / runs for now, then in zip(pair.cpu(), cpu))
     yield {"bytes a workflow": (sum(link.bytes for link in pair.links) - sent) / runs, "CPU ms, active": active, "standby": standby}
 
@@ -103,7 +115,7 @@ async def lag(pair: Pair, arguments):
     await pair.namespace("peak")
     began = time.monotonic()
     await pair.bench("peak", arguments.seconds)
-    half = (await pair.arrival("peak"))["runs"] / (time.monotonic() - began) / 2
+    half = await pair.arrival("peak") / (time.monotonic() - began) / 2
     probe = ["--workload", "r1", "--standby-address", pair.standby.address, "--rate", str(max(10, half / 5))]
     for delay in [50, 10, 0]:
         for link in pair.links:
@@ -114,22 +126,25 @@ async def lag(pair: Pair, arguments):
 
 async def catch_up(pair: Pair, arguments):
     await pair.namespace("cut")
-    calm = await pair.load("load", arguments.seconds)
+    calm = await pair.calm(arguments.seconds)
     for link in pair.links:
         link.cut()
     await pair.load("cut", arguments.cut)
+    runs = await pair.completed(pair.active, "cut")
     for link in pair.links:
         link.heal()
-    yield await pair.beside_load("cut", calm, arguments.seconds)
+    yield await pair.beside_load("cut", runs, calm, arguments)
 
 
 async def backfill(pair: Pair, arguments):
     # A Temporal Server does not do it by itself.
     if not pair.active.is_temporal:
         await pair.bench(await pair.namespace("late", NAMES[:1]), 3600, "--workflows", str(arguments.runs))
-        calm = await pair.load("load", arguments.seconds)
+        calm = await pair.calm(arguments.seconds)
+        runs = await pair.completed(pair.active, "late")
         await accepted(pair.active, "namespace", "update", "--namespace", "late", "--clusters", ",".join(NAMES))
-        yield await pair.beside_load("late", calm, arguments.seconds)
+        await pair.standby.client("late")
+        yield await pair.beside_load("late", runs, calm, arguments)
 
 
 async def giant_history(pair: Pair, _):
@@ -163,6 +178,7 @@ def main() -> None:
     parser.add_argument("--temporal-rate", type=float, default=20, help="the same on Temporal Server")
     parser.add_argument("--seconds", type=int, default=15, help="length of one measurement")
     parser.add_argument("--cut", type=int, default=300, help="seconds for which the link is cut before the catch-up")
+    parser.add_argument("--beside", type=int, default=1, help="measurements for which the load goes on during a catch-up or backfill")
     parser.add_argument("--runs", type=int, default=100_000, help="runs of the namespace that gets its second cluster late")
     parser.add_argument("--shards", type=int, default=4, help="of each cluster")
     parser.add_argument("--port", type=int, default=28000, help="the first of 20 ports")
