@@ -24,6 +24,11 @@ impl Namespace {
         parts.push(format!("{} days kept", (days * 10.0).round() / 10.0));
         parts.push(self.api_state().as_str_name().to_owned());
         parts.push(format!("settings {}", self.config_version));
+        let kept = self.nexus_endpoints.values();
+        match kept.filter(|kept| kept.spec.is_some()).count() {
+            0 => {}
+            count => parts.push(format!("Nexus endpoints {count}")),
+        }
         parts.join("; ")
     }
 }

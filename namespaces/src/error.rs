@@ -18,6 +18,12 @@ pub enum Refusal {
     /// No such cluster.
     #[error("cluster metadata not found for {0}")]
     ClusterNotFound(String),
+    /// No Nexus endpoint with this id.
+    #[error("{0}")]
+    EndpointNotFound(String),
+    /// The name of a Nexus endpoint is taken.
+    #[error("{0}")]
+    EndpointExists(String),
     /// Right in itself, but not in the present state.
     #[error("{0}")]
     Precondition(String),

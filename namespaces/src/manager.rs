@@ -25,10 +25,11 @@ use crate::{
     message,
     namespace::Namespace,
     registry::Registry,
-    rules::{self, Change, Registration, Stamp, Update},
+    rules::{self, Change, EndpointChange, Registration, Stamp, Update},
 };
 
 mod acting;
+mod endpoints;
 mod merging;
 
 use acting::Acting;
@@ -80,6 +81,8 @@ enum Request<'a> {
     TaskQueue(&'a UpdateTaskQueueConfigRequest, usize),
     CreateRule(&'a NamespaceName, &'a WorkflowRule, usize),
     DeleteRule(&'a NamespaceName, &'a str),
+    Endpoint(&'a str, &'a EndpointChange),
+    SettleEndpoint,
     Merge(Option<&'a ClusterName>, &'a NamespaceTaskAttributes),
     MergeTaskQueue(&'a ClusterName, &'a TaskQueueUserDataAttributes),
 }
@@ -349,6 +352,11 @@ impl Manager {
                 let before = self.stored(name).await?;
                 rules::delete_workflow_rule(&before, id, stamp).map(Write::Update)
             }
+            Request::Endpoint(id, wanted) => {
+                let endpoints = self.endpoints().await?;
+                endpoints.change(id, wanted, stamp).map(Write::Update)
+            }
+            Request::SettleEndpoint => self.decide_settling(stamp).await,
             Request::Wiped(id) => {
                 let before = self.get_by_id(id).await?;
                 let change = rules::wiped(&before, stamp);

@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use proto_ids::{ClusterName, Timestamp};
 use proto_messages::{
     Wire,
-    meridian::record::v1::{ConfiguredTaskQueues, WorkflowRules},
+    meridian::record::v1::{ConfiguredTaskQueues, KeptEndpoints, WorkflowRules},
     temporal::{
         api::{
             enums::v1::ReplicationState,
@@ -103,6 +103,7 @@ pub(crate) fn attributes(
         failover_history: namespace.failover_statuses(),
         task_queues: Some(namespace.task_queues_message()),
         workflow_rules: Some(namespace.workflow_rules_message()),
+        nexus_endpoints: Some(namespace.nexus_endpoints_message()),
     }
 }
 
@@ -145,6 +146,12 @@ impl Namespace {
     pub fn workflow_rules_message(&self) -> WorkflowRules {
         let rules = self.workflow_rules.clone();
         WorkflowRules { rules }
+    }
+
+    /// Its Nexus endpoints, for other clusters.
+    pub fn nexus_endpoints_message(&self) -> KeptEndpoints {
+        let by_id = self.nexus_endpoints.clone();
+        KeptEndpoints { by_id }
     }
 
     /// Its clusters, in the form of the public API.

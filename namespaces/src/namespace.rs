@@ -8,6 +8,7 @@ use std::{
 use proto_ids::{ClusterName, FailoverVersion, NamespaceId, NamespaceName, Timestamp};
 use proto_messages::{
     attributes::Aliases,
+    meridian::record::v1::KeptEndpoint,
     temporal::api::{
         enums::v1::NamespaceState, namespace::v1::BadBinaryInfo, rules::v1::WorkflowRule,
         taskqueue::v1::TaskQueueConfig,
@@ -63,6 +64,8 @@ pub struct Namespace {
     pub task_queues: TaskQueueConfigs,
     /// Its workflow rules, oldest first.
     pub workflow_rules: Vec<WorkflowRule>,
+    /// The Nexus endpoints that it keeps, and tombstones of those that have left, by id; see [`crate::rules::Endpoints`].
+    pub nexus_endpoints: BTreeMap<String, KeptEndpoint>,
     /// Set when an operator deleted it: everything that it holds has to go, and then the record itself.
     pub deletion: Option<Deletion>,
 }

@@ -1,11 +1,13 @@
 //! How a namespace is stored: a message of our own around the public API's messages, so that a field the
 //! API gains is kept without a change here.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use prost::Message;
 use proto_ids::{ClusterName, FailoverVersion, Timestamp};
 use proto_messages::{
-    meridian::record::v1::ConfiguredTaskQueues,
+    meridian::record::v1::{ConfiguredTaskQueues, KeptEndpoint},
     temporal::api::{
         namespace::v1::{BadBinaries, NamespaceConfig, NamespaceInfo},
         rules::v1::WorkflowRule,
@@ -59,6 +61,8 @@ struct Row {
     task_queues: Option<ConfiguredTaskQueues>,
     #[prost(message, repeated, tag = "14")]
     workflow_rules: Vec<WorkflowRule>,
+    #[prost(btree_map = "string, message", tag = "15")]
+    nexus_endpoints: BTreeMap<String, KeptEndpoint>,
 }
 
 /// Times in nanoseconds since the epoch.
@@ -149,6 +153,7 @@ impl Namespace {
             task_queues: (!self.task_queues.is_empty())
                 .then(|| task_queue::to_message(&self.task_queues)),
             workflow_rules: self.workflow_rules.clone(),
+            nexus_endpoints: self.nexus_endpoints.clone(),
             deletion: self.deletion.map(|deletion| DeletionRow {
                 since: deletion.since.nanos(),
                 delay: Some(time::duration_to_proto(deletion.delay)),
@@ -189,6 +194,7 @@ impl Namespace {
             handover_until: Timestamp::from_nanos(row.handover_until),
             task_queues: task_queue::from_message(row.task_queues.unwrap_or_default()),
             workflow_rules: row.workflow_rules,
+            nexus_endpoints: row.nexus_endpoints,
             deletion: row.deletion.map(|deletion| Deletion {
                 since: Timestamp::from_nanos(deletion.since),
                 delay: time::duration_from_proto(deletion.delay.as_ref()),
@@ -249,6 +255,7 @@ mod tests {
             failover_history: vec![(Timestamp::from_millis(1_234), FailoverVersion::new(102))],
             task_queues: [(("q".to_owned(), 2), Default::default())].into(),
             workflow_rules: vec![WorkflowRule::default()],
+            nexus_endpoints: [("e".to_owned(), KeptEndpoint::default())].into(),
             deletion: Some(Deletion {
                 since: Timestamp::from_millis(6),
                 delay: Duration::from_secs(60),

@@ -5,6 +5,7 @@ mod attributes;
 mod change;
 mod delete;
 mod directory;
+pub(crate) mod endpoint;
 mod failover;
 mod handover;
 mod merge;
@@ -22,6 +23,7 @@ pub use directory::{
     OwnCluster, SHARDS_MAX, Topology, boot, check_directory, check_multiples, check_owner,
     check_remote, check_removal,
 };
+pub use endpoint::{Endpoint, EndpointChange, Endpoints};
 pub use merge::{Merge, merge};
 pub use register::{Registration, register};
 pub use task_queue::{configure_task_queue, merge_task_queue, task_queues_for_temporal};

@@ -440,5 +440,6 @@ fn attributes(id: &NamespaceId, answer: GetNamespaceResponse) -> NamespaceTaskAt
         failover_history: answer.failover_history,
         task_queues: answer.task_queues,
         workflow_rules: answer.workflow_rules,
+        nexus_endpoints: answer.nexus_endpoints,
     }
 }

@@ -36,6 +36,8 @@ enum Place {
     Namespace(String, Option<Arc<Namespace>>),
     /// Another cluster, by its name or address.
     Cluster(String),
+    /// A Nexus endpoint, by its id or name.
+    Endpoint(String),
     Nowhere,
 }
 
@@ -80,11 +82,15 @@ impl Host {
             "AddOrUpdateRemoteCluster" | "RemoveRemoteCluster" => {
                 Place::Cluster(action.target.clone())
             }
+            "CreateNexusEndpoint" | "UpdateNexusEndpoint" | "DeleteNexusEndpoint" => {
+                Place::Endpoint(action.target.clone())
+            }
             _ => Place::Nowhere,
         };
         action.before = match &place {
             Place::Namespace(_, before) => before.as_ref().map(|n| n.brief()).unwrap_or_default(),
             Place::Cluster(named) => self.cluster_brief(named),
+            Place::Endpoint(named) => self.endpoint_brief(named).await,
             Place::Nowhere => String::new(),
         };
         let begun = self.audit.begin(&actor, action).await;
@@ -97,14 +103,24 @@ impl Host {
         let after = match &told.place {
             Place::Namespace(_, Some(before)) => self.manager.get_by_id(&before.id).await.ok(),
             Place::Namespace(name, None) => self.manager.get(&name.as_str().into()).await.ok(),
-            Place::Cluster(_) | Place::Nowhere => None,
+            Place::Cluster(_) | Place::Endpoint(_) | Place::Nowhere => None,
         };
         let after = match &told.place {
             Place::Cluster(named) => self.cluster_brief(named),
+            Place::Endpoint(named) => self.endpoint_brief(named).await,
             _ => after.map(|n| n.brief()).unwrap_or_default(),
         };
         let refused = refused.map(|status| format!("{:?}: {}", status.code(), status.message()));
         self.audit.end(told.begun, refused.as_deref(), after).await;
+    }
+
+    async fn endpoint_brief(&self, named: &str) -> String {
+        let Ok(endpoints) = self.manager.endpoints().await else {
+            return String::new();
+        };
+        let mut all = endpoints.all().into_values();
+        let found = all.find(|e| e.id == named || e.spec.name == named);
+        found.map(|endpoint| endpoint.brief()).unwrap_or_default()
     }
 
     fn cluster_brief(&self, named: &str) -> String {
@@ -129,6 +145,9 @@ fn target(message: &dyn Any) -> Option<String> {
         operator::AddSearchAttributesRequest: r => attributes(&r.namespace, r.search_attributes.keys());
         operator::RemoveSearchAttributesRequest: r => attributes(&r.namespace, r.search_attributes.iter());
         operator::DeleteNamespaceRequest: r => format!("{}{}", r.namespace, r.namespace_id);
+        operator::CreateNexusEndpointRequest: r => r.spec.as_ref().map(|spec| spec.name.clone()).unwrap_or_default();
+        operator::UpdateNexusEndpointRequest: r => r.id.clone();
+        operator::DeleteNexusEndpointRequest: r => r.id.clone();
         admin::AddOrUpdateRemoteClusterRequest: r => r.frontend_address.clone();
         admin::RemoveRemoteClusterRequest: r => r.cluster_name.clone();
         admin::PurgeDlqMessagesRequest: r => letters(r.r#type().as_str_name(), &r.source_cluster);

@@ -119,6 +119,31 @@ pub(crate) static FAIRNESS_WEIGHTS: Key<usize> = Key::new(
     1_000,
     "Fairness weights that the configuration of a task queue may have.",
 );
+pub(crate) static ENDPOINT_NAME: Key<usize> = Key::new(
+    "limit.endpointNameMaxLength",
+    200,
+    "Bytes of the name of a Nexus endpoint.",
+);
+pub(crate) static ENDPOINT_URL: Key<usize> = Key::new(
+    "limit.endpointExternalURLMaxLength",
+    4 << 10,
+    "Bytes of the URL that a Nexus endpoint leads to.",
+);
+pub(crate) static ENDPOINT_DESCRIPTION: Key<usize> = Key::new(
+    "limit.endpointDescriptionMaxSize",
+    20_000,
+    "Bytes of the description of a Nexus endpoint.",
+);
+pub(crate) static ENDPOINT_PAGE: Key<usize> = Key::new(
+    "limit.endpointListDefaultPageSize",
+    100,
+    "Nexus endpoints of a page, where the request names no number.",
+);
+pub(crate) static ENDPOINT_PAGE_MAX: Key<usize> = Key::new(
+    "limit.endpointListMaxPageSize",
+    1_000,
+    "Nexus endpoints that a request may ask for in one page.",
+);
 pub(crate) static PROTECTED_NAMESPACES: Key<Vec<String>> = Key::new(
     "worker.protectedNamespaces",
     Vec::new(),
@@ -164,6 +189,11 @@ pub(crate) static KEYS: &[&dyn AnyKey] = &[
     &BATCHES,
     &ADMIN_BATCHES,
     &FAIRNESS_WEIGHTS,
+    &ENDPOINT_NAME,
+    &ENDPOINT_URL,
+    &ENDPOINT_DESCRIPTION,
+    &ENDPOINT_PAGE,
+    &ENDPOINT_PAGE_MAX,
     &PROTECTED_NAMESPACES,
     &NAMESPACE_DELETE_DELAY,
     &HOSTS_FAILED,

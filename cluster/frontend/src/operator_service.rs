@@ -8,6 +8,7 @@ use tonic::{Request, Response, Status, async_trait};
 use crate::frontend::Host;
 
 pub(crate) mod clusters;
+mod endpoints;
 mod namespaces;
 pub(crate) mod search_attributes;
 

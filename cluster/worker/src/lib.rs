@@ -6,6 +6,7 @@
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
 mod deletion;
+mod endpoints;
 mod handover;
 
 use cluster_rpc::HistoryClient;
@@ -41,6 +42,10 @@ pub fn start(deps: WorkerDeps, tasks: &Tasks) {
     let own = deps.clone();
     tasks.spawn_restarting(TaskKind::Background, "handover-reconciler", move || {
         handover::run(own.clone())
+    });
+    let own = deps.clone();
+    tasks.spawn_restarting(TaskKind::Background, "nexus-endpoints", move || {
+        endpoints::run(own.clone())
     });
     tasks.spawn_restarting(TaskKind::Background, "namespace-deletion", move || {
         deletion::run(deps.clone())

@@ -3,19 +3,20 @@
 use std::sync::Arc;
 
 use proto_ids::ClusterName;
-use proto_messages::temporal::server::api::replication::v1::{
-    NamespaceTaskAttributes, TaskQueueUserDataAttributes,
+use proto_messages::temporal::server::api::{
+    enums::v1::NamespaceOperation,
+    replication::v1::{NamespaceTaskAttributes, TaskQueueUserDataAttributes},
 };
 
 use super::{Changed, Manager, Request, Write, read};
 use crate::{
     error::Refusal,
-    rules::{self, Change, Merge, Stamp},
+    rules::{self, Change, Merge, Stamp, endpoint},
 };
 
 impl Manager {
-    /// Applies a message of the cluster `source` about a namespace. Never told on: each cluster is told of a
-    /// change by the one that made it.
+    /// Applies a message of the cluster `source` about a namespace. Not told on: each cluster is told of a
+    /// change by the one that made it. Only a new cluster of the namespace is told of Nexus endpoints that the message lacks.
     pub async fn merge(
         &self,
         source: &ClusterName,
@@ -68,6 +69,12 @@ impl Manager {
         task: &NamespaceTaskAttributes,
         stamp: Stamp,
     ) -> Result<Write, Refusal> {
+        let mut task = task.clone();
+        if let (Some(source), Some(told)) = (source, &mut task.nexus_endpoints)
+            && !told.by_id.is_empty()
+        {
+            self.endpoints().await?.drop_foreign(told, source);
+        }
         let name = task
             .info
             .as_ref()
@@ -86,11 +93,18 @@ impl Manager {
                 source,
                 by_id.as_ref(),
                 by_name.as_ref(),
-                task,
+                &task,
                 stamp,
             )? {
                 Merge::Create(namespace) => Write::Create(quiet(namespace)),
-                Merge::Update(namespace) => Write::Update(quiet(namespace)),
+                Merge::Update(namespace) => {
+                    let (told, here) = (task.nexus_endpoints.as_ref(), &topology.current);
+                    let is_owed = by_id.is_some_and(|before| {
+                        endpoint::is_owed_to_newcomer(&before, &namespace, told, here)
+                    });
+                    let publish = is_owed.then_some(NamespaceOperation::Update);
+                    Write::Update(Change { namespace, publish })
+                }
                 Merge::Ignored => Write::Nothing(match by_id {
                     Some(known) => Changed::Unchanged(Arc::new(known)),
                     None => Changed::Ignored,

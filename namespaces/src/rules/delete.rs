@@ -12,6 +12,7 @@ use crate::{
     rules::{
         Topology,
         change::{Change, Stamp},
+        endpoint,
     },
 };
 
@@ -55,6 +56,7 @@ pub fn delete(
             before.name
         )));
     }
+    endpoint::check_no_target(before, current)?;
     let mut after = before.clone();
     after.name = name;
     after.state = NamespaceState::Deleted as i32;

@@ -1,6 +1,6 @@
 //! Merges a message from another cluster into the copy here. Settings and the active cluster are two
 //! halves, each with a version of its own, and the higher version wins: whatever order messages come in,
-//! all clusters end with the same namespace.
+//! all clusters end with the same namespace. Nexus endpoints have a version each.
 
 use proto_ids::{ClusterName, FailoverVersion, NamespaceId, Timestamp};
 use proto_messages::{
@@ -18,7 +18,7 @@ use proto_messages::{
 use crate::{
     error::Refusal,
     namespace::Namespace,
-    rules::{Topology, VERSION_MAX, change::Stamp, replicas, task_queue},
+    rules::{Topology, VERSION_MAX, change::Stamp, endpoint, replicas, task_queue},
     {SYSTEM_NAMESPACE, SYSTEM_NAMESPACE_ID},
 };
 
@@ -87,9 +87,9 @@ pub fn merge(
         (_, NamespaceOperation::Unspecified) => Err(Refusal::invalid(
             "Invalid namespace operation in replication task.",
         )),
-        (None, _) => Ok(message.create(current, stamp)),
+        (None, _) => message.create(current, stamp),
         (Some(_), NamespaceOperation::Create) => Ok(Merge::Ignored),
-        (Some(known), NamespaceOperation::Update) => Ok(message.update(known, stamp)),
+        (Some(known), NamespaceOperation::Update) => message.update(known, stamp),
     }
 }
 
@@ -157,9 +157,9 @@ impl<'a> Message<'a> {
         replicas::distinct(names.map(|c| ClusterName::from(c.cluster_name.as_str())))
     }
 
-    fn create(&self, current: &ClusterName, stamp: Stamp) -> Merge {
+    fn create(&self, current: &ClusterName, stamp: Stamp) -> Result<Merge, Refusal> {
         if !self.clusters().contains(current) {
-            return Merge::Ignored;
+            return Ok(Merge::Ignored);
         }
         let mut namespace = Namespace {
             id: self.id.clone(),
@@ -169,11 +169,12 @@ impl<'a> Message<'a> {
         // A namespace begins without bad binaries here, as it did where it was made.
         namespace.bad_binaries.clear();
         self.apply_failover(&mut namespace);
+        endpoint::merge(&mut namespace, self.task.nexus_endpoints.as_ref())?;
         namespace.notification_version = stamp.notification_version;
-        Merge::Create(namespace)
+        Ok(Merge::Create(namespace))
     }
 
-    fn update(&self, known: &Namespace, stamp: Stamp) -> Merge {
+    fn update(&self, known: &Namespace, stamp: Stamp) -> Result<Merge, Refusal> {
         let mut namespace = known.clone();
         if known.config_version < self.task.config_version {
             self.apply_settings(&mut namespace);
@@ -182,11 +183,12 @@ impl<'a> Message<'a> {
             self.apply_failover(&mut namespace);
             namespace.failover_notification_version = stamp.notification_version;
         }
+        endpoint::merge(&mut namespace, self.task.nexus_endpoints.as_ref())?;
         if namespace == *known {
-            return Merge::Ignored;
+            return Ok(Merge::Ignored);
         }
         namespace.notification_version = stamp.notification_version;
-        Merge::Update(namespace)
+        Ok(Merge::Update(namespace))
     }
 
     fn apply_settings(&self, namespace: &mut Namespace) {

@@ -10,9 +10,15 @@ use namespaces::{
     Changed, ClusterInfo, Clusters, Manager, ManagerOptions, MessageError, Outbox, Refusal,
     Registry, SYSTEM_NAMESPACE_ID,
     clusters::key::{KeyStep, change_key},
-    rules::{OwnCluster, Registration, ReplicationChange, Update},
+    rules::{EndpointChange, OwnCluster, Registration, ReplicationChange, Update},
 };
-use proto_messages::temporal::server::api::replication::v1::replication_task::Attributes;
+use proto_messages::temporal::{
+    api::nexus::v1::{
+        EndpointSpec, EndpointTarget,
+        endpoint_target::{Variant, Worker},
+    },
+    server::api::replication::v1::replication_task::Attributes,
+};
 use schema_store::Store;
 
 struct Cluster {
@@ -119,6 +125,40 @@ async fn pull(from: &Cluster, to: &Cluster, after: i64) -> i64 {
             .unwrap();
     }
     messages.last_retrieved_message_id
+}
+
+#[tokio::test]
+async fn a_new_cluster_gets_an_endpoint_that_the_one_who_added_it_did_not_know() {
+    let (west, east) = (start("west", 1).await, start("east", 2).await);
+    let north = start("north", 3).await;
+    for (one, other) in [(&west, &east), (&west, &north), (&east, &north)] {
+        one.clusters.upsert(described(other)).await.unwrap();
+        other.clusters.upsert(described(one)).await.unwrap();
+    }
+    west.manager.register(orders()).await.unwrap();
+    let of_west = pull(&west, &east, -1).await;
+    let worker = Worker {
+        namespace: "orders".into(),
+        task_queue: "q".into(),
+    };
+    let wanted = EndpointChange::Create(EndpointSpec {
+        name: "pay".into(),
+        description: None,
+        target: Some(EndpointTarget {
+            variant: Some(Variant::Worker(worker)),
+        }),
+    });
+    east.manager.change_endpoint("1", &wanted).await.unwrap();
+    let of_east = pull(&east, &north, -1).await;
+
+    let mut extend = Update::default();
+    extend.replication.clusters = vec!["west".into(), "east".into(), "north".into()];
+    west.manager.update(&"orders".into(), extend).await.unwrap();
+    pull(&west, &north, -1).await;
+    assert!(north.manager.endpoints().await.unwrap().all().is_empty());
+    pull(&west, &east, of_west).await;
+    pull(&east, &north, of_east).await;
+    assert_eq!(north.manager.endpoints().await.unwrap().all().len(), 1);
 }
 
 #[tokio::test]

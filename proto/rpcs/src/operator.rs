@@ -13,9 +13,9 @@ pub(crate) const RPCS: &[Rpc] = &[
     served("ListSearchAttributes",     RECORD),
     served("DeleteNamespace",          CHANGE_RECORD),
 
-    later ("CreateNexusEndpoint",      ADMIN),
-    later ("UpdateNexusEndpoint",      ADMIN),
-    later ("DeleteNexusEndpoint",      ADMIN),
-    later ("GetNexusEndpoint",         ADMIN),
-    later ("ListNexusEndpoints",       ADMIN),
+    served("CreateNexusEndpoint",      ADMIN).audited(),
+    served("UpdateNexusEndpoint",      ADMIN).audited(),
+    served("DeleteNexusEndpoint",      ADMIN).audited(),
+    served("GetNexusEndpoint",         ADMIN),
+    served("ListNexusEndpoints",       ADMIN),
 ];

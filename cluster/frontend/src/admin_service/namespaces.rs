@@ -56,6 +56,7 @@ impl ServeHere for GetNamespaceRequest {
             is_global_namespace: namespace.is_global,
             task_queues: Some(namespace.task_queues_message()),
             workflow_rules: Some(namespace.workflow_rules_message()),
+            nexus_endpoints: Some(namespace.nexus_endpoints_message()),
         })
     }
 }

@@ -8,7 +8,7 @@ use super::{length, refuse};
 use crate::limits::Limits;
 
 /// Names of this form belong to the server: partitions and queues of its own.
-const RESERVED_PREFIX: &str = "/_sys/";
+pub(super) const RESERVED_PREFIX: &str = "/_sys/";
 
 /// The queue of the server's workers in each namespace, which is not for clients.
 const INTERNAL_QUEUE: &str = proto_messages::schedule::TASK_QUEUE;

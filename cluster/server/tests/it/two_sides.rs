@@ -1,6 +1,7 @@
 //! Workflows that are begun in one cluster and go on in the other. Both have all roles, and neither passes calls on.
 
 mod clusters;
+mod endpoints;
 mod pair;
 mod runs;
 mod updates;

@@ -239,7 +239,7 @@ mod tests {
 
     #[test]
     fn a_method_that_is_not_served_says_so() {
-        let path = "/temporal.api.operatorservice.v1.OperatorService/ListNexusEndpoints";
+        let path = "/temporal.api.operatorservice.v1.OperatorService/ListUnheardOf";
         let mut request = http::Request::new(Body::empty());
         *request.uri_mut() = path.parse().expect("a path");
         let answer = OperatorServiceServer::new(Idle).call(request);
@@ -250,7 +250,7 @@ mod tests {
         assert_eq!(status.code(), tonic::Code::Unimplemented);
         assert_eq!(
             status.message(),
-            "unknown method ListNexusEndpoints for service temporal.api.operatorservice.v1.OperatorService"
+            "unknown method ListUnheardOf for service temporal.api.operatorservice.v1.OperatorService"
         );
     }
 }

@@ -1,0 +1,36 @@
+//! Looks after Nexus endpoints. One can be in two namespaces, when a frontend died in the middle of a change of its target or
+//! two clusters changed it at once: that is settled. Two can have one name: that is for an operator to mend.
+
+use std::time::Duration;
+
+use namespaces::rules::Endpoints;
+
+use crate::WorkerDeps;
+
+/// Pause after a failure.
+const AGAIN_AFTER: Duration = Duration::from_secs(1);
+
+/// Runs until dropped.
+pub(crate) async fn run(deps: WorkerDeps) {
+    let mut changed = deps.registry.watch();
+    let mut reported = Vec::new();
+    loop {
+        let endpoints = Endpoints::of(deps.registry.all(), &deps.clusters.current_name());
+        let shared = endpoints.shared_names();
+        for name in shared.iter().filter(|name| !reported.contains(*name)) {
+            tracing::warn!(
+                endpoint = name,
+                "several Nexus endpoints have one name; rename or delete all but one"
+            );
+        }
+        reported = shared;
+        if !endpoints.is_settled()
+            && let Err(error) = deps.manager.settle_endpoints().await
+        {
+            tracing::warn!(%error, "a Nexus endpoint is still in a namespace that it has left; it is tried again");
+            tokio::time::sleep(AGAIN_AFTER).await;
+        } else if changed.changed().await.is_err() {
+            return;
+        }
+    }
+}
