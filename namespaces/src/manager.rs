@@ -78,6 +78,7 @@ enum Request<'a> {
     Deprecate(&'a NamespaceName),
     Delete(&'a NamespaceId, Duration),
     Wiped(&'a NamespaceId),
+    Filled(&'a NamespaceId, &'a ClusterName),
     TaskQueue(&'a UpdateTaskQueueConfigRequest, usize),
     CreateRule(&'a NamespaceName, &'a WorkflowRule, usize),
     DeleteRule(&'a NamespaceName, &'a str),
@@ -362,6 +363,7 @@ impl Manager {
                 let change = rules::wiped(&before, stamp);
                 Ok(Write::update(Arc::unwrap_or_clone(before), change))
             }
+            Request::Filled(id, by) => self.decide_filled(id, by, stamp).await,
             Request::Merge(source, task) => self.decide_merge(*source, task, stamp).await,
             Request::MergeTaskQueue(source, told) => {
                 self.decide_task_queue(source, told, stamp).await

@@ -68,6 +68,9 @@ pub struct Namespace {
     pub nexus_endpoints: BTreeMap<String, KeptEndpoint>,
     /// Set when an operator deleted it: everything that it holds has to go, and then the record itself.
     pub deletion: Option<Deletion>,
+    /// The cluster that was active when this one got the namespace late, until this one is found to have what was there
+    /// before. A matter of this cluster alone: it has to know it when the other one is gone.
+    pub lacks_past_of: Option<ClusterName>,
 }
 
 /// Configurations by the name of the task queue and the number of its type.
@@ -131,6 +134,11 @@ impl Namespace {
     /// version, nothing is written here.
     pub fn is_held_since_restore(&self) -> bool {
         self.handover && self.handover_until == Timestamp::MAX
+    }
+
+    /// Whether this cluster may lack runs from before it had the namespace.
+    pub fn is_partial(&self) -> bool {
+        self.lacks_past_of.is_some()
     }
 
     /// Whether it has been deleted.

@@ -63,6 +63,8 @@ struct Row {
     workflow_rules: Vec<WorkflowRule>,
     #[prost(btree_map = "string, message", tag = "15")]
     nexus_endpoints: BTreeMap<String, KeptEndpoint>,
+    #[prost(string, optional, tag = "16")]
+    lacks_past_of: Option<String>,
 }
 
 /// Times in nanoseconds since the epoch.
@@ -154,6 +156,7 @@ impl Namespace {
                 .then(|| task_queue::to_message(&self.task_queues)),
             workflow_rules: self.workflow_rules.clone(),
             nexus_endpoints: self.nexus_endpoints.clone(),
+            lacks_past_of: self.lacks_past_of.as_ref().map(ToString::to_string),
             deletion: self.deletion.map(|deletion| DeletionRow {
                 since: deletion.since.nanos(),
                 delay: Some(time::duration_to_proto(deletion.delay)),
@@ -195,6 +198,7 @@ impl Namespace {
             task_queues: task_queue::from_message(row.task_queues.unwrap_or_default()),
             workflow_rules: row.workflow_rules,
             nexus_endpoints: row.nexus_endpoints,
+            lacks_past_of: row.lacks_past_of.map(ClusterName::from),
             deletion: row.deletion.map(|deletion| Deletion {
                 since: Timestamp::from_nanos(deletion.since),
                 delay: time::duration_from_proto(deletion.delay.as_ref()),
@@ -256,6 +260,7 @@ mod tests {
             task_queues: [(("q".to_owned(), 2), Default::default())].into(),
             workflow_rules: vec![WorkflowRule::default()],
             nexus_endpoints: [("e".to_owned(), KeptEndpoint::default())].into(),
+            lacks_past_of: Some("north".into()),
             deletion: Some(Deletion {
                 since: Timestamp::from_millis(6),
                 delay: Duration::from_secs(60),

@@ -9,6 +9,7 @@ pub(crate) mod endpoint;
 mod failover;
 mod handover;
 mod merge;
+mod partial;
 mod register;
 mod replicas;
 pub(crate) mod task_queue;
@@ -25,6 +26,7 @@ pub use directory::{
 };
 pub use endpoint::{Endpoint, EndpointChange, Endpoints};
 pub use merge::{Merge, merge};
+pub use partial::filled;
 pub use register::{Registration, register};
 pub use task_queue::{configure_task_queue, merge_task_queue, task_queues_for_temporal};
 pub use update::{ALLOCATED, HANDOVER_MAX, ReplicationChange, Update, deprecate, update};

@@ -1,4 +1,4 @@
-//! Whether another cluster has everything that this one, the active one, has of a namespace. Acknowledgements
+//! Whether another cluster has everything that this one, usually the active one, has of a namespace. Acknowledgements
 //! cannot tell: a run may never have been sent because the cluster was added late, its tasks may have been
 //! trimmed or set aside as dead letters, or the other side may have lost its disk. So the runs themselves are compared, page
 //! by page; afterwards only those that changed meanwhile are, so that the last look, while writes are held back,
@@ -115,6 +115,8 @@ pub struct Check {
     compared: bool,
     /// Whether it yields to clients.
     is_background: bool,
+    /// Whether the target said at the beginning that it is partial.
+    is_partial: bool,
     has_repeated_deletions: bool,
     sent_again_per_second: f64,
 }
@@ -153,6 +155,7 @@ impl Check {
             dead_letter_runs: Vec::new(),
             compared: false,
             is_background: false,
+            is_partial: false,
             has_repeated_deletions: false,
             sent_again_per_second: 0.0,
         }
@@ -168,6 +171,9 @@ impl Check {
         }
         self.wait_for_what_is_on_its_way().await?;
         self.compared = true;
+        if self.open.is_empty() && self.more_open == 0 {
+            self.tell_filled().await?;
+        }
         Ok(())
     }
 

@@ -22,7 +22,7 @@ use tonic::{
     transport::Channel,
 };
 
-use crate::tally::Tallies;
+use crate::tally::{Tallies, is_passing};
 
 /// Whether histories go over connections of which the directory says that replication is disabled, as Temporal
 /// Server has it by default.
@@ -129,6 +129,23 @@ impl Remotes {
             }))
             .await;
         asked.is_err_and(|status| status.code() == tonic::Code::Unimplemented)
+    }
+
+    /// Asks whether a cluster may lack runs from before it had a namespace. One that keeps no such mark does not say so.
+    pub async fn is_partial(
+        &self,
+        cluster: &ClusterName,
+        id: &NamespaceId,
+    ) -> Result<bool, Status> {
+        let question = request(CompareRunsRequest {
+            namespace_id: id.to_string(),
+            ..Default::default()
+        });
+        match self.extension(cluster)?.compare_runs(question).await {
+            Ok(answer) => Ok(answer.into_inner().is_partial),
+            Err(status) if is_passing(&status) => Err(status),
+            Err(_) => Ok(false),
+        }
     }
 
     /// The public API of a cluster.

@@ -4,6 +4,8 @@
 //!
 //! For every such namespace and cluster one worker host compares all runs, sends again what is lacking, and looks again
 //! until nothing is. Nothing of that is stored: whoever goes on after a crash compares, and finds less lacking than before.
+//!
+//! A standby does the same for an active cluster that is partial: one that was made active by force before it was filled.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -88,6 +90,8 @@ struct Replica {
     namespace_id: NamespaceId,
     namespace: NamespaceName,
     cluster: ClusterName,
+    /// Whether the namespace is active in that cluster, rather than here.
+    is_active: bool,
 }
 
 struct Running {
@@ -138,7 +142,7 @@ async fn reconcile_for_ever(resync: Arc<Resync>) {
                 .or_insert_with_key(|replica| resync.clone().spawn(replica.clone()));
         }
         resync.count(&running);
-        if !running.is_empty() {
+        if running.keys().any(|replica| !replica.is_active) {
             resync.look_for_empty().await;
         }
         tokio::select! {
@@ -158,18 +162,19 @@ impl Resync {
         let (here, ring) = (clusters.current_name(), deps.membership.ring(Role::Worker));
         let mut remotes = clusters.remotes();
         remotes.retain(|remote| remotes::may_replicate(remote, &deps.settings));
-        let active = deps.registry.all().into_iter();
-        let active = active.filter(|n| {
-            n.is_replicated() && !n.is_deleted() && !n.handover && n.is_active_in(&here)
-        });
-        let replicas = active.flat_map(|namespace| {
-            let homes = remotes
-                .iter()
-                .filter(|remote| namespace.lives_in(&remote.name));
+        let shared = deps.registry.all().into_iter();
+        let shared = shared
+            .filter(|n| n.is_replicated() && !n.is_deleted() && !n.handover && n.lives_in(&here));
+        let replicas = shared.flat_map(|namespace| {
+            let homes = remotes.iter().filter(|remote| {
+                namespace.lives_in(&remote.name)
+                    && (namespace.is_active_in(&here) || namespace.is_active_in(&remote.name))
+            });
             let replica = homes.map(|remote| Replica {
                 namespace_id: namespace.id.clone(),
                 namespace: namespace.name.clone(),
                 cluster: remote.name.clone(),
+                is_active: namespace.is_active_in(&remote.name),
             });
             replica.collect::<Vec<_>>()
         });
@@ -204,7 +209,7 @@ impl Resync {
         for remote in self.deps.remotes.clusters().remotes() {
             let there = running
                 .iter()
-                .filter(|(replica, _)| replica.cluster == remote.name);
+                .filter(|(replica, _)| replica.cluster == remote.name && !replica.is_active);
             let known: Vec<_> = there.map(|(_, one)| *one.known.lock()).collect();
             self.meters.set(remote.name.as_str(), &known);
         }
@@ -233,6 +238,9 @@ impl Resync {
         let mut pauses = AGAIN.pauses();
         tokio::time::sleep(SETTLES).await;
         loop {
+            if replica.is_active {
+                self.until_partial(replica).await;
+            }
             // A comparison that begins now has seen who is empty now.
             empty.mark_unchanged();
             let (began, before) = (Instant::now(), known.lock().whole);
@@ -268,6 +276,21 @@ impl Resync {
                 biased;
                 () = came_back(&mut empty, cluster) => {}
                 () = tokio::time::sleep(pause) => {}
+            }
+        }
+    }
+
+    /// Returns once the active cluster says that it is partial. One that is not does not become so while it is active.
+    async fn until_partial(&self, replica: &Replica) {
+        let (remotes, mut pauses) = (&self.deps.remotes, AGAIN.pauses());
+        loop {
+            match remotes
+                .is_partial(&replica.cluster, &replica.namespace_id)
+                .await
+            {
+                Ok(true) => return,
+                Ok(false) => return std::future::pending().await,
+                Err(_) => tokio::time::sleep(pauses.next_pause()).await,
             }
         }
     }

@@ -230,7 +230,8 @@ async fn ask(remotes: &Remotes, cluster: &ClusterName, purpose: Purpose) -> Resu
     .into())
 }
 
-fn is_passing(status: &Status) -> bool {
+/// Whether a call may succeed later; else the cluster does not offer it.
+pub(crate) fn is_passing(status: &Status) -> bool {
     // With a source it was made here, of a connection that broke.
     std::error::Error::source(status).is_some()
         || matches!(

@@ -1,4 +1,4 @@
-//! Comparison of a namespace with another cluster, made run by run by the active cluster.
+//! Comparison of a namespace with another cluster, made run by run by the cluster that has the runs.
 
 use std::time::Duration;
 
@@ -199,20 +199,23 @@ impl From<Completeness> for Found {
     }
 }
 
-/// Compares a namespace with a cluster; no answer means that it is not known.
+/// The question what `to` lacks of the runs of `from`, or of those of the active cluster.
+pub(crate) fn question(namespace: &str, from: Option<&str>, to: &str) -> CheckCompletenessRequest {
+    CheckCompletenessRequest {
+        namespace: namespace.to_owned(),
+        from_cluster: from.unwrap_or_default().to_owned(),
+        to_cluster: to.to_owned(),
+        send_again: false,
+    }
+}
+
+/// Has two clusters compared; no answer means that it is not known.
 pub(crate) async fn ask(
     server: &Server,
-    namespace: &str,
-    to: &str,
-    send_again: bool,
+    request: CheckCompletenessRequest,
     within: Option<Duration>,
 ) -> Found {
     let until = within.map(|within| Instant::now() + within);
-    let request = CheckCompletenessRequest {
-        namespace: namespace.to_owned(),
-        to_cluster: to.to_owned(),
-        send_again,
-    };
     let listen = async {
         let mut replication = server.replication();
         let answer = replication.check_completeness(request).await?;

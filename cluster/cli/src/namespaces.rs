@@ -3,7 +3,7 @@
 mod failover;
 mod switchover;
 mod update;
-mod view;
+pub(crate) mod view;
 
 use std::process::ExitCode;
 

@@ -11,7 +11,9 @@ use anyhow::Context;
 use clap::Subcommand;
 use proto_messages::{
     meridian::replication::v1::{GetReplicationStatusRequest, GetReplicationStatusResponse},
-    temporal::api::workflowservice::v1::ListNamespacesRequest,
+    temporal::api::{
+        replication::v1::NamespaceReplicationConfig, workflowservice::v1::ListNamespacesRequest,
+    },
 };
 use proto_services::WARNING_HEADER;
 use serde::Serialize;
@@ -20,6 +22,7 @@ use crate::{
     GlobalArgs,
     completeness::{self, Found},
     connect::Server,
+    namespaces::view,
     output,
 };
 
@@ -30,7 +33,7 @@ pub use repair::RepairArgs;
 /// Commands on replication.
 #[derive(Clone, Debug, Subcommand)]
 pub enum ReplicationCommand {
-    /// How far each remote cluster is, and what it lacks of each namespace that is active here.
+    /// How far each remote cluster is, and what it lacks of each namespace that is active here, or partial there.
     Status {
         /// Only how far streams are; does not compare what the clusters hold.
         #[arg(long)]
@@ -123,25 +126,50 @@ pub(crate) async fn run(command: ReplicationCommand) -> anyhow::Result<ExitCode>
     })
 }
 
-/// The state in other clusters of the namespaces that are active here.
+/// The clusters that get what they lack of a namespace from this one: all where it is active here, else an active one that is partial.
+/// A cluster that does not answer is noted as `silent`, and not waited for again.
+async fn supplied(
+    server: &Server,
+    namespace: &str,
+    replication: NamespaceReplicationConfig,
+    here: &str,
+    silent: &mut BTreeSet<String>,
+) -> Vec<String> {
+    let (active, clusters) = (replication.active_cluster_name, replication.clusters);
+    if active == here {
+        let all = clusters.into_iter().map(|c| c.cluster_name);
+        return all.filter(|cluster| cluster != here).collect();
+    }
+    if silent.contains(&active) || clusters.iter().all(|c| c.cluster_name != here) {
+        return Vec::new();
+    }
+    match view::soon(server, namespace, &active).await {
+        Some(view) if view.is_partial => return vec![active],
+        Some(_) => {}
+        None => silent.extend([active]),
+    }
+    Vec::new()
+}
+
+/// The state of namespaces in the clusters that this one supplies.
 async fn held(server: &Server, here: &str) -> anyhow::Result<Vec<Held>> {
     let mut request = ListNamespacesRequest {
         page_size: 100,
         ..Default::default()
     };
-    let mut found = Vec::new();
+    let (mut found, mut silent) = (Vec::new(), BTreeSet::new());
     loop {
         let page = server.workflow().list_namespaces(request.clone()).await;
         let page = page.context("list the namespaces")?.into_inner();
         for namespace in page.namespaces {
             let replication = namespace.replication_config.unwrap_or_default();
-            if !namespace.is_global_namespace || replication.active_cluster_name != here {
+            if !namespace.is_global_namespace {
                 continue;
             }
             let name = namespace.namespace_info.unwrap_or_default().name;
-            let others = replication.clusters.into_iter().map(|c| c.cluster_name);
-            for cluster in others.filter(|c| c != here) {
-                let completeness = completeness::ask(server, &name, &cluster, false, None).await;
+            for cluster in supplied(server, &name, replication, here, &mut silent).await {
+                let question = completeness::question(&name, Some(here), &cluster);
+                let completeness = completeness::ask(server, question, None).await;
                 found.push(Held {
                     namespace: name.clone(),
                     cluster,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use proto_ids::ClusterName;
+use proto_ids::{ClusterName, NamespaceId};
 use proto_messages::temporal::server::api::{
     enums::v1::NamespaceOperation,
     replication::v1::{NamespaceTaskAttributes, TaskQueueUserDataAttributes},
@@ -42,6 +42,22 @@ impl Manager {
             format!("cluster {source} says so"),
         );
         acting.write(&Request::MergeTaskQueue(source, told)).await
+    }
+
+    /// Notes that the cluster `by` has found none of its runs lacking here, as [`rules::filled`] says.
+    pub async fn note_filled(&self, id: &NamespaceId, by: &ClusterName) -> Result<(), Refusal> {
+        self.write(&Request::Filled(id, by)).await.map(drop)
+    }
+
+    pub(super) async fn decide_filled(
+        &self,
+        id: &NamespaceId,
+        by: &ClusterName,
+        stamp: Stamp,
+    ) -> Result<Write, Refusal> {
+        let before = self.get_by_id(id).await?;
+        let change = rules::filled(&before, by, stamp);
+        Ok(Write::update(Arc::unwrap_or_clone(before), change))
     }
 
     pub(super) async fn decide_task_queue(

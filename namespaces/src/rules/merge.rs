@@ -18,7 +18,7 @@ use proto_messages::{
 use crate::{
     error::Refusal,
     namespace::Namespace,
-    rules::{Topology, VERSION_MAX, change::Stamp, endpoint, replicas, task_queue},
+    rules::{Topology, VERSION_MAX, change::Stamp, endpoint, partial, replicas, task_queue},
     {SYSTEM_NAMESPACE, SYSTEM_NAMESPACE_ID},
 };
 
@@ -88,8 +88,14 @@ pub fn merge(
             "Invalid namespace operation in replication task.",
         )),
         (None, _) => message.create(current, stamp),
+        // The namespace was fetched before the news of its registration came, which names this cluster.
+        (Some(known), NamespaceOperation::Create)
+            if known.is_partial() && message.clusters().contains(current) =>
+        {
+            Ok(Merge::Update(partial::without_mark(known, stamp)))
+        }
         (Some(_), NamespaceOperation::Create) => Ok(Merge::Ignored),
-        (Some(known), NamespaceOperation::Update) => message.update(known, stamp),
+        (Some(known), NamespaceOperation::Update) => message.update(current, known, stamp),
     }
 }
 
@@ -170,11 +176,19 @@ impl<'a> Message<'a> {
         namespace.bad_binaries.clear();
         self.apply_failover(&mut namespace);
         endpoint::merge(&mut namespace, self.task.nexus_endpoints.as_ref())?;
+        if self.task.namespace_operation() == NamespaceOperation::Update {
+            self.join_late(current, &mut namespace);
+        }
         namespace.notification_version = stamp.notification_version;
         Ok(Merge::Create(namespace))
     }
 
-    fn update(&self, known: &Namespace, stamp: Stamp) -> Result<Merge, Refusal> {
+    fn update(
+        &self,
+        current: &ClusterName,
+        known: &Namespace,
+        stamp: Stamp,
+    ) -> Result<Merge, Refusal> {
         let mut namespace = known.clone();
         if known.config_version < self.task.config_version {
             self.apply_settings(&mut namespace);
@@ -184,11 +198,20 @@ impl<'a> Message<'a> {
             namespace.failover_notification_version = stamp.notification_version;
         }
         endpoint::merge(&mut namespace, self.task.nexus_endpoints.as_ref())?;
+        if namespace.lives_in(current) && !known.lives_in(current) {
+            self.join_late(current, &mut namespace);
+        }
         if namespace == *known {
             return Ok(Merge::Ignored);
         }
         namespace.notification_version = stamp.notification_version;
         Ok(Merge::Update(namespace))
+    }
+
+    /// Only a Meridian tells of task queues here, and only a Meridian will say when this cluster has everything.
+    fn join_late(&self, current: &ClusterName, namespace: &mut Namespace) {
+        let will_hear = self.task.task_queues.is_some() && !namespace.is_active_in(current);
+        namespace.lacks_past_of = will_hear.then(|| namespace.active_cluster.clone());
     }
 
     fn apply_settings(&self, namespace: &mut Namespace) {

@@ -79,7 +79,27 @@ impl Check {
         let answer = self.call(Vec::new(), true).await?;
         self.dead_letters = answer.dead_letters;
         self.dead_letter_runs = answer.dead_letter_runs;
+        self.is_partial = answer.is_partial;
         Ok(())
+    }
+
+    /// Tells a target that is partial that none of the runs here is lacking.
+    pub(super) async fn tell_filled(&self) -> Result<(), ComparisonError> {
+        if !self.is_partial {
+            return Ok(());
+        }
+        let request = remotes::request(CompareRunsRequest {
+            namespace_id: self.namespace_id.to_string(),
+            filled_by: self.remotes.clusters().current_name().to_string(),
+            ..Default::default()
+        });
+        let told = async {
+            self.remotes
+                .extension(&self.to)?
+                .compare_runs(request)
+                .await
+        };
+        told.await.map(drop).map_err(|status| self.unknown(&status))
     }
 
     pub(super) async fn call(
@@ -96,6 +116,7 @@ impl Check {
             } else {
                 String::new()
             },
+            ..Default::default()
         };
         let mut client = self.remotes.extension(&self.to);
         let client = client.as_mut().map_err(|status| self.unknown(status))?;

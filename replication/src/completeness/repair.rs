@@ -2,6 +2,7 @@
 
 use std::{num::NonZeroU32, time::Duration};
 
+use proto_messages::meridian::replication::v1::run_difference::Kind;
 use tokio::time::Instant;
 
 use super::{Check, ComparisonError, Place, told};
@@ -69,6 +70,9 @@ impl Check {
             tokio::time::sleep_until(began + Duration::from_secs_f64(takes)).await;
         }
         self.compared = done.lacking.all() == 0;
+        if self.compared {
+            self.tell_filled().await?;
+        }
         Ok(done)
     }
 
@@ -90,8 +94,11 @@ impl Check {
             return Ok(());
         }
         self.wait_until_acknowledged().await?;
-        self.look_again(|_| true).await?;
+        // Compared as they stood before the wait: of a run that is written all the time the newest events are always on their way.
+        self.look_again(|difference| difference.kind() == Kind::NotCurrent)
+            .await?;
         self.compare_open().await?;
+        self.look_again(|_| true).await?;
         if !self.open.is_empty() {
             done.sent += self.send_again_at(per_second).await?;
         }

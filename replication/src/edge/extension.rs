@@ -14,8 +14,7 @@ use cluster_runtime::task::{TaskKind, Tasks};
 use namespaces::{Namespace, Registry};
 use proto_ids::{ClusterName, NamespaceId, NamespaceName, ShardId};
 use proto_messages::{
-    meridian::replication::v1::*,
-    temporal::api::{common::v1::WorkflowExecution, workflowservice::v1::DescribeNamespaceRequest},
+    meridian::replication::v1::*, temporal::api::workflowservice::v1::DescribeNamespaceRequest,
     time,
 };
 use proto_services::{
@@ -39,17 +38,12 @@ use crate::{
 };
 
 mod access;
+mod lacking;
 
 /// Runs in one message of the tail.
 const TAIL_PAGE: i32 = 500;
 /// Runs whose digests are asked for at once, per shard.
 const DIGESTS_PAGE: usize = 100;
-/// Runs compared at once, per shard.
-const COMPARE_PAGE: usize = 500;
-/// Dead letters read at once.
-const LETTERS_PAGE: usize = 100;
-/// Runs of dead letters that are named.
-const LETTER_RUNS_MAX: usize = 20;
 /// Messages a slow reader may be behind.
 const BEHIND: usize = 16;
 
@@ -140,41 +134,6 @@ impl Extension {
         let channel = self.0.switchovers.remotes.channel_to(cluster)?;
         let client = ReplicationExtensionServiceClient::new(channel);
         Ok(client.max_decoding_message_size(INTERNAL_MESSAGE_BYTES_MAX))
-    }
-}
-
-/// The summary of dead letters of a namespace from one cluster: how many, and the runs of the first.
-async fn dead_letters(
-    dlq: &ReplicationDlq,
-    source: &str,
-    namespace_id: &str,
-    answer: &mut CompareRunsResponse,
-) -> Result<(), Status> {
-    let mut after = 0;
-    loop {
-        let page = dlq.read(source, after, LETTERS_PAGE).await;
-        let page = page.map_err(crate::dlq::unavailable)?;
-        let is_last = page.len() < LETTERS_PAGE;
-        for entry in page {
-            after = entry.id;
-            let run = entry.entry.task.as_ref().map(crate::wire::run_key);
-            let run = run.unwrap_or_default();
-            if run.namespace_id.as_str() != namespace_id {
-                continue;
-            }
-            answer.dead_letters += 1;
-            let run = WorkflowExecution {
-                workflow_id: run.workflow_id.to_string(),
-                run_id: run.run_id.to_string(),
-            };
-            let named = &mut answer.dead_letter_runs;
-            if named.len() < LETTER_RUNS_MAX && !named.contains(&run) {
-                named.push(run);
-            }
-        }
-        if is_last {
-            return Ok(());
-        }
     }
 }
 
@@ -308,38 +267,21 @@ impl ReplicationExtensionService for Extension {
         let namespace = self
             .of_id(&request, &request.get_ref().namespace_id)
             .await?;
-        let request = request.into_inner();
-        let id = NamespaceId::new(&request.namespace_id);
         let here = self.0.switchovers.clusters.current_name();
-        if !namespace.is_some_and(|n| n.lives_in(&here)) {
+        let Some(namespace) = namespace.filter(|n| n.lives_in(&here)) else {
             return Err(Status::not_found(format!(
                 "the namespace is not known in {here} yet"
             )));
+        };
+        let filled_by = ClusterName::new(&request.get_ref().filled_by);
+        if !filled_by.is_empty() {
+            check_speaks_for(request.extensions(), filled_by.as_str())?;
+            let manager = &self.0.switchovers.manager;
+            let noted = manager.note_filled(&namespace.id, &filled_by).await;
+            noted.map_err(|refusal| status::unavailable(refusal.to_string()))?;
         }
-        let shards = &self.0.switchovers.shards;
-        let mut by_shard: std::collections::BTreeMap<ShardId, Vec<_>> = Default::default();
-        for run in request.runs {
-            let workflow_id = run.execution.as_ref().map(|e| e.workflow_id.as_str());
-            let shard = shards.shard_of(id.as_str(), workflow_id.unwrap_or_default());
-            by_shard.entry(shard).or_default().push(run);
-        }
-        let mut answer = CompareRunsResponse::default();
-        for (shard, runs) in by_shard {
-            for page in runs.chunks(COMPARE_PAGE) {
-                let part = CompareShardRunsRequest {
-                    shard_id: shard.get(),
-                    namespace_id: request.namespace_id.clone(),
-                    runs: page.to_vec(),
-                };
-                let part = shards.compare_shard_runs(part).await?;
-                answer.differences.extend(part.differences);
-            }
-        }
-        if !request.dead_letters_of.is_empty() {
-            let (dlq, source) = (&self.0.dead_letters, &request.dead_letters_of);
-            dead_letters(dlq, source, id.as_str(), &mut answer).await?;
-        }
-        Ok(Response::new(answer))
+        let answer = self.lacking(&namespace, request.into_inner()).await;
+        answer.map(Response::new)
     }
 
     async fn check_completeness(
@@ -348,19 +290,11 @@ impl ReplicationExtensionService for Extension {
     ) -> Result<Response<BoxStream<CheckCompletenessResponse>>, Status> {
         let name = NamespaceName::new(&request.get_ref().namespace);
         let namespace = self.named(&request, name.as_str()).await?;
-        if let Some(active) = self.elsewhere(&request, namespace.clone()) {
-            let mut client = self.client(&active)?;
+        let namespace = namespace.ok_or_else(|| status::namespace_not_found(name.as_str()))?;
+        if let Some(other) = self.compared_by(&request, &namespace)? {
+            let mut client = self.client(&other)?;
             let answer = client.check_completeness(passed_on(request)).await?;
             return Ok(Response::new(Box::pin(answer.into_inner())));
-        }
-        let namespace = namespace.ok_or_else(|| status::namespace_not_found(name.as_str()))?;
-        let here = self.0.switchovers.clusters.current_name();
-        if !namespace.is_active_in(&here) {
-            return Err(status::namespace_not_active(
-                name.as_str(),
-                here.as_str(),
-                namespace.active_cluster.as_str(),
-            ));
         }
         let (send, receive) = mpsc::channel(BEHIND);
         let actor = origin::actor(request.metadata(), request.extensions());
@@ -408,12 +342,15 @@ impl ReplicationExtensionService for Extension {
             return Ok(Response::new(GetNamespaceViewResponse {
                 active_cluster: namespace.active_cluster.to_string(),
                 failover_version: namespace.failover_version.get(),
+                is_partial: namespace.is_partial(),
             }));
         }
         let mut there = deps.remotes.workflows(&cluster)?;
         let described = there.describe_namespace(remotes::request(describe)).await?;
         let described = described.into_inner();
+        let id = NamespaceId::new(described.namespace_info.unwrap_or_default().id);
         Ok(Response::new(GetNamespaceViewResponse {
+            is_partial: deps.remotes.is_partial(&cluster, &id).await?,
             active_cluster: described
                 .replication_config
                 .unwrap_or_default()

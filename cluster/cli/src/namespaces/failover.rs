@@ -53,6 +53,9 @@ pub struct FailoverArgs {
     /// With `--accept-loss`: go on also when nobody can tell what the target lacks.
     #[arg(long)]
     pub accept_unknown: bool,
+    /// Go on although the target was added later, and may lack any number of workflows from before.
+    #[arg(long)]
+    pub accept_partial: bool,
     /// Where and how. Name a frontend of the target, or of any cluster that still answers.
     #[command(flatten)]
     pub global: GlobalArgs,
@@ -67,6 +70,8 @@ struct Report {
     failover_version: Option<i64>,
     /// Whether the target says that it is active.
     confirmed: bool,
+    /// Whether the target may lack runs from before it had the namespace; none when it cannot be asked.
+    partial: Option<bool>,
     /// The tail: what the target has not acknowledged and lacks at least.
     tail: Tail,
     /// The runs that the target lacks, by comparison.
@@ -130,17 +135,15 @@ pub(super) async fn run(args: FailoverArgs) -> anyhow::Result<ExitCode> {
         described.failover_version
     );
     let namespace_id = described.namespace_info.unwrap_or_default().id;
-    let (tail, lacking) = tokio::join!(
+    let question = completeness::question(&args.namespace, None, &args.to);
+    let (tail, lacking, target) = tokio::join!(
         tail(&args, &server, &from, &namespace_id),
-        completeness::ask(
-            &server,
-            &args.namespace,
-            &args.to,
-            false,
-            Some(COMPARE_WITHIN)
-        )
+        completeness::ask(&server, question, Some(COMPARE_WITHIN)),
+        view::soon(&server, &args.namespace, &args.to),
     );
     let mut report = Report {
+        // A comparison that finds nothing lacking ends that.
+        partial: target.map(|view| view.is_partial && !lacking.is_complete()),
         tail,
         lacking,
         confirmed: false,
@@ -224,6 +227,14 @@ async fn make_active(args: &FailoverArgs, server: &Server) -> anyhow::Result<i64
 fn refusal(args: &FailoverArgs, report: &Report) -> Option<(u8, String)> {
     if report.lacking.old_copy {
         return Some((REFUSED, report.lacking.reason.clone()));
+    }
+    if report.partial == Some(true) && !args.accept_partial {
+        let text = format!(
+            "{} is a partial replica. Workflows that it lacks stand still until a cluster that has them is reached, and their ids \
+             can be started anew meanwhile; --accept-partial goes on all the same",
+            args.to
+        );
+        return Some((REFUSED, text));
     }
     let limit = args.accept_loss?;
     let at_least = report.tail.workflows;
@@ -355,6 +366,12 @@ fn forecast(report: &Report) -> String {
         "{}   active {} (version {})   target {}",
         report.namespace, report.from, report.failover_version_before, report.to
     )];
+    if report.partial == Some(true) {
+        lines.push(format!(
+            "  partial   {} got the namespace later, and has not been found to have all that was there before",
+            report.to
+        ));
+    }
     let (tail, lacking) = (&report.tail, &report.lacking);
     if lacking.known {
         let Some(loss) = lacking.loss() else {
@@ -430,6 +447,7 @@ mod tests {
             failover_version_before: 1,
             failover_version: None,
             confirmed: false,
+            partial: Some(false),
             tail: Tail {
                 known: true,
                 reason: String::new(),

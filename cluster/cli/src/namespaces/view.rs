@@ -1,5 +1,7 @@
 //! A namespace as a certain cluster sees it, which another one may have heard less of.
 
+use std::time::Duration;
+
 use proto_messages::{
     meridian::replication::v1::{GetNamespaceViewRequest, GetNamespaceViewResponse},
     temporal::{
@@ -10,6 +12,19 @@ use proto_messages::{
 use tonic::{Code, Response, Status};
 
 use crate::connect::Server;
+
+/// How long a cluster is waited for that may be gone.
+const ANSWER_WITHIN: Duration = Duration::from_secs(3);
+
+/// The view of a cluster that answers soon.
+pub(crate) async fn soon(
+    server: &Server,
+    namespace: &str,
+    cluster: &str,
+) -> Option<GetNamespaceViewResponse> {
+    let view = tokio::time::timeout(ANSWER_WITHIN, of(server, namespace, cluster));
+    view.await.ok()?.ok()
+}
 
 /// The view of `cluster`, asked of `server`.
 pub(super) async fn of(
@@ -42,5 +57,6 @@ pub(super) async fn of(
     Ok(GetNamespaceViewResponse {
         active_cluster: replication.active_cluster_name,
         failover_version: described.failover_version,
+        is_partial: false,
     })
 }

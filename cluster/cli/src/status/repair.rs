@@ -22,6 +22,9 @@ pub struct RepairArgs {
     /// The cluster that lacks something.
     #[arg(long, group = "what")]
     pub to: Option<String>,
+    /// The cluster that has it; by default the active one.
+    #[arg(long, requires = "to", conflicts_with_all = ["workflow_id", "query"])]
+    pub from: Option<String>,
     /// Instead, send this workflow as the asked cluster has it to all others, without comparing.
     #[arg(long, short, group = "what")]
     pub workflow_id: Option<String>,
@@ -112,7 +115,9 @@ async fn send(
 }
 
 async fn send_lacking(server: &Server, args: &RepairArgs, to: &str) -> anyhow::Result<ExitCode> {
-    let found = completeness::ask(server, &args.namespace, to, true, None).await;
+    let mut question = completeness::question(&args.namespace, args.from.as_deref(), to);
+    question.send_again = true;
+    let found = completeness::ask(server, question, None).await;
     args.global.output.print(&found, |found| {
         let mut lines = vec![format!(
             "{} in {}: {}",

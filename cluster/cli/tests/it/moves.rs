@@ -112,6 +112,34 @@ async fn a_forced_failover_keeps_to_the_loss_that_was_accepted() {
     }
 }
 
+#[tokio::test]
+async fn a_partial_replica_is_made_active_by_its_own_flag_only() {
+    let refused = ExitCode::from(1);
+    let all_else = ["--accept-loss", "9", "--accept-unknown"];
+    let cases: [(Option<i64>, &[&str], ExitCode); 6] = [
+        (None, &[], refused),
+        (None, &all_else, refused),
+        (Some(2), &all_else, refused),
+        (None, &["--accept-partial"], DONE),
+        (
+            Some(2),
+            &["--accept-partial", "--accept-loss", "1"],
+            refused,
+        ),
+        // It was filled, and had not been told yet.
+        (Some(0), &[], DONE),
+    ];
+    for (runs, options, expected) in cases {
+        let answers = Answers {
+            is_partial: true,
+            found: runs.map(lacking),
+            ..Default::default()
+        };
+        let ended = failover(answers, options).await;
+        assert_eq!(ended, (expected, expected == DONE), "{runs:?} {options:?}");
+    }
+}
+
 fn step(step: Step) -> SwitchoverProgress {
     SwitchoverProgress {
         step: step as i32,

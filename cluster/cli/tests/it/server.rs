@@ -33,6 +33,8 @@ pub struct Answers {
     pub tail: Option<usize>,
     /// The result of a comparison; none when there can be no comparison.
     pub found: Option<Completeness>,
+    /// Whether the target says that it is partial.
+    pub is_partial: bool,
     /// How a switchover goes.
     pub switchover: Vec<SwitchoverProgress>,
 }
@@ -175,6 +177,7 @@ impl ReplicationExtensionService for Service {
         Ok(Response::new(GetNamespaceViewResponse {
             active_cluster: active_cluster.unwrap_or_else(|| "west".into()),
             failover_version: VERSION,
+            is_partial: self.0.answers.is_partial,
         }))
     }
 

@@ -4,7 +4,7 @@ use proto_messages::temporal::server::api::enums::v1::NamespaceOperation::{Creat
 use super::*;
 use crate::{
     message,
-    rules::{ReplicationChange, Update as Wanted, samples, update},
+    rules::{ReplicationChange, Update as Wanted, filled, samples, update},
 };
 
 const STAMP: Stamp = Stamp {
@@ -34,6 +34,7 @@ fn shared(namespace: &Namespace) -> Namespace {
         notification_version: 0,
         failover_notification_version: 0,
         handover: false,
+        lacks_past_of: None,
         ..namespace.clone()
     }
 }
@@ -71,6 +72,55 @@ fn an_unknown_namespace_is_made_only_where_it_lives() {
     };
     assert!(!removed.lives_in(&"east".into()));
     assert_eq!(receive(Some(&made), &task(&source, Create)), Merge::Ignored);
+}
+
+#[test]
+fn a_cluster_that_gets_a_namespace_late_is_partial_until_it_is_filled() {
+    let after =
+        |known: Option<&Namespace>, task: &NamespaceTaskAttributes| match receive(known, task) {
+            Merge::Create(namespace) | Merge::Update(namespace) => namespace,
+            Merge::Ignored => known.unwrap().clone(),
+        };
+    let told = |config_version, clusters: &[&str], operation| {
+        let namespace = Namespace {
+            config_version,
+            clusters: clusters.iter().map(|name| (*name).into()).collect(),
+            ..samples::global("west")
+        };
+        task(&namespace, operation)
+    };
+    let (with, without) = (["west", "east", "north"], ["west", "north"]);
+    let registered = after(None, &told(0, &with, Create));
+    assert!(!after(Some(&registered), &told(1, &with, Update)).is_partial());
+    let removed = after(Some(&registered), &told(1, &without, Update));
+    assert!(after(Some(&removed), &told(2, &with, Update)).is_partial());
+
+    let added = after(None, &told(1, &with, Update));
+    assert!(after(Some(&added), &told(2, &with, Update)).is_partial());
+    // The registration may be told after the namespace was fetched.
+    assert!(after(Some(&added), &told(0, &without, Create)).is_partial());
+    assert!(!after(Some(&added), &told(0, &with, Create)).is_partial());
+    let by_temporal = NamespaceTaskAttributes {
+        task_queues: None,
+        ..told(1, &with, Update)
+    };
+    assert!(!after(None, &by_temporal).is_partial());
+
+    for (active, by, counts) in [
+        ("west", "west", true),
+        ("west", "north", false),
+        ("north", "north", true),
+        ("east", "north", false),
+        ("east", "west", true),
+    ] {
+        let before = Namespace {
+            active_cluster: active.into(),
+            ..added.clone()
+        };
+        let change = filled(&before, &by.into(), STAMP);
+        let is_over = change.is_some_and(|c| !c.namespace.is_partial() && c.publish.is_none());
+        assert_eq!(is_over, counts, "{by} says so while {active} is active");
+    }
 }
 
 #[test]

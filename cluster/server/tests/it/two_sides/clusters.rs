@@ -96,6 +96,43 @@ async fn with_replication_disabled_namespaces_go_over_and_runs_wait() {
 }
 
 #[tokio::test]
+async fn a_cluster_that_is_added_is_partial_until_it_has_been_filled() {
+    let (west, east) = connected().await;
+    west.allow(&east, true, false).await;
+    register(&west, "orders", &["west"]).await;
+    west.begin(starting("before")).await;
+    let clusters = ["west", "east"].map(|name| ClusterReplicationConfig {
+        cluster_name: name.into(),
+        ..Default::default()
+    });
+    let extend = api::UpdateNamespaceRequest {
+        namespace: "orders".into(),
+        replication_config: Some(NamespaceReplicationConfig {
+            clusters: clusters.into(),
+            ..Default::default()
+        }),
+        ..Default::default()
+    };
+    west.workflows().update_namespace(extend).await.unwrap();
+    east.hears_of(&west).await;
+    let is_partial = || {
+        east.node
+            .registry()
+            .by_name(&"orders".into())
+            .unwrap()
+            .is_partial()
+    };
+    assert!(is_partial());
+    west.connect(&east).await;
+    until("east is told that it has everything", async || {
+        !is_partial()
+    })
+    .await;
+    assert_eq!(east.runs().await, west.runs().await);
+    stop([west, east]).await;
+}
+
+#[tokio::test]
 async fn runs_of_a_local_namespace_are_found_and_go_on_in_a_cluster_that_it_gets_later() {
     let (west, east) = connected().await;
     register(&west, "orders", &[]).await;

@@ -1,0 +1,123 @@
+//! Comparisons as the extension serves them: which cluster makes one, and what this one lacks of another's runs.
+
+use std::collections::BTreeMap;
+
+use cluster_rpc::status;
+use namespaces::Namespace;
+use proto_ids::{ClusterName, ShardId};
+use proto_messages::{
+    meridian::replication::v1::{
+        CheckCompletenessRequest, CompareRunsRequest, CompareRunsResponse, CompareShardRunsRequest,
+    },
+    temporal::api::common::v1::WorkflowExecution,
+};
+use tonic::{Request, Status};
+
+use super::{Extension, PASSED_ON};
+use crate::dlq::ReplicationDlq;
+
+/// Runs compared at once, per shard.
+const COMPARE_PAGE: usize = 500;
+/// Dead letters read at once.
+const LETTERS_PAGE: usize = 100;
+/// Runs of dead letters that are named.
+const LETTER_RUNS_MAX: usize = 20;
+
+impl Extension {
+    /// The cluster that has to make a comparison instead of this one.
+    pub(super) fn compared_by(
+        &self,
+        request: &Request<CheckCompletenessRequest>,
+        namespace: &Namespace,
+    ) -> Result<Option<ClusterName>, Status> {
+        let (name, asked) = (namespace.name.as_str(), request.get_ref());
+        let from = match asked.from_cluster.as_str() {
+            "" => namespace.active_cluster.clone(),
+            named => ClusterName::new(named),
+        };
+        if !namespace.lives_in(&from) {
+            let text = format!("namespace {name} does not live in cluster {from}");
+            return Err(status::invalid_argument(text));
+        }
+        let here = self.0.switchovers.clusters.current_name();
+        if from == here || !namespace.is_global {
+            return Ok(None);
+        }
+        if request.metadata().contains_key(PASSED_ON) {
+            let active = namespace.active_cluster.as_str();
+            return Err(status::namespace_not_active(name, here.as_str(), active));
+        }
+        Ok(Some(from))
+    }
+
+    /// What is lacking here of the runs that another cluster names.
+    pub(super) async fn lacking(
+        &self,
+        namespace: &Namespace,
+        request: CompareRunsRequest,
+    ) -> Result<CompareRunsResponse, Status> {
+        let id = &namespace.id;
+        let shards = &self.0.switchovers.shards;
+        let mut by_shard: BTreeMap<ShardId, Vec<_>> = BTreeMap::new();
+        for run in request.runs {
+            let workflow_id = run.execution.as_ref().map(|e| e.workflow_id.as_str());
+            let shard = shards.shard_of(id.as_str(), workflow_id.unwrap_or_default());
+            by_shard.entry(shard).or_default().push(run);
+        }
+        let mut answer = CompareRunsResponse {
+            is_partial: namespace.is_partial(),
+            ..Default::default()
+        };
+        for (shard, runs) in by_shard {
+            for page in runs.chunks(COMPARE_PAGE) {
+                let part = CompareShardRunsRequest {
+                    shard_id: shard.get(),
+                    namespace_id: request.namespace_id.clone(),
+                    runs: page.to_vec(),
+                };
+                let part = shards.compare_shard_runs(part).await?;
+                answer.differences.extend(part.differences);
+            }
+        }
+        if !request.dead_letters_of.is_empty() {
+            let (dlq, source) = (&self.0.dead_letters, &request.dead_letters_of);
+            dead_letters(dlq, source, id.as_str(), &mut answer).await?;
+        }
+        Ok(answer)
+    }
+}
+
+/// The summary of dead letters of a namespace from one cluster: how many, and the runs of the first.
+async fn dead_letters(
+    dlq: &ReplicationDlq,
+    source: &str,
+    namespace_id: &str,
+    answer: &mut CompareRunsResponse,
+) -> Result<(), Status> {
+    let mut after = 0;
+    loop {
+        let page = dlq.read(source, after, LETTERS_PAGE).await;
+        let page = page.map_err(crate::dlq::unavailable)?;
+        let is_last = page.len() < LETTERS_PAGE;
+        for entry in page {
+            after = entry.id;
+            let run = entry.entry.task.as_ref().map(crate::wire::run_key);
+            let run = run.unwrap_or_default();
+            if run.namespace_id.as_str() != namespace_id {
+                continue;
+            }
+            answer.dead_letters += 1;
+            let run = WorkflowExecution {
+                workflow_id: run.workflow_id.to_string(),
+                run_id: run.run_id.to_string(),
+            };
+            let named = &mut answer.dead_letter_runs;
+            if named.len() < LETTER_RUNS_MAX && !named.contains(&run) {
+                named.push(run);
+            }
+        }
+        if is_last {
+            return Ok(());
+        }
+    }
+}
