@@ -37,6 +37,7 @@ mod replay;
 mod secrets;
 mod streams;
 mod switchover;
+mod third;
 pub(crate) mod troubles;
 
 /// The result of a step that worked as a step; whether it is what the drill expects is in it.
@@ -139,6 +140,9 @@ impl Hands<'_> {
                 return Ok(self.expect_active(cluster.as_deref(), within.get()).await);
             }
             Action::Failover { to, by, ends } => return self.failover(to, *by, *ends).await,
+            Action::ExpectThird { to, third, within } => {
+                return self.expect_third(to, third, within.get()).await;
+            }
             Action::Kill {
                 cluster,
                 service,

@@ -142,6 +142,16 @@ pub enum Action {
         #[serde(default)]
         ends: Ends,
     },
+    /// Checks that a forced failover, asked first, counts the runs of which a third cluster has more than its target. Nothing may
+    /// be written meanwhile, and there may be no schedules: lists do not show their runs.
+    ExpectThird {
+        /// The target, where the command is typed.
+        to: String,
+        /// The cluster that has more.
+        third: String,
+        /// At most this long.
+        within: Span,
+    },
     /// Ends processes with kill -9.
     Kill {
         /// The cluster.

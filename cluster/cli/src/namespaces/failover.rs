@@ -6,12 +6,9 @@ use std::{process::ExitCode, time::Duration};
 
 use anyhow::Context;
 use clap::Args;
-use proto_messages::{
-    meridian::replication::v1::ListUnreplicatedRequest,
-    temporal::api::{
-        enums::v1::ReplicationState, replication::v1::NamespaceReplicationConfig,
-        workflowservice::v1::UpdateNamespaceRequest,
-    },
+use proto_messages::temporal::api::{
+    enums::v1::ReplicationState, replication::v1::NamespaceReplicationConfig,
+    workflowservice::v1::UpdateNamespaceRequest,
 };
 use serde::Serialize;
 
@@ -23,6 +20,12 @@ use crate::{
     output,
 };
 
+mod tail;
+mod third;
+
+use tail::Tail;
+use third::Third;
+
 /// How long the comparison of both sides may take.
 const COMPARE_WITHIN: Duration = Duration::from_secs(8);
 /// How long the target may take to say that it is active.
@@ -30,8 +33,6 @@ const CONFIRM_WITHIN: Duration = Duration::from_secs(15);
 /// Pause between two looks at the target.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// How long the old side may take to report its tail.
-const TAIL_WITHIN: Duration = Duration::from_secs(3);
 /// Runs of the tail that are listed.
 const TAIL_SHOWN: usize = 10;
 
@@ -76,26 +77,8 @@ struct Report {
     tail: Tail,
     /// The runs that the target lacks, by comparison.
     lacking: Found,
-}
-
-/// The part that the target does not have.
-#[derive(Debug, Serialize)]
-struct Tail {
-    /// Whether the active side could be asked.
-    known: bool,
-    /// Why not.
-    reason: String,
-    workflows: usize,
-    events: i64,
-    runs: Vec<TailRun>,
-}
-
-#[derive(Debug, Serialize)]
-struct TailRun {
-    workflow_id: String,
-    run_id: String,
-    first_event_id: i64,
-    next_event_id: i64,
+    /// Other clusters that answer, while the active one does not.
+    thirds: Vec<Third>,
 }
 
 pub(super) async fn run(args: FailoverArgs) -> anyhow::Result<ExitCode> {
@@ -109,20 +92,14 @@ pub(super) async fn run(args: FailoverArgs) -> anyhow::Result<ExitCode> {
         "{} is local to its cluster; promote it and add clusters before it can fail over",
         args.namespace
     );
+    let clusters = replication.clusters.into_iter().map(|c| c.cluster_name);
+    let clusters: Vec<_> = clusters.collect();
     anyhow::ensure!(
-        replication
-            .clusters
-            .iter()
-            .any(|c| c.cluster_name == args.to),
+        clusters.contains(&args.to),
         "{} does not live in {}; its clusters are {}",
         args.namespace,
         args.to,
-        replication
-            .clusters
-            .iter()
-            .map(|c| c.cluster_name.as_str())
-            .collect::<Vec<_>>()
-            .join(", ")
+        clusters.join(", ")
     );
     if from == args.to && is_held {
         return release(&args, &server).await;
@@ -135,24 +112,8 @@ pub(super) async fn run(args: FailoverArgs) -> anyhow::Result<ExitCode> {
         described.failover_version
     );
     let namespace_id = described.namespace_info.unwrap_or_default().id;
-    let question = completeness::question(&args.namespace, None, &args.to);
-    let (tail, lacking, target) = tokio::join!(
-        tail(&args, &server, &from, &namespace_id),
-        completeness::ask(&server, question, Some(COMPARE_WITHIN)),
-        view::soon(&server, &args.namespace, &args.to),
-    );
-    let mut report = Report {
-        // A comparison that finds nothing lacking ends that.
-        partial: target.map(|view| view.is_partial && !lacking.is_complete()),
-        tail,
-        lacking,
-        confirmed: false,
-        namespace: args.namespace.clone(),
-        to: args.to.clone(),
-        failover_version_before: described.failover_version,
-        failover_version: None,
-        from,
-    };
+    let version = described.failover_version;
+    let mut report = look(&args, &server, &namespace_id, (from, version), &clusters).await;
     if let Some((code, why)) = refusal(&args, &report) {
         args.global.output.print(&report, forecast)?;
         tell!("refused: {why}");
@@ -180,6 +141,40 @@ pub(super) async fn run(args: FailoverArgs) -> anyhow::Result<ExitCode> {
         true => ExitCode::SUCCESS,
         false => ExitCode::from(UNCONFIRMED),
     })
+}
+
+/// What it would cost to take the namespace from the cluster that is active under this version.
+async fn look(
+    args: &FailoverArgs,
+    server: &Server,
+    namespace_id: &str,
+    (from, version): (String, i64),
+    clusters: &[String],
+) -> Report {
+    let question = completeness::question(&args.namespace, None, &args.to);
+    let (tail, lacking, target, living) = tokio::join!(
+        tail::of(args, server, &from, namespace_id),
+        completeness::ask(server, question, Some(COMPARE_WITHIN)),
+        view::soon(server, &args.namespace, &args.to),
+        third::living(args, server, clusters),
+    );
+    let thirds = match lacking.known {
+        true => Vec::new(),
+        false => third::compare(args, server, &from, living).await,
+    };
+    Report {
+        // A comparison that finds nothing lacking ends that.
+        partial: target.map(|view| view.is_partial && !lacking.is_complete()),
+        tail,
+        lacking,
+        thirds,
+        confirmed: false,
+        namespace: args.namespace.clone(),
+        to: args.to.clone(),
+        failover_version_before: version,
+        failover_version: None,
+        from,
+    }
 }
 
 /// Ends a hold where it is: of a namespace whose cluster was put back from a copy, and of a switchover that goes on.
@@ -237,7 +232,13 @@ fn refusal(args: &FailoverArgs, report: &Report) -> Option<(u8, String)> {
         return Some((REFUSED, text));
     }
     let limit = args.accept_loss?;
-    let at_least = report.tail.workflows;
+    // The same runs may be in each of them, so they are not added up.
+    let elsewhere = report
+        .thirds
+        .iter()
+        .map(|third| third.target_lacks.runs_left_behind());
+    let elsewhere = usize::try_from(elsewhere.max().unwrap_or(0)).unwrap_or(usize::MAX);
+    let at_least = report.tail.workflows.max(elsewhere);
     let lacking = usize::try_from(report.lacking.runs_left_behind()).unwrap_or(usize::MAX);
     let (known, lost) = match report.lacking.known {
         true => (true, lacking),
@@ -305,62 +306,6 @@ fn open(report: &Report, why: &str) -> String {
     )
 }
 
-async fn tail(args: &FailoverArgs, server: &Server, from: &str, namespace_id: &str) -> Tail {
-    let unknown = |reason: String| Tail {
-        known: false,
-        reason,
-        workflows: 0,
-        events: 0,
-        runs: Vec::new(),
-    };
-    match tokio::time::timeout(TAIL_WITHIN, ask_tail(args, server, namespace_id)).await {
-        Ok(Ok(runs)) => Tail {
-            known: true,
-            reason: String::new(),
-            workflows: runs.len(),
-            events: runs
-                .iter()
-                .map(|r| (r.next_event_id - r.first_event_id).max(0))
-                .sum(),
-            runs,
-        },
-        Ok(Err(error)) => unknown(output::explain(&error)),
-        Err(_) => unknown(format!(
-            "{from} did not answer within {}",
-            output::span(TAIL_WITHIN)
-        )),
-    }
-}
-
-async fn ask_tail(
-    args: &FailoverArgs,
-    server: &Server,
-    namespace_id: &str,
-) -> anyhow::Result<Vec<TailRun>> {
-    let request = ListUnreplicatedRequest {
-        namespace_id: namespace_id.to_owned(),
-        remote_cluster: args.to.clone(),
-    };
-    let mut pages = server
-        .replication()
-        .list_unreplicated(request)
-        .await?
-        .into_inner();
-    let mut runs = Vec::new();
-    while let Some(page) = pages.message().await? {
-        runs.extend(page.runs.into_iter().map(|r| {
-            let execution = r.execution.unwrap_or_default();
-            TailRun {
-                workflow_id: execution.workflow_id,
-                run_id: execution.run_id,
-                first_event_id: r.first_event_id,
-                next_event_id: r.next_event_id,
-            }
-        }));
-    }
-    Ok(runs)
-}
-
 fn forecast(report: &Report) -> String {
     let mut lines = vec![format!(
         "{}   active {} (version {})   target {}",
@@ -372,6 +317,7 @@ fn forecast(report: &Report) -> String {
             report.to
         ));
     }
+    lines.extend(third::lines(&report.thirds, &report.namespace, &report.to));
     let (tail, lacking) = (&report.tail, &report.lacking);
     if lacking.known {
         let Some(loss) = lacking.loss() else {
@@ -456,6 +402,7 @@ mod tests {
                 runs: vec![],
             },
             lacking,
+            thirds: Vec::new(),
         }
     }
 

@@ -113,6 +113,25 @@ async fn a_forced_failover_keeps_to_the_loss_that_was_accepted() {
 }
 
 #[tokio::test]
+async fn what_a_third_cluster_has_and_the_target_lacks_is_a_known_loss() {
+    let cases: [(&[&str], u8); 4] = [
+        (&["--accept-loss", "2", "--accept-unknown"], 1),
+        // The cluster that is gone may have had more.
+        (&["--accept-loss", "3"], 3),
+        (&["--accept-loss", "3", "--accept-unknown"], 0),
+        (&[], 0),
+    ];
+    for (options, code) in cases {
+        let answers = Answers {
+            third: Some(lacking(3)),
+            ..Default::default()
+        };
+        let ended = failover(answers, options).await;
+        assert_eq!(ended, (ExitCode::from(code), code == 0), "{options:?}");
+    }
+}
+
+#[tokio::test]
 async fn a_partial_replica_is_made_active_by_its_own_flag_only() {
     let refused = ExitCode::from(1);
     let all_else = ["--accept-loss", "9", "--accept-unknown"];

@@ -33,6 +33,8 @@ pub struct Answers {
     pub tail: Option<usize>,
     /// The result of a comparison; none when there can be no comparison.
     pub found: Option<Completeness>,
+    /// What a third cluster, north, has and the target lacks; none when there is no such cluster. West is gone then.
+    pub third: Option<Completeness>,
     /// Whether the target says that it is partial.
     pub is_partial: bool,
     /// How a switchover goes.
@@ -114,10 +116,15 @@ impl WorkflowService for Service {
         &self,
         _: Request<DescribeNamespaceRequest>,
     ) -> Result<Response<DescribeNamespaceResponse>, Status> {
-        let clusters = ["west", "east"].map(|name| ClusterReplicationConfig {
-            cluster_name: name.into(),
-            ..Default::default()
-        });
+        let third = self.0.answers.third.as_ref().map(|_| "north");
+        let clusters =
+            ["west", "east"]
+                .into_iter()
+                .chain(third)
+                .map(|name| ClusterReplicationConfig {
+                    cluster_name: name.into(),
+                    ..Default::default()
+                });
         Ok(Response::new(DescribeNamespaceResponse {
             namespace_info: Some(NamespaceInfo {
                 id: "3a4c8d6e-90c2-4b61-8d3a-7d7f0c6b2a11".into(),
@@ -125,7 +132,7 @@ impl WorkflowService for Service {
             }),
             replication_config: Some(NamespaceReplicationConfig {
                 active_cluster_name: "west".into(),
-                clusters: clusters.into(),
+                clusters: clusters.collect(),
                 ..Default::default()
             }),
             is_global_namespace: true,
@@ -160,9 +167,14 @@ impl ReplicationExtensionService for Service {
 
     async fn check_completeness(
         &self,
-        _: Request<CheckCompletenessRequest>,
+        request: Request<CheckCompletenessRequest>,
     ) -> Result<Response<BoxStream<CheckCompletenessResponse>>, Status> {
-        let found = self.0.answers.found.clone().ok_or_else(unreachable)?;
+        let found = match request.get_ref().from_cluster.as_str() {
+            "" => self.0.answers.found.clone(),
+            "north" => self.0.answers.third.clone(),
+            _ => None,
+        };
+        let found = found.ok_or_else(unreachable)?;
         Ok(stream(vec![CheckCompletenessResponse {
             checked_runs: found.checked_runs,
             result: Some(found),
@@ -171,8 +183,11 @@ impl ReplicationExtensionService for Service {
 
     async fn get_namespace_view(
         &self,
-        _: Request<GetNamespaceViewRequest>,
+        request: Request<GetNamespaceViewRequest>,
     ) -> Result<Response<GetNamespaceViewResponse>, Status> {
+        if request.get_ref().cluster == "west" && self.0.answers.third.is_some() {
+            return Err(unreachable());
+        }
         let active_cluster = self.0.moved_to.lock().clone();
         Ok(Response::new(GetNamespaceViewResponse {
             active_cluster: active_cluster.unwrap_or_else(|| "west".into()),

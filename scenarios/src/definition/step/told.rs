@@ -15,6 +15,7 @@ impl Action {
             }
             Self::OneOf { actions } => actions.iter().flat_map(Self::clusters).collect(),
             Self::Failover { to, .. } => vec![to],
+            Self::ExpectThird { to, third, .. } => vec![to, third],
             Self::BufferedSignals { to, kill, .. } => vec![kill, to],
             Self::ExpectActive { cluster, .. } => cluster.iter().map(String::as_str).collect(),
             Self::Partition { from, to, .. } => from.iter().chain(to).map(String::as_str).collect(),
@@ -216,6 +217,9 @@ impl Action {
                 None => "one cluster is active".to_owned(),
             },
             Self::Failover { to, .. } => format!("failover to {to}"),
+            Self::ExpectThird { to, third, .. } => {
+                format!("a failover counts what {third} has more than {to}")
+            }
             Self::Kill {
                 cluster,
                 service,

@@ -1,0 +1,94 @@
+//! What the active side has written and the target has not acknowledged, while the active side can be asked.
+
+use std::time::Duration;
+
+use proto_messages::meridian::replication::v1::ListUnreplicatedRequest;
+use serde::Serialize;
+
+use super::FailoverArgs;
+use crate::{connect::Server, output};
+
+/// How long the old side may take to report its tail.
+const TAIL_WITHIN: Duration = Duration::from_secs(3);
+
+/// The part that the target does not have.
+#[derive(Debug, Serialize)]
+pub(super) struct Tail {
+    /// Whether the active side could be asked.
+    pub known: bool,
+    /// Why not.
+    pub reason: String,
+    pub workflows: usize,
+    pub events: i64,
+    pub runs: Vec<TailRun>,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct TailRun {
+    pub workflow_id: String,
+    pub run_id: String,
+    pub first_event_id: i64,
+    pub next_event_id: i64,
+}
+
+/// Asks the active side.
+pub(super) async fn of(
+    args: &FailoverArgs,
+    server: &Server,
+    from: &str,
+    namespace_id: &str,
+) -> Tail {
+    let unknown = |reason: String| Tail {
+        known: false,
+        reason,
+        workflows: 0,
+        events: 0,
+        runs: Vec::new(),
+    };
+    match tokio::time::timeout(TAIL_WITHIN, ask_tail(args, server, namespace_id)).await {
+        Ok(Ok(runs)) => Tail {
+            known: true,
+            reason: String::new(),
+            workflows: runs.len(),
+            events: runs
+                .iter()
+                .map(|r| (r.next_event_id - r.first_event_id).max(0))
+                .sum(),
+            runs,
+        },
+        Ok(Err(error)) => unknown(output::explain(&error)),
+        Err(_) => unknown(format!(
+            "{from} did not answer within {}",
+            output::span(TAIL_WITHIN)
+        )),
+    }
+}
+
+async fn ask_tail(
+    args: &FailoverArgs,
+    server: &Server,
+    namespace_id: &str,
+) -> anyhow::Result<Vec<TailRun>> {
+    let request = ListUnreplicatedRequest {
+        namespace_id: namespace_id.to_owned(),
+        remote_cluster: args.to.clone(),
+    };
+    let mut pages = server
+        .replication()
+        .list_unreplicated(request)
+        .await?
+        .into_inner();
+    let mut runs = Vec::new();
+    while let Some(page) = pages.message().await? {
+        runs.extend(page.runs.into_iter().map(|r| {
+            let execution = r.execution.unwrap_or_default();
+            TailRun {
+                workflow_id: execution.workflow_id,
+                run_id: execution.run_id,
+                first_event_id: r.first_event_id,
+                next_event_id: r.next_event_id,
+            }
+        }));
+    }
+    Ok(runs)
+}
