@@ -207,7 +207,7 @@ async fn list(args: ListArgs) -> anyhow::Result<()> {
     let server = args.global.connect.connect().await?;
     let mut shown = actions(&server).await?;
     // Where commands run inside another program there is one way only, to the server that is named.
-    if !args.here && inside::channel().is_none() {
+    if !args.here && !inside::is_inside() {
         for log in others(&server, &args).await? {
             shown.extend(log);
         }
@@ -278,10 +278,7 @@ async fn others(server: &Server, args: &ListArgs) -> anyhow::Result<Vec<Vec<Show
 
 /// The name and the log of the cluster at this address.
 async fn other(args: &ListArgs, address: &str) -> anyhow::Result<(String, Vec<Shown>)> {
-    let mut connect = args.global.connect.clone();
-    address.clone_into(&mut connect.address);
-    // That is the name of the server at the other address.
-    connect.tls_server_name = None;
+    let connect = args.global.connect.at(address);
     let asked = async {
         let server = connect.connect().await?;
         Ok((

@@ -72,7 +72,7 @@ pub(crate) struct Server {
 impl ConnectArgs {
     /// Connects, and makes sure that the server can be talked to.
     pub(crate) async fn connect(&self) -> anyhow::Result<Server> {
-        if let Some(channel) = inside::channel() {
+        if let Some(channel) = inside::channel(&self.address) {
             let metadata = self.metadata()?;
             return Ok(Server { channel, metadata });
         }
@@ -101,6 +101,16 @@ impl ConnectArgs {
         match server.workflow().get_system_info(hello).await {
             Err(status) if Unreachable::is_transport(&status) => Err(unreachable(&status).into()),
             _ => Ok(server),
+        }
+    }
+
+    /// The same for the frontend of another cluster.
+    pub(crate) fn at(&self, address: &str) -> Self {
+        Self {
+            address: address.to_owned(),
+            // That is the name of the server at the first address.
+            tls_server_name: None,
+            ..self.clone()
         }
     }
 

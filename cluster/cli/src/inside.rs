@@ -1,6 +1,8 @@
 //! Commands run by another program instead of a shell: drills in simulated time type what an operator would.
 
-use std::{ffi::OsString, fmt::Arguments, process::ExitCode, time::SystemTime};
+use std::{
+    collections::BTreeMap, ffi::OsString, fmt::Arguments, process::ExitCode, time::SystemTime,
+};
 
 use clap::Parser;
 use futures::future::LocalBoxFuture;
@@ -15,8 +17,10 @@ tokio::task_local! {
 
 /// What a command has when it has no terminal.
 pub struct Inside {
-    /// The way to the server, whatever address is named.
+    /// The way to the server, whatever address is named that `others` does not have.
     pub channel: Channel,
+    /// The ways to other servers, by their address.
+    pub others: BTreeMap<String, Channel>,
     /// Takes what it prints, in pieces of whole lines: data and talk alike.
     pub said: UnboundedSender<String>,
     /// The time of day.
@@ -73,14 +77,26 @@ fn said_inside(text: Arguments<'_>) -> bool {
     said.is_ok()
 }
 
-/// The way to the server that was given, if any was.
-pub(crate) fn channel() -> Option<Channel> {
-    INSIDE.try_with(|inside| inside.channel.clone()).ok()
+/// The way to an address that was given, if any was.
+pub(crate) fn channel(address: &str) -> Option<Channel> {
+    let way = |inside: &Inside| {
+        inside
+            .others
+            .get(address)
+            .unwrap_or(&inside.channel)
+            .clone()
+    };
+    INSIDE.try_with(way).ok()
+}
+
+/// Whether another program runs the command.
+pub(crate) fn is_inside() -> bool {
+    INSIDE.try_with(|_| ()).is_ok()
 }
 
 /// The user of this terminal, as USER@HOST; "drill" where there is none.
 pub(crate) fn user() -> String {
-    if channel().is_some() {
+    if is_inside() {
         return "drill".to_owned();
     }
     let user = std::env::var("USER").unwrap_or_else(|_| "unknown".to_owned());

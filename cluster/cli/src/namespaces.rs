@@ -1,6 +1,7 @@
 //! `meridian namespace ...`
 
 mod failover;
+mod rejoin;
 mod switchover;
 mod update;
 pub(crate) mod view;
@@ -40,6 +41,8 @@ pub enum NamespaceCommand {
     Switchover(switchover::SwitchoverArgs),
     /// Forced: says what it would cost, then makes the target active at once.
     Failover(failover::FailoverArgs),
+    /// After a forced failover, before the clusters reach each other again: what will become of what the losing side wrote.
+    Rejoin(rejoin::RejoinArgs),
 }
 
 /// Names one namespace.
@@ -102,6 +105,7 @@ pub(crate) async fn run(command: NamespaceCommand) -> anyhow::Result<ExitCode> {
         NamespaceCommand::Update(args) => update::run(args).await,
         NamespaceCommand::Switchover(args) => switchover::run(args).await,
         NamespaceCommand::Failover(args) => failover::run(args).await,
+        NamespaceCommand::Rejoin(args) => rejoin::run(args).await,
     }
 }
 

@@ -192,7 +192,8 @@ impl ReplicationExtensionService for Extension {
         let namespace = self
             .of_id(&request, &request.get_ref().namespace_id)
             .await?;
-        if let Some(active) = self.elsewhere(&request, namespace) {
+        let active = self.elsewhere(&request, namespace);
+        if let Some(active) = active.filter(|_| !request.get_ref().here) {
             let answer = self
                 .client(&active)?
                 .list_unreplicated(passed_on(request))

@@ -56,7 +56,8 @@ pub enum Action {
     Command {
         /// The cluster whose frontend it is asked at.
         cluster: String,
-        /// What is typed behind the program's name; `{east}` stands for the address at which the cluster reaches east.
+        /// What is typed behind the program's name; `{east}` stands for the address at which the cluster reaches east, `{@east}` for the
+        /// one at which operators do, whatever is cut.
         line: String,
         /// How it has to end.
         #[serde(default)]

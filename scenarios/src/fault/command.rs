@@ -86,7 +86,10 @@ impl Hands<'_> {
         let end: LocalBoxFuture<'static, _> = match self.world.machine.simulation() {
             Some(_) => {
                 let machine = self.world.machine.clone();
+                let clusters = self.world.clusters.iter();
+                let others = clusters.map(|c| (c.name.clone(), c.connections().channel()));
                 let inside = Inside {
+                    others: others.collect(),
                     channel: self.world.cluster(at)?.connections().channel(),
                     said,
                     now: Box::new(move || machine.wall()),
@@ -173,10 +176,21 @@ impl Hands<'_> {
         Ok(async { futures::future::try_join_all(commands).await.map(drop) })
     }
 
-    /// Replaces `{NAME}` by the address at which a cluster reaches that other one.
+    /// Replaces `{NAME}` by the address at which a cluster reaches that other one, and `{@NAME}` by the one at which operators do.
     fn with_addresses(&self, at: &str, line: &str) -> String {
+        let line = self
+            .world
+            .clusters
+            .iter()
+            .fold(line.to_owned(), |line, cluster| {
+                let address = match self.world.machine.simulation() {
+                    Some(_) => cluster.name.clone(),
+                    None => cluster.frontend().to_string(),
+                };
+                line.replace(&format!("{{@{}}}", cluster.name), &address)
+            });
         let links = self.world.links.iter().filter(|link| link.from == at);
-        links.fold(line.to_owned(), |line, link| {
+        links.fold(line, |line, link| {
             line.replace(&format!("{{{}}}", link.to), &link.address.to_string())
         })
     }

@@ -3,5 +3,6 @@
 mod clusters;
 mod endpoints;
 mod pair;
+mod rejoin;
 mod runs;
 mod updates;

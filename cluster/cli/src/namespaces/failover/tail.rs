@@ -72,6 +72,7 @@ async fn ask_tail(
     let request = ListUnreplicatedRequest {
         namespace_id: namespace_id.to_owned(),
         remote_cluster: args.to.clone(),
+        here: false,
     };
     let mut pages = server
         .replication()

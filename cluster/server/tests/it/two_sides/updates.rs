@@ -49,8 +49,8 @@ fn wait_for(stage: Stage) -> Option<update::WaitPolicy> {
     Some(update::WaitPolicy { lifecycle_stage })
 }
 
-/// Sends an update, which a worker accepts.
-async fn accept(cluster: &Cluster, update_id: &str) {
+/// Sends an update to the workflow `a`, which a worker accepts.
+pub async fn accept(cluster: &Cluster, update_id: &str) {
     let request = api::UpdateWorkflowExecutionRequest {
         namespace: "orders".into(),
         workflow_execution: run("a", ""),

@@ -1,0 +1,389 @@
+//! What servers will do with events that the winning side lacks. Pure. These are the rules of `replication/ndc` and
+//! `replication/src/apply`, as far as two descriptions tell; `the_plan_of_a_rejoin_is_what_happens` holds the two together.
+
+use std::collections::BTreeSet;
+
+use proto_messages::temporal::{
+    api::{
+        enums::v1::WorkflowExecutionStatus as Status,
+        history::v1::{HistoryEvent, history_event::Attributes},
+    },
+    server::api::persistence::v1::WorkflowMutableState,
+};
+use serde::Serialize;
+
+/// The identities under which a server terminates runs by itself.
+const SERVERS_OWN: [&str; 2] = ["history-service", "history-resetter"];
+
+/// An event on a branch; a branch is the last one of each of its versions.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Item {
+    pub event_id: i64,
+    pub version: i64,
+}
+
+/// A run as one cluster has it.
+pub(super) struct Run {
+    pub workflow_id: String,
+    pub run_id: String,
+    /// The first run of its chain.
+    first_run_id: String,
+    /// The current one first.
+    branches: Vec<Vec<Item>>,
+    /// Orders the runs of one version.
+    clock: i64,
+    door: Door,
+    /// What it would not take a second time.
+    taken: BTreeSet<Request>,
+    buffered: usize,
+}
+
+/// Whether a run takes events.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Door {
+    Open,
+    /// A worker has closed it, and could not have with a signal before it: a signal has it reset.
+    Ajar,
+    /// It was ajar, and a signal has come.
+    Reopened,
+    Shut,
+}
+
+/// Something from outside, with the id by which its copies are known, if it has one.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Request {
+    Signal(String),
+    Update(String),
+    Cancel,
+    Termination,
+    Callback,
+}
+
+/// How the two sides stand with a run; the least harmful last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Class {
+    ClosedOnOneSide,
+    StartedOnBoth,
+    Diverged,
+    Behind,
+}
+
+/// What becomes of a lost event that came from outside, unless it stays on the side branch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Fate {
+    DeliveredAgain,
+    /// That depends on which events travel together.
+    PerhapsDeliveredAgain,
+}
+
+/// The end of a branch that the winning side does not have.
+pub(super) struct Lacking {
+    /// The last event that it has; zero for none.
+    pub shared: Item,
+    pub last: Item,
+    /// Whether another branch or run counts instead.
+    pub loses: bool,
+    class: Class,
+}
+
+/// The current run of the winning side, as it takes lost events one after the other.
+pub(super) struct Receiver {
+    door: Door,
+    taken: BTreeSet<Request>,
+}
+
+/// A line of the plan.
+#[derive(Debug, Serialize)]
+pub(super) struct Planned {
+    workflow_id: String,
+    run_id: String,
+    pub class: Class,
+    /// The cluster whose history the workflow goes on with.
+    wins: String,
+    first_event_id: i64,
+    next_event_id: i64,
+    pub kept: i64,
+    again: Vec<Again>,
+    pub side_branch_only: i64,
+    /// Whether a run that has ended on the winning side goes on as a new one.
+    reopens: bool,
+    pub buffered: usize,
+}
+
+#[derive(Debug, Serialize)]
+struct Again {
+    event_id: i64,
+    what: &'static str,
+    fate: Fate,
+}
+
+impl From<WorkflowMutableState> for Run {
+    fn from(state: WorkflowMutableState) -> Self {
+        let info = state.execution_info.unwrap_or_default();
+        let execution = state.execution_state.unwrap_or_default();
+        let histories = info.version_histories.unwrap_or_default();
+        let mut branches = Vec::new();
+        for (index, history) in (0..).zip(histories.histories) {
+            let items = history.items.iter().map(|item| Item {
+                event_id: item.event_id,
+                version: item.version,
+            });
+            match index == histories.current_version_history_index {
+                true => branches.insert(0, items.collect()),
+                false => branches.push(items.collect()),
+            }
+        }
+        let has_worked = info.last_completed_workflow_task_started_event_id > 0;
+        let door = match execution.status() {
+            Status::Running | Status::Paused => Door::Open,
+            Status::Completed | Status::Failed | Status::Canceled if has_worked => Door::Ajar,
+            _ => Door::Shut,
+        };
+        let signals = state.signal_requested_ids.into_iter().map(Request::Signal);
+        let updates = info.update_infos.into_keys().map(Request::Update);
+        let cancel = info.cancel_requested.then_some(Request::Cancel);
+        Self {
+            workflow_id: info.workflow_id,
+            run_id: execution.run_id,
+            first_run_id: info.first_execution_run_id,
+            branches,
+            clock: info.last_running_clock,
+            door,
+            taken: signals.chain(updates).chain(cancel).collect(),
+            buffered: state.buffered_events.len(),
+        }
+    }
+}
+
+impl Run {
+    /// Its place among the runs of its workflow id, oldest first.
+    pub(super) fn order(&self) -> (i64, i64) {
+        (self.last().version, self.clock)
+    }
+
+    fn items(&self) -> &[Item] {
+        self.branches.first().map_or(&[], Vec::as_slice)
+    }
+
+    fn last(&self) -> Item {
+        self.items().last().copied().unwrap_or_default()
+    }
+}
+
+/// The last event that two branches share.
+fn shared(one: &[Item], other: &[Item]) -> Option<Item> {
+    one.iter().rev().find_map(|item| {
+        let same = other.iter().find(|same| same.version == item.version)?;
+        Some(Item {
+            event_id: item.event_id.min(same.event_id),
+            version: item.version,
+        })
+    })
+}
+
+/// What the winning side lacks of a run of the losing one. It has that run as `there`, and `current` under the workflow id.
+pub(super) fn lacking(run: &Run, there: Option<&Run>, current: Option<&Run>) -> Vec<Lacking> {
+    let of_branch = |branch: &Vec<Item>| {
+        let last = *branch.last()?;
+        let held = there.iter().flat_map(|there| &there.branches);
+        let held = held.filter_map(|held| shared(held, branch));
+        let held = held.max_by_key(|item| item.event_id).unwrap_or_default();
+        let is_later = |other: &&Run| last.version < other.last().version;
+        let forked = there.filter(|there| shared(there.items(), branch) != Some(there.last()));
+        let rival = current
+            .filter(|current| current.run_id != run.run_id)
+            .filter(is_later);
+        let is_own_start = |rival: &Run| {
+            let began_later = rival
+                .items()
+                .first()
+                .is_some_and(|first| last.version < first.version);
+            began_later && rival.first_run_id != run.first_run_id
+        };
+        let class = match (forked, rival) {
+            (None, None) => Class::Behind,
+            (None, Some(rival)) if is_own_start(rival) => Class::StartedOnBoth,
+            (Some(there), _) if (there.door == Door::Open) != (run.door == Door::Open) => {
+                Class::ClosedOnOneSide
+            }
+            _ => Class::Diverged,
+        };
+        (held != last).then(|| Lacking {
+            shared: held,
+            last,
+            loses: forked.filter(is_later).or(rival).is_some(),
+            class,
+        })
+    };
+    run.branches.iter().filter_map(of_branch).collect()
+}
+
+impl Request {
+    fn of(event: &HistoryEvent) -> Option<Self> {
+        let update = match event.attributes.as_ref()? {
+            Attributes::WorkflowExecutionSignaledEventAttributes(a) => {
+                return Some(Self::Signal(a.request_id.clone()));
+            }
+            Attributes::WorkflowExecutionCancelRequestedEventAttributes(_) => {
+                return Some(Self::Cancel);
+            }
+            Attributes::WorkflowExecutionTerminatedEventAttributes(a) => {
+                return (!SERVERS_OWN.contains(&a.identity.as_str())).then_some(Self::Termination);
+            }
+            Attributes::WorkflowExecutionOptionsUpdatedEventAttributes(a) => {
+                let attaches =
+                    !a.attached_request_id.is_empty() || !a.workflow_update_options.is_empty();
+                return attaches.then_some(Self::Callback);
+            }
+            Attributes::WorkflowExecutionUpdateAdmittedEventAttributes(a) => &a.request,
+            Attributes::WorkflowExecutionUpdateAcceptedEventAttributes(a) => &a.accepted_request,
+            _ => return None,
+        };
+        Some(Self::Update(
+            update.as_ref()?.meta.as_ref()?.update_id.clone(),
+        ))
+    }
+
+    fn name(&self) -> &'static str {
+        match self {
+            Self::Signal(_) => "signal",
+            Self::Update(_) => "update",
+            Self::Cancel => "cancel request",
+            Self::Termination => "termination",
+            Self::Callback => "callback",
+        }
+    }
+}
+
+impl Receiver {
+    /// Before it has taken anything.
+    pub(super) fn of(current: Option<&Run>) -> Self {
+        Self {
+            door: current.map_or(Door::Shut, |run| run.door),
+            taken: current.map(|run| run.taken.clone()).unwrap_or_default(),
+        }
+    }
+
+    /// `signals` tells whether there is a signal among the lost events that the request is one of.
+    fn take(&mut self, request: &Request, signals: bool) -> Option<Fate> {
+        let is_signal = matches!(request, Request::Signal(_));
+        if self.door == Door::Ajar && is_signal {
+            self.door = Door::Reopened;
+        }
+        let fate = match self.door {
+            Door::Open => Fate::DeliveredAgain,
+            Door::Reopened if is_signal => Fate::DeliveredAgain,
+            Door::Reopened => Fate::PerhapsDeliveredAgain,
+            Door::Ajar if signals => Fate::PerhapsDeliveredAgain,
+            Door::Ajar | Door::Shut => return None,
+        };
+        if self.door == Door::Open && *request == Request::Termination {
+            self.door = Door::Shut;
+        }
+        let has_no_id = [Request::Signal(String::new()), Request::Callback].contains(request);
+        (has_no_id || self.taken.insert(request.clone())).then_some(fate)
+    }
+}
+
+impl Planned {
+    /// Of events that become history as they are.
+    pub(super) fn kept(run: &Run, lacking: &Lacking, wins: &str) -> Self {
+        Self {
+            workflow_id: run.workflow_id.clone(),
+            run_id: run.run_id.clone(),
+            class: lacking.class,
+            wins: wins.to_owned(),
+            first_event_id: lacking.shared.event_id + 1,
+            next_event_id: lacking.last.event_id + 1,
+            kept: lacking.last.event_id - lacking.shared.event_id,
+            again: Vec::new(),
+            side_branch_only: 0,
+            reopens: false,
+            buffered: run.buffered,
+        }
+    }
+
+    /// Of events that lose.
+    pub(super) fn lost(
+        run: &Run,
+        lacking: &Lacking,
+        wins: &str,
+        events: &[HistoryEvent],
+        receiver: &mut Receiver,
+    ) -> Self {
+        let requests = events
+            .iter()
+            .filter_map(|event| Some((event.event_id, Request::of(event)?)));
+        let signals = requests
+            .clone()
+            .any(|(_, request)| matches!(request, Request::Signal(_)));
+        let reopens = signals && receiver.door == Door::Ajar;
+        let again = requests.filter_map(|(event_id, request)| {
+            Some(Again {
+                event_id,
+                what: request.name(),
+                fate: receiver.take(&request, signals)?,
+            })
+        });
+        let again: Vec<_> = again.collect();
+        let all = Self::kept(run, lacking, wins);
+        Self {
+            kept: 0,
+            side_branch_only: all.kept - again.len() as i64,
+            again,
+            reopens,
+            ..all
+        }
+    }
+
+    /// How many of its events have this fate.
+    pub(super) fn count(&self, fate: Fate) -> usize {
+        self.again.iter().filter(|again| again.fate == fate).count()
+    }
+
+    /// In a table.
+    pub(super) fn row(&self) -> Vec<String> {
+        let class = match self.class {
+            Class::Behind => "only behind",
+            Class::Diverged => "diverged",
+            Class::StartedOnBoth => "started on both sides",
+            Class::ClosedOnOneSide => "closed on one side",
+        };
+        let kinds: BTreeSet<_> = self.again.iter().map(|again| again.what).collect();
+        let kinds = Vec::from_iter(kinds).join(", ");
+        let fates = [
+            (self.kept, "kept".to_owned()),
+            (
+                self.count(Fate::DeliveredAgain) as i64,
+                format!("delivered again ({kinds})"),
+            ),
+            (
+                self.count(Fate::PerhapsDeliveredAgain) as i64,
+                "perhaps".to_owned(),
+            ),
+            (self.side_branch_only, "on a side branch only".to_owned()),
+        ];
+        let fates = fates.iter().filter(|(count, _)| *count > 0);
+        let mut fates: Vec<_> = fates
+            .map(|(count, fate)| format!("{count} {fate}"))
+            .collect();
+        fates.extend(
+            self.reopens
+                .then(|| "the workflow goes on again".to_owned()),
+        );
+        vec![
+            self.workflow_id.clone(),
+            self.run_id.clone(),
+            class.to_owned(),
+            self.wins.clone(),
+            format!(
+                "{}..{}: {}",
+                self.first_event_id,
+                self.next_event_id - 1,
+                fates.join(", ")
+            ),
+        ]
+    }
+}
