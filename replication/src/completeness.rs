@@ -117,6 +117,8 @@ pub struct Check {
     is_background: bool,
     /// Whether the target said at the beginning that it is partial.
     is_partial: bool,
+    /// Whether this cluster is: then it cannot vouch for the target.
+    is_partial_here: bool,
     has_repeated_deletions: bool,
     sent_again_per_second: f64,
 }
@@ -156,6 +158,7 @@ impl Check {
             compared: false,
             is_background: false,
             is_partial: false,
+            is_partial_here: namespace.is_partial(),
             has_repeated_deletions: false,
             sent_again_per_second: 0.0,
         }

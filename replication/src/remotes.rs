@@ -22,7 +22,7 @@ use tonic::{
     transport::Channel,
 };
 
-use crate::tally::{Tallies, is_passing};
+use crate::tally::Tallies;
 
 /// Whether histories go over connections of which the directory says that replication is disabled, as Temporal
 /// Server has it by default.
@@ -143,8 +143,8 @@ impl Remotes {
         });
         match self.extension(cluster)?.compare_runs(question).await {
             Ok(answer) => Ok(answer.into_inner().is_partial),
-            Err(status) if is_passing(&status) => Err(status),
-            Err(_) => Ok(false),
+            Err(status) if status.code() == tonic::Code::Unimplemented => Ok(false),
+            Err(status) => Err(status),
         }
     }
 

@@ -60,13 +60,15 @@ pub async fn tombstones(
 impl Shard {
     /// [`Self::delete_run`] for a run that has to go in all clusters: it leaves a tombstone first.
     pub async fn delete_run_for_good(&self, key: &RunKey) -> Result<(), ShardError> {
+        let deps = &self.0.host.deps;
+        let namespace = deps.registry.by_id(&key.namespace_id);
         match self.read(key, |_| ()).await {
             Ok(()) => {}
+            // A standby may yet bring it.
+            Err(ReadError::NotFound) if namespace.as_ref().is_some_and(|n| n.is_partial()) => {}
             Err(ReadError::NotFound) => return Ok(()),
             Err(ReadError::Shard(error)) => return Err(error),
         }
-        let deps = &self.0.host.deps;
-        let namespace = deps.registry.by_id(&key.namespace_id);
         if let Some(namespace) = namespace.filter(|namespace| namespace.is_global) {
             let tombstone = Tombstone {
                 namespace_id: key.namespace_id.to_string(),

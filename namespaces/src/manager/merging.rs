@@ -98,6 +98,13 @@ impl Manager {
             .unwrap_or_default();
         let by_id = read(self.0.store.namespace_get(&task.id.as_str().into()).await?)?;
         let by_name = read(self.0.store.namespace_get_by_name(&name.into()).await?)?;
+        // A failover has to get through whatever is wrong with the endpoints beside it.
+        let mut trial = by_id.clone().unwrap_or_default();
+        trial.name = name.into();
+        if let Err(error) = endpoint::merge(&mut trial, task.nexus_endpoints.as_ref()) {
+            tracing::warn!(%error, ?source, "the Nexus endpoints of another cluster are not taken over");
+            task.nexus_endpoints = None;
+        }
         let topology = self.0.clusters.topology();
         let quiet = |namespace| Change {
             namespace,

@@ -189,7 +189,7 @@ pub(super) fn check_no_target(namespace: &Namespace, here: &ClusterName) -> Resu
 }
 
 /// Takes over what ranks higher in a message. One without endpoints, as a Temporal Server sends it, changes nothing.
-pub(super) fn merge(
+pub(crate) fn merge(
     namespace: &mut Namespace,
     told: Option<&KeptEndpoints>,
 ) -> Result<(), Refusal> {
@@ -259,8 +259,14 @@ fn put(
 ) -> Result<Change, Refusal> {
     // It may come back to a namespace in which another cluster has changed and deleted it meanwhile.
     let earlier = before.into_iter().chain(home.nexus_endpoints.get(id));
+    let version = earlier.map(|kept| kept.version).max().unwrap_or(0) + 1;
+    if VERSION_MAX < version {
+        return Err(Refusal::Precondition(format!(
+            "Nexus endpoint {id} has the highest version that there is; delete it and create it anew"
+        )));
+    }
     let kept = KeptEndpoint {
-        version: earlier.map(|kept| kept.version).max().unwrap_or(0) + 1,
+        version,
         spec: Some(spec.clone()),
         created: before.map_or(stamp.now.nanos(), |before| before.created),
         changed: stamp.now.nanos(),

@@ -201,6 +201,7 @@ impl<'a> Message<'a> {
         if namespace.lives_in(current) && !known.lives_in(current) {
             self.join_late(current, &mut namespace);
         }
+        partial::give_up_the_gone(&mut namespace, current);
         if namespace == *known {
             return Ok(Merge::Ignored);
         }

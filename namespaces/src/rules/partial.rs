@@ -18,6 +18,14 @@ pub fn filled(before: &Namespace, by: &ClusterName, stamp: Stamp) -> Option<Chan
     })
 }
 
+/// An active cluster waits no longer for one that has been taken out of the namespace: what it has is all there is.
+pub(super) fn give_up_the_gone(namespace: &mut Namespace, here: &ClusterName) {
+    let awaited = namespace.lacks_past_of.as_ref();
+    if namespace.is_active_in(here) && awaited.is_some_and(|awaited| !namespace.lives_in(awaited)) {
+        namespace.lacks_past_of = None;
+    }
+}
+
 /// The namespace of a cluster that is partial no more.
 pub(super) fn without_mark(before: &Namespace, stamp: Stamp) -> Namespace {
     Namespace {

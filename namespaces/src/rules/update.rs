@@ -152,6 +152,7 @@ pub fn update(
         }
     }
     replicas::check(topology, &after)?;
+    super::partial::give_up_the_gone(&mut after, &topology.current);
     if after == *before {
         return Ok(None);
     }

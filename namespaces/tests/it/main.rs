@@ -162,6 +162,28 @@ async fn a_new_cluster_gets_an_endpoint_that_the_one_who_added_it_did_not_know()
 }
 
 #[tokio::test]
+async fn a_failover_gets_through_beside_endpoints_that_are_refused() {
+    let (west, east) = (start("west", 1).await, start("east", 2).await);
+    west.clusters.upsert(described(&east)).await.unwrap();
+    east.clusters.upsert(described(&west)).await.unwrap();
+    west.manager.register(orders()).await.unwrap();
+    pull(&west, &east, -1).await;
+    let mut moved = Update::default();
+    moved.replication.active_cluster = "east".into();
+    west.manager.update(&"orders".into(), moved).await.unwrap();
+    let told = west.outbox.pull(&"east".into(), None, -1, -1).await;
+    let last = told.unwrap().replication_tasks.pop().unwrap();
+    let Some(Attributes::NamespaceTaskAttributes(mut task)) = last.attributes else {
+        panic!("no news of a namespace")
+    };
+    let without_version = [("1".to_owned(), Default::default())];
+    task.nexus_endpoints.as_mut().unwrap().by_id = without_version.into();
+    east.manager.merge(&"west".into(), &task).await.unwrap();
+    let known = east.manager.get(&"orders".into()).await.unwrap();
+    assert!(known.is_active_in(&"east".into()) && known.nexus_endpoints.is_empty());
+}
+
+#[tokio::test]
 async fn a_namespace_fails_over_there_and_back() {
     let (west, east) = (start("west", 1).await, start("east", 2).await);
     west.clusters.upsert(described(&east)).await.unwrap();

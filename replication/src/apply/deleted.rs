@@ -1,5 +1,5 @@
-//! A run that a client has deleted stays deleted when the cluster that lost its role sends what it still wrote of it. The deletion is
-//! on its way there. What the active cluster sends, or was written under a later version, is taken: that cluster has gone on with the run.
+//! A run that a client has deleted stays deleted when the cluster that lost its role sends what it still wrote of it, or a standby
+//! what it still has. The deletion is on its way there. What the active cluster sends, or was written under a later version, is taken: that cluster has gone on with the run.
 
 use cluster_shard::Txn;
 use proto_ids::{FailoverVersion, RunKey};
@@ -17,7 +17,7 @@ pub(super) async fn is_too_late(
     if txn.namespace().is_active_in(&at.source) || txn.peek(&key.run_id).await?.is_some() {
         return Ok(false);
     }
-    Ok(at.shard.deleted_under(&key.run_id).await? > Some(version))
+    Ok(at.shard.deleted_under(&key.run_id).await? >= Some(version))
 }
 
 /// The same before a task is begun. The transaction that would make the run has to ask again.

@@ -85,7 +85,7 @@ impl Check {
 
     /// Tells a target that is partial that none of the runs here is lacking.
     pub(super) async fn tell_filled(&self) -> Result<(), ComparisonError> {
-        if !self.is_partial {
+        if !self.is_partial || self.is_partial_here {
             return Ok(());
         }
         let request = remotes::request(CompareRunsRequest {

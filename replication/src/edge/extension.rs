@@ -350,8 +350,12 @@ impl ReplicationExtensionService for Extension {
         let described = there.describe_namespace(remotes::request(describe)).await?;
         let described = described.into_inner();
         let id = NamespaceId::new(described.namespace_info.unwrap_or_default().id);
+        let is_partial = match deps.remotes.is_partial(&cluster, &id).await {
+            Err(status) if !crate::tally::is_passing(&status) => false,
+            told => told?,
+        };
         Ok(Response::new(GetNamespaceViewResponse {
-            is_partial: deps.remotes.is_partial(&cluster, &id).await?,
+            is_partial,
             active_cluster: described
                 .replication_config
                 .unwrap_or_default()

@@ -188,7 +188,7 @@ async fn is_safe_for_temporal(
             next_event_id,
             ..
         } if next_event_id == next => first_event_id,
-        // The run is closed, and its events have gone before.
+        // A repair of a closed run: a receiver that lacks all of it delivers again what it fetches.
         TaskKind::SyncWorkflowState => return Ok(true),
         _ => return Ok(sent_before == Some(next)),
     };

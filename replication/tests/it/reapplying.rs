@@ -126,6 +126,23 @@ async fn a_run_that_the_winner_has_deleted_does_not_come_back_with_the_losers_ev
 }
 
 #[tokio::test]
+async fn a_standby_does_not_bring_a_partial_cluster_a_run_of_whose_deletion_that_has_heard() {
+    let world = World::new(1, 1).await;
+    let partial = |active, version| namespaces::Namespace {
+        lacks_past_of: Some("north".into()),
+        ..crate::world::namespace(active, version)
+    };
+    world.west.start("wf", RUN).await;
+    world.east.registry.set(vec![partial("west", 1)]);
+    let shard = world.east.shard("wf").await;
+    shard.delete_run_for_good(&key("wf", RUN)).await.unwrap();
+    world.east.registry.set(vec![partial("east", 2)]);
+    let late = crate::forms::Stream::all(&world.west, &world.east).await;
+    crate::forms::apply(&world, &late[0]).await.unwrap();
+    assert_eq!(status(&world.east, RUN).await, None);
+}
+
+#[tokio::test]
 async fn an_operators_termination_on_the_losing_side_holds() {
     let world = apart().await;
     world.west.ask(&key("wf", RUN), terminate("operator")).await;

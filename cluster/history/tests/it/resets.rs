@@ -159,6 +159,25 @@ async fn a_child_finds_its_parent_after_retention_took_the_run_that_was_reset() 
     child_of_a_reset_run(delete).await;
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_standby_does_not_keep_a_run_that_was_reset_for_the_children_of_its_successor() {
+    let world = World::in_paused_time().await;
+    world.retain_for(std::time::Duration::from_secs(60));
+    let first = world.start("reset").await;
+    let task = world.poll().await;
+    world
+        .complete(&task, vec![start_child("child")])
+        .await
+        .unwrap();
+    for task in [world.poll().await, world.poll().await] {
+        world.complete(&task, vec![]).await.unwrap();
+    }
+    reset(&world, 9, "r").await.unwrap();
+    world.fail_over("there", 2);
+    tokio::time::sleep(std::time::Duration::from_secs(120)).await;
+    assert!(world.describe_run("reset", &first).await.is_err());
+}
+
 /// A child whose parent was reset after it had started ends, after `meanwhile` happened to the old run.
 async fn child_of_a_reset_run(meanwhile: impl AsyncFn(&World, RunKey)) {
     let world = World::new().await;

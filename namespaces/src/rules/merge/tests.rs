@@ -106,6 +106,19 @@ fn a_cluster_that_gets_a_namespace_late_is_partial_until_it_is_filled() {
     };
     assert!(!after(None, &by_temporal).is_partial());
 
+    for (active, is_partial) in [("east", false), ("north", true)] {
+        let forced = Namespace {
+            active_cluster: active.into(),
+            ..added.clone()
+        };
+        let alone = after(Some(&forced), &told(2, &["east", "north"], Update));
+        assert_eq!(
+            alone.is_partial(),
+            is_partial,
+            "west has left while {active} is active"
+        );
+    }
+
     for (active, by, counts) in [
         ("west", "west", true),
         ("west", "north", false),

@@ -64,13 +64,19 @@ pub async fn expired(
 }
 
 async fn is_awaited(deps: &ExecutorDeps, shard: &Shard, run: &RunKey) -> Result<bool, Outcome> {
-    let closed = match shard.read(run, Closed::of).await {
-        Ok(Some(closed)) => closed,
-        Ok(None) | Err(ReadError::NotFound) => return Ok(false),
+    let is_so = async |closed: Option<Closed>| match closed {
+        Some(closed) => standby::is_awaited(&deps.history, &closed)
+            .await
+            .map_err(|_| Outcome::Retry(LATER)),
+        None => Ok(false),
+    };
+    let by_state = match shard.read(run, Closed::of).await {
+        Ok(closed) => closed,
+        Err(ReadError::NotFound) => None,
         Err(error) => return Err(after_read(error)),
     };
-    let awaited = standby::is_awaited(&deps.history, &closed).await;
-    awaited.map_err(|_| Outcome::Retry(LATER))
+    // Only its last event tells that a reset has put another run in its place. That is seldom worth reading.
+    Ok(is_so(by_state).await? && is_so(close::look(shard, run).await?).await?)
 }
 
 async fn remove(shard: &Shard, run: &RunKey, cause: Cause) -> Outcome {
