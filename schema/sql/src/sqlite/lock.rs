@@ -85,6 +85,8 @@ impl Drop for FileLock {
     fn drop(&mut self) {
         // An empty file says that all was closed in good order; if it stays, the next start checks more.
         let _ = self.file.set_len(0);
+        // Closing is not enough while a child process that is being started has a copy of the descriptor.
+        let _ = self.file.unlock();
     }
 }
 
@@ -92,4 +94,19 @@ fn lock_path(database: &Path) -> PathBuf {
     let mut path = database.to_path_buf().into_os_string();
     path.push(".lock");
     path.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_copy_of_the_descriptor_does_not_keep_the_lock() {
+        let folder = tempfile::tempdir().expect("folder");
+        let database = folder.path().join("west.db");
+        let (lock, _) = FileLock::take(&database).expect("free");
+        let _inherited = lock.file.try_clone().expect("copy");
+        drop(lock);
+        FileLock::take(&database).expect("free again");
+    }
 }
