@@ -366,6 +366,10 @@ impl Run {
     }
 
     async fn undo(&self, held: &Namespace, began: Timestamp, reason: String) -> Stop {
+        // Something else of the namespace may have changed under the same hold; that is why the flip is refused, then.
+        let stored = self.deps.manager.get(&self.namespace.name).await.ok();
+        let is_same = |now: &&Namespace| now.handover && now.handover_until == held.handover_until;
+        let held = stored.as_deref().filter(is_same).unwrap_or(held);
         let wanted = Update {
             replication: ReplicationChange {
                 handover: Some(false),

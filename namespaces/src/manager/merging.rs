@@ -56,6 +56,11 @@ impl Manager {
         stamp: Stamp,
     ) -> Result<Write, Refusal> {
         let before = self.get_by_id(id).await?;
+        // Any change would make the flip fail.
+        if before.handover && before.is_partial() {
+            let text = format!("namespace {} is being switched over", before.name);
+            return Err(Refusal::Precondition(text));
+        }
         let change = rules::filled(&before, by, stamp);
         Ok(Write::update(Arc::unwrap_or_clone(before), change))
     }

@@ -2,7 +2,8 @@
 //! wrote the events, so that there is never more than one open run that is not a zombie.
 
 use cluster_core::{
-    Durability, MutableState, Transition, VERSION_CONFLICT, component::close::Terminate,
+    Durability, MutableState, Task, TaskKind, Transition, VERSION_CONFLICT,
+    component::close::Terminate,
 };
 use cluster_shard::Txn;
 use proto_ids::{EventId, RunId};
@@ -35,9 +36,12 @@ pub(super) async fn update_current_run(
         runs::arbitrate(&target, current.as_ref(), |version| here.wrote(version)),
         &current_id,
     ) {
-        (Arbitration::Beside, _) => return suppress_as_zombie(txn, run_id).await.map(|()| None),
+        (Arbitration::Beside, _) => {
+            let suppressed = suppress_as_zombie(txn, run_id, current.as_ref()).await;
+            return suppressed.map(|()| None);
+        }
         (Arbitration::Takes(Suppress::Zombie), Some(loser)) => {
-            suppress_as_zombie(txn, loser).await?
+            suppress_as_zombie(txn, loser, Some(&target)).await?
         }
         (Arbitration::Takes(Suppress::Terminate), Some(loser)) => {
             lost = Some(Box::pin(terminate(txn, loser, &target)).await?);
@@ -86,13 +90,28 @@ async fn take_place(txn: &mut Txn, run_id: &RunId) -> Result<(), ApplyError> {
     Ok(())
 }
 
-async fn suppress_as_zombie(txn: &mut Txn, run_id: &RunId) -> Result<(), ApplyError> {
+async fn suppress_as_zombie(
+    txn: &mut Txn,
+    run_id: &RunId,
+    winner: Option<&RunFacts>,
+) -> Result<(), ApplyError> {
+    let retention = txn.decision_context().borrowed().limits.retention;
     let run = loaded(txn, run_id).await?;
     if run.suppress() {
+        // The cluster that wrote both had ended this run when it began the winner, and may let it expire before it can send
+        // that end. A run that a reset made has the start time of its base, which tells nothing.
+        let version = run.last_version();
+        let follower = winner.filter(|w| w.first_version == version && w.original == w.run_id);
+        let expiry = follower.map(|follower| Task {
+            version,
+            fire_at: Some(follower.started.plus(retention)),
+            kind: TaskKind::Retention,
+        });
         tracing::info!(run = %run.key, version = %run.last_version(), "a run stands beside the current one");
         txn.put(
             run_id,
             Transition {
+                tasks: expiry.into_iter().collect(),
                 durability: Durability::Durable,
                 ..Transition::default()
             },

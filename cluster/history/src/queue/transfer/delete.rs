@@ -49,6 +49,12 @@ pub async fn expired(
 ) -> Outcome {
     let namespace = deps.registry.by_id(&task.run.namespace_id);
     if namespace.is_some_and(|namespace| namespace.is_global) {
+        // Another cluster has gone on with it since, and its end there has a timer of its own.
+        match shard.read(&task.run, MutableState::last_version).await {
+            Ok(version) if task.task.version < version => return Outcome::Done,
+            Ok(_) | Err(ReadError::NotFound) => {}
+            Err(error) => return after_read(error),
+        }
         let told = match (is_awaited(deps, shard, &task.run).await, mode) {
             (Ok(false), _) => Outcome::Done,
             (Ok(true), ExecutionMode::Standby) => Outcome::Wait,
