@@ -98,10 +98,14 @@ async fn suppress_as_zombie(
     let retention = txn.decision_context().borrowed().limits.retention;
     let run = loaded(txn, run_id).await?;
     if run.suppress() {
-        // The cluster that wrote both had ended this run when it began the winner, and may let it expire before it can send
-        // that end. A run that a reset made has the start time of its base, which tells nothing.
-        let version = run.last_version();
-        let follower = winner.filter(|w| w.first_version == version && w.original == w.run_id);
+        // A cluster that began the winner after it had written this run has ended this one, and may let it expire before it can
+        // send that end. A run that a reset made has the start time of its base, which tells nothing.
+        let (version, clock) = (run.last_version(), run.execution_info.last_running_clock);
+        let follower = winner.filter(|winner| {
+            winner.first_version == version
+                && winner.first_clock > clock
+                && winner.original == winner.run_id
+        });
         let expiry = follower.map(|follower| Task {
             version,
             fire_at: Some(follower.started.plus(retention)),
