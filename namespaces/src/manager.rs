@@ -285,7 +285,7 @@ impl Manager {
                 *begun = self.begin(wanted, before.as_ref()).await?;
             }
             let (written, change) = match write {
-                Write::Nothing(changed) => return Ok(changed),
+                Write::Nothing(changed) => return Ok(self.not_written(changed).await),
                 Write::Create(change) => {
                     let (record, message) = change.encode(now);
                     (
@@ -388,6 +388,16 @@ impl Manager {
             handover = namespace.handover, "namespace is written");
         self.refresh().await;
         Changed::Written(Arc::new(namespace))
+    }
+
+    /// An earlier call may have been cut off between its write and the refresh. Who is told that all is so has to find it so here.
+    async fn not_written(&self, changed: Changed) -> Changed {
+        if let Changed::Unchanged(stored) = &changed
+            && self.0.registry.by_id(&stored.id).as_ref() != Some(stored)
+        {
+            self.refresh().await;
+        }
+        changed
     }
 
     async fn refresh(&self) {

@@ -1,0 +1,62 @@
+//! The mark of a cluster that got a namespace late, and how it ends.
+
+use namespaces::{
+    Refusal,
+    rules::{Registration, Update},
+};
+use proto_ids::NamespaceId;
+
+use crate::{Cluster, described, orders, pull, start, start_on};
+
+/// East, which was added to a namespace of west.
+async fn added() -> (Cluster, NamespaceId) {
+    let (west, east) = (start("west", 1).await, start("east", 2).await);
+    west.clusters.upsert(described(&east)).await.unwrap();
+    east.clusters.upsert(described(&west)).await.unwrap();
+    let alone = Registration {
+        clusters: vec!["west".into()],
+        ..orders()
+    };
+    let id = west.manager.register(alone).await.unwrap().id.clone();
+    let mut extend = Update::default();
+    extend.replication.clusters = orders().clusters;
+    west.manager.update(&"orders".into(), extend).await.unwrap();
+    pull(&west, &east, -1).await;
+    assert!(is_partial(&east, &id));
+    (east, id)
+}
+
+fn is_partial(host: &Cluster, id: &NamespaceId) -> bool {
+    host.registry.by_id(id).unwrap().is_partial()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_change_that_was_made_already_is_known_to_the_host_that_says_so() {
+    let (east, id) = added().await;
+    let other_host = start_on(east.store.clone(), "east", 2).await;
+    for host in [&other_host, &east] {
+        host.manager.note_filled(&id, &"west".into()).await.unwrap();
+        assert!(!is_partial(host, &id));
+    }
+}
+
+#[tokio::test]
+async fn the_mark_stays_while_writes_are_held_back() {
+    let (east, id) = added().await;
+    let (name, west) = ("orders".into(), "west".into());
+    let mut moved = Update::default();
+    moved.replication.active_cluster = "east".into();
+    east.manager.update(&name, moved).await.unwrap();
+    let hold = async |is_held| {
+        let mut change = Update::default();
+        change.replication.handover = Some(is_held);
+        east.manager.update(&name, change).await.unwrap();
+    };
+    hold(true).await;
+    let refused = east.manager.note_filled(&id, &west).await;
+    assert!(matches!(refused, Err(Refusal::Precondition(_))));
+    assert!(is_partial(&east, &id));
+    hold(false).await;
+    east.manager.note_filled(&id, &west).await.unwrap();
+    assert!(!is_partial(&east, &id));
+}
