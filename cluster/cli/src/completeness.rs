@@ -132,8 +132,10 @@ impl Found {
             .iter()
             .take(SHOWN)
             .map(|run| {
-                let events = match run.first_event_id < run.next_event_id {
-                    true => format!(" events {}..{}", run.first_event_id, run.next_event_id - 1),
+                let (first, last) = (run.first_event_id, run.next_event_id - 1);
+                let events = match first <= last {
+                    true if run.what.ends_with("events") => format!(" {first}..{last}"),
+                    true => format!(" events {first}..{last}"),
                     false => String::new(),
                 };
                 let detail = match run.detail.as_str() {
