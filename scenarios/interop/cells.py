@@ -148,7 +148,8 @@ async def move_about(cell: Cell, together: asyncio.Barrier) -> None:
     enough = asyncio.Event()
     async with await cell.target.listen(), Workers(cell.first, clients[0]) as here, Workers(cell.other, clients[1]) as there:
         writing = [asyncio.create_task(each.write(enough)) for each in cell.travellers]
-        operation = Operation() if cell.first.is_temporal else None
+        # Another Temporal Server would fail it, for want of the endpoint.
+        operation = Operation() if cell.first.is_temporal and not cell.other.is_temporal else None
         if operation:
             await step(cell, "a Nexus operation begins", operation.begin(clients[0]))
         await step(cell, "planned, there", planned(cell, cell.other, *clients))

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Context;
+use proto_messages::schedule;
 use serde_json::Value;
 use tokio::time::Instant;
 
@@ -72,9 +73,15 @@ impl Hands<'_> {
     /// Runs of the third cluster whose last event the target does not show.
     async fn read_ahead(&self, to: &str, third: &str) -> anyhow::Result<Option<u64>> {
         let (to, third) = (self.side(to)?, self.side(third)?);
-        let Ok(runs) = reading::listed(third, "").await else {
+        let schedules = format!("TemporalNamespaceDivision = '{}'", schedule::DIVISION);
+        let lists = (
+            reading::listed(third, "").await,
+            reading::listed(third, &schedules).await,
+        );
+        let (Ok(mut runs), Ok(schedules)) = lists else {
             return Ok(None);
         };
+        runs.extend(schedules);
         let (has, target) = tokio::join!(
             reading::histories(third, &runs),
             reading::histories(to, &runs)

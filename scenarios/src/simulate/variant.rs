@@ -96,13 +96,11 @@ fn widen(drill: &mut Drill, random: &Random) {
     load.heartbeats |= is_drawn();
 }
 
-/// Schedules rightly leave out the hours that a clock skips, and are still catching up when a drill ends that had a slow store, or
-/// long no active cluster. Their judge knows neither.
+/// Schedules rightly leave out the hours that a clock skips, and are still catching up when a drill ends that had a slow store.
+/// Their judge knows neither.
 fn upsets_schedules(action: &Action) -> bool {
     match action {
-        Action::SetClock { .. }
-        | Action::HurtStore { slow: Some(_), .. }
-        | Action::ExpectThird { .. } => true,
+        Action::SetClock { .. } | Action::HurtStore { slow: Some(_), .. } => true,
         Action::Switchover { meanwhile, .. } => meanwhile.as_deref().is_some_and(upsets_schedules),
         _ => false,
     }

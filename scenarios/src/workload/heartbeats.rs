@@ -142,8 +142,13 @@ impl<'a> Beats<'a> {
 
     /// Whether the history has such an event: a call that failed may have been done, and no task comes then.
     async fn has(&self, kind: EventType) -> bool {
-        let history = self.client.history(self.id, "", Whose::Any).await;
-        history.is_ok_and(|events| events.iter().any(|event| event.event_type() == kind))
+        self.find(kind).await == Some(true)
+    }
+
+    /// The same; `None` when the history cannot be read.
+    async fn find(&self, kind: EventType) -> Option<bool> {
+        let events = self.client.history(self.id, "", Whose::Any).await.ok()?;
+        Some(events.iter().any(|event| event.event_type() == kind))
     }
 
     async fn try_answer(&self, command: &Command) -> Result<bool, Status> {
@@ -187,6 +192,11 @@ impl<'a> Beats<'a> {
             }
         };
         if task.task_token.is_empty() {
+            // A forced failover may have taken back the command.
+            let scheduled = EventType::ActivityTaskScheduled;
+            if self.find(scheduled).await == Some(false) {
+                self.answer_task(schedule(self.id), scheduled).await;
+            }
             return self.has(EventType::ActivityTaskCompleted).await;
         }
         let run = task.workflow_execution.clone().unwrap_or_default().run_id;

@@ -18,6 +18,9 @@ const PAUSES: Duration = Duration::from_millis(1_700);
 /// The moments that are made up for at a time.
 const BACKFILLED: i64 = 3;
 
+/// A schedule that has come so many moments further goes on.
+const GOES_ON: u64 = 2;
+
 /// The schedules of one client, until it is stopped. Every other one is never paused.
 pub(super) async fn run(traffic: Arc<Traffic>, n: usize, home: usize) {
     let mut schedules = JoinSet::new();
@@ -80,9 +83,17 @@ impl Ticking<'_> {
         while Instant::now() < deadline {
             let last = self.traffic.sides[at].client.last_scheduled(&self.id).await;
             match last {
-                // Two more than at the first look: it goes on.
-                Ok(last) if last >= *seen.entry(at).or_insert(last) + 2 => return,
-                Ok(_) => {}
+                Ok(last) => {
+                    let now = (last, Instant::now());
+                    let (before, since) = *seen.entry(at).or_insert(now);
+                    let more = u64::try_from(last - before).unwrap_or(0);
+                    if more > since.elapsed().as_secs() + GOES_ON {
+                        // Faster than the clock: it still makes up for a time in which it stood still.
+                        seen.insert(at, now);
+                    } else if more >= GOES_ON {
+                        return;
+                    }
+                }
                 Err(_) => at = self.traffic.elsewhere(self.home, at),
             }
             tokio::time::sleep(BETWEEN).await;
