@@ -9,7 +9,6 @@ use proto_messages::{
             common::v1::SearchAttributes,
             enums::v1::{IndexedValueType, ReplicationState},
             operatorservice::v1 as operator,
-            replication::v1::{ClusterReplicationConfig, NamespaceReplicationConfig},
             workflowservice::v1 as api,
         },
         server::api::{
@@ -101,19 +100,7 @@ async fn a_cluster_that_is_added_is_partial_until_it_has_been_filled() {
     west.allow(&east, true, false).await;
     register(&west, "orders", &["west"]).await;
     west.begin(starting("before")).await;
-    let clusters = ["west", "east"].map(|name| ClusterReplicationConfig {
-        cluster_name: name.into(),
-        ..Default::default()
-    });
-    let extend = api::UpdateNamespaceRequest {
-        namespace: "orders".into(),
-        replication_config: Some(NamespaceReplicationConfig {
-            clusters: clusters.into(),
-            ..Default::default()
-        }),
-        ..Default::default()
-    };
-    west.workflows().update_namespace(extend).await.unwrap();
+    west.add_east().await;
     east.hears_of(&west).await;
     let is_partial = || {
         east.node
@@ -152,25 +139,8 @@ async fn runs_of_a_local_namespace_are_found_and_go_on_in_a_cluster_that_it_gets
     west.begin(starting("closed")).await;
     west.work("closed", completing()).await;
 
-    let promote = api::UpdateNamespaceRequest {
-        namespace: "orders".into(),
-        promote_namespace: true,
-        ..Default::default()
-    };
-    west.workflows().update_namespace(promote).await.unwrap();
-    let clusters = ["west", "east"].map(|name| ClusterReplicationConfig {
-        cluster_name: name.into(),
-        ..Default::default()
-    });
-    let extend = api::UpdateNamespaceRequest {
-        namespace: "orders".into(),
-        replication_config: Some(NamespaceReplicationConfig {
-            clusters: clusters.into(),
-            ..Default::default()
-        }),
-        ..Default::default()
-    };
-    west.workflows().update_namespace(extend).await.unwrap();
+    west.promote().await;
+    west.add_east().await;
     for cluster in [&west, &east] {
         until("all are listed", async || {
             listed(cluster, "Region = 'north'").await == 2

@@ -7,8 +7,6 @@ use proto_messages::temporal::api::{
         endpoint_target::{External, Variant, Worker},
     },
     operatorservice::v1 as operator,
-    replication::v1::{ClusterReplicationConfig, NamespaceReplicationConfig},
-    workflowservice::v1::UpdateNamespaceRequest,
 };
 use tonic::{Code, Status};
 
@@ -165,25 +163,8 @@ async fn endpoints_come_with_a_late_cluster_and_follow_changes_on_either_side() 
     register(&west, "local", &[]).await;
     let pay = create(&west, "pay", "orders").await.unwrap();
     let outside = create(&west, "outside", "https://a.example").await.unwrap();
-    let promote = UpdateNamespaceRequest {
-        namespace: "orders".into(),
-        promote_namespace: true,
-        ..Default::default()
-    };
-    west.workflows().update_namespace(promote).await.unwrap();
-    let clusters = ["west", "east"].map(|name| ClusterReplicationConfig {
-        cluster_name: name.into(),
-        ..Default::default()
-    });
-    let extend = UpdateNamespaceRequest {
-        namespace: "orders".into(),
-        replication_config: Some(NamespaceReplicationConfig {
-            clusters: clusters.into(),
-            ..Default::default()
-        }),
-        ..Default::default()
-    };
-    west.workflows().update_namespace(extend).await.unwrap();
+    west.promote().await;
+    west.add_east().await;
     comes_to_have(&east, &[&pay]).await;
 
     let pay = lead(&west, &pay, "local").await.unwrap();

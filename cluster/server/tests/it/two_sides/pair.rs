@@ -7,6 +7,7 @@ use proto_messages::temporal::api::{
     enums::v1::{CommandType, EventType},
     history::v1::HistoryEvent,
     operatorservice::v1::AddOrUpdateRemoteClusterRequest,
+    replication::v1::{ClusterReplicationConfig, NamespaceReplicationConfig},
     taskqueue::v1::TaskQueue,
     workflowservice::v1 as api,
 };
@@ -108,6 +109,33 @@ pub fn versions_of(events: &[HistoryEvent], kind: EventType) -> Vec<i64> {
 }
 
 impl Cluster {
+    /// Makes `orders` a global namespace.
+    pub async fn promote(&self) {
+        let promote = api::UpdateNamespaceRequest {
+            namespace: "orders".into(),
+            promote_namespace: true,
+            ..Default::default()
+        };
+        self.workflows().update_namespace(promote).await.unwrap();
+    }
+
+    /// Has `orders` live in west and east.
+    pub async fn add_east(&self) {
+        let clusters = ["west", "east"].map(|name| ClusterReplicationConfig {
+            cluster_name: name.into(),
+            ..Default::default()
+        });
+        let extend = api::UpdateNamespaceRequest {
+            namespace: "orders".into(),
+            replication_config: Some(NamespaceReplicationConfig {
+                clusters: clusters.into(),
+                ..Default::default()
+            }),
+            ..Default::default()
+        };
+        self.workflows().update_namespace(extend).await.unwrap();
+    }
+
     /// Waits until this cluster knows that the namespace is active in that one.
     pub async fn hears_of(&self, active: &Cluster) {
         until("the namespace arrives", async || {
