@@ -25,8 +25,8 @@ from temporalio.client import Client
 class Pair:
     """Two connected clusters; the first one gets the load."""
 
-    def __init__(self, active: Cluster, standby: Cluster, rate: float) -> None:
-        self.active, self.standby, self.rate = active, standby, rate
+    def __init__(self, active: Cluster, standby: Cluster, rate: float, share: float) -> None:
+        self.active, self.standby, self.rate, self.share = active, standby, rate, share
         self.links = [active.link, standby.link]
 
     async def namespace(self, name: str, clusters: list[str] = NAMES) -> str:
@@ -69,9 +69,13 @@ class Pair:
             there = await self.completed(self.standby, namespace)
         return runs
 
+    async def foreground(self, seconds: float) -> float:
+        """The p99 of a start in a namespace that has nothing to catch up with."""
+        return p99(await self.bench("load", seconds, "--rate", str(self.rate * self.share)), "start")
+
     async def calm(self, seconds: float) -> list[float]:
-        """The p99 of a start, twice: it swings."""
-        return [p99(await self.load("load", seconds), "start") for _ in range(2)]
+        """That twice: it swings."""
+        return [await self.foreground(seconds) for _ in range(2)]
 
     async def beside_load(self, namespace: str, runs: int, calm: list[float], arguments) -> dict:
         """An arrival of so many runs, and what it does to the load of another namespace. It is over when that has arrived, too."""
@@ -81,7 +85,7 @@ class Pair:
 
         began, first, busy = time.monotonic(), asyncio.create_task(first_run()), []
         while len(busy) < arguments.beside and await self.completed(self.standby, namespace) < runs:
-            busy.append(p99(await self.load("load", arguments.seconds), "start"))
+            busy.append(await self.foreground(arguments.seconds))
         await self.arrival(namespace)
         rate = runs / (time.monotonic() - await first)
         await self.arrival("load")
@@ -161,7 +165,7 @@ async def measure(server: str, arguments, folder: Path) -> None:
         for cluster in clusters:
             await asyncio.to_thread(cluster.start, is_global=True)
         await connect(*clusters)
-        pair = Pair(*clusters, arguments.rate if server == MERIDIAN else arguments.temporal_rate)
+        pair = Pair(*clusters, arguments.rate if server == MERIDIAN else arguments.temporal_rate, arguments.share)
         await pair.namespace("load")
         for name in arguments.measures.split(","):
             async for found in MEASURES[name](pair, arguments):
@@ -179,6 +183,7 @@ def main() -> None:
     parser.add_argument("--seconds", type=int, default=15, help="length of one measurement")
     parser.add_argument("--cut", type=int, default=300, help="seconds for which the link is cut before the catch-up")
     parser.add_argument("--beside", type=int, default=1, help="measurements for which the load goes on during a catch-up or backfill")
+    parser.add_argument("--share", type=float, default=1, help="part of the rate at which it goes on then, and before and after")
     parser.add_argument("--runs", type=int, default=100_000, help="runs of the namespace that gets its second cluster late")
     parser.add_argument("--shards", type=int, default=4, help="of each cluster")
     parser.add_argument("--port", type=int, default=28000, help="the first of 20 ports")
