@@ -24,14 +24,15 @@ const SLOW_MIN: Duration = Duration::from_millis(2);
 const BUCKET_RATIO: f64 = 1.15;
 /// They reach two seconds.
 const BUCKETS: usize = 50;
-/// Transactions that tell what is usual: at least, and at most before older ones count half.
-const KNOWN: std::ops::Range<u32> = 200..40_000;
-/// Usually, at most this part of the transactions counts as slow.
-const SLOW_USUALLY: f64 = 0.1;
-/// How many more may be. With the tails that latencies have, that moves a high percentile by about a tenth.
+/// Transactions that tell what is usual: at least, and at most before older ones count half. Few, since the slowest ones of a
+/// peak that is long over would excuse any harm.
+const KNOWN: std::ops::Range<u32> = 200..4_000;
+/// Usually, at most this part of the transactions counts as slow, and so many may be in any case: the promise is about the p99.
+const SLOW_USUALLY: f64 = 0.01;
+/// How many more may be. With the tails that latencies have, that moves the percentile by about a tenth.
 const TOLERANCE: f64 = 1.25;
-/// The part that may be slow in any case.
-const SLOW_ALLOWED_MIN: f64 = 0.04;
+/// In a period the logarithm of the rate changes by so many times the part of the transactions for which there was room.
+const GAIN: f64 = 5.0;
 
 /// Transactions by their latency.
 #[derive(Clone, Debug)]
@@ -121,13 +122,14 @@ impl Headroom {
         let is_working = is_within(QUIET, self.last_work, now);
         let factor = match (is_working, period.from(0)) {
             (true, 0) => 2.0,
-            (true, _) => self.room_in(&period).exp(),
+            (true, _) => (GAIN * self.room_in(&period)).exp(),
             (false, _) => f64::from(is_within(RATE_KEPT, self.last_work, now)),
         };
-        self.rate = (self.rate * factor).clamp(RATE_MIN, RATE_MAX);
+        // By the rate that it had: the harm that brings the rate down must not become what is usual.
         if !is_working || self.rate <= 2.0 * RATE_MIN {
             self.learn(&period);
         }
+        self.rate = (self.rate * factor).clamp(RATE_MIN, RATE_MAX);
         self.period_began = now;
     }
 
@@ -138,7 +140,7 @@ impl Headroom {
         }
         let slow = (1..BUCKETS).find(|from| self.usual.share_from(*from) <= SLOW_USUALLY);
         let slow = slow.unwrap_or(BUCKETS);
-        let allowed = (self.usual.share_from(slow) * TOLERANCE).max(SLOW_ALLOWED_MIN);
+        let allowed = (self.usual.share_from(slow) * TOLERANCE).max(SLOW_USUALLY);
         allowed - period.share_from(slow)
     }
 
@@ -179,7 +181,7 @@ mod tests {
         }
 
         /// Units a second that were done. `slower` tells what so many a second do to transactions.
-        fn run(&mut self, seconds: u32, has_work: bool, slower: impl Fn(f64) -> f64) -> f64 {
+        fn run(&mut self, seconds: u32, has_work: bool, mut slower: impl FnMut(f64) -> f64) -> f64 {
             let mut done = 0.0;
             for tick in 0..seconds * 1_000 {
                 self.now += Duration::from_millis(1);
@@ -215,10 +217,28 @@ mod tests {
     }
 
     #[test]
+    fn harm_to_a_few_counts_although_a_peak_was_worse_a_while_ago() {
+        let mut host = Host::calm();
+        host.run(60, false, |_| 10.0);
+        host.run(30, false, |_| 1.0);
+        // At a thousand units a second, one in a hundred takes five times as long.
+        let mut due = 0.0;
+        let mut a_few = |busy: f64| {
+            due += busy / 100_000.0;
+            let is_hit = due >= 1.0;
+            due -= f64::from(is_hit);
+            if is_hit { 5.0 } else { 1.0 }
+        };
+        host.run(20, true, &mut a_few);
+        let rate = host.run(20, true, &mut a_few);
+        assert!((800.0..1_300.0).contains(&rate), "{rate}");
+    }
+
+    #[test]
     fn clients_that_are_slower_for_another_reason_become_what_is_usual() {
         let mut host = Host::calm();
         let least = host.run(2, true, |_| 3.0);
-        assert!((least - RATE_MIN).abs() < 5.0, "{least}");
+        assert!(least < 2.0 * RATE_MIN, "{least}");
         host.run(200, true, |_| 3.0);
         assert!(host.run(1, true, |_| 3.0) > 10.0 * RATE_MIN);
     }
