@@ -80,6 +80,15 @@ fn begun_by(calls: &[Call]) -> BTreeSet<RunKey> {
         .collect()
 }
 
+/// Runs of which a worker had a task. No client knows those that a schedule started, and lists tell of them late.
+fn worked_on(calls: &[Call]) -> BTreeSet<RunKey> {
+    let is_task = |c: &&Call| c.acknowledged() && matches!(c.op, Op::WorkflowTask { .. });
+    let tasks = calls.iter().filter(is_task);
+    tasks
+        .map(|c| (c.workflow_id.clone(), c.run_id.clone()))
+        .collect()
+}
+
 /// How many runs a cluster counts for a list filter.
 pub(crate) async fn counted(side: &Side, filter: &str) -> Result<i64, Status> {
     let request = CountWorkflowExecutionsRequest {
@@ -278,7 +287,7 @@ pub(crate) async fn converge(sides: &[Side], calls: &[Call], drill: &Drill) -> C
         .collect();
     let mut settled: BTreeSet<RunKey> = BTreeSet::new();
     let deletions = deletions(calls);
-    let known = begun_by(calls);
+    let (known, worked_on) = (begun_by(calls), worked_on(calls));
     loop {
         let mut runs = known.clone();
         runs.extend(named_by(&clusters));
@@ -292,7 +301,7 @@ pub(crate) async fn converge(sides: &[Side], calls: &[Call], drill: &Drill) -> C
                 }
             }
         }
-        let mut pending = runs.clone();
+        let mut pending: BTreeSet<RunKey> = runs.union(&worked_on).cloned().collect();
         pending.retain(|run| !settled.contains(run));
         let reads = sides.iter().map(|side| histories(side, &pending));
         for (kept, fresh) in clusters
@@ -314,7 +323,8 @@ pub(crate) async fn converge(sides: &[Side], calls: &[Call], drill: &Drill) -> C
             // After a forced failover it may be there again.
             let has_to_go = deletion == Some(&true) && drill.limits.loss == Loss::None;
             let is_settled = match is_gone {
-                true => deletion.is_some() || drill.outlives_retention(),
+                // Whether a worker's writes may be lost with it is for the judges to say.
+                true => deletion.is_some() || drill.outlives_retention() || !runs.contains(key),
                 false => !has_to_go && is_equal_everywhere(&clusters, key),
             };
             if is_settled {

@@ -4,7 +4,7 @@
 use std::{sync::Arc, time::Duration};
 
 use proto_ids::maps::HashMap;
-use scenarios_load::{client::ScheduleChange, script::Script};
+use scenarios_load::{client::{ScheduleChange, Whose}, script::Script};
 use tokio::{task::JoinSet, time::Instant};
 use tonic::{Code, Status};
 
@@ -91,13 +91,22 @@ impl Ticking<'_> {
                         // Faster than the clock: it still makes up for a time in which it stood still.
                         seen.insert(at, now);
                     } else if more >= GOES_ON {
-                        return;
+                        return self.await_end(at, last, deadline).await;
                     }
                 }
                 Err(_) => at = self.traffic.elsewhere(self.home, at),
             }
             tokio::time::sleep(BETWEEN).await;
         }
+    }
+
+    /// Waits until the workflow of a moment has ended: the runs of a drill are read next, and no list may have it yet.
+    async fn await_end(&self, at: usize, moment: i64, deadline: Instant) {
+        let moment = jiff::Timestamp::from_second(moment).unwrap_or_default();
+        let id = format!("{}-{moment}", self.id);
+        let client = &self.traffic.sides[at].client;
+        // One that does not end is found by the judges.
+        let _ = tokio::time::timeout_at(deadline, client.closing_event(&id, "", Whose::Any)).await;
     }
 
     /// Makes a call until it is acknowledged or refused for good.
