@@ -6,14 +6,15 @@ use std::{fmt, sync::Arc, time::Duration};
 
 use arc_swap::ArcSwap;
 use cluster_runtime::{Key, Settings, TaskKind, Tasks};
-use proto_ids::{NamespaceId, NamespaceName, maps::HashMap};
+use proto_ids::{ClusterName, NamespaceId, NamespaceName, maps::HashMap};
+use proto_messages::temporal::api::nexus::v1::EndpointSpec;
 use schema_store::{
     StoreError,
     namespace::{NamespaceRecord, NamespaceStore},
 };
 use tokio::sync::{Mutex, watch};
 
-use crate::{again::Again, namespace::Namespace};
+use crate::{again::Again, namespace::Namespace, rules::Endpoints};
 
 /// How often the counter is looked at.
 pub static REFRESH_INTERVAL: Key<Duration> = Key::new(
@@ -166,6 +167,26 @@ impl Registry {
                 tracing::warn!(%error, "namespaces could not be read; the known ones stay");
             }
         }
+    }
+
+    /// Id and spec of the Nexus endpoint that a cluster has under this id, or else under this name. One that is not known is
+    /// looked for in the store: it may have been made a moment ago.
+    pub async fn endpoint(
+        &self,
+        here: &ClusterName,
+        id: &str,
+        name: &str,
+    ) -> Result<Option<(String, EndpointSpec)>, StoreError> {
+        let find = || {
+            let mut homes = self.all();
+            homes.retain(|namespace| !namespace.nexus_endpoints.is_empty());
+            Endpoints::of(homes, here).find(id, name)
+        };
+        if let Some(found) = find() {
+            return Ok(Some(found));
+        }
+        self.catch_up().await?;
+        Ok(find())
     }
 
     /// Everything that was written before this call is known here when it returns.

@@ -10,13 +10,15 @@ import agreement
 import errands
 import workflows as basic
 from clusters import HERE, Cluster, Pairing, accepted, connect, has_moved, operated, typed, until
-from errands import Errands, Operation, Target
+from errands import Errands, Target
 from journey import END_WITHIN, QUEUE, TRAVELLERS, WORKFLOWS, Traveller, Workers, go_on, worker
+from operations import Shopping, add_endpoint
 from temporalio.api.enums.v1 import TaskQueueType
 from temporalio.api.workflowservice.v1 import DescribeTaskQueueRequest, UpdateTaskQueueConfigRequest
 from temporalio.client import Client, WorkflowHistory
 from temporalio.worker import Replayer, UnsandboxedWorkflowRunner
 
+NAMESPACES = ["from-old", "from-new"]
 CLOSED_BEFORE = 4
 IDLE = 2
 # A task queue with a rate limit.
@@ -57,7 +59,7 @@ class Cell:
 async def play(pairing: Pairing, port: int, folder: Path) -> list[dict]:
     """The two cells of a pair of clusters."""
     async with pairing.clusters(port, folder) as (old, new):
-        cells = [Cell(pairing, old, new, "from-old"), Cell(pairing, new, old, "from-new")]
+        cells = [Cell(pairing, old, new, NAMESPACES[0]), Cell(pairing, new, old, NAMESPACES[1])]
         try:
             await play_cells(cells, old, new)
         except* Exception as errors:
@@ -148,16 +150,11 @@ async def move_about(cell: Cell, together: asyncio.Barrier) -> None:
     enough = asyncio.Event()
     async with await cell.target.listen(), Workers(cell.first, clients[0]) as here, Workers(cell.other, clients[1]) as there:
         writing = [asyncio.create_task(each.write(enough)) for each in cell.travellers]
-        # Another Temporal Server would fail it, for want of the endpoint.
-        operation = Operation() if cell.first.is_temporal and not cell.other.is_temporal else None
-        if operation:
-            await step(cell, "a Nexus operation begins", operation.begin(clients[0]))
         await step(cell, "planned, there", planned(cell, cell.other, *clients))
-        if operation:
-            await step(cell, "its run goes on there", operation.change(clients[1]))
         await step(cell, "planned, back", planned(cell, cell.first, *reversed(clients)))
-        if operation:
-            await step(cell, "it is still pending", operation.end(clients[0]))
+        await together.wait()
+        await step(cell, "Nexus operations of the other cluster", shop_abroad(cell, clients[0]))
+        await together.wait()
         await asyncio.gather(here.drop_cache(), there.drop_cache())
         await step(cell, "forced, there", forced(cell, cell.other, *clients))
         await together.wait()
@@ -177,14 +174,26 @@ async def move_about(cell: Cell, together: asyncio.Barrier) -> None:
 
 async def planned(cell: Cell, to: Cluster, old: Client, new: Client) -> None:
     across = Errands(to.name, cell.target)
-    await across.begin(old)
+    away, shopping = cell.first if to is cell.other else cell.other, Shopping(f"shopper-{to.name}", cell.namespace, QUEUE)
+    await asyncio.gather(across.begin(old), shopping.begin(old, cell.namespace))
+    # Events do not tell a Temporal Server of calls that have failed.
+    await shopping.is_under_way(new, attempts=int(not to.is_temporal or away.is_temporal or cell.pairing.form == "state"))
     await move(cell, to, "planned")
     # A Temporal Server drops a deletion that comes before it has heard that it is active no more.
     await has_moved(new, old)
-    counted, _ = await asyncio.gather(across.end(new), go_on(cell.travellers, BETWEEN_MOVES))
+    counted, *_ = await asyncio.gather(
+        across.end(new), shopping.end(new, new, away), shopping.call_standby(cell.namespace, away), go_on(cell.travellers, BETWEEN_MOVES))
     await across.delete(new, old)
     if counted != 1 and cell.pairing.form == "state":
         cell.differs.append(f"a signal that was sent again after the move to {to.name} counts {counted} times")
+
+
+async def shop_abroad(cell: Cell, client: Client) -> None:
+    """Operations whose handlers are in the other cell's namespace, which is active in the other cluster now."""
+    [namespace] = set(NAMESPACES) - {cell.namespace}
+    shopping = Shopping("shopper-abroad", cell.namespace, QUEUE)
+    await shopping.begin(client, namespace)
+    await shopping.end(client, await cell.other.client(namespace), cell.other)
 
 
 async def forced(cell: Cell, to: Cluster, old: Client, new: Client) -> None:
@@ -247,6 +256,9 @@ async def add_cluster(cell: Cell) -> list[Client]:
     await accepted(cell.first, "namespace", "update", "--namespace", cell.namespace, "--clusters", both)
     clients = [await cluster.client(cell.namespace) for cluster in [cell.first, cell.other]]
     await step(cell, "what was there before goes over", send_before(cell, *clients))
+    # A Temporal Server neither tells nor hears of endpoints.
+    for client in clients:
+        await add_endpoint(client, QUEUE)
     return clients
 
 

@@ -5,6 +5,7 @@ import contextlib
 import json
 import os
 import re
+import ssl
 import subprocess
 import time
 from dataclasses import dataclass, field
@@ -32,6 +33,9 @@ SETTINGS = {
     # Polls that a move has left at a Temporal Server stay there for so long; by default a minute.
     "matching.longPollExpirationInterval": "5s",
     "frontend.sendTaskQueueConfigToTemporal": True,
+    # An operation that is refused for a while must not wait for minutes after that.
+    "component.nexusoperations.retryPolicy.maxInterval": "3s",
+    "history.outboundQueue.circuitBreakerSettings": {"Timeout": "1s"},
     "limit.numPendingActivities.error": 10_000,
     "callback.allowedAddresses": [{"Pattern": "*", "AllowInsecure": True}],
     "component.callbacks.allowedAddresses": [{"Pattern": "*", "AllowInsecure": True}],
@@ -106,6 +110,8 @@ class Cluster:
             service: {"grpcPort": port + 2 * n, "membershipPort": port + 2 * n + 1, "bindOnIP": "127.0.0.1"}
             for n, service in enumerate(services)
         }
+        rpc["frontend"]["httpPort"] = port + 8
+        self.http_url, self.http_tls = f"http://127.0.0.1:{port + 8}", None
         self.settings = self.folder / "settings.yaml"
         self.settings.write_text(json.dumps({key: [{"value": value}] for key, value in pairing.settings().items()}))
         store = {"pluginName": "sqlite", "databaseName": str(self.folder / "store.db")}
@@ -123,7 +129,7 @@ class Cluster:
             "clusterMetadata": {
                 "failoverVersionIncrement": 10, "masterClusterName": name, "currentClusterName": name,
                 "clusterInformation": {
-                    name: {"enabled": True, "initialFailoverVersion": at + 1, "rpcAddress": self.address},
+                    name: {"enabled": True, "initialFailoverVersion": at + 1, "rpcAddress": self.address, "httpAddress": f"127.0.0.1:{port + 8}"},
                 },
             },
             "publicClient": {"hostPort": self.address},
@@ -146,6 +152,8 @@ class Cluster:
             "frontend": mutual, "remoteClusters": {"127.0.0.1": mutual}, "systemWorker": own | {"client": trust}}
         self.tls = TLSConfig(
             server_root_ca_cert=authority.read_bytes(), client_cert=certificate.read_bytes(), client_private_key=key.read_bytes())
+        self.http_url, self.http_tls = self.http_url.replace("http", "https"), ssl.create_default_context(cafile=authority)
+        self.http_tls.load_cert_chain(certificate, key)
         self.environment |= {
             "TEMPORAL_TLS_SERVER_CA_CERT_PATH": authority, "TEMPORAL_TLS_CLIENT_CERT_PATH": certificate,
             "TEMPORAL_TLS_CLIENT_KEY_PATH": key}

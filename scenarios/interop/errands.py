@@ -1,5 +1,5 @@
 """What is begun in one cluster and ended in the other, across a planned move: an activity that a worker has, a completion callback,
-a signal that is sent twice, a reset and a deletion. And a Nexus operation, which only a Temporal Server knows."""
+a signal that is sent twice, a reset and a deletion."""
 
 import asyncio
 import contextlib
@@ -9,8 +9,8 @@ from datetime import timedelta
 import workflows as basic
 from clusters import HERE, until
 from journey import QUEUE, STAGE, Errand
-from temporalio.api import operatorservice, workflowservice
-from temporalio.api.enums.v1 import CallbackState, CommandType, IndexedValueType
+from temporalio.api import workflowservice
+from temporalio.api.enums.v1 import CallbackState, IndexedValueType
 from temporalio.api.operatorservice.v1 import AddSearchAttributesRequest
 from temporalio.client import Client
 
@@ -66,40 +66,6 @@ async def complete(client: Client, id: str, token: bytes) -> None:
     await client.workflow_service.respond_activity_task_completed(
         api.RespondActivityTaskCompletedRequest(namespace=client.namespace, task_token=token), metadata=HERE, retry=True)
     await client.get_workflow_handle(id).result()
-
-
-class Operation:
-    """A run of a Temporal Server that waits for a Nexus operation which nobody takes."""
-
-    ID = "operation"
-
-    async def begin(self, client: Client) -> None:
-        service, namespace, queue = client.workflow_service, client.namespace, {"name": self.ID}
-        await client.operator_service.create_nexus_endpoint(operatorservice.v1.CreateNexusEndpointRequest(
-            spec={"name": namespace, "target": {"worker": {"namespace": namespace, "task_queue": self.ID}}}), retry=True)
-        await client.start_workflow("ByHand", id=self.ID, task_queue=self.ID)
-        schedule = {
-            "command_type": CommandType.COMMAND_TYPE_SCHEDULE_NEXUS_OPERATION,
-            "schedule_nexus_operation_command_attributes": {"endpoint": namespace, "service": "nobody", "operation": "waits"}}
-
-        async def is_scheduled() -> bool:
-            task = await service.poll_workflow_task_queue(
-                api.PollWorkflowTaskQueueRequest(namespace=namespace, task_queue=queue), timeout=timedelta(seconds=30))
-            await service.respond_workflow_task_completed(
-                api.RespondWorkflowTaskCompletedRequest(namespace=namespace, task_token=task.task_token, commands=[schedule]))
-            return True
-
-        await until(is_scheduled, "the endpoint")
-
-    async def change(self, client: Client) -> None:
-        await client.get_workflow_handle(self.ID).signal("elsewhere", rpc_metadata=HERE)
-
-    async def end(self, client: Client) -> None:
-        handle = client.get_workflow_handle(self.ID)
-        pending = (await handle.describe(rpc_metadata=HERE)).raw_description.pending_nexus_operations
-        await handle.terminate()
-        if len(pending) != 1:
-            raise RuntimeError(f"{len(pending)} operations are pending")
 
 
 class Errands:

@@ -23,6 +23,7 @@ from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 import servers
 import workflows as basic
 from clusters import Cluster, until
+from operations import Shop, Shopper
 
 QUEUE, GO_QUEUE = "journeys", "journeys-go"
 STAGE = SearchAttributeKey.for_int("Stage")
@@ -110,7 +111,7 @@ class Errand:
         await child
 
 
-WORKFLOWS = [Journey, Leg, Errand, basic.Basket, basic.Hello]
+WORKFLOWS = [Journey, Leg, Errand, Shopper, basic.Basket, basic.Hello]
 
 
 def worker(client: Client, cached_runs: int = 1000) -> Worker:
@@ -118,7 +119,7 @@ def worker(client: Client, cached_runs: int = 1000) -> Worker:
     return Worker(
         client, task_queue=QUEUE, workflows=WORKFLOWS, max_cached_workflows=cached_runs, debug_mode=True,
         activities=[basic.greet, basic.fails_twice], workflow_runner=UnsandboxedWorkflowRunner(),
-        graceful_shutdown_timeout=timedelta(seconds=1))
+        nexus_service_handlers=[Shop()], graceful_shutdown_timeout=timedelta(seconds=1))
 
 
 class Workers(contextlib.AsyncExitStack):

@@ -8,6 +8,7 @@ mod families;
 mod heartbeats;
 mod limits;
 mod open;
+mod operations;
 mod queries;
 mod schedules;
 mod shape;
@@ -144,6 +145,7 @@ pub fn judge(case: &Case) -> Vec<Judgement> {
         shape::judge(case),
     ];
     judgements.extend(heartbeats::judge(case));
+    judgements.extend(operations::judge(case));
     judgements.extend(queries::judge(case));
     judgements.extend(schedules::judge(case));
     judgements.extend(families::judge(case));

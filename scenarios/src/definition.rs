@@ -254,10 +254,12 @@ pub enum Kind {
     Upsert,
     /// A workflow that sleeps for seconds, and another one that asks it to cancel.
     Sleeper,
+    /// A workflow that calls Nexus operations: one that ends at once, and two that workflows stand behind.
+    Caller,
 }
 
 impl Kind {
-    /// Every kind.
+    /// What a drill has that names none: every kind but [`Self::Caller`], which needs an endpoint.
     pub const ALL: [Self; 10] = [
         Self::Echo,
         Self::Parent,

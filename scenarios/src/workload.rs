@@ -28,10 +28,10 @@ pub(crate) use workers::Workers;
 use neighbours::Neighbours;
 
 use crate::{
-    definition::Drill,
+    definition::{Drill, Kind},
     oracle::Oracle,
     timeline::Timeline,
-    world::{NAMESPACE, World},
+    world::{NAMESPACE, World, add_endpoint},
 };
 
 /// The task queue of everything a drill runs.
@@ -78,6 +78,9 @@ impl Workload {
         timeline: &Timeline,
     ) -> anyhow::Result<Self> {
         let sides = Side::all(world);
+        if drill.workload.mix.contains(&Kind::Caller) {
+            add_endpoint(sides[0].client.connections(), QUEUE).await?;
+        }
         let workers = Workers::start(drill, world, oracle)?;
         let traffic = Arc::new(Traffic::new(drill, sides.clone(), oracle.clone()));
         traffic.open_carts().await?;

@@ -23,7 +23,7 @@ pub(crate) use cluster::Cluster;
 pub(crate) use config::VERSION_INCREMENT;
 pub(crate) use machine::{Machine, not_simulated, only_simulated};
 pub(crate) use proxy::{Link, Mode};
-pub(crate) use setup::{add_keyword, describe, fail_over, update_namespace};
+pub(crate) use setup::{add_endpoint, add_keyword, describe, fail_over, update_namespace};
 pub(crate) use tables::{Place, Value};
 
 use crate::{

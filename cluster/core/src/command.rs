@@ -16,7 +16,7 @@ use proto_messages::temporal::api::{
 
 use crate::{
     DecisionContext, MessageAnswer, MutableState, Refusal,
-    component::{activity, child, external_cancel, external_signal, properties, timer},
+    component::{activity, child, external_cancel, external_signal, nexus, properties, timer},
     decision::Decision,
     event::Attributes,
 };
@@ -128,6 +128,7 @@ pub(crate) struct Check<'a> {
     pub(crate) child: child::Earlier<'a>,
     pub(crate) external_cancel: external_cancel::Earlier,
     pub(crate) external_signal: external_signal::Earlier,
+    pub(crate) nexus: nexus::Earlier,
     pub(crate) properties: properties::Earlier,
     /// Buffered events that earlier commands take back.
     pub(crate) buffered_taken: usize,
@@ -148,6 +149,7 @@ impl<'a> Check<'a> {
             child: Default::default(),
             external_cancel: Default::default(),
             external_signal: Default::default(),
+            nexus: Default::default(),
             properties: Default::default(),
             buffered_taken: 0,
             messages,

@@ -13,6 +13,7 @@ pub mod close;
 pub mod external_cancel;
 pub mod external_signal;
 pub mod marker;
+pub mod nexus;
 pub mod pause;
 pub mod properties;
 pub mod schedule;
@@ -50,6 +51,7 @@ const ALL: &[Component] = &[
     schedule::COMPONENT,
     batch::COMPONENT,
     callback::COMPONENT,
+    nexus::COMPONENT,
 ];
 
 /// More than the highest number of an event type, a command type and a task type. Tables of that length are made

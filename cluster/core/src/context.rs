@@ -1,7 +1,7 @@
 //! The context of a decision: what a rule may know beside the mutable state and the request, that is the time, the
 //! failover version, limits, and a seed for new ids. Everything is an argument, so the same input gives the same bytes.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use proto_ids::{FailoverVersion, Timestamp};
 use proto_messages::attributes::Aliases;
@@ -92,6 +92,8 @@ pub struct Limits {
     pub pending_signals_limit: usize,
     /// Pending requests of one run to cancel others (2,000).
     pub pending_cancels_limit: usize,
+    /// Pending Nexus operations of one run (30).
+    pub pending_nexus_operations_limit: usize,
     /// Signals one run may receive (10,000).
     pub signals_limit: i64,
     /// Updates of one run that its worker has not answered or completed (10).
@@ -145,6 +147,8 @@ pub struct Limits {
     pub search_attribute_aliases: Aliases,
     /// Other namespaces that commands may name.
     pub other_namespaces: Vec<OtherNamespace>,
+    /// Nexus endpoints that commands may name: their ids by their names.
+    pub nexus_endpoints: BTreeMap<String, String>,
     /// The namespace's workflow rules.
     pub workflow_rules: Vec<Rule>,
     /// Whether the namespace replicates to other clusters: replication tasks are derived only then.
@@ -219,6 +223,7 @@ impl Default for Limits {
             pending_children_limit: 2_000,
             pending_signals_limit: 2_000,
             pending_cancels_limit: 2_000,
+            pending_nexus_operations_limit: 30,
             signals_limit: 10_000,
             updates_in_flight_limit: 10,
             updates_in_flight_size_limit: 20 << 20,
@@ -245,6 +250,7 @@ impl Default for Limits {
             workflow_task_heartbeat_timeout: Duration::from_secs(1_800),
             search_attribute_aliases: Aliases::default(),
             other_namespaces: Vec::new(),
+            nexus_endpoints: BTreeMap::new(),
             workflow_rules: Vec::new(),
             replicated: false,
         }

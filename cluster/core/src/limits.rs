@@ -48,7 +48,10 @@ impl MutableState {
         fn bytes<M: Message>(part: &Option<M>) -> usize {
             part.as_ref().map_or(0, M::encoded_len)
         }
-        let items = self.activities.len() + self.timers.len() + self.children.len();
+        let items = self.activities.len()
+            + self.timers.len()
+            + self.children.len()
+            + self.nexus_operations.len();
         let attempts = self.activities.values();
         let attempts = attempts.map(|a| bytes(&a.heartbeat_details) + bytes(&a.last_failure));
         let buffered = self.buffered.iter().map(Message::encoded_len);

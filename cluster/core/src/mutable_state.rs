@@ -48,6 +48,8 @@ pub struct MutableState {
     pub batch: component::batch::OwnBatch,
     /// What is told over HTTP when the run has ended.
     pub callbacks: component::callback::Callbacks,
+    /// Pending Nexus operations, by scheduled event.
+    pub nexus_operations: component::nexus::NexusOperations,
     /// When each part of the state last changed.
     pub transitions: TransitionHistory,
 }
@@ -140,7 +142,7 @@ pub struct ExecutionInfo {
     pub pause: Option<component::activity::Pause>,
     /// The chain's workflow-task heartbeat began here; zero when the last completion made progress.
     pub workflow_task_heartbeat_since: Timestamp,
-    /// Its history tells of state that a Temporal Server keeps and this one does not, such as a Nexus operation.
+    /// Its history tells of state that a Temporal Server keeps and this one does not, such as the version of a worker.
     pub has_foreign_state: bool,
     /// It was terminated because another cluster's run of its workflow id took its place.
     pub ended_by_conflict: bool,

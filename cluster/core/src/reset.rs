@@ -9,7 +9,7 @@ use proto_messages::temporal::api::{
 
 use crate::{
     DecisionContext, MutableState, Refusal,
-    component::{activity, child, signal, start::BaseRun},
+    component::{activity, child, nexus, signal, start::BaseRun},
     decision::Decision,
     event::Attributes,
     limits::SERVER,
@@ -186,8 +186,8 @@ fn reset_failure(
     }
 }
 
-/// Reapplies what came from outside: signals, updates, starts that attached themselves, and reports about children that are
-/// still pending here.
+/// Reapplies what came from outside: signals, updates, starts that attached themselves, and reports about children and Nexus
+/// operations that are still pending here.
 fn reapply(
     decision: &mut Decision<'_>,
     event: HistoryEvent,
@@ -214,6 +214,15 @@ fn reapply(
         // A start that was answered with the old run is known to the new one, too.
         Some(A::WorkflowExecutionOptionsUpdatedEventAttributes(a)) => {
             signal::repeat(decision, a, event.links.clone())
+        }
+        Some(a)
+            if nexus::is_report(&event)
+                || matches!(a, A::NexusOperationTimedOutEventAttributes(_)) =>
+        {
+            if !exclude.contains(&ResetReapplyExcludeType::Nexus) {
+                nexus::reapply(decision, event)?;
+            }
+            Ok(())
         }
         Some(_) if in_base => child::reapply(decision, event),
         _ => Ok(()),

@@ -6,12 +6,12 @@ use proto_ids::RunId;
 
 use crate::{
     MutableState,
-    component::{callback::SettledCallbacks, start::BaseRun},
+    component::{callback::SettledCallbacks, nexus::OperationAttempts, start::BaseRun},
     transition::Delta,
 };
 
-/// State of a run that no event records. Each part but the callbacks is valid on every branch of the run.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+/// State of a run that no event records. Callbacks and operations say for which branches of the run they hold; the rest holds for all.
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct NonHistoryState {
     /// Request id of the call that started it; empty when unknown.
     pub create_request_id: String,
@@ -25,6 +25,8 @@ pub struct NonHistoryState {
     pub reapplied: BTreeSet<(RunId, i64, i64)>,
     /// Callbacks that need no more attempts.
     pub callbacks: SettledCallbacks,
+    /// Nexus operations with calls that have failed.
+    pub operations: Vec<OperationAttempts>,
 }
 
 impl MutableState {
@@ -68,6 +70,9 @@ impl MutableState {
             .extend(non_history.reapplied);
         changed |= self.execution_info.reapplied.len() != before;
         delta.items = self.take_settled(non_history.callbacks);
+        delta
+            .items
+            .extend(self.take_attempts(non_history.operations));
         changed |= !delta.items.is_empty();
         if !changed && !delta.start {
             return None;
@@ -82,8 +87,10 @@ impl MutableState {
         let info = &mut self.execution_info.0;
         info.zombie = other.execution_info.zombie;
         info.state_transition_count = info.state_transition_count.max(count);
+        let operations = other.operation_attempts();
         self.carry_transitions(other.transitions);
         self.sync_non_history(NonHistoryState {
+            operations,
             create_request_id: other.start.0.request_id,
             cancel_request_id: other.execution_info.0.cancel_request.unwrap_or_default(),
             reset_run_id: other.execution_info.0.reset_run_id,

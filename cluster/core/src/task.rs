@@ -14,7 +14,7 @@ pub struct Task {
     pub kind: TaskKind,
 }
 
-/// Which timeout of a workflow task or activity.
+/// Which timeout of a workflow task, an activity or a Nexus operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Timeout {
     /// Scheduled, never started.
@@ -25,6 +25,15 @@ pub enum Timeout {
     ScheduleToClose,
     /// No heartbeat in time.
     Heartbeat,
+}
+
+/// What the handler of a Nexus operation is called for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NexusCall {
+    /// To start it.
+    Start,
+    /// To cancel it.
+    Cancel,
 }
 
 /// The kind of a task. Event ids refer to the run's current branch. Executors re-check state: a task whose
@@ -126,6 +135,22 @@ pub enum TaskKind {
         /// Attempts before this one.
         attempt: i32,
     },
+    /// Call the handler of a Nexus operation.
+    NexusCall {
+        /// The operation's scheduled event.
+        scheduled_event_id: EventId,
+        /// What for.
+        call: NexusCall,
+        /// Tells it from the tasks of earlier attempts.
+        round: i32,
+    },
+    /// A Nexus operation's timeout.
+    NexusTimeout {
+        /// The operation's scheduled event.
+        scheduled_event_id: EventId,
+        /// Which timeout.
+        timeout: Timeout,
+    },
     /// A moment of a schedule has come, or something about it changed.
     ScheduleWake {
         /// The event that asked for it.
@@ -210,6 +235,10 @@ pub enum TaskType {
     BatchStep = 23,
     /// See [`TaskKind::Callback`].
     Callback = 24,
+    /// See [`TaskKind::NexusCall`].
+    NexusCall = 25,
+    /// See [`TaskKind::NexusTimeout`].
+    NexusTimeout = 26,
 }
 
 /// The queue a task belongs to.
@@ -253,7 +282,14 @@ impl TaskKind {
             Self::ScheduleActions { .. } => TaskType::ScheduleActions,
             Self::BatchStep { .. } => TaskType::BatchStep,
             Self::Callback { .. } => TaskType::Callback,
+            Self::NexusCall { .. } => TaskType::NexusCall,
+            Self::NexusTimeout { .. } => TaskType::NexusTimeout,
         }
+    }
+
+    /// Whether it waits for somebody outside of the server, who may take many seconds.
+    pub fn is_outbound(&self) -> bool {
+        matches!(self, Self::Callback { .. } | Self::NexusCall { .. })
     }
 
     /// The queue this kind belongs to.
@@ -284,6 +320,8 @@ impl TaskType {
             | Self::ExecutionTimeout
             | Self::Retention
             | Self::Callback
+            | Self::NexusCall
+            | Self::NexusTimeout
             | Self::ScheduleWake => Category::Timer,
             Self::Visibility => Category::Visibility,
             Self::ReplicateHistory

@@ -188,6 +188,8 @@ pub enum Refusal {
     ActivityNotFound,
     /// An operator means an activity that is not pending: NOT_FOUND.
     NoPendingActivity,
+    /// No Nexus operation with that request id is pending: NOT_FOUND.
+    OperationNotFound,
     /// The state of the run does not allow it: FAILED_PRECONDITION with this text.
     Precondition(String),
     /// The task was started by another request (matching drops it): NOT_FOUND towards matching.

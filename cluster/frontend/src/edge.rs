@@ -16,7 +16,7 @@ use cluster_runtime::overload::{Class, InFlight};
 use futures::future::BoxFuture;
 use namespaces::Namespace;
 use proto_messages::temporal::api::enums::v1::{ResourceExhaustedCause, ResourceExhaustedScope};
-use proto_rpcs::{LongPoll, Priority, QuotaClass, Scope, Token};
+use proto_rpcs::{LongPoll, NEXUS_SERVICE, Priority, QuotaClass, Scope, Token};
 use proto_services::Rpc;
 use tonic::{Request, Response, Status};
 use tracing::Instrument;
@@ -203,7 +203,7 @@ impl Host {
         versions::check(&incoming.headers)?;
         let operation = rpc.row().name;
         // Before anything tells whether the namespace exists.
-        if !rpc.namespace().is_empty() {
+        if !rpc.namespace().is_empty() && !is_of_workflow(incoming, rpc) {
             self.authorize(incoming.caller.as_ref(), rpc.row(), rpc.namespace())
                 .await?;
         }
@@ -271,6 +271,7 @@ impl Host {
         let id = match rpc.row().token {
             Token::Task => token::task(task_token)?.namespace_id,
             Token::Query => token::query(task_token)?.namespace_id,
+            Token::Nexus => token::nexus(task_token)?.namespace_id,
         };
         let found = self.registry.resolve_id(&id.as_str().into()).await;
         let namespace = found
@@ -299,6 +300,18 @@ impl Host {
             .map_err(refusal::of_store)?
             .ok_or_else(|| refusal::not_found(&name))
     }
+}
+
+/// Whether it is a Nexus call that another cluster makes for a workflow of its own. That needs no permission in a namespace which
+/// lives there, whose histories it writes anyway. What it passes on for a client is marked as such, and needs the client's.
+fn is_of_workflow(incoming: &IncomingCall, rpc: &dyn ErasedCall) -> bool {
+    incoming.caller.as_ref().is_some_and(Caller::is_cluster)
+        && incoming.redirection.declined
+        && !incoming.redirection.came_over
+        && NEXUS_SERVICE
+            .rpcs
+            .iter()
+            .any(|row| row.name == rpc.row().name)
 }
 
 /// Whether the answer may be large, as a page of a history or a list is.

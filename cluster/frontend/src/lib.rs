@@ -17,6 +17,7 @@ mod gate;
 mod health;
 mod limits;
 mod metrics;
+mod nexus_service;
 mod operator_service;
 mod peers;
 mod quota;

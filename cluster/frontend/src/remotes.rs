@@ -1,13 +1,13 @@
 //! The frontends of the other clusters: a connection per cluster, at the address the directory has now.
 
-use cluster_rpc::{Channels, ClusterToken, status};
+use cluster_rpc::{Channels, ClusterToken, nexus::Remote, status};
 use namespaces::Clusters;
 use proto_ids::ClusterName;
 use proto_messages::temporal::server::api::adminservice::v1::{
     DescribeClusterRequest, DescribeClusterResponse,
 };
 use proto_services::temporal::server::api::adminservice::v1::admin_service_client::AdminServiceClient;
-use tonic::{Request, Status, transport::Channel};
+use tonic::{Request, Status};
 
 /// Longest wait for a cluster's description.
 const DESCRIBE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
@@ -31,13 +31,17 @@ impl RemoteFrontends {
         }
     }
 
-    /// The channel to a cluster that this one is connected with.
-    pub fn get(&self, cluster: &ClusterName) -> Result<Channel, Status> {
+    /// The ways to a cluster that this one is connected with.
+    pub fn get(&self, cluster: &ClusterName) -> Result<Remote, Status> {
         let info = self.clusters.get(cluster).filter(|c| c.connection_enabled);
         let info = info.ok_or_else(|| {
             status::unavailable(format!("cluster {cluster} is not connected with this one"))
         })?;
-        self.channels.get(info.address.as_str())
+        Ok(Remote {
+            channel: self.channels.get(info.address.as_str())?,
+            http_address: info.http_address.clone(),
+            channels: self.channels.clone(),
+        })
     }
 
     /// Asks the cluster behind an address, known or not, to describe itself.

@@ -8,7 +8,10 @@ use cluster_rpc::{Gate, HistoryClient, MatchingClient};
 use cluster_runtime::{Env, Metrics, Overload, Settings};
 use namespaces::{Clusters, Manager, Outbox, Registry};
 use proto_services::{
-    meridian::audit::v1::audit_service_server::AuditService,
+    meridian::{
+        audit::v1::audit_service_server::AuditService,
+        nexus::v1::nexus_service_server::NexusService,
+    },
     temporal::{
         api::{
             operatorservice::v1::operator_service_server::OperatorService,
@@ -26,6 +29,7 @@ use crate::{
     gate::StartGate,
     health::Readiness,
     metrics::FrontendMetrics,
+    nexus_service::Nexus,
     operator_service::Operator,
     quota::Quota,
     redirect::ForwardingPolicy,
@@ -127,6 +131,11 @@ impl Frontend {
     /// The admin service for peer clusters and debugging tools.
     pub fn admin_service(&self) -> Arc<impl AdminService + use<>> {
         Arc::new(Admin::new(self.host.clone(), self.delegates.clone()))
+    }
+
+    /// What Nexus calls over HTTP become.
+    pub fn nexus_service(&self) -> Arc<impl NexusService + use<>> {
+        Arc::new(Nexus(self.host.clone()))
     }
 
     /// The audit log, for operators.

@@ -2,7 +2,10 @@
 
 use cluster_rpc::status;
 use prost::Message;
-use proto_messages::meridian::history::v1::{HistoryToken, QueryToken, TaskToken};
+use proto_messages::meridian::{
+    history::v1::{HistoryToken, QueryToken, TaskToken},
+    nexus::v1 as nexus,
+};
 use tonic::Status;
 
 /// A task token.
@@ -15,6 +18,13 @@ pub(crate) fn task(token: &[u8]) -> Result<TaskToken, Status> {
 /// The token of a query task.
 pub(crate) fn query(token: &[u8]) -> Result<QueryToken, Status> {
     read(token, QueryToken::decode(token).ok(), |t| {
+        are_ids(&[&t.namespace_id, &t.task_queue])
+    })
+}
+
+/// The token of a Nexus task.
+pub(crate) fn nexus(token: &[u8]) -> Result<nexus::TaskToken, Status> {
+    read(token, nexus::TaskToken::decode(token).ok(), |t| {
         are_ids(&[&t.namespace_id, &t.task_queue])
     })
 }

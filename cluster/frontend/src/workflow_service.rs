@@ -18,6 +18,7 @@ mod list;
 mod list_by_filter;
 mod multi_operation;
 mod namespace;
+mod nexus;
 mod operate_activities;
 mod options;
 mod pause;

@@ -155,6 +155,7 @@ fn refused(refusal: Refusal) -> Status {
         Refusal::WorkflowTaskNotFound => statuses::not_found("Workflow task not found."),
         Refusal::ActivityNotFound => statuses::not_found(NO_ACTIVITY),
         Refusal::NoPendingActivity => statuses::not_found(NOT_PENDING),
+        Refusal::OperationNotFound => statuses::not_found("operation not found"),
         Refusal::Precondition(text) => statuses::failed_precondition(text),
         Refusal::AlreadyStarted => statuses::not_found("Task already started."),
         Refusal::CancelAlreadyRequested => statuses::cancellation_already_requested(),

@@ -24,6 +24,6 @@ mod settings;
 mod token;
 
 pub use engine::HistoryDeps;
-pub use queue::{Batches, Callbacks, ExecutorDeps, ScheduledStarts, executors};
+pub use queue::{Batches, ExecutorDeps, Outbound, OutboundDeps, ScheduledStarts, executors};
 pub use service::HistoryService;
 pub use settings::SETTINGS;

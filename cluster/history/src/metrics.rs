@@ -2,6 +2,7 @@
 
 use cluster_rpc::service_metrics::{ServiceMetrics, Serving};
 use cluster_runtime::Metrics;
+use prometheus::IntCounterVec;
 
 /// The service's meters.
 pub struct Meters {
@@ -20,4 +21,13 @@ impl Meters {
     pub fn begin(&self, rpc: &'static str) -> Serving<'_> {
         self.service.begin(rpc)
     }
+}
+
+/// Calls to Nexus handlers.
+pub fn outbound_requests(metrics: &Metrics) -> IntCounterVec {
+    metrics.counters(
+        "nexus_outbound_requests",
+        "Calls to start or cancel the Nexus operations of workflows, by endpoint and by how they ended.",
+        &["namespace", "destination", "method", "outcome"],
+    )
 }

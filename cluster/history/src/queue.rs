@@ -8,7 +8,9 @@
 
 mod batches;
 mod callback;
+mod nexus;
 mod orphan;
+mod outbound;
 mod outcome;
 mod scheduled_starts;
 mod standby;
@@ -24,7 +26,11 @@ use namespaces::Registry;
 
 use crate::attempts::AttemptMeters;
 
-pub use self::{batches::Batches, callback::Callbacks, scheduled_starts::ScheduledStarts};
+pub use self::{
+    batches::Batches,
+    outbound::{Outbound, OutboundDeps},
+    scheduled_starts::ScheduledStarts,
+};
 
 /// The dependencies of executors.
 #[derive(Clone)]
@@ -39,8 +45,8 @@ pub struct ExecutorDeps {
     pub scheduled_starts: ScheduledStarts,
     /// The lists that batch jobs go by, and their pace.
     pub batches: Batches,
-    /// How completion callbacks are invoked.
-    pub callbacks: Callbacks,
+    /// How Nexus handlers and the targets of callbacks are called.
+    pub outbound: Outbound,
     /// Where metrics are registered.
     pub metrics: Metrics,
 }

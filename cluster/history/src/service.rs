@@ -43,7 +43,7 @@ impl HistoryService {
     /// Holds a call to the rate limits. What workers and other runs report goes first, new work last.
     fn admit(&self, rpc: &'static str, namespace_id: &str) -> Result<(), Status> {
         let priority = match rpc.split('_').next() {
-            Some("respond" | "record") => Priority::Progress,
+            Some("respond" | "record" | "complete") => Priority::Progress,
             Some("start") => Priority::Start,
             _ => Priority::Event,
         };
@@ -110,6 +110,7 @@ serve! {
         api::options::update;
     pause_workflow_execution(PauseWorkflowExecutionRequest) -> Empty, api::pause::pause;
     unpause_workflow_execution(UnpauseWorkflowExecutionRequest) -> Empty, api::pause::unpause;
+    complete_nexus_operation(CompleteNexusOperationRequest) -> Empty, api::nexus::complete;
     delete_workflow_execution(DeleteWorkflowExecutionRequest) -> Empty, api::delete::delete;
     reset_workflow_execution(ResetWorkflowExecutionRequest) -> public::ResetWorkflowExecutionResponse,
         api::reset::reset;

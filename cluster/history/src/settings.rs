@@ -81,6 +81,34 @@ pub static CALLBACK_RETRY_MAX: Key<Duration> = Key::new(
     "The longest pause between attempts to invoke a completion callback.",
 );
 
+/// The time for one call to a Nexus handler.
+pub static NEXUS_TIMEOUT: Key<Duration> = Key::new(
+    "component.nexusoperations.request.timeout",
+    Duration::from_secs(10),
+    "How long a Nexus handler may take to answer one call.",
+);
+
+/// The first pause between calls.
+pub static NEXUS_RETRY_FIRST: Key<Duration> = Key::new(
+    "component.nexusoperations.retryPolicy.initialInterval",
+    Duration::from_secs(1),
+    "The pause after the first call to a Nexus handler that failed; it doubles from call to call.",
+);
+
+/// The longest pause.
+pub static NEXUS_RETRY_MAX: Key<Duration> = Key::new(
+    "component.nexusoperations.retryPolicy.maxInterval",
+    Duration::from_secs(3_600),
+    "The longest pause between calls to a Nexus handler.",
+);
+
+/// The address at which handlers outside reach this server.
+pub static NEXUS_CALLBACK_TEMPLATE: Key<String> = Key::new(
+    "component.nexusoperations.callback.endpoint.template",
+    String::new(),
+    "Where the handler behind an endpoint with a URL tells of an operation's end, such as `https://host:7243/namespaces/{{.NamespaceName}}/nexus/callback`.",
+);
+
 /// Calls per second of one history host; 0 means no limit.
 pub static HOST_RATE: Key<f64> = Key::new(
     "history.rps",
@@ -134,4 +162,8 @@ pub static SETTINGS: &[&dyn AnyKey] = &[
     &CALLBACK_TIMEOUT,
     &CALLBACK_RETRY_FIRST,
     &CALLBACK_RETRY_MAX,
+    &NEXUS_TIMEOUT,
+    &NEXUS_RETRY_FIRST,
+    &NEXUS_RETRY_MAX,
+    &NEXUS_CALLBACK_TEMPLATE,
 ];

@@ -1,5 +1,7 @@
 //! Answers HTTP requests with calls to the services that gRPC clients call.
 
+mod nexus;
+
 use std::{
     convert::Infallible,
     future::Future,
@@ -8,12 +10,13 @@ use std::{
 };
 
 use bytes::{BufMut, Bytes, BytesMut};
+use cluster_nexus::route::Route;
 use cluster_runtime::Settings;
 use http::{HeaderMap, HeaderName, HeaderValue, Method as Verb, StatusCode, header};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Body as HttpBody;
 use prost::Message;
-use prost_reflect::{DynamicMessage, MethodDescriptor};
+use prost_reflect::DynamicMessage;
 use proto_rpcs::http::Method;
 use serde_json::json;
 use tonic::{Code, Status, body::Body, service::Routes};
@@ -100,6 +103,12 @@ impl Gateway {
             response.headers_mut().insert(header::CONTENT_TYPE, kind);
             return response;
         }
+        if let Some(route) = Route::of(request.uri().path()) {
+            return self
+                .answer_nexus(&route, request)
+                .await
+                .map(|body| Body::new(Full::new(body)));
+        }
         let Some(form) = Form::of(&request) else {
             let mut refused = http::Response::new(Body::empty());
             *refused.status_mut() = StatusCode::NOT_ACCEPTABLE;
@@ -141,34 +150,42 @@ impl Gateway {
         };
         let query = parts.uri.query().unwrap_or_default();
         let wanted = request::read(&rpc.input(), &fields, query, body.as_deref(), !form.is_full)?;
-        let mut call = self.framed(rpc, &wanted, &parts.headers)?;
-        // What is known of the connection, a certificate for instance.
-        *call.extensions_mut() = parts.extensions;
-        let answered = self.services.oneshot(call).await;
-        let response = answered.unwrap_or_else(|never| match never {});
-        unframed(rpc, response).await
+        let path = format!("/{}/{}", rpc.parent_service().full_name(), rpc.name());
+        let answer = self
+            .exchange(
+                &path,
+                &wanted,
+                self.metadata(&parts.headers),
+                parts.extensions,
+            )
+            .await?;
+        DynamicMessage::decode(rpc.output(), answer)
+            .map_err(|error| Status::internal(error.to_string()))
     }
 
-    /// The call as a gRPC client would make it.
-    fn framed(
+    /// Makes a call as a gRPC client would; the answer is an encoded message. The extensions are what is known of the connection, a
+    /// certificate for instance.
+    async fn exchange(
         &self,
-        rpc: &MethodDescriptor,
-        message: &DynamicMessage,
-        given: &HeaderMap,
-    ) -> Result<http::Request<Body>, Status> {
+        path: &str,
+        message: &impl Message,
+        metadata: HeaderMap,
+        extensions: http::Extensions,
+    ) -> Result<Bytes, Status> {
         let length = message.encoded_len();
         let mut bytes = BytesMut::with_capacity(FRAME + length);
         bytes.put_u8(0);
         bytes.put_u32(u32::try_from(length).unwrap_or(u32::MAX));
         let encoded = message.encode(&mut bytes);
         encoded.map_err(|error| Status::internal(error.to_string()))?;
-        let path = format!("/{}/{}", rpc.parent_service().full_name(), rpc.name());
         let mut call = http::Request::new(Body::new(Full::new(bytes.freeze())));
         *call.method_mut() = Verb::POST;
         *call.version_mut() = http::Version::HTTP_2;
         *call.uri_mut() = path.parse().map_err(|_| Status::not_found("Not Found"))?;
-        *call.headers_mut() = self.metadata(given);
-        Ok(call)
+        *call.headers_mut() = metadata;
+        *call.extensions_mut() = extensions;
+        let answered = self.services.clone().oneshot(call).await;
+        unframed(answered.unwrap_or_else(|never| match never {})).await
     }
 
     fn metadata(&self, given: &HeaderMap) -> HeaderMap {
@@ -264,10 +281,7 @@ where
 }
 
 /// The answer of a gRPC service.
-async fn unframed(
-    rpc: &MethodDescriptor,
-    response: http::Response<Body>,
-) -> Result<DynamicMessage, Status> {
+async fn unframed(response: http::Response<Body>) -> Result<Bytes, Status> {
     if let Some(status) = Status::from_header_map(response.headers())
         && status.code() != Code::Ok
     {
@@ -280,9 +294,7 @@ async fn unframed(
         return Err(status);
     }
     let bytes = body.to_bytes();
-    let message = bytes.get(FRAME..).unwrap_or_default();
-    DynamicMessage::decode(rpc.output(), message)
-        .map_err(|error| Status::internal(error.to_string()))
+    Ok(bytes.slice(FRAME.min(bytes.len())..))
 }
 
 /// A status as JSON, with its details.

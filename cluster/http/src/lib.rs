@@ -2,7 +2,8 @@
 //! Temporal's gateway (`proto_rpcs::http`), so that scripts written for it work.
 //!
 //! Nothing here knows a single RPC. The descriptors tell what requests and answers hold, and the call goes through everything
-//! that a gRPC call goes through: limits, authorization, redirection to the active cluster.
+//! that a gRPC call goes through: limits, authorization, redirection to the active cluster. So do Nexus calls, which have
+//! paths and a form of their own (`cluster-nexus`).
 
 mod api;
 mod gateway;

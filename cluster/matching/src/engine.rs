@@ -20,7 +20,10 @@ use parking_lot::Mutex;
 use proto_ids::{TaskId, Timestamp, maps::HashMap};
 use proto_messages::{
     Wire,
-    meridian::matching::v1::{AddTaskRequest, AddTaskResponse},
+    meridian::{
+        matching::v1::{AddTaskRequest, AddTaskResponse},
+        nexus::v1::NexusAnswer,
+    },
     temporal::api::{
         taskqueue::v1::TaskQueueConfig, workflowservice::v1::RespondQueryTaskCompletedRequest,
     },
@@ -32,6 +35,7 @@ use tonic::Status;
 pub(crate) use self::rounds::Round;
 use self::{acquisitions::Acquisitions, owners::Owners, rounds::Rounds};
 use crate::{
+    answers::Answers,
     backlog::{self, Backlog},
     metrics::MatchingMetrics,
     queue::{Part, Queue, WINDOW},
@@ -85,7 +89,9 @@ pub(crate) struct Engine {
     acquisitions: Acquisitions,
     queues: Mutex<HashMap<TaskQueueKey, Arc<OnceCell<Arc<Queue>>>>>,
     /// Callers that wait for a worker's answer to a query, by query id.
-    answers: Mutex<HashMap<String, oneshot::Sender<RespondQueryTaskCompletedRequest>>>,
+    pub(crate) queries: Answers<RespondQueryTaskCompletedRequest>,
+    /// The same of Nexus tasks.
+    pub(crate) nexus_tasks: Answers<NexusAnswer>,
     pub(crate) workers: Workers,
     pub(crate) settings: Settings,
     pub(crate) metrics: MatchingMetrics,
@@ -116,7 +122,8 @@ impl Engine {
             backlog,
             acquisitions: Acquisitions::start(store.clone(), &tasks),
             queues: Mutex::default(),
-            answers: Mutex::default(),
+            queries: Answers::new(),
+            nexus_tasks: Answers::new(),
             metrics,
         });
         let weak = Arc::downgrade(&engine);
@@ -418,45 +425,6 @@ impl Engine {
                 }
             }
         }
-    }
-
-    /// Registers a caller that waits for a query's answer; dropping the guard forgets it.
-    pub(crate) fn expect_answer(
-        self: &Arc<Self>,
-        id: &str,
-    ) -> (
-        AnswerGuard,
-        oneshot::Receiver<RespondQueryTaskCompletedRequest>,
-    ) {
-        let (send, receive) = oneshot::channel();
-        self.answers.lock().insert(id.to_owned(), send);
-        let guard = AnswerGuard {
-            engine: self.clone(),
-            id: id.to_owned(),
-        };
-        (guard, receive)
-    }
-
-    /// Delivers a worker's answer; false when no caller waits for it any more.
-    pub(crate) fn deliver_answer(
-        &self,
-        id: &str,
-        answer: RespondQueryTaskCompletedRequest,
-    ) -> bool {
-        let waiting = self.answers.lock().remove(id);
-        waiting.is_some_and(|w| w.send(answer).is_ok())
-    }
-}
-
-/// Keeps a waiting query registered.
-pub(crate) struct AnswerGuard {
-    engine: Arc<Engine>,
-    id: String,
-}
-
-impl Drop for AnswerGuard {
-    fn drop(&mut self) {
-        self.engine.answers.lock().remove(&self.id);
     }
 }
 

@@ -78,6 +78,7 @@ impl MatchingMetrics {
         let created = task.request.created_time.as_ref().map(from_proto);
         let (source, since) = match &task.origin {
             Origin::Query(query) => ("History", Some(query.asked)),
+            Origin::Nexus(_) => ("History", None),
             Origin::Backlog(_) => ("DbBacklog", created),
             Origin::Held(_) | Origin::Volatile => ("History", created),
         };
@@ -87,7 +88,7 @@ impl MatchingMetrics {
             let waited = now.since(since).as_secs_f64();
             let by_source = [labels, &[source]].concat();
             self.dispatch.with_label_values(&by_source).observe(waited);
-            if !task.is_query() {
+            if !task.is_call() {
                 self.waited.with_label_values(labels).observe(waited);
             }
         });

@@ -264,8 +264,8 @@ impl Queue {
         state.matcher.has_task(key)
     }
 
-    /// Offers a query.
-    pub(crate) fn offer_query(self: &Arc<Self>, task: Waiting) -> Place {
+    /// Offers a query or a Nexus task.
+    pub(crate) fn offer_call(self: &Arc<Self>, task: Waiting) -> Place {
         let now = self.now();
         let mut state = self.state.lock();
         let key = state.line_up(task);
@@ -303,7 +303,7 @@ impl Queue {
                         state.matcher.add_poller(poller);
                         continue;
                     }
-                    if !task.is_query() {
+                    if !task.is_call() {
                         state.traffic.dispatched(task.priority(), now);
                     }
                     let assigned = Assigned {
@@ -476,7 +476,7 @@ impl State {
                 // A caller that left does not need to know.
                 let _ = caller.send(fate);
             }
-            Origin::Volatile | Origin::Query(_) => {}
+            Origin::Volatile | Origin::Query(_) | Origin::Nexus(_) => {}
         }
     }
 

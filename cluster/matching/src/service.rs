@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use proto_ids::TaskId;
 use proto_messages::{
     Wire,
-    meridian::matching::v1::*,
+    meridian::{matching::v1::*, nexus::v1::NexusAnswer},
     temporal::api::{
         enums::v1::{TaskQueueKind, TaskQueueType},
         taskqueue::v1::TaskQueue,
@@ -28,6 +28,7 @@ use crate::{
 };
 
 mod describe;
+mod nexus;
 mod partitions;
 mod poll;
 mod start;
@@ -189,14 +190,14 @@ impl matching_service_server::MatchingService for MatchingService {
         }
         let query = request.request.and_then(|r| r.query).unwrap_or_default();
         let id = self.engine.env.random.uuid().to_string();
-        let (_expected, answer) = self.engine.expect_answer(&id);
+        let (_expected, answer) = self.engine.queries.expect(&id);
         let task = QueryTask {
             id,
             query,
             task: request.task.unwrap_or_default(),
             asked: proto_ids::Timestamp::from_nanos(self.engine.env.clock.now_nanos()),
         };
-        let slot = queue.offer_query(Waiting::new(
+        let slot = queue.offer_call(Waiting::new(
             AddTaskRequest::default(),
             Origin::Query(Box::new(task)),
         ));
@@ -219,12 +220,47 @@ impl matching_service_server::MatchingService for MatchingService {
     ) -> Result<Response<Empty>, Status> {
         let request = request.into_inner();
         let answer = request.request.unwrap_or_default();
-        if self.engine.deliver_answer(&request.task_id, answer) {
+        if self.engine.queries.deliver(&request.task_id, answer) {
             Ok(Response::new(Empty {}))
         } else {
             Err(status::not_found(
                 "query task not found, or already expired",
             ))
+        }
+    }
+
+    async fn dispatch_nexus_task(
+        &self,
+        request: Request<DispatchNexusTaskRequest>,
+    ) -> Result<Response<NexusAnswer>, Status> {
+        let timeout = deadline::timeout_of(request.metadata());
+        self.dispatch_nexus(request.into_inner(), timeout)
+            .await
+            .map(Response::new)
+    }
+
+    async fn poll_nexus_task_queue(
+        &self,
+        request: Request<PollNexusTaskQueueRequest>,
+    ) -> Result<Response<api::PollNexusTaskQueueResponse>, Status> {
+        let until = poll_until(&request, 0);
+        self.poll_for_nexus_task(request.into_inner(), until)
+            .await
+            .map(Response::new)
+    }
+
+    async fn respond_nexus_task(
+        &self,
+        request: Request<RespondNexusTaskRequest>,
+    ) -> Result<Response<Empty>, Status> {
+        let request = request.into_inner();
+        match self
+            .engine
+            .nexus_tasks
+            .deliver(&request.task_id, request.answer.unwrap_or_default())
+        {
+            true => Ok(Response::new(Empty {})),
+            false => Err(status::not_found("Nexus task not found or already expired")),
         }
     }
 

@@ -3,9 +3,12 @@
 use proto_ids::{TaskId, Timestamp};
 use proto_messages::{
     meridian::matching::v1::AddTaskRequest,
-    temporal::api::{query::v1::WorkflowQuery, workflowservice::v1::PollWorkflowTaskQueueResponse},
+    temporal::api::{
+        nexus::v1 as nexus, query::v1::WorkflowQuery,
+        workflowservice::v1::PollWorkflowTaskQueueResponse,
+    },
 };
-use tokio::sync::oneshot;
+use tokio::{sync::oneshot, time::Instant};
 
 use crate::fairness::Terms;
 
@@ -29,6 +32,22 @@ pub(crate) enum Origin {
     Volatile,
     /// A query: lives only while its caller waits.
     Query(Box<QueryTask>),
+    /// A Nexus task: likewise.
+    Nexus(Box<NexusTask>),
+}
+
+/// A call for a worker's Nexus handler.
+#[derive(Debug)]
+pub(crate) struct NexusTask {
+    /// Where the answer goes.
+    pub(crate) id: String,
+    /// The call.
+    pub(crate) request: nexus::Request,
+    /// When it came, and until when its caller waits.
+    pub(crate) asked: Instant,
+    pub(crate) until: Instant,
+    /// Tells its caller that a worker has it. Dropped with a queue that is unloaded.
+    pub(crate) taken: oneshot::Sender<()>,
 }
 
 /// A query for a worker.
@@ -84,13 +103,14 @@ impl Waiting {
             || matches!(&self.origin, Origin::Held(caller) if caller.is_closed())
     }
 
-    pub(crate) fn is_query(&self) -> bool {
-        matches!(self.origin, Origin::Query(_))
+    /// Whether a caller waits for the worker's answer. Such a task is no work of a run's, and no rate holds it back.
+    pub(crate) fn is_call(&self) -> bool {
+        matches!(self.origin, Origin::Query(_) | Origin::Nexus(_))
     }
 
     /// What it has to wait for.
     pub(crate) fn terms(&self) -> Terms<'_> {
-        if self.is_query() {
+        if self.is_call() {
             return Terms::Free;
         }
         let priority = self.request.priority.as_ref();
@@ -102,7 +122,7 @@ impl Waiting {
 
     /// Queries go first, then the workflow's own priority.
     pub(crate) fn priority(&self) -> i32 {
-        if self.is_query() {
+        if self.is_call() {
             return 0;
         }
         priority(&self.request)

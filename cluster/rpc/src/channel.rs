@@ -4,8 +4,10 @@
 
 use std::{fmt, io, net::SocketAddr, sync::Arc, time::Duration};
 
+use bytes::Bytes;
 use certs::ClientTls;
 use cluster_runtime::network::{SharedNetwork, Socket};
+use http_body_util::{BodyExt, Full, Limited};
 use hyper_util::rt::TokioIo;
 use parking_lot::RwLock;
 use proto_ids::maps::HashMap;
@@ -15,8 +17,12 @@ use tonic::{
     Status,
     transport::{Channel, Endpoint, Uri},
 };
+use tower::ServiceExt;
 
-use crate::status;
+use crate::{
+    status,
+    web::{self, WebClient, WebError},
+};
 
 /// The largest message accepted from another server.
 pub const INTERNAL_MESSAGE_BYTES_MAX: usize = 128 * 1024 * 1024;
@@ -155,6 +161,27 @@ impl Channels {
         }
         let made = self.0.channel(&key.0)?;
         Ok(self.0.open.write().entry(key).or_insert(made).clone())
+    }
+
+    /// Sends a request that is not gRPC to this address, secured as channels are, and reads the whole answer.
+    pub(crate) async fn exchange(
+        &self,
+        to: &str,
+        request: http::Request<Bytes>,
+    ) -> Result<http::Response<Bytes>, WebError> {
+        if self
+            .0
+            .security
+            .tls_for(request.uri().host().unwrap_or_default())?
+            .is_none()
+        {
+            // Without TLS there is no way to agree on HTTP/2.
+            return WebClient::new(self.0.network.clone()).call(request).await;
+        }
+        let request = request.map(|body| tonic::body::Body::new(Full::new(body)));
+        let (head, body) = self.get(to)?.oneshot(request).await?.into_parts();
+        let body = Limited::new(body, web::BYTES_MAX).collect().await?;
+        Ok(http::Response::from_parts(head, body.to_bytes()))
     }
 
     /// Closes the channels to this address once they are not in use, for a peer that has gone or moved.

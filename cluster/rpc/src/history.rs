@@ -141,6 +141,7 @@ by_workflow! {
         |r| r.request.as_ref().map(|q| Cow::from(&q.workflow_id));
     unpause_workflow_execution(UnpauseWorkflowExecutionRequest) -> Empty,
         |r| r.request.as_ref().map(|q| Cow::from(&q.workflow_id));
+    complete_nexus_operation(CompleteNexusOperationRequest) -> Empty, |r| of(&r.execution);
     delete_workflow_execution(DeleteWorkflowExecutionRequest) -> Empty,
         |r| of(&r.execution);
     reset_workflow_execution(ResetWorkflowExecutionRequest) -> api::ResetWorkflowExecutionResponse,

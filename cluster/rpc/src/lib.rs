@@ -10,6 +10,7 @@ pub mod deadline;
 pub mod guard;
 pub mod history;
 pub mod matching;
+pub mod nexus;
 pub mod origin;
 pub mod quota;
 pub mod replication;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use cluster_membership::{Membership, Role};
 use proto_messages::{
-    meridian::matching::v1::*,
+    meridian::{matching::v1::*, nexus::v1::NexusAnswer},
     temporal::api::{
         enums::v1::TaskQueueType, taskqueue::v1::TaskQueue, workflowservice::v1 as api,
     },
@@ -29,6 +29,7 @@ pub use partitions::{PARTITIONS_HEADER, partition_name};
 
 const WORKFLOW: i32 = TaskQueueType::Workflow as i32;
 const ACTIVITY: i32 = TaskQueueType::Activity as i32;
+const NEXUS: i32 = TaskQueueType::Nexus as i32;
 
 /// Calls the matching service, wherever the task queue is. Cheap to clone.
 ///
@@ -181,6 +182,12 @@ by_key! {
         |r| key(&r.namespace_id, r.task_queue.as_ref(), WORKFLOW, 0);
     respond_query_task_completed(RespondQueryTaskCompletedRequest) -> Empty,
         |r| key(&r.namespace_id, r.task_queue.as_ref(), WORKFLOW, 0);
+    dispatch_nexus_task(DispatchNexusTaskRequest) -> NexusAnswer,
+        |r| key(&r.namespace_id, r.task_queue.as_ref(), NEXUS, 0);
+    poll_nexus_task_queue(PollNexusTaskQueueRequest) -> api::PollNexusTaskQueueResponse,
+        |r| key(&r.namespace_id, r.request.as_ref().and_then(|q| q.task_queue.as_ref()), NEXUS, 0);
+    respond_nexus_task(RespondNexusTaskRequest) -> Empty,
+        |r| key(&r.namespace_id, r.task_queue.as_ref(), NEXUS, 0);
     cancel_outstanding_poll(CancelOutstandingPollRequest) -> Empty,
         |r| key(&r.namespace_id, r.task_queue.as_ref(), r.task_queue_type, 0);
     describe_task_queue(DescribeTaskQueueRequest) -> api::DescribeTaskQueueResponse,

@@ -9,17 +9,22 @@ use std::{
 use bytes::Bytes;
 use cluster_runtime::network::{SharedNetwork, Socket};
 use http::{HeaderValue, Request, Response, Uri, header, uri::Scheme};
-use http_body_util::{BodyExt, Full, Limited};
+use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use rustls_pki_types::{CertificateDer, ServerName, pem::PemObject};
 use tokio_rustls::TlsConnector;
 
-/// The largest answer that is read.
-const BYTES_MAX: usize = 1 << 20;
+/// The largest answer that is read: more than a payload may have.
+pub(crate) const BYTES_MAX: usize = 4 << 20;
 
 /// There was no answer.
 pub type WebError = Box<dyn std::error::Error + Send + Sync>;
+
+/// Whether there was one, but too large to be read.
+pub fn is_too_large(error: &WebError) -> bool {
+    error.is::<LengthLimitError>()
+}
 
 /// Calls web servers. Cheap to clone; clones know the trusted certificates that the first call read.
 #[derive(Clone, Debug)]

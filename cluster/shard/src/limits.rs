@@ -39,6 +39,7 @@ keys! {
     CHILDREN: usize = "limit.numPendingChildExecutions.error", 2_000, "Pending children of one run.";
     SIGNALS_SENT: usize = "limit.numPendingSignals.error", 2_000, "Pending signals of one run to others.";
     CANCELS: usize = "limit.numPendingCancelRequests.error", 2_000, "Pending requests of one run to cancel others.";
+    OPERATIONS: usize = "component.nexusoperations.limit.operation.concurrency", 30, "Pending Nexus operations of one run.";
     FAILURE_SIZE: usize = "limit.mutableStateActivityFailureSize.error", 4 << 10, "Bytes of the failure that is kept while an activity is tried again.";
     BUFFERED_SIZE: usize = "history.maximumBufferedEventsSizeInBytes", 2 << 20, "Bytes of the buffered events of one run.";
     SIGNALS: i64 = "history.maximumSignalsPerExecution", 10_000, "Signals one run may receive.";
@@ -132,6 +133,7 @@ impl NamespaceLimits {
             pending_children_limit: s.get_for_namespace(&CHILDREN, name),
             pending_signals_limit: s.get_for_namespace(&SIGNALS_SENT, name),
             pending_cancels_limit: s.get_for_namespace(&CANCELS, name),
+            pending_nexus_operations_limit: s.get_for_namespace(&OPERATIONS, name),
             activity_failure_size_error: s.get_for_namespace(&FAILURE_SIZE, name),
             buffered_events_size_limit: s.get_for_namespace(&BUFFERED_SIZE, name),
             signals_limit: s.get_for_namespace(&SIGNALS, name),

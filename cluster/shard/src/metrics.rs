@@ -169,6 +169,8 @@ fn operation(kind: &TaskKind, mode: ExecutionMode) -> &'static str {
         TaskKind::ScheduleActions { .. } => named!("Transfer", "ScheduleActions"),
         TaskKind::BatchStep { .. } => named!("Transfer", "BatchStep"),
         TaskKind::Callback { .. } => named!("Timer", "Callback"),
+        TaskKind::NexusCall { .. } => named!("Timer", "NexusCall"),
+        TaskKind::NexusTimeout { .. } => named!("Timer", "NexusTimeout"),
         TaskKind::ScheduleWake { .. } => named!("Timer", "ScheduleWake"),
         TaskKind::Visibility => "VisibilityTaskUpsertExecution",
         TaskKind::ReplicateHistory { .. } => "ReplicationTaskHistory",

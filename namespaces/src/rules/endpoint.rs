@@ -79,6 +79,15 @@ impl Endpoints {
         all
     }
 
+    /// The one with this id, or else with this name: an operator may have made it anew in this cluster.
+    pub fn find(&self, id: &str, name: &str) -> Option<(String, EndpointSpec)> {
+        let all = self.all();
+        let found = all
+            .get(id)
+            .or_else(|| all.values().find(|endpoint| endpoint.spec.name == name))?;
+        Some((found.id.to_owned(), found.spec.clone()))
+    }
+
     /// Names that several have: they were given in clusters that had not heard of each other's.
     pub fn shared_names(&self) -> Vec<String> {
         let mut counts: BTreeMap<&str, usize> = BTreeMap::new();

@@ -173,6 +173,26 @@ pub(crate) const COMPLETE_QUERY: Rpc = Rpc {
     ..COMPLETE
 };
 
+/// Completes a Nexus task.
+pub(crate) const COMPLETE_NEXUS: Rpc = Rpc {
+    token: Token::Nexus,
+    ..COMPLETE
+};
+
+/// Calls a Nexus handler, and waits for its worker.
+pub(crate) const DISPATCH: Rpc = Rpc {
+    server: Custom,
+    quota: QuotaClass::Long,
+    ..ACT
+};
+
+/// Ends a workflow's Nexus operation.
+pub(crate) const COMPLETE_OPERATION: Rpc = Rpc {
+    server: Custom,
+    priority: Priority::Progress,
+    ..ACT
+};
+
 /// Tells that a worker stops: where its polls wait, and its shutdown must not fail.
 pub(crate) const BEST_EFFORT: Rpc = Rpc {
     waits_for_handover: false,

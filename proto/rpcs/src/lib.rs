@@ -8,6 +8,7 @@
 mod admin;
 pub mod http;
 mod kinds;
+mod nexus;
 mod operator;
 mod workflow;
 
@@ -38,11 +39,22 @@ pub const ADMIN_SERVICE: Service = Service {
     rpcs: admin::RPCS,
 };
 
+/// What Nexus calls over HTTP become, and what clusters pass them on as.
+pub const NEXUS_SERVICE: Service = Service {
+    name: "meridian.nexus.v1.NexusService",
+    rpcs: nexus::RPCS,
+};
+
 /// What holds for a call that has no row: administrators of the cluster may make it.
 pub const UNKNOWN: Rpc = kinds::ADMIN;
 
 /// All services of the table.
-pub const SERVICES: [Service; 3] = [WORKFLOW_SERVICE, OPERATOR_SERVICE, ADMIN_SERVICE];
+pub const SERVICES: [Service; 4] = [
+    WORKFLOW_SERVICE,
+    OPERATOR_SERVICE,
+    ADMIN_SERVICE,
+    NEXUS_SERVICE,
+];
 
 /// A row of the table.
 #[derive(Clone, Copy, Debug)]
@@ -161,6 +173,8 @@ pub enum Token {
     Task,
     /// That of a query.
     Query,
+    /// That of a Nexus task.
+    Nexus,
 }
 
 /// What an RPC is about.

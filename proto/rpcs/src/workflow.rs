@@ -107,9 +107,9 @@ pub(crate) const RPCS: &[Rpc] = &[
     later ("DeleteActivityExecution",                      ACT).flag("standalone_activities"),
 
     // Nexus.
-    later ("PollNexusTaskQueue",                           POLL).flag("nexus"),
-    later ("RespondNexusTaskCompleted",                    COMPLETE).flag("nexus"),
-    later ("RespondNexusTaskFailed",                       COMPLETE).flag("nexus"),
+    served("PollNexusTaskQueue",                           POLL).flag("nexus"),
+    served("RespondNexusTaskCompleted",                    COMPLETE_NEXUS).flag("nexus"),
+    served("RespondNexusTaskFailed",                       COMPLETE_NEXUS).flag("nexus"),
     later ("StartNexusOperationExecution",                 START).flag("standalone_nexus_operation"),
     later ("DescribeNexusOperationExecution",              HISTORY).flag("standalone_nexus_operation"),
     later ("PollNexusOperationExecution",                  WAIT).flag("standalone_nexus_operation"),

@@ -1,5 +1,5 @@
 //! State of a run outside history, on the wire: request ids, the runs that resets put before and after it, which lost events it
-//! was given, and which callbacks were taken.
+//! was given, which callbacks were taken, and which calls for Nexus operations have failed.
 
 use std::collections::BTreeMap;
 
@@ -7,6 +7,7 @@ use cluster_core::{
     MutableState, NonHistoryState, VersionItem,
     component::{
         callback::{SettledCallback, SettledCallbacks},
+        nexus::OperationAttempts,
         start::BaseRun,
     },
 };
@@ -44,6 +45,11 @@ pub fn non_history_to_wire(run: &MutableState) -> Option<RunState> {
             })
             .collect(),
         callbacks: callbacks_to_wire(run.settled_callbacks()),
+        operations: run
+            .operation_attempts()
+            .into_iter()
+            .map(attempts_to_wire)
+            .collect(),
     };
     (state != RunState::default()).then_some(state)
 }
@@ -66,6 +72,30 @@ pub fn non_history_from_wire(state: &RunState) -> NonHistoryState {
             .as_ref()
             .map(callbacks_from_wire)
             .unwrap_or_default(),
+        operations: state
+            .operations
+            .iter()
+            .cloned()
+            .map(attempts_from_wire)
+            .collect(),
+    }
+}
+
+fn attempts_to_wire(told: OperationAttempts) -> wire::OperationAttempts {
+    wire::OperationAttempts {
+        scheduled_event_id: told.scheduled_event_id.get(),
+        request_id: told.request_id,
+        start: Some(told.start.into()),
+        cancel: Some(told.cancel.into()),
+    }
+}
+
+fn attempts_from_wire(told: wire::OperationAttempts) -> OperationAttempts {
+    OperationAttempts {
+        scheduled_event_id: told.scheduled_event_id.into(),
+        request_id: told.request_id,
+        start: told.start.unwrap_or_default().into(),
+        cancel: told.cancel.unwrap_or_default().into(),
     }
 }
 

@@ -1,9 +1,14 @@
 //! A run's state as peers and tools see it. Our stored form is another one; this is made when asked for.
 
+use std::collections::HashMap;
+
 use cluster_core::MutableState;
 use proto_messages::temporal::server::api::{
     history::v1::VersionHistories,
-    persistence::v1::{VersionedTransition, WorkflowMutableState, WorkflowMutableStateMutation},
+    persistence::v1::{
+        StateMachineMap, StateMachineNodeMutation, StateMachinePath, VersionedTransition,
+        WorkflowMutableState, WorkflowMutableStateMutation, state_machine_path::Key,
+    },
     replication::v1::{
         SyncWorkflowStateMutationAttributes, SyncWorkflowStateSnapshotAttributes,
         versioned_transition_artifact::StateAttributes,
@@ -74,7 +79,10 @@ fn mutation(state: WorkflowMutableState, since: i64) -> WorkflowMutableStateMuta
     let mut info = state.execution_info.unwrap_or_default();
     let mut tombstones = std::mem::take(&mut info.sub_state_machine_tombstone_batches);
     tombstones.retain(|batch| is_new(batch.versioned_transition));
+    let mut machines = machines(&std::mem::take(&mut info.sub_state_machines_by_type));
+    machines.retain(|machine| is_new(machine.last_update_versioned_transition));
     WorkflowMutableStateMutation {
+        updated_sub_state_machines: machines,
         updated_activity_infos: changed!(state.activity_infos),
         updated_timer_infos: changed!(state.timer_infos),
         updated_child_execution_infos: changed!(state.child_execution_infos),
@@ -91,4 +99,38 @@ fn mutation(state: WorkflowMutableState, since: i64) -> WorkflowMutableStateMuta
         execution_state: state.execution_state,
         ..Default::default()
     }
+}
+
+/// The state machines of a tree, each before its children.
+pub(super) fn machines(tree: &HashMap<String, StateMachineMap>) -> Vec<StateMachineNodeMutation> {
+    let (mut all, mut levels) = (Vec::new(), vec![(Vec::new(), tree)]);
+    while let Some((above, level)) = levels.pop() {
+        let mut nodes: Vec<_> = level
+            .iter()
+            .flat_map(|(kind, of)| {
+                of.machines_by_id
+                    .iter()
+                    .map(move |(id, node)| (kind, id, node))
+            })
+            .collect();
+        nodes.sort_unstable_by_key(|(kind, id, _)| (*kind, *id));
+        for (kind, id, node) in nodes {
+            let path = [
+                &above[..],
+                &[Key {
+                    r#type: kind.clone(),
+                    id: id.clone(),
+                }],
+            ]
+            .concat();
+            levels.push((path.clone(), &node.children));
+            all.push(StateMachineNodeMutation {
+                path: Some(StateMachinePath { path }),
+                data: node.data.clone(),
+                initial_versioned_transition: node.initial_versioned_transition,
+                last_update_versioned_transition: node.last_update_versioned_transition,
+            });
+        }
+    }
+    all
 }

@@ -1,4 +1,4 @@
-//! Runs of a Temporal Server with state that is not kept here: Nexus operations, versions of workers.
+//! Runs of a Temporal Server with state that is not kept here, such as versions of workers, and with Nexus operations, which is.
 
 use cluster_core::component::close::Terminate;
 use cluster_runtime::Settings;
@@ -112,9 +112,9 @@ async fn goes_back_as_state(change: impl FnOnce(&mut Vec<HistoryEvent>)) -> bool
 }
 
 #[tokio::test]
-async fn a_run_with_nexus_operations_is_kept_whole_and_goes_back_as_events() {
+async fn a_run_with_nexus_operations_is_kept_whole_and_goes_back_as_state() {
     assert!(goes_back_as_state(|_| ()).await);
-    assert!(!goes_back_as_state(add_operations).await);
+    assert!(goes_back_as_state(add_operations).await);
 }
 
 #[tokio::test]

@@ -30,6 +30,9 @@ pub const ACTIVITY_TYPE: &str = "meridian.load.activity";
 /// The search attribute of [`Step::Upsert`], a keyword.
 pub const SEARCH_ATTRIBUTE: &str = "Stage";
 
+/// The Nexus endpoint of [`Step::Operation`], which has to lead to the queue of the workers.
+pub const ENDPOINT: &str = "load";
+
 /// Between the first attempts of an activity that fails.
 const FIRST_PAUSE: Duration = Duration::from_millis(300);
 
@@ -72,6 +75,8 @@ pub enum Step {
     },
     /// Asks another workflow, named by its id, to cancel.
     Cancel(String),
+    /// A Nexus operation of [`ENDPOINT`], whose handler starts a workflow with these steps; with none it answers at once.
+    Operation(Vec<Step>),
     /// Gives [`SEARCH_ATTRIBUTE`] this value. No workflow task follows from that, so it goes with a timer of 1 ms.
     Upsert(String),
     /// Ends the run and goes on with the steps behind this one in a new run.
@@ -275,7 +280,7 @@ impl Progress {
                         return Some(missing.collect());
                     }
                 }
-                Step::Signal { .. } | Step::Cancel(_) => {
+                Step::Signal { .. } | Step::Cancel(_) | Step::Operation(_) => {
                     requests += 1;
                     if self.others.requests_ended < requests {
                         let is_new = self.others.requests_asked < requests;

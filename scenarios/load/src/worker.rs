@@ -4,6 +4,7 @@
 //! send it that run's tasks without full history.
 
 mod activities;
+mod operations;
 mod workflows;
 
 use std::{sync::Arc, time::Duration};
@@ -34,6 +35,8 @@ pub struct WorkerOptions {
     pub workflow_pollers: usize,
     /// Polling loops for activity tasks.
     pub activity_pollers: usize,
+    /// Polling loops for Nexus tasks.
+    pub nexus_pollers: usize,
     /// How long the server waits for this worker before it gives a run's task to any other; absent
     /// to receive full histories always.
     pub sticky: Option<Duration>,
@@ -49,6 +52,7 @@ impl WorkerOptions {
             sticky_queue: format!("{identity}-{}", uuid::Uuid::new_v4()),
             workflow_pollers: 10,
             activity_pollers: 5,
+            nexus_pollers: 0,
             sticky: Some(Duration::from_secs(5)),
         }
     }
@@ -142,6 +146,12 @@ impl Worker {
             loops.spawn(until(
                 stop.clone(),
                 activities::poll_forever(context.clone()),
+            ));
+        }
+        for _ in 0..context.options.nexus_pollers {
+            loops.spawn(until(
+                stop.clone(),
+                operations::poll_forever(context.clone()),
             ));
         }
         Self { loops, stop }

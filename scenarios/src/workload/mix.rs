@@ -1,6 +1,6 @@
 //! Everything else that applications do, one thing after the other: short workflows, parents with children, activities
 //! that fail before they succeed, chains of runs, signals between workflows and with a start, queries, deletions,
-//! search attributes, cancellations between workflows.
+//! search attributes, cancellations between workflows, Nexus operations.
 
 use std::{sync::Arc, time::Duration};
 
@@ -101,6 +101,18 @@ impl<'a> Thing<'a> {
                     .await;
                 self.start(&format!("waker-{name}"), vec![Step::Cancel(sleeper)])
                     .await;
+            }
+            (Kind::Caller, _) => {
+                let handlers = [
+                    vec![],
+                    vec![Step::Activities(1)],
+                    vec![Step::Timers(vec![2_000])],
+                ];
+                self.start(
+                    &format!("caller-{name}"),
+                    handlers.map(Step::Operation).into(),
+                )
+                .await;
             }
             // Both need a cart.
             (Kind::Messenger | Kind::Query, None) => {}

@@ -4,7 +4,10 @@
 use std::{sync::Arc, time::Duration};
 
 use proto_ids::maps::HashMap;
-use scenarios_load::{client::{ScheduleChange, Whose}, script::Script};
+use scenarios_load::{
+    client::{ScheduleChange, Whose},
+    script::Script,
+};
 use tokio::{task::JoinSet, time::Instant};
 use tonic::{Code, Status};
 

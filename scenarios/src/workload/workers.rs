@@ -9,7 +9,7 @@ use tokio::process::{Child, Command};
 
 use super::QUEUE;
 use crate::{
-    definition::Drill,
+    definition::{Drill, Kind},
     oracle::{Op, Oracle},
     world::{Cluster, NAMESPACE, World},
 };
@@ -46,6 +46,11 @@ impl Workers {
                     sticky_queue: format!("{QUEUE}-sticky-{name}"),
                     workflow_pollers: drill.workload.workflow_pollers,
                     activity_pollers: drill.workload.activity_pollers,
+                    nexus_pollers: if drill.workload.mix.contains(&Kind::Caller) {
+                        3
+                    } else {
+                        0
+                    },
                     ..WorkerOptions::new(NAMESPACE, QUEUE, &format!("drill-worker-{name}"))
                 };
                 workers.built_in.push(Worker::start(

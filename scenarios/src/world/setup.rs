@@ -7,7 +7,13 @@ use anyhow::Context;
 use proto_messages::temporal::api::{
     enums::v1::IndexedValueType,
     namespace::v1::{NamespaceConfig, UpdateNamespaceInfo},
-    operatorservice::v1::{AddOrUpdateRemoteClusterRequest, AddSearchAttributesRequest},
+    nexus::v1::{
+        EndpointSpec, EndpointTarget,
+        endpoint_target::{Variant, Worker},
+    },
+    operatorservice::v1::{
+        AddOrUpdateRemoteClusterRequest, AddSearchAttributesRequest, CreateNexusEndpointRequest,
+    },
     replication::v1::{ClusterReplicationConfig, NamespaceReplicationConfig},
     workflowservice::v1::{
         DescribeNamespaceRequest, DescribeNamespaceResponse, RegisterNamespaceRequest,
@@ -17,7 +23,7 @@ use proto_messages::temporal::api::{
 use proto_services::temporal::api::operatorservice::v1::operator_service_client::OperatorServiceClient;
 use scenarios_load::{
     connect::{Connections, local, timed},
-    script::SEARCH_ATTRIBUTE,
+    script::{ENDPOINT, SEARCH_ATTRIBUTE},
 };
 use tokio::time::Instant;
 use tonic::{Code, Status};
@@ -135,6 +141,39 @@ pub(crate) async fn add_keyword(connections: &Connections, name: &str) -> anyhow
     })
     .await
     .context("add the search attribute")
+}
+
+/// Makes the Nexus endpoint of scripts, which leads to a task queue of the namespace.
+pub(crate) async fn add_endpoint(
+    connections: &Connections,
+    task_queue: &str,
+) -> anyhow::Result<()> {
+    let worker = Worker {
+        namespace: NAMESPACE.to_owned(),
+        task_queue: task_queue.to_owned(),
+    };
+    let target = Some(EndpointTarget {
+        variant: Some(Variant::Worker(worker)),
+    });
+    let request = CreateNexusEndpointRequest {
+        spec: Some(EndpointSpec {
+            name: ENDPOINT.to_owned(),
+            description: None,
+            target,
+        }),
+    };
+    retry(async || {
+        let mut operator = OperatorServiceClient::new(connections.channel());
+        match operator
+            .create_nexus_endpoint(timed(request.clone(), CALL))
+            .await
+        {
+            Err(status) if status.code() == Code::AlreadyExists => Ok(()),
+            made => made.map(drop),
+        }
+    })
+    .await
+    .context("make the Nexus endpoint")
 }
 
 /// The namespace as the cluster itself describes it.

@@ -1,4 +1,4 @@
-//! Events of what is not built here: Nexus operations, versions of workers, skipped time. They are kept and passed on, and change no
+//! Events of what is not built here: versions of workers, skipped time. They are kept and passed on, and change no
 //! state. A Temporal Server derives state from them, which it would lose if it took over ours.
 
 use proto_messages::temporal::api::{
@@ -13,12 +13,8 @@ pub(super) fn has_state(event: &HistoryEvent) -> bool {
     let is_versioned =
         |by: &Option<WorkerVersionStamp>| by.as_ref().is_some_and(|by| by.use_versioning);
     match &event.attributes {
-        // The first is a type of a later release. All other events of an operation follow the second.
-        None
-        | Some(
-            A::NexusOperationScheduledEventAttributes(_)
-            | A::WorkflowExecutionTimeSkippingTransitionedEventAttributes(_),
-        ) => true,
+        // The first is a type of a later release.
+        None | Some(A::WorkflowExecutionTimeSkippingTransitionedEventAttributes(_)) => true,
         Some(A::WorkflowExecutionStartedEventAttributes(a)) => {
             a.versioning_override.is_some()
                 || a.inherited_pinned_version.is_some()

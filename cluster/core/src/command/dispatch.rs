@@ -129,39 +129,18 @@ fn check_one<'a>(command: &'a Command, cx: &mut Check<'a>) -> Result<(), Command
             "attributes are not set on {:?}Command.",
             command.command_type()
         );
-        return Err(CommandError::new(unset_cause(command.command_type()), text));
+        let rules = component::of_command(command.command_type());
+        let cause = rules.map_or(WorkflowTaskFailedCause::UnhandledCommand, |rules| {
+            rules.unset
+        });
+        return Err(CommandError::new(cause, text));
     };
     match component::of_command(type_of(attributes)) {
         Some(rules) => (rules.check)(attributes, cx),
-        None => Err(unsupported(attributes)),
-    }
-}
-
-/// The refusal of a command that no component takes.
-fn unsupported(attributes: &C) -> CommandError {
-    use WorkflowTaskFailedCause as Cause;
-    match attributes {
-        C::ProtocolMessageCommandAttributes(_) => CommandError::new(
-            Cause::BadUpdateWorkflowExecutionMessage,
-            "Workflow updates are not supported by this server.",
-        ),
-        _ => CommandError::new(
-            Cause::FeatureDisabled,
-            "Nexus operations are not supported by this server.",
-        ),
-    }
-}
-
-/// The cause for a command of the given type that says nothing.
-fn unset_cause(command_type: CommandType) -> WorkflowTaskFailedCause {
-    use CommandType as T;
-    use WorkflowTaskFailedCause as Cause;
-    match (component::of_command(command_type), command_type) {
-        (Some(rules), _) => rules.unset,
-        (None, T::ProtocolMessage) => Cause::BadUpdateWorkflowExecutionMessage,
-        (None, T::ScheduleNexusOperation) => Cause::BadScheduleNexusOperationAttributes,
-        (None, T::RequestCancelNexusOperation) => Cause::BadRequestCancelNexusOperationAttributes,
-        (None, _) => Cause::UnhandledCommand,
+        None => Err(CommandError::new(
+            WorkflowTaskFailedCause::FeatureDisabled,
+            format!("{:?} is not supported by this server.", type_of(attributes)),
+        )),
     }
 }
 

@@ -1,5 +1,5 @@
-//! Reapplication of events of a losing branch: signals, updates, cancel requests, starts that attached themselves, and
-//! terminations that the server did not decide on by itself.
+//! Reapplication of events of a losing branch: signals, updates, cancel requests, starts that attached themselves, what handlers
+//! have reported of Nexus operations, and terminations that the server did not decide on by itself.
 
 use proto_ids::{
     RunId,
@@ -12,7 +12,7 @@ use proto_messages::temporal::api::history::v1::{
 use super::Decide;
 use crate::{
     Refusal, Reply,
-    component::{callback, close, schedule, signal, update},
+    component::{callback, close, nexus, schedule, signal, update},
     decision::Decision,
     event::{Attributes, event_time},
     limits::{RESETTER, SERVER},
@@ -33,7 +33,7 @@ pub fn is_reappliable(event: &HistoryEvent) -> bool {
         Some(Attributes::WorkflowExecutionOptionsUpdatedEventAttributes(a)) => {
             !a.attached_request_id.is_empty() || !a.workflow_update_options.is_empty()
         }
-        _ => update::is_taken(event),
+        _ => update::is_taken(event) || nexus::is_report(event),
     }
 }
 
@@ -109,6 +109,9 @@ pub(crate) fn reapply_event(
     decision: &mut Decision<'_>,
     event: HistoryEvent,
 ) -> Result<bool, Refusal> {
+    if nexus::is_report(&event) {
+        return nexus::reapply(decision, event);
+    }
     let update = update::admitted_again(decision.ms, &event);
     let waiting = update::take_waiting(decision.ms, &event);
     let callbacks = update::callbacks_in(&event);

@@ -62,6 +62,8 @@ fn update(copy: &WorkflowMutableState, now: &WorkflowMutableState) -> Option<Wor
             Key::ChildExecutionInitiatedEventId(id) => drop(copy.child_execution_infos.remove(id)),
             Key::RequestCancelInitiatedEventId(id) => drop(copy.request_cancel_infos.remove(id)),
             Key::SignalExternalInitiatedEventId(id) => drop(copy.signal_infos.remove(id)),
+            // They are part of the execution info, which goes whole.
+            Key::StateMachinePath(_) => {}
             Key::UpdateId(_) => unreachable!("peers refuse it"),
         }
     }

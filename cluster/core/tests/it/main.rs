@@ -6,6 +6,7 @@ mod copies;
 mod fixtures;
 mod laws;
 mod limits;
+mod operations;
 mod operators;
 mod others;
 mod pauses;

@@ -604,7 +604,16 @@ fn durable(mut ms: MutableState, live: &MutableState) -> MutableState {
             ms.$items = items.into_iter().collect();
         )*};
     }
-    forget_transitions!(timers children external_cancels external_signals updates);
+    forget_transitions!(timers children external_cancels external_signals updates nexus_operations);
+    let mut operations: Vec<_> = ms.nexus_operations.values().cloned().collect();
+    for operation in &mut operations {
+        operation.start = Default::default();
+        operation
+            .cancellation
+            .iter_mut()
+            .for_each(|cancellation| cancellation.attempts = Default::default());
+    }
+    ms.nexus_operations = operations.into_iter().collect();
     ms
 }
 

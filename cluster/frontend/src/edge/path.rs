@@ -240,7 +240,7 @@ impl Host {
         may_forward: bool,
     ) -> Ended {
         let admitted = self.admit(call, rpc);
-        let (_permit, channel) = match admitted.and_then(|p| Ok((p, self.remotes.get(cluster)?))) {
+        let (_permit, remote) = match admitted.and_then(|p| Ok((p, self.remotes.get(cluster)?))) {
             Ok(both) => both,
             Err(refused) => return Ended::Answered(Err(refused)),
         };
@@ -250,7 +250,7 @@ impl Host {
             headers.insert("grpc-timeout", value.clone());
         }
         let operation = rpc.row().name;
-        let forward = rpc.forward(channel, headers);
+        let forward = rpc.forward(remote, headers);
         let forward = async {
             let result = forward.await;
             self.metrics.forwarded(operation, cluster.as_str(), &result);

@@ -2,14 +2,12 @@
 
 use std::{any::Any, future::Future};
 
-use cluster_rpc::{INTERNAL_MESSAGE_BYTES_MAX, guard::AuthenticatedPeer};
+use cluster_rpc::{INTERNAL_MESSAGE_BYTES_MAX, guard::AuthenticatedPeer, nexus::Remote};
 use futures::{FutureExt, future::BoxFuture};
 use proto_messages::Wire;
 use proto_rpcs::{LongPoll, Priority};
 use proto_services::{Caller, Rpc};
-use tonic::{
-    Request, Status, codec::CompressionEncoding, metadata::MetadataMap, transport::Channel,
-};
+use tonic::{Request, Status, codec::CompressionEncoding, metadata::MetadataMap};
 
 use super::call::Call;
 use crate::frontend::{Host, Ids};
@@ -50,6 +48,20 @@ pub(crate) trait Serve: Rpc {
     /// Makes a poll that waits here end soon, because its namespace has become active elsewhere.
     fn end_poll(&self, _host: &Host, _call: &Call) -> impl Future<Output = ()> + Send {
         async {}
+    }
+
+    /// Passes it on to another cluster, with these headers.
+    fn forward(
+        self,
+        to: Remote,
+        headers: MetadataMap,
+    ) -> BoxFuture<'static, Result<Self::Answer, Status>> {
+        let request = Request::from_parts(headers, Default::default(), self);
+        let mut caller = Caller::new(to.channel)
+            .accept_compressed(CompressionEncoding::Gzip)
+            .max_decoding_message_size(INTERNAL_MESSAGE_BYTES_MAX)
+            .max_encoding_message_size(INTERNAL_MESSAGE_BYTES_MAX);
+        async move { Ok(caller.call(request).await?.into_inner()) }.boxed()
     }
 
     /// The task queue for which it begins new work.
@@ -109,7 +121,7 @@ pub(crate) trait ErasedCall: Send + Sync {
     /// Passes a copy on, with these headers.
     fn forward(
         &self,
-        to: Channel,
+        to: Remote,
         headers: MetadataMap,
     ) -> BoxFuture<'static, Result<ErasedAnswer, Status>>;
 
@@ -206,20 +218,14 @@ impl<R: Serve> ErasedCall for TypedCall<R> {
 
     fn forward(
         &self,
-        to: Channel,
+        to: Remote,
         headers: MetadataMap,
     ) -> BoxFuture<'static, Result<ErasedAnswer, Status>> {
-        let mut request = Request::new(self.0.clone());
-        *request.metadata_mut() = headers;
-        let mut caller = Caller::new(to)
-            .accept_compressed(CompressionEncoding::Gzip)
-            .max_decoding_message_size(INTERNAL_MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(INTERNAL_MESSAGE_BYTES_MAX);
-        async move {
-            let answer = caller.call(request).await?;
-            Ok(ErasedAnswer::of(answer.into_inner()))
-        }
-        .boxed()
+        self.0
+            .clone()
+            .forward(to, headers)
+            .map(|answer| answer.map(ErasedAnswer::of))
+            .boxed()
     }
 
     fn nothing(&self) -> ErasedAnswer {

@@ -49,6 +49,9 @@ fn address(url: &str, limits: Limits<'_>) -> Checked {
             "invalid url: url length longer than max length allowed of {most}"
         ));
     }
+    if url == cluster_nexus::SYSTEM_CALLBACK {
+        return Ok(());
+    }
     let (scheme, rest) = url.split_once("://").unwrap_or_default();
     let is_secure = scheme.eq_ignore_ascii_case("https");
     if !is_secure && !scheme.eq_ignore_ascii_case("http") {

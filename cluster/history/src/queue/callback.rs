@@ -2,9 +2,6 @@
 //! went. The task is done when the run knows, so a callback is repeated after a crash, and never forgotten.
 
 mod completion;
-mod failure;
-mod refusal;
-mod targets;
 
 use std::time::Duration;
 
@@ -12,44 +9,36 @@ use cluster_core::{
     BranchToken, MutableState,
     component::{callback::Invoked, update::UpdateStage},
 };
-use cluster_rpc::web::WebClient;
-use cluster_runtime::{Settings, network::SharedNetwork};
+use cluster_nexus::{
+    SYSTEM_CALLBACK, refusal,
+    token::{self, CallbackToken},
+};
 use cluster_shard::{Outcome, QueuedTask, Shard};
 use proto_ids::{EventId, Timestamp};
-use proto_messages::temporal::api::common::v1::callback::{Nexus, Variant};
+use proto_messages::{
+    meridian::{
+        history::v1 as internal,
+        nexus::v1::{CompleteNexusOperationRequest, Completion},
+    },
+    temporal::api::{
+        common::v1::callback::{Nexus, Variant},
+        failure::v1::Failure,
+    },
+};
 
-use self::targets::Targets;
 use super::{
     ExecutorDeps,
+    outbound::timed,
     outcome::{LATER, after_call, after_read, after_update},
     transfer::namespace_name,
 };
 use crate::{
-    change, events,
+    change, events, poll,
     settings::{CALLBACK_RETRY_FIRST, CALLBACK_RETRY_MAX, CALLBACK_TIMEOUT},
 };
 
 /// Characters of a failure's text that are kept.
 const TEXT_MAX: usize = 1_000;
-
-/// Shared by the callbacks of a host. Cheap to clone.
-#[derive(Clone)]
-pub struct Callbacks {
-    web: WebClient,
-    settings: Settings,
-    targets: Targets,
-}
-
-impl Callbacks {
-    /// None was invoked yet.
-    pub fn new(network: SharedNetwork, settings: Settings) -> Self {
-        Self {
-            web: WebClient::new(network),
-            settings,
-            targets: Targets::default(),
-        }
-    }
-}
 
 /// A callback that is due, and what it tells of its run.
 struct Call {
@@ -102,36 +91,32 @@ pub async fn invoke(
         Ok(event) => event,
         Err(status) => return after_call(&status, run),
     };
-    let callbacks = &deps.callbacks;
-    let turn = match callbacks.targets.enter(&namespace, &call.nexus.url) {
+    let Some(completion) = completion::of(run, &namespace, &call, closed) else {
+        return Outcome::PermanentFailure("the event that ended the run is none that does".into());
+    };
+    let outbound = &deps.outbound;
+    let turn = match outbound.targets.enter(&namespace, &call.nexus.url) {
         Ok(turn) => turn,
         Err(wait) => return Outcome::Retry(wait.max(LATER)),
     };
-    let settings = &callbacks.settings;
-    let within = settings.get_for_namespace(&CALLBACK_TIMEOUT, &namespace);
-    let told = match completion::request(run, &namespace, &call, closed) {
-        Ok(request) => tokio::time::timeout(within, callbacks.web.call(request)).await,
-        Err(error) => Ok(Err(error)),
+    let within = outbound
+        .settings
+        .get_for_namespace(&CALLBACK_TIMEOUT, &namespace);
+    let is_inside = call.nexus.url == SYSTEM_CALLBACK;
+    let refused = match is_inside {
+        true => tell_workflow(deps, &call.nexus, completion, within).await,
+        false => tell_outside(deps, &call.nexus, completion, within).await,
     };
-    let refused = match told {
-        Ok(Ok(response)) => refusal::of(&response),
-        Ok(Err(error)) => Some(refusal::Refusal::passing(error.to_string())),
-        Err(_) => Some(refusal::Refusal::passing(format!(
-            "no answer within {within:?}"
-        ))),
-    };
-    turn.end(refused.as_ref().is_none_or(|refused| refused.is_final));
-    let ended = match refused {
-        None => Invoked::Taken,
-        Some(refused) => {
-            tracing::info!(%run, callback = id, attempt, text = refused.text, refused.is_final,
-                "a completion callback was not taken");
-            Invoked::Failed {
-                text: refused.text.chars().take(TEXT_MAX).collect(),
-                again: (!refused.is_final).then(|| pause(settings, attempt)),
-            }
+    // One workflow that cannot be told says nothing of the others.
+    turn.end(is_inside || !refused.as_ref().is_some_and(refusal::is_retryable));
+    let ended = refused.map_or(Invoked::Taken, |refused| {
+        let (text, is_final) = (refusal::text(&refused), !refusal::is_retryable(&refused));
+        tracing::info!(%run, callback = id, attempt, text, is_final, "a completion callback was not taken");
+        Invoked::Failed {
+            text: text.chars().take(TEXT_MAX).collect(),
+            again: (!is_final).then(|| outbound.pause((&CALLBACK_RETRY_FIRST, &CALLBACK_RETRY_MAX), attempt)),
         }
-    };
+    });
     let update = change::update(shard, run, |ms, ctx| {
         let transition = ms.callback_invoked(id, attempt, ended, ctx);
         Ok((transition.unwrap_or_default(), ()))
@@ -140,6 +125,67 @@ pub async fn invoke(
         Ok(_) => Outcome::Done,
         Err(error) => after_update(error),
     }
+}
+
+/// Tells a web server; returns why it did not take it.
+async fn tell_outside(
+    deps: &ExecutorDeps,
+    callback: &Nexus,
+    completion: Completion,
+    within: Duration,
+) -> Option<Failure> {
+    let request = cluster_nexus::completion::write(&callback.url, &callback.header, completion);
+    match deps.outbound.call_outside(request, within).await {
+        Ok(response) => (!response.status().is_success()).then(|| refusal::read(&response)),
+        Err(refused) => Some(*refused),
+    }
+}
+
+/// Tells the workflow that the callback's token names; returns why it did not take it.
+async fn tell_workflow(
+    deps: &ExecutorDeps,
+    callback: &Nexus,
+    mut completion: Completion,
+    within: Duration,
+) -> Option<Failure> {
+    let header = |name: &str| callback.header.get(name).cloned().unwrap_or_default();
+    let callback_token = header(token::HEADER);
+    let Some(CallbackToken { run, request_id }) = CallbackToken::read(&callback_token) else {
+        return Some(refusal::handler_error(
+            "BAD_REQUEST",
+            "invalid callback token",
+        ));
+    };
+    let Ok(Some(namespace)) = deps.registry.resolve_id(&run.namespace_id).await else {
+        // Not for good: the handler's namespace may come back to a cluster that knows the caller's.
+        let text = format!(
+            "the caller's namespace {} is not known in this cluster",
+            run.namespace_id
+        );
+        return Some(refusal::handler_error("UNAVAILABLE", text));
+    };
+    completion.operation_token = header("nexus-operation-token");
+    let here = async {
+        let request = internal::CompleteNexusOperationRequest {
+            namespace_id: run.namespace_id.to_string(),
+            execution: Some(poll::execution(&run)),
+            request_id,
+            completion: Some(completion.clone()),
+        };
+        deps.history
+            .complete_nexus_operation(timed(request, within))
+            .await
+            .map(|_| Default::default())
+    };
+    let there = || CompleteNexusOperationRequest {
+        namespace: namespace.name.to_string(),
+        callback_token,
+        completion: Some(completion.clone()),
+    };
+    deps.outbound
+        .call_namespace(&namespace, within, here, there)
+        .await
+        .refusal
 }
 
 /// `None` for a callback that is no call over HTTP; none is accepted.
@@ -168,14 +214,4 @@ fn call(ms: &MutableState, id: &str) -> Option<Call> {
         closed_by,
         closed_by_batch,
     })
-}
-
-/// The pause after a failed attempt, counted from 0.
-fn pause(settings: &Settings, attempt: i32) -> Duration {
-    let first = settings.get(&CALLBACK_RETRY_FIRST);
-    let doubled = 1_u32
-        .checked_shl(attempt.unsigned_abs())
-        .unwrap_or(u32::MAX);
-    let most = settings.get(&CALLBACK_RETRY_MAX);
-    first.saturating_mul(doubled).min(most)
 }

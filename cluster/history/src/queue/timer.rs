@@ -1,4 +1,5 @@
-//! Timer tasks: the run is told of each that is due, and checks whether it still applies. Callbacks are invoked.
+//! Timer tasks: the run is told of each that is due, and checks whether it still applies. Callbacks are invoked, and Nexus
+//! handlers called.
 
 use std::sync::Arc;
 
@@ -9,7 +10,7 @@ use cluster_core::{TaskKind, request::Fire};
 use cluster_shard::{ExecutionMode, Executor, Outcome, QueuedTask, Shard};
 
 use super::{
-    ExecutorDeps, callback, orphan,
+    ExecutorDeps, callback, nexus, orphan,
     outcome::{after_update, apply_to_run},
     standby::verify,
     transfer::delete,
@@ -68,6 +69,12 @@ impl Executor for Timer {
             (ExecutionMode::Active, TaskKind::Callback { id, attempt }) => {
                 callback::invoke(&self.deps, shard, task, id, *attempt).await
             }
+            (
+                ExecutionMode::Active,
+                TaskKind::NexusCall {
+                    scheduled_event_id, ..
+                },
+            ) => nexus::call(&self.deps, shard, task, *scheduled_event_id).await,
             (ExecutionMode::Active, kind) => {
                 let fire = Fire {
                     task: kind.clone(),

@@ -9,11 +9,12 @@ use std::{sync::Arc, time::Duration};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_history::{
-    Batches, Callbacks, ExecutorDeps, HistoryDeps, HistoryService, ScheduledStarts, executors,
+    Batches, ExecutorDeps, HistoryDeps, HistoryService, Outbound, OutboundDeps, ScheduledStarts,
+    executors,
 };
 use cluster_matching::{MatchingDeps, MatchingService};
 use cluster_membership::{Member, Membership, Role};
-use cluster_rpc::{HistoryClient, MatchingClient};
+use cluster_rpc::{ChannelOptions, Channels, HistoryClient, MatchingClient, Security};
 use cluster_runtime::{Clock, Env, Metrics, Settings, SystemClock, Tasks, settings::Value};
 use cluster_shard::{Shards, ShardsDeps, ShardsOptions};
 use namespaces::{ClusterInfo, Clusters, Namespace, Registry};
@@ -205,7 +206,7 @@ impl World {
         history.set_local(HistoryService::new(HistoryDeps {
             shards: shards.clone(),
             registry: registry.clone(),
-            clusters,
+            clusters: clusters.clone(),
             matching: matching.clone(),
             history: history.clone(),
             overload: None,
@@ -231,8 +232,20 @@ impl World {
             matching: matching.clone(),
             history: history.clone(),
             scheduled_starts: ScheduledStarts::new(settings.clone(), clock.clone()),
-            batches: Batches::new(store.store().visibility, settings.clone(), clock),
-            callbacks: Callbacks::new(network, settings),
+            batches: Batches::new(store.store().visibility, settings.clone(), clock.clone()),
+            outbound: Outbound::new(OutboundDeps {
+                channels: Channels::new(
+                    network.clone(),
+                    Security::Plain,
+                    ChannelOptions::between_clusters(),
+                ),
+                network,
+                clusters,
+                token: Default::default(),
+                clock,
+                settings,
+                metrics: metrics.clone(),
+            }),
             metrics: metrics.clone(),
         }));
         Self {

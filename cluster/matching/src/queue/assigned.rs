@@ -3,7 +3,7 @@
 use std::{sync::Weak, time::Duration};
 
 use super::{POLL_GONE, Queue};
-use crate::task::{Fate, Origin, QueryTask, Waiting};
+use crate::task::{Fate, Origin, Waiting};
 
 /// A task given to one poll. Dropping it unsettled gives the task back.
 #[derive(Debug)]
@@ -21,12 +21,9 @@ impl Assigned {
         self.task.as_deref()
     }
 
-    /// Takes a query out for good.
-    pub(crate) fn into_query(mut self) -> Option<Box<QueryTask>> {
-        match self.task.take()?.origin {
-            Origin::Query(query) => Some(query),
-            _ => None,
-        }
+    /// Takes a query or a Nexus task out for good.
+    pub(crate) fn into_call(mut self) -> Option<Origin> {
+        self.task.take().map(|task| task.origin)
     }
 
     /// The task was started or is obsolete.

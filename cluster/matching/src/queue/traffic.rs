@@ -142,7 +142,7 @@ impl State {
         unread: i64,
     ) -> HashMap<i32, TaskQueueStats> {
         let mut waits: BTreeMap<i32, Waits> = BTreeMap::new();
-        for task in self.matcher.waiting().filter(|task| !task.is_query()) {
+        for task in self.matcher.waiting().filter(|task| !task.is_call()) {
             let of_priority = waits.entry(task.priority()).or_default();
             of_priority.add(created(task));
         }

@@ -31,9 +31,12 @@ impl Poll<'_> {
         self.engine.read_backlog(self.queue);
         let task = assigned.task()?;
         let advice = assigned.advice(&self.engine.settings);
-        let mut response = if task.is_query() {
+        let mut response = if task.is_call() {
             self.engine.polled(self.queue, task);
-            self.query_response(*assigned.into_query()?)
+            let Origin::Query(query) = assigned.into_call()? else {
+                return None;
+            };
+            self.query_response(*query)
         } else {
             let start = RecordWorkflowTaskStartedRequest {
                 namespace_id: self.queue.key.namespace_id.to_string(),

@@ -10,7 +10,7 @@ use cluster_frontend::{
     About, Delegates, ForwardingPolicy, Frontend, FrontendDeps, Readiness, RemoteFrontends,
 };
 use cluster_history::{
-    Batches, Callbacks, ExecutorDeps, HistoryDeps, HistoryService, ScheduledStarts,
+    Batches, ExecutorDeps, HistoryDeps, HistoryService, Outbound, OutboundDeps, ScheduledStarts,
 };
 use cluster_matching::{MatchingDeps, MatchingService};
 use cluster_membership::{Membership, Role};
@@ -25,6 +25,7 @@ use proto_services::{
         audit::v1::audit_service_server::AuditServiceServer,
         history::v1::history_service_server::HistoryServiceServer,
         matching::v1::matching_service_server::MatchingServiceServer,
+        nexus::v1::nexus_service_server::NexusServiceServer,
         replication::v1::{
             replication_apply_service_server::ReplicationApplyServiceServer,
             replication_extension_service_server::ReplicationExtensionServiceServer,
@@ -230,7 +231,7 @@ fn history(
             context.settings.clone(),
             context.env.clock.clone(),
         ),
-        callbacks: Callbacks::new(context.env.network.clone(), context.settings.clone()),
+        outbound: outbound(context),
         metrics: context.metrics.clone(),
     }));
     let mut mount = RoutesBuilder::default();
@@ -248,6 +249,18 @@ fn history(
     ));
     running.routes.insert(Role::History, mount);
     running.shards = Some(shards);
+}
+
+fn outbound(context: &NodeContext) -> Outbound {
+    Outbound::new(OutboundDeps {
+        network: context.env.network.clone(),
+        clusters: context.clusters.clone(),
+        channels: context.remote_channels.clone(),
+        token: context.cluster_token.clone(),
+        clock: context.env.clock.clone(),
+        settings: context.settings.clone(),
+        metrics: context.metrics.clone(),
+    })
 }
 
 fn worker(
@@ -369,6 +382,10 @@ fn frontend(
     ));
     mount.add_service(tuned!(
         OperatorServiceServer::from_arc(frontend.operator_service()),
+        PUBLIC_MESSAGE_BYTES_MAX
+    ));
+    mount.add_service(tuned!(
+        NexusServiceServer::from_arc(frontend.nexus_service()),
         PUBLIC_MESSAGE_BYTES_MAX
     ));
     mount.add_service(tuned!(

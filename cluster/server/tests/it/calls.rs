@@ -36,7 +36,11 @@ async fn what_every_sdk_asks_first() {
         .unwrap();
     let capabilities = info.into_inner().capabilities.unwrap();
     assert!(capabilities.eager_workflow_start && capabilities.internal_error_differentiation);
-    assert!(!capabilities.nexus && capabilities.supports_schedules);
+    assert!(
+        !capabilities.server_scaled_deployments
+            && capabilities.supports_schedules
+            && capabilities.nexus
+    );
     let describe = |namespace: &str, id: &str| api::DescribeNamespaceRequest {
         namespace: namespace.into(),
         id: id.into(),

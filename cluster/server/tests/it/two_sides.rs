@@ -2,6 +2,7 @@
 
 mod clusters;
 mod endpoints;
+mod nexus;
 mod pair;
 mod rejoin;
 mod runs;

@@ -9,7 +9,7 @@ use proto_ids::{
     TaskId,
     mutant::{self, Mutant},
 };
-use tokio::time::Instant;
+use tokio::{sync::Semaphore, time::Instant};
 use tracing::Instrument;
 
 use super::{executor::Executor, wait_list::Observed};
@@ -27,6 +27,9 @@ const RETRY_NOW: Duration = Duration::from_millis(10);
 /// After so many attempts the log names a task, by the id with which an operator can remove it.
 const NAMED_AFTER: u32 = 10;
 
+/// Tasks that call somebody outside and are under way at once. Executors let fewer wait for an answer, so that a place is free soon.
+const OUTBOUND_MAX: usize = 1_024;
+
 /// One of the dispatcher's queues.
 type Queue = fn(&Dispatcher<Shard>) -> &WorkerQueue<Executable>;
 
@@ -38,20 +41,41 @@ pub(crate) fn start(
     executor: &Arc<dyn Executor>,
     n: usize,
 ) {
+    let outbound = Arc::new(Semaphore::new(OUTBOUND_MAX));
     for i in 0..n {
         let (host, dispatcher, executor) = (host.clone(), dispatcher.clone(), executor.clone());
+        let outbound = outbound.clone();
         // Dropped at shutdown wherever it is: an execution that was cut off is repeated by the next owner.
         let name = format!("{name}-worker-{i}");
         let tasks = host.deps.tasks.clone();
         tasks.spawn_restarting(TaskKind::Background, name, move || {
             let (host, dispatcher, executor) = (host.clone(), dispatcher.clone(), executor.clone());
+            let outbound = outbound.clone();
             async move {
                 while let Some(executable) = queue(&dispatcher).pop().await {
-                    process(&host, executor.as_ref(), executable).await;
+                    match executable.task.task.kind.is_outbound() {
+                        true => process_aside(&host, &executor, executable, &outbound).await,
+                        false => process(&host, executor.as_ref(), executable).await,
+                    }
                 }
             }
         });
     }
+}
+
+/// Has a task processed that may wait for seconds, without a worker: those are for timers that are due.
+async fn process_aside(
+    host: &Arc<Host>,
+    executor: &Arc<dyn Executor>,
+    executable: Executable,
+    places: &Arc<Semaphore>,
+) {
+    let place = places.clone().acquire_owned().await;
+    let (tasks, host, executor) = (&host.deps.tasks, host.clone(), executor.clone());
+    tasks.spawn(TaskKind::Background, "outbound-task", async move {
+        process(&host, executor.as_ref(), executable).await;
+        drop(place);
+    });
 }
 
 async fn process(host: &Arc<Host>, executor: &dyn Executor, mut executable: Executable) {

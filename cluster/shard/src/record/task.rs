@@ -1,7 +1,10 @@
 //! Tasks as outbox and timer rows hold them.
 
 use bytes::Bytes;
-use cluster_core::{Task, TaskKind, task::Timeout};
+use cluster_core::{
+    Task, TaskKind,
+    task::{NexusCall, Timeout},
+};
 use cluster_shard_state::QueuedTask;
 use prost::Message;
 use proto_ids::{EventId, FailoverVersion, RunKey, TaskId, Timestamp};
@@ -139,6 +142,21 @@ fn write_kind(kind: &TaskKind, to: &mut stored::Task) {
             to.text = Some(id.clone());
             (24, none, i64::from(*attempt))
         }
+        TaskKind::NexusCall {
+            scheduled_event_id,
+            call,
+            round,
+        } => {
+            to.text = (*call == NexusCall::Cancel).then(|| "cancel".to_owned());
+            (25, *scheduled_event_id, i64::from(*round))
+        }
+        TaskKind::NexusTimeout {
+            scheduled_event_id,
+            timeout,
+        } => {
+            to.timeout = timeout_number(*timeout);
+            (26, *scheduled_event_id, 0)
+        }
     };
     (to.kind, to.event, to.number) = (number, event.get(), value);
 }
@@ -206,6 +224,18 @@ fn read_kind(t: &stored::Task) -> Result<TaskKind, RecordError> {
         24 => TaskKind::Callback {
             id: t.text.clone().unwrap_or_default(),
             attempt,
+        },
+        25 => TaskKind::NexusCall {
+            scheduled_event_id: event,
+            call: t
+                .text
+                .as_ref()
+                .map_or(NexusCall::Start, |_| NexusCall::Cancel),
+            round: attempt,
+        },
+        26 => TaskKind::NexusTimeout {
+            scheduled_event_id: event,
+            timeout: read_timeout(t.timeout)?,
         },
         other => return Err(RecordError::Unknown("task kind", other.to_string())),
     })

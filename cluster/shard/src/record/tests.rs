@@ -370,6 +370,7 @@ fn sample() -> MutableState {
         schedule: Default::default(),
         batch: Default::default(),
         callbacks: Default::default(),
+        nexus_operations: Default::default(),
     }
 }
 
@@ -539,6 +540,20 @@ fn what_is_written_is_read() {
         TaskKind::Callback {
             id: "request/0".into(),
             attempt: 3,
+        },
+        TaskKind::NexusCall {
+            scheduled_event_id: event_id,
+            call: cluster_core::task::NexusCall::Start,
+            round: 2,
+        },
+        TaskKind::NexusCall {
+            scheduled_event_id: event_id,
+            call: cluster_core::task::NexusCall::Cancel,
+            round: 0,
+        },
+        TaskKind::NexusTimeout {
+            scheduled_event_id: event_id,
+            timeout: Timeout::StartToClose,
         },
     ];
     tasks.extend(later.map(|kind| {

@@ -1,5 +1,5 @@
 //! Tasks that tell a state. The one applier derives a run from its events here, so a state is read for how far they reach, and for what
-//! no event tells: attempts and heartbeats of activities, request ids, which callbacks are settled. That is why a mutation needs no
+//! no event tells: attempts and heartbeats of activities, attempts of Nexus operations, request ids, which callbacks are settled. That is why a mutation needs no
 //! transition to build on.
 
 use std::collections::HashMap;
@@ -8,6 +8,7 @@ use cluster_core::{
     NonHistoryState, VersionItem,
     component::{
         callback::{SettledCallback, SettledCallbacks},
+        nexus::OperationAttempts,
         start::BaseRun,
     },
 };
@@ -19,7 +20,7 @@ use proto_messages::{
         server::api::{
             history::v1::VersionHistory,
             persistence::v1::{
-                ActivityInfo, ChasmNode, StateMachineMap, WorkflowExecutionInfo,
+                ActivityInfo, ChasmNode, StateMachineNodeMutation, WorkflowExecutionInfo,
                 WorkflowExecutionState, WorkflowMutableState, WorkflowMutableStateMutation,
             },
             replication::v1::{
@@ -34,6 +35,7 @@ use proto_messages::{
 use super::{IncomingHistory, absent, at_least_one, current_items, new_run};
 use crate::wire::{
     Malformed, batches_from_blobs, items_from_wire, items_to_wire, non_history_from_wire,
+    state::machines,
 };
 
 /// The state of a run in another cluster.
@@ -68,14 +70,16 @@ impl IncomingState {
         }
     }
 
-    fn settle_machines(&mut self, by_type: &HashMap<String, StateMachineMap>) {
-        for (kind, machines) in by_type {
-            let machines = machines.machines_by_id.iter();
-            self.settle(
-                machines.filter_map(|(id, node)| {
-                    SettledCallback::of_state_machine(kind, id, &node.data)
-                }),
-            );
+    fn take_machines(&mut self, machines: &[StateMachineNodeMutation]) {
+        for machine in machines {
+            let path = machine.path.as_ref().map_or(&[][..], |path| &path.path);
+            let callback = path.last().and_then(|key| {
+                SettledCallback::of_state_machine(&key.r#type, &key.id, &machine.data)
+            });
+            self.settle(callback.into_iter());
+            self.non_history
+                .operations
+                .extend(OperationAttempts::of_state_machine(path, &machine.data));
         }
     }
 }
@@ -141,7 +145,7 @@ pub(super) fn of_machines(a: &SyncHsmAttributes) -> Result<IncomingState, Malfor
         .as_ref()
         .ok_or_else(|| absent("state machines"))?;
     let mut state = IncomingState::at(items_from_wire(&history.items));
-    state.settle_machines(&root.children);
+    state.take_machines(&machines(&root.children));
     Ok(state)
 }
 
@@ -169,15 +173,7 @@ fn of_mutation(changed: Option<&WorkflowMutableStateMutation>) -> Result<Incomin
         &changed.updated_chasm_nodes,
     )?;
     state.signal_request_ids = changed.signal_requested_ids.clone();
-    state.settle(
-        changed
-            .updated_sub_state_machines
-            .iter()
-            .filter_map(|machine| {
-                let key = machine.path.as_ref()?.path.last()?;
-                SettledCallback::of_state_machine(&key.r#type, &key.id, &machine.data)
-            }),
-    );
+    state.take_machines(&changed.updated_sub_state_machines);
     Ok(state)
 }
 
@@ -209,7 +205,7 @@ fn of_parts(
         base: info.base_execution_info.as_ref().map(BaseRun::from_replica),
         ..NonHistoryState::default()
     };
-    state.settle_machines(&info.sub_state_machines_by_type);
+    state.take_machines(&machines(&info.sub_state_machines_by_type));
     state.settle(
         nodes
             .iter()

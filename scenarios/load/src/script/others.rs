@@ -1,4 +1,5 @@
-//! What a script does with other workflows: it starts children and waits for their end, and signals or cancels others.
+//! What a script does with other workflows: it starts children and waits for their end, signals or cancels others, and calls
+//! Nexus operations.
 
 use std::time::Duration;
 
@@ -7,6 +8,7 @@ use proto_messages::{
         command::v1::{
             Command, ContinueAsNewWorkflowExecutionCommandAttributes,
             RequestCancelExternalWorkflowExecutionCommandAttributes,
+            ScheduleNexusOperationCommandAttributes,
             SignalExternalWorkflowExecutionCommandAttributes,
             StartChildWorkflowExecutionCommandAttributes, command::Attributes as Of,
         },
@@ -17,7 +19,7 @@ use proto_messages::{
     time::duration_to_proto,
 };
 
-use super::{Script, Step, command};
+use super::{ENDPOINT, Script, Step, command};
 use crate::client::{task_queue, workflow_type};
 
 /// How long a child may take: one that nobody works on must not keep its parent for ever.
@@ -29,7 +31,7 @@ pub(super) struct Others {
     pub(super) children_asked: u32,
     /// Those that did not start are among them: their workflow id was taken.
     pub(super) children_ended: u32,
-    /// Signals and requests to cancel.
+    /// Signals, requests to cancel, and operations.
     pub(super) requests_asked: u32,
     /// Those whose workflow was not there are among them.
     pub(super) requests_ended: u32,
@@ -52,7 +54,8 @@ impl Others {
             ) => self.children_ended += 1,
             Some(
                 Event::SignalExternalWorkflowExecutionInitiatedEventAttributes(_)
-                | Event::RequestCancelExternalWorkflowExecutionInitiatedEventAttributes(_),
+                | Event::RequestCancelExternalWorkflowExecutionInitiatedEventAttributes(_)
+                | Event::NexusOperationScheduledEventAttributes(_),
             ) => {
                 self.requests_asked += 1;
             }
@@ -60,7 +63,9 @@ impl Others {
                 Event::ExternalWorkflowExecutionSignaledEventAttributes(_)
                 | Event::SignalExternalWorkflowExecutionFailedEventAttributes(_)
                 | Event::ExternalWorkflowExecutionCancelRequestedEventAttributes(_)
-                | Event::RequestCancelExternalWorkflowExecutionFailedEventAttributes(_),
+                | Event::RequestCancelExternalWorkflowExecutionFailedEventAttributes(_)
+                | Event::NexusOperationCompletedEventAttributes(_)
+                | Event::NexusOperationFailedEventAttributes(_),
             ) => self.requests_ended += 1,
             _ => {}
         }
@@ -90,8 +95,22 @@ pub(super) fn request(step: &Step) -> Option<Command> {
     match step {
         Step::Signal { workflow, name } => Some(signal(workflow, name)),
         Step::Cancel(workflow) => Some(cancel(workflow)),
+        Step::Operation(steps) => Some(operation(steps)),
         _ => None,
     }
+}
+
+fn operation(steps: &[Step]) -> Command {
+    command(
+        CommandType::ScheduleNexusOperation,
+        Of::ScheduleNexusOperationCommandAttributes(ScheduleNexusOperationCommandAttributes {
+            endpoint: ENDPOINT.to_owned(),
+            service: "scripts".to_owned(),
+            operation: "play".to_owned(),
+            input: script(steps).payloads.pop(),
+            ..Default::default()
+        }),
+    )
 }
 
 fn cancel(workflow_id: &str) -> Command {

@@ -57,6 +57,8 @@ enum Request {
     Cancel,
     Termination,
     Callback,
+    /// The start or the end of the Nexus operation that this event has scheduled.
+    Report(i64),
 }
 
 /// How the two sides stand with a run; the least harmful last.
@@ -237,6 +239,18 @@ impl Request {
                     !a.attached_request_id.is_empty() || !a.workflow_update_options.is_empty();
                 return attaches.then_some(Self::Callback);
             }
+            Attributes::NexusOperationStartedEventAttributes(a) => {
+                return Some(Self::Report(a.scheduled_event_id));
+            }
+            Attributes::NexusOperationCompletedEventAttributes(a) => {
+                return Some(Self::Report(a.scheduled_event_id));
+            }
+            Attributes::NexusOperationFailedEventAttributes(a) => {
+                return Some(Self::Report(a.scheduled_event_id));
+            }
+            Attributes::NexusOperationCanceledEventAttributes(a) => {
+                return Some(Self::Report(a.scheduled_event_id));
+            }
             Attributes::WorkflowExecutionUpdateAdmittedEventAttributes(a) => &a.request,
             Attributes::WorkflowExecutionUpdateAcceptedEventAttributes(a) => &a.accepted_request,
             _ => return None,
@@ -253,6 +267,7 @@ impl Request {
             Self::Cancel => "cancel request",
             Self::Termination => "termination",
             Self::Callback => "callback",
+            Self::Report(_) => "Nexus report",
         }
     }
 }

@@ -1,14 +1,14 @@
 //! RespondWorkflowTaskCompleted: the worker's commands go through the core; queries it answered go to who
 //! waits; the next workflow task and activities may go back with the answer.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use namespaces::Namespace;
 use proto_ids::{EventId, RunKey};
 use proto_messages::{
     meridian::history::v1::RespondWorkflowTaskCompletedRequest,
     temporal::api::{
-        command::v1::Command,
+        command::v1::{Command, command::Attributes},
         enums::v1::WorkflowTaskFailedCause,
         workflowservice::v1::{
             PollActivityTaskQueueResponse, RespondWorkflowTaskCompletedResponse,
@@ -75,9 +75,11 @@ pub async fn completed(
         Paged::Oversized => true,
     };
     let other_namespaces = other_namespaces(engine, &namespace, &core_request.request.commands)?;
+    let nexus_endpoints = nexus_endpoints(engine, &core_request.request.commands).await?;
     let updated = engine.update(&shard, &key, |ms, ctx| {
-        let wider = (!other_namespaces.is_empty()).then(|| Limits {
+        let wider = (!other_namespaces.is_empty() || !nexus_endpoints.is_empty()).then(|| Limits {
             other_namespaces,
+            nexus_endpoints,
             ..ctx.limits.clone()
         });
         let ctx = &DecisionContext {
@@ -147,6 +149,30 @@ fn other_namespaces(
                 search_attribute_aliases: other.custom_search_attribute_aliases.clone(),
             });
         }
+    }
+    Ok(found)
+}
+
+/// The ids of the Nexus endpoints that commands name, up to the first that there is not.
+async fn nexus_endpoints(
+    engine: &Engine,
+    commands: &[Command],
+) -> Result<BTreeMap<String, String>, Status> {
+    let mut found = BTreeMap::new();
+    for command in commands {
+        let Some(Attributes::ScheduleNexusOperationCommandAttributes(a)) = &command.attributes
+        else {
+            continue;
+        };
+        if found.contains_key(&a.endpoint) {
+            continue;
+        }
+        let here = engine.deps.clusters.current_name();
+        let endpoint = Box::pin(engine.deps.registry.endpoint(&here, "", &a.endpoint)).await;
+        match endpoint.map_err(|error| status::unavailable(error.to_string()))? {
+            Some((id, _)) => found.insert(a.endpoint.clone(), id),
+            None => break,
+        };
     }
     Ok(found)
 }

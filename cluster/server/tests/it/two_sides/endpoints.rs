@@ -31,7 +31,7 @@ fn spec(name: &str, to: &str) -> Option<EndpointSpec> {
     })
 }
 
-async fn create(cluster: &Cluster, name: &str, to: &str) -> Result<Endpoint, Status> {
+pub async fn create(cluster: &Cluster, name: &str, to: &str) -> Result<Endpoint, Status> {
     let spec = spec(name, to);
     let request = operator::CreateNexusEndpointRequest { spec };
     let made = cluster.operator().create_nexus_endpoint(request).await?;

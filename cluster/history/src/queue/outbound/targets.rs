@@ -1,5 +1,5 @@
-//! The targets of callbacks. One that does not answer is left alone for a while, and no target takes all workers of the timer
-//! queue.
+//! The targets of callbacks and of Nexus operations. One that does not answer is left alone for a while, and none takes all the
+//! places that there are for such calls.
 
 use std::{sync::Arc, time::Duration};
 
@@ -7,10 +7,10 @@ use parking_lot::Mutex;
 use proto_ids::maps::HashMap;
 use tokio::time::Instant;
 
-/// Calls under way at once, over all targets: each holds a worker of the timer queue, and most have to stay free.
-const CALLS_MAX: usize = 32;
+/// Calls under way at once, over all targets: half of what the kernel has places for.
+const CALLS_MAX: usize = 512;
 /// Calls to one target at once.
-const CALLS_PER_TARGET: usize = 8;
+const CALLS_PER_TARGET: usize = 100;
 /// So many calls in a row have to fail before a target is left alone.
 const FAILURES_MAX: u32 = 6;
 /// For how long.

@@ -1,0 +1,163 @@
+//! Calls that tasks make to Nexus handlers and to the targets of callbacks: to a web server outside, or to a namespace, wherever
+//! that is active.
+
+mod targets;
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use cluster_nexus::refusal;
+use cluster_rpc::{
+    Channels, ClusterToken,
+    nexus::{NexusCall, Remote},
+    status,
+    web::{self, WebClient},
+};
+use cluster_runtime::{Key, Metrics, Settings, SharedClock, network::SharedNetwork};
+use namespaces::{Clusters, Namespace};
+use prometheus::IntCounterVec;
+use proto_messages::{meridian::nexus::v1::NexusAnswer, temporal::api::failure::v1::Failure};
+use tonic::{Request, Status, metadata::MetadataValue};
+
+use self::targets::Targets;
+
+/// What [`Outbound`] is made of.
+pub struct OutboundDeps {
+    /// The way to web servers.
+    pub network: SharedNetwork,
+    /// The cluster directory.
+    pub clusters: Clusters,
+    /// The ways to other clusters.
+    pub channels: Channels,
+    /// What this cluster shows there.
+    pub token: ClusterToken,
+    /// The time.
+    pub clock: SharedClock,
+    /// Live settings.
+    pub settings: Settings,
+    /// Where metrics are registered.
+    pub metrics: Metrics,
+}
+
+/// Shared by the calls of a host. Cheap to clone.
+#[derive(Clone)]
+pub struct Outbound {
+    web: WebClient,
+    pub(super) clusters: Clusters,
+    channels: Channels,
+    token: ClusterToken,
+    pub(super) clock: SharedClock,
+    pub(super) settings: Settings,
+    pub(super) targets: Targets,
+    /// Calls to handlers.
+    pub(super) requests: IntCounterVec,
+}
+
+impl Outbound {
+    /// No call was made yet.
+    pub fn new(deps: OutboundDeps) -> Self {
+        Self {
+            web: WebClient::new(deps.network),
+            clusters: deps.clusters,
+            channels: deps.channels,
+            token: deps.token,
+            clock: deps.clock,
+            settings: deps.settings,
+            targets: Targets::default(),
+            requests: crate::metrics::outbound_requests(&deps.metrics),
+        }
+    }
+
+    /// Calls a web server. The error is why there is no answer.
+    pub(super) async fn call_outside(
+        &self,
+        request: Result<http::Request<Bytes>, http::Error>,
+        within: Duration,
+    ) -> Result<http::Response<Bytes>, Box<Failure>> {
+        let request = request.map_err(|error| {
+            refusal::final_call_error(format!("the request cannot be sent: {error}"))
+        })?;
+        Err(Box::new(
+            match tokio::time::timeout(within, self.web.call(request)).await {
+                Ok(Ok(response)) => return Ok(response),
+                Ok(Err(error)) if web::is_too_large(&error) => {
+                    refusal::final_call_error("http: response body too large")
+                }
+                Ok(Err(error)) => refusal::call_error(error.to_string()),
+                Err(_) => refusal::call_error(format!("no answer within {within:?}")),
+            },
+        ))
+    }
+
+    /// Makes a call on a namespace: by `here` if that is active in this cluster, and otherwise as `there` in the one where it is.
+    pub(super) async fn call_namespace<C: NexusCall>(
+        &self,
+        namespace: &Namespace,
+        within: Duration,
+        here: impl Future<Output = Result<NexusAnswer, Status>>,
+        there: impl FnOnce() -> C,
+    ) -> NexusAnswer {
+        let call = async {
+            match namespace.is_active_in(&self.clusters.current_name()) {
+                true => here.await,
+                false => Box::pin(self.call_active(namespace, there(), within)).await,
+            }
+        };
+        match tokio::time::timeout(within, call).await {
+            Ok(Ok(answer)) => answer,
+            Ok(Err(refused)) => refusal::answer(refusal::of_status(&refused)),
+            Err(_) => refusal::answer(refusal::call_error("request timed out")),
+        }
+    }
+
+    async fn call_active(
+        &self,
+        namespace: &Namespace,
+        call: impl NexusCall,
+        within: Duration,
+    ) -> Result<NexusAnswer, Status> {
+        let name = &namespace.active_cluster;
+        let cluster = self
+            .clusters
+            .get(name)
+            .filter(|cluster| cluster.connection_enabled);
+        let cluster = cluster.ok_or_else(|| {
+            status::unavailable(format!("cluster {name} is not connected with this one"))
+        })?;
+        let remote = Remote {
+            channel: self
+                .channels
+                .get(cluster.address.as_str())
+                .map_err(|refused| status::unavailable(refused.message()))?,
+            http_address: cluster.http_address.clone(),
+            channels: self.channels.clone(),
+        };
+        let mut request = Request::from_parts(self.token.headers()?, Default::default(), ());
+        request.set_timeout(within);
+        // The call is this cluster's own, and is repeated from here if the namespace has moved on.
+        request
+            .metadata_mut()
+            .insert("xdc-redirection", MetadataValue::from_static("false"));
+        remote.call(call, request.into_parts().0).await
+    }
+
+    /// The pause after an attempt that so many failed ones came before: it doubles, from one setting up to the other.
+    pub(super) fn pause(
+        &self,
+        (first, most): (&'static Key<Duration>, &'static Key<Duration>),
+        before: i32,
+    ) -> Duration {
+        let doubled = 1_u32.checked_shl(before.unsigned_abs()).unwrap_or(u32::MAX);
+        self.settings
+            .get(first)
+            .saturating_mul(doubled)
+            .min(self.settings.get(most))
+    }
+}
+
+/// A request within the cluster that has this much time.
+pub(super) fn timed<T>(message: T, within: Duration) -> Request<T> {
+    let mut request = Request::new(message);
+    request.set_timeout(within);
+    request
+}
