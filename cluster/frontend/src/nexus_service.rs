@@ -123,13 +123,18 @@ impl Serve for DispatchNexusTaskRequest {
         to: Remote,
         headers: MetadataMap,
     ) -> BoxFuture<'static, Result<NexusAnswer, Status>> {
-        async move { to.call(self, headers).await }.boxed()
+        async move { to.call(self, headers, MetadataMap::new()).await }.boxed()
     }
 }
 
 impl Serve for CompleteNexusOperationRequest {
     async fn serve(self, host: &Host, call: &Call) -> Result<NexusAnswer, Status> {
-        let CallbackToken { run, request_id } = callback_token(&self)?;
+        let CallbackToken {
+            run,
+            request_id,
+            scheduled_event_id,
+            version,
+        } = callback_token(&self)?;
         if run.namespace_id != call.namespace.id {
             return Err(invalid_token());
         }
@@ -144,6 +149,8 @@ impl Serve for CompleteNexusOperationRequest {
                 run_id: run.run_id.to_string(),
             }),
             request_id,
+            scheduled_event_id: scheduled_event_id.get(),
+            scheduled_version: version.get(),
             completion: Some(completion),
         };
         host.history
@@ -157,7 +164,7 @@ impl Serve for CompleteNexusOperationRequest {
         to: Remote,
         headers: MetadataMap,
     ) -> BoxFuture<'static, Result<NexusAnswer, Status>> {
-        async move { to.call(self, headers).await }.boxed()
+        async move { to.call(self, headers, MetadataMap::new()).await }.boxed()
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
-use http::HeaderMap;
+use http::{HeaderMap, HeaderName, HeaderValue};
 use prost::Message;
 use proto_messages::temporal::api::common::v1::Payload;
 
@@ -12,6 +12,8 @@ use crate::header;
 const WHOLE: &str = "application/x-temporal-payload";
 /// The encoding of content that no other stands for. Its headers are the payload's metadata.
 const UNKNOWN: &str = "unknown/nexus-content";
+/// So many of them it may have.
+const TOLD_MAX: usize = 32;
 
 /// The payload that no content stands for.
 pub fn nothing() -> Payload {
@@ -48,7 +50,7 @@ pub(crate) fn write(
         ("binary/protobuf", 2) if is_named => {
             format!("application/x-protobuf; message-type={message_type:?}")
         }
-        (UNKNOWN, _) => {
+        (UNKNOWN, ..=TOLD_MAX) if payload.metadata.iter().all(is_header) => {
             for key in payload.metadata.keys().filter(|key| *key != "encoding") {
                 header::set(headers, &format!("content-{key}"), get(key))?;
             }
@@ -61,6 +63,10 @@ pub(crate) fn write(
     };
     header::set(headers, "content-type", &media_type)?;
     Ok(payload.data)
+}
+
+fn is_header((key, value): (&String, &Bytes)) -> bool {
+    HeaderName::try_from(key).is_ok() && HeaderValue::from_bytes(value).is_ok()
 }
 
 /// The payload; `None` for one that says it is whole, and is not.
@@ -151,6 +157,7 @@ mod tests {
                 "x",
                 "text/plain",
             ),
+            (&[("encoding", UNKNOWN), ("no header", "x")], "x", WHOLE),
             (&[], "x", WHOLE),
         ] {
             let payload = Payload {
@@ -166,5 +173,17 @@ mod tests {
             assert_eq!(header::text(&headers, "content-type"), media_type);
             assert_eq!(read(&headers, body), Some(payload));
         }
+    }
+
+    #[test]
+    fn a_payload_with_more_metadata_than_there_can_be_headers_goes_whole() {
+        let many = (0..40_000).map(|n| (n.to_string(), Bytes::new()));
+        let payload = Payload {
+            metadata: many.chain([("encoding".into(), UNKNOWN.into())]).collect(),
+            ..Payload::default()
+        };
+        let mut headers = HeaderMap::new();
+        let body = write(Some(payload.clone()), &mut headers).expect("is written");
+        assert_eq!(read(&headers, body), Some(payload));
     }
 }

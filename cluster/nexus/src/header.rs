@@ -14,6 +14,9 @@ pub(crate) const OPERATION_TOKEN: &str = "nexus-operation-token";
 /// `true` from a caller that reads failures with their causes.
 pub(crate) const FAILURE_SUPPORT: &str = "temporal-nexus-failure-support";
 
+/// More than any server takes, and far from the size at which a map of them panics.
+const HEADERS_MAX: usize = 8_192;
+
 /// Those that are the connection's to set.
 pub(crate) const OF_CONNECTION: [HeaderName; 4] = [
     header::HOST,
@@ -35,10 +38,10 @@ pub(crate) fn text<'a>(headers: &'a HeaderMap, name: &str) -> &'a str {
     std::str::from_utf8(value.unwrap_or_default()).unwrap_or_default()
 }
 
-/// Sets a header, unless it is the connection's.
+/// Sets a header, unless it is the connection's or there are too many.
 pub(crate) fn set(headers: &mut HeaderMap, name: &str, value: &str) -> Result<(), http::Error> {
     let name = HeaderName::try_from(name)?;
-    if !OF_CONNECTION.contains(&name) {
+    if !OF_CONNECTION.contains(&name) && headers.len() < HEADERS_MAX {
         headers.insert(name, value.try_into()?);
     }
     Ok(())

@@ -23,19 +23,23 @@ pub struct CallbackToken {
     pub run: RunKey,
     /// The request id of its start, which nobody knows who may not read the run's history.
     pub request_id: String,
+    /// Its scheduled event, by which a Temporal Server finds it; zero when the token does not say.
+    pub scheduled_event_id: EventId,
+    /// The version of that event.
+    pub version: FailoverVersion,
 }
 
 impl CallbackToken {
-    /// Its text. A Temporal Server finds the operation by its scheduled event, which has this id and version.
-    pub fn write(&self, scheduled_event_id: EventId, version: FailoverVersion) -> String {
+    /// Its text.
+    pub fn write(&self) -> String {
         // Without the number of a transition, which is another one in each cluster that derives the run from its events.
         let at = Some(VersionedTransition {
-            namespace_failover_version: version.get(),
+            namespace_failover_version: self.version.get(),
             transition_count: 0,
         });
         let key = Key {
             r#type: "nexusoperations.Operation".to_owned(),
-            id: scheduled_event_id.to_string(),
+            id: self.scheduled_event_id.to_string(),
         };
         let completion = NexusOperationCompletion {
             namespace_id: self.run.namespace_id.to_string(),
@@ -68,9 +72,16 @@ impl CallbackToken {
         let is_sound = [&namespace_id, &workflow_id, &run_id, &told.request_id]
             .into_iter()
             .all(is_id);
+        let machine = told.r#ref.unwrap_or_default();
+        let id = machine.path.first().and_then(|key| key.id.parse().ok());
+        let at = machine
+            .machine_initial_versioned_transition
+            .unwrap_or_default();
         is_sound.then(|| Self {
             run: RunKey::new(namespace_id, workflow_id, run_id),
             request_id: told.request_id,
+            scheduled_event_id: EventId::new(id.unwrap_or_default()),
+            version: FailoverVersion::new(at.namespace_failover_version),
         })
     }
 }

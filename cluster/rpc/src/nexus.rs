@@ -29,6 +29,9 @@ pub struct Remote {
 
 /// A call that has a form in HTTP.
 pub trait NexusCall: Rpc<Answer = NexusAnswer> {
+    /// Whether a Temporal Server hands all its headers on to a worker.
+    const IS_SEEN_BY_WORKERS: bool;
+
     /// The request to the server at this address.
     fn to_http(&self, address: &str) -> Result<http::Request<Bytes>, http::Error>;
 
@@ -37,17 +40,22 @@ pub trait NexusCall: Rpc<Answer = NexusAnswer> {
 }
 
 impl Remote {
-    /// Makes the call there, with these headers.
+    /// Makes the call there, with these headers. Those of `secret` go only where no worker gets to see them.
     pub async fn call<C: NexusCall>(
         &self,
         call: C,
         headers: MetadataMap,
+        secret: MetadataMap,
     ) -> Result<NexusAnswer, Status> {
-        let request = Request::from_parts(headers.clone(), Default::default(), call.clone());
+        let mut all = headers.clone().into_headers();
+        all.extend(secret.into_headers());
+        let all = MetadataMap::from_headers(all);
+        let request = Request::from_parts(all.clone(), Default::default(), call.clone());
         let mut caller =
             Caller::new(self.channel.clone()).max_decoding_message_size(INTERNAL_MESSAGE_BYTES_MAX);
         match caller.call(request).await {
             Err(refused) if refused.code() == Code::Unimplemented => {
+                let headers = if C::IS_SEEN_BY_WORKERS { headers } else { all };
                 self.call_by_http(&call, headers).await
             }
             answered => answered.map(tonic::Response::into_inner),
@@ -91,6 +99,8 @@ impl Remote {
 }
 
 impl NexusCall for DispatchNexusTaskRequest {
+    const IS_SEEN_BY_WORKERS: bool = true;
+
     fn to_http(&self, address: &str) -> Result<http::Request<Bytes>, http::Error> {
         let address = address.to_owned() + &route::to_task_queue(&self.namespace, &self.task_queue);
         operation::write(&address, self.request.clone().unwrap_or_default())
@@ -105,6 +115,8 @@ impl NexusCall for DispatchNexusTaskRequest {
 }
 
 impl NexusCall for CompleteNexusOperationRequest {
+    const IS_SEEN_BY_WORKERS: bool = false;
+
     fn to_http(&self, address: &str) -> Result<http::Request<Bytes>, http::Error> {
         let address = address.to_owned() + &route::to_callback(&self.namespace);
         let headers = [(token::HEADER.to_owned(), self.callback_token.clone())].into();

@@ -138,6 +138,13 @@ impl Shard {
         self.check()
     }
 
+    /// Whether a write to the namespace would be refused now, since that is being handed over or has moved.
+    pub fn is_held(&self, id: &NamespaceId) -> bool {
+        let host = &self.0.host;
+        let namespace = host.deps.registry.by_id(id);
+        namespace.is_some_and(|namespace| host.admit::<()>(&namespace).is_err())
+    }
+
     pub(crate) fn is_lost(&self) -> bool {
         self.0.ownership.lock().stage() == Stage::Lost
     }

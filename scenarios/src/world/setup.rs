@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use anyhow::Context;
+use proto_messages::meridian::replication::v1::GetNamespaceViewRequest;
 use proto_messages::temporal::api::{
     enums::v1::IndexedValueType,
     namespace::v1::{NamespaceConfig, UpdateNamespaceInfo},
@@ -20,6 +21,7 @@ use proto_messages::temporal::api::{
         UpdateNamespaceRequest,
     },
 };
+use proto_services::meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient;
 use proto_services::temporal::api::operatorservice::v1::operator_service_client::OperatorServiceClient;
 use scenarios_load::{
     connect::{Connections, local, timed},
@@ -42,7 +44,17 @@ impl World {
     pub(crate) async fn set_up(&self, drill: &definition::World) -> anyhow::Result<()> {
         self.connect().await?;
         self.register(drill).await?;
-        self.wait_for_namespaces(drill.homes()).await
+        self.wait_for_namespaces(drill.homes()).await?;
+        for cluster in self
+            .clusters
+            .iter()
+            .filter(|c| drill.homes().contains(&c.name))
+        {
+            wait_until_whole(&cluster.connections(), &cluster.name)
+                .await
+                .with_context(|| format!("wait for the registration to reach {}", cluster.name))?;
+        }
+        Ok(())
     }
 
     /// Connects clusters anew of which one came back empty, and has the namespace told again.
@@ -271,6 +283,23 @@ async fn wait_for_namespace(connections: &Connections) -> anyhow::Result<()> {
             Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
         }
     }
+}
+
+/// A cluster that has fetched the namespace before the news of its registration came takes itself for partial until then.
+async fn wait_until_whole(connections: &Connections, cluster: &str) -> anyhow::Result<()> {
+    let request = GetNamespaceViewRequest {
+        namespace: NAMESPACE.to_owned(),
+        cluster: cluster.to_owned(),
+    };
+    retry(async || {
+        let mut api = ReplicationExtensionServiceClient::new(connections.channel());
+        let view = api.get_namespace_view(timed(request.clone(), CALL)).await?;
+        match view.into_inner().is_partial {
+            true => Err(Status::unavailable("it is a partial replica")),
+            false => Ok(()),
+        }
+    })
+    .await
 }
 
 /// Repeats a call while clusters are still coming up. Done already counts as done.

@@ -17,8 +17,7 @@ use proto_messages::temporal::api::enums::v1::{EventType, WorkflowTaskFailedCaus
 
 pub use self::{
     answer::{Answer, Answered, CompleteOperation, Ended},
-    attempts::OperationAttempts,
-    state::{Attempts, Cancellation, NexusOperationInfo, NexusOperations},
+    state::{Attempts, Cancellation, NexusOperationInfo, NexusOperations, OperationAttempts},
 };
 pub(crate) use self::{
     answer::{is_report, reapply},

@@ -155,7 +155,10 @@ fn a_completion_may_overtake_the_answer_to_the_start_and_a_workflow_task() {
     let late = answered(&run, Answer::Started("token".into()));
     run.signal("wake").poll();
     run.must(completion(&run)).must(late);
-    assert_eq!(run.ms.to_snapshot().err(), Some(cluster_core::NoSnapshot::Buffered));
+    assert_eq!(
+        run.ms.to_snapshot().err(),
+        Some(cluster_core::NoSnapshot::Buffered)
+    );
     // The worker knows of neither.
     run.complete(vec![cancel(FIRST)]);
     assert_eq!(
@@ -366,4 +369,18 @@ fn a_reset_keeps_what_handlers_have_told_unless_it_is_asked_not_to() {
             (pending, pending)
         );
     }
+}
+
+#[test]
+fn a_result_that_is_too_large_fails_the_operation_and_does_not_leave_it_waiting() {
+    let mut run = run_with(vec![schedule(|_| ())]);
+    let result = proto_messages::temporal::api::common::v1::Payload {
+        data: vec![0; Limits::default().blob_size_error].into(),
+        ..Default::default()
+    };
+    run.must(CompleteOperation {
+        ended: Ended::Succeeded(Some(result)),
+        ..completion(&run)
+    });
+    assert_eq!(of_operations(&run, 1), ["Scheduled", "Started", "Failed"]);
 }

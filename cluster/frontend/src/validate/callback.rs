@@ -185,6 +185,7 @@ mod tests {
             "https://a.b.example/x",
             "http://127.0.0.1:80",
             "HTTP://127.0.0.1:8080/x",
+            "temporal://system",
         ] {
             assert_eq!(refusal(good, &some), "", "{good}");
         }
@@ -192,7 +193,7 @@ mod tests {
             ("http://a.example", "does not allow insecure connections"),
             ("https://a.example.org", "does not match any"),
             ("https://a.example@evil.org", "does not match any"),
-            ("temporal://system", "unknown scheme: temporal://system"),
+            ("temporal://other", "unknown scheme: temporal://other"),
             ("a.example", "unknown scheme"),
             ("https:///x", "missing host"),
         ] {

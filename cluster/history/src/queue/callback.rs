@@ -150,7 +150,13 @@ async fn tell_workflow(
 ) -> Option<Failure> {
     let header = |name: &str| callback.header.get(name).cloned().unwrap_or_default();
     let callback_token = header(token::HEADER);
-    let Some(CallbackToken { run, request_id }) = CallbackToken::read(&callback_token) else {
+    let Some(CallbackToken {
+        run,
+        request_id,
+        scheduled_event_id,
+        version,
+    }) = CallbackToken::read(&callback_token)
+    else {
         return Some(refusal::handler_error(
             "BAD_REQUEST",
             "invalid callback token",
@@ -170,6 +176,8 @@ async fn tell_workflow(
             namespace_id: run.namespace_id.to_string(),
             execution: Some(poll::execution(&run)),
             request_id,
+            scheduled_event_id: scheduled_event_id.get(),
+            scheduled_version: version.get(),
             completion: Some(completion.clone()),
         };
         deps.history

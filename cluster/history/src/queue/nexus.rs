@@ -98,6 +98,10 @@ async fn attempt(
             "event {id} schedules no Nexus operation"
         )));
     };
+    // The answer could not be kept, and the handler would be called again and again.
+    if shard.is_held(&run.namespace_id) {
+        return Err(Outcome::Retry(LATER));
+    }
     let calling = Calling {
         deps,
         run,
@@ -229,13 +233,13 @@ impl Calling<'_> {
                         .entry("operation-timeout".to_owned())
                         .or_insert(cluster_nexus::duration(left));
                 }
-                let (id, token) = (
-                    operation.scheduled_event_id,
-                    CallbackToken {
-                        run: self.run.clone(),
-                        request_id: operation.request_id.clone(),
-                    },
-                );
+                let id = operation.scheduled_event_id;
+                let token = CallbackToken {
+                    run: self.run.clone(),
+                    request_id: operation.request_id.clone(),
+                    scheduled_event_id: id,
+                    version: operation.version,
+                };
                 Asked::StartOperation(StartOperationRequest {
                     service: scheduled.service,
                     operation: scheduled.operation,
@@ -243,11 +247,7 @@ impl Calling<'_> {
                     callback,
                     // Handlers expect a payload, if only one that says there is nothing.
                     payload: scheduled.input.or_else(|| Some(cluster_nexus::nothing())),
-                    callback_header: [(
-                        token::HEADER.to_owned(),
-                        token.write(id, operation.version),
-                    )]
-                    .into(),
+                    callback_header: [(token::HEADER.to_owned(), token.write())].into(),
                     links: vec![link::to_event(
                         &self.namespace,
                         self.run,

@@ -132,13 +132,15 @@ impl Outbound {
             http_address: cluster.http_address.clone(),
             channels: self.channels.clone(),
         };
-        let mut request = Request::from_parts(self.token.headers()?, Default::default(), ());
+        let mut request = Request::new(());
         request.set_timeout(within);
         // The call is this cluster's own, and is repeated from here if the namespace has moved on.
         request
             .metadata_mut()
             .insert("xdc-redirection", MetadataValue::from_static("false"));
-        remote.call(call, request.into_parts().0).await
+        remote
+            .call(call, request.into_parts().0, self.token.headers()?)
+            .await
     }
 
     /// The pause after an attempt that so many failed ones came before: it doubles, from one setting up to the other.

@@ -47,7 +47,7 @@ use proto_messages::{
         },
     },
 };
-use proto_rpcs::{ADMIN_SERVICE, Access, Rpc, Scope, WORKFLOW_SERVICE};
+use proto_rpcs::{ADMIN_SERVICE, Access, NEXUS_SERVICE, Rpc, Scope, WORKFLOW_SERVICE};
 use proto_services::{
     meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient,
     temporal::{
@@ -175,7 +175,8 @@ fn is_for_clusters(path: &str, rpc: &Rpc, shares: bool, is_authorized: bool) -> 
         | ("DescribeNamespace", false) => shares,
         // A client's call that is passed on; with an authorization it brings the client's token.
         _ => {
-            let of_clients = service == WORKFLOW_SERVICE.name && rpc.scope == Scope::Namespace;
+            let of_clients = [WORKFLOW_SERVICE.name, NEXUS_SERVICE.name].contains(&service)
+                && rpc.scope == Scope::Namespace;
             of_clients && rpc.access != Access::Admin && shares && !is_authorized
         }
     }

@@ -131,9 +131,6 @@ impl Decide for CompleteOperation {
         let mut operation =
             by_request(decision.ms, &self.request_id).ok_or(Refusal::OperationNotFound)?;
         let most = decision.ctx.limits.blob_size_error;
-        if matches!(&self.ended, Ended::Succeeded(Some(result)) if result.encoded_len() > most) {
-            return Err(Refusal::Invalid("result exceeds size limit".into()));
-        }
         if operation.started_time.is_none() {
             let mut event = decision.event(started(&operation, self.operation_token.clone()));
             event.links = self.links;

@@ -6,24 +6,11 @@ use prost::Message;
 use proto_ids::EventId;
 use proto_messages::temporal::api::failure::v1::{Failure, failure::FailureInfo};
 
-use super::{Attempts, record::item_key};
+use super::{Attempts, OperationAttempts, record::item_key};
 use crate::{MutableState, decision::Decision, item::ItemKey, task::NexusCall};
 
 /// Bytes of a failure that is kept in state.
 const FAILURE_MAX: usize = 4 << 10;
-
-/// The calls for one operation that have failed.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct OperationAttempts {
-    /// Its scheduled event.
-    pub scheduled_event_id: EventId,
-    /// Tells it from one that another branch has there; empty when the teller does not say.
-    pub request_id: String,
-    /// To start it.
-    pub start: Attempts,
-    /// To cancel it.
-    pub cancel: Attempts,
-}
 
 impl MutableState {
     /// Of the pending operations, those with calls that have failed.

@@ -109,3 +109,16 @@ impl NexusOperationInfo {
         }
     }
 }
+
+/// The calls for one operation that have failed.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct OperationAttempts {
+    /// Its scheduled event.
+    pub scheduled_event_id: EventId,
+    /// Tells it from one that another branch has there; empty when the teller does not say.
+    pub request_id: String,
+    /// To start it.
+    pub start: Attempts,
+    /// To cancel it.
+    pub cancel: Attempts,
+}

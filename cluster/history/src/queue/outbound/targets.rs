@@ -9,6 +9,8 @@ use tokio::time::Instant;
 
 /// Calls under way at once, over all targets: half of what the kernel has places for.
 const CALLS_MAX: usize = 512;
+/// Calls of one namespace at once.
+const CALLS_PER_NAMESPACE: usize = 200;
 /// Calls to one target at once.
 const CALLS_PER_TARGET: usize = 100;
 /// So many calls in a row have to fail before a target is left alone.
@@ -23,6 +25,8 @@ pub struct Targets(Arc<Mutex<Known>>);
 #[derive(Default)]
 struct Known {
     under_way: usize,
+    /// The same by namespace, of those that have any.
+    of_namespace: HashMap<String, usize>,
     /// Those that are called now or failed last, by namespace and address.
     targets: HashMap<(String, String), Target>,
 }
@@ -47,7 +51,12 @@ impl Targets {
     pub fn enter(&self, namespace: &str, url: &str) -> Result<Turn, Duration> {
         let key = (namespace.to_owned(), address(url).to_owned());
         let mut known = self.0.lock();
-        if known.under_way >= CALLS_MAX {
+        let own = known
+            .of_namespace
+            .get(namespace)
+            .copied()
+            .unwrap_or_default();
+        if known.under_way >= CALLS_MAX || own >= CALLS_PER_NAMESPACE {
             return Err(Duration::ZERO);
         }
         let target = known.targets.entry(key.clone()).or_default();
@@ -61,6 +70,7 @@ impl Targets {
         }
         target.under_way += 1;
         known.under_way += 1;
+        known.of_namespace.insert(namespace.to_owned(), own + 1);
         Ok(Turn {
             known: self.0.clone(),
             key,
@@ -91,6 +101,10 @@ impl Drop for Turn {
     fn drop(&mut self) {
         let mut known = self.known.lock();
         known.under_way -= 1;
+        match known.of_namespace.get_mut(&self.key.0) {
+            Some(own @ 2..) => *own -= 1,
+            _ => drop(known.of_namespace.remove(&self.key.0)),
+        }
         if let Some(target) = known.targets.get_mut(&self.key) {
             target.under_way -= 1;
             if target.under_way == 0 && target.failures == 0 {
@@ -133,6 +147,13 @@ mod tests {
             .collect();
         assert!(enter("http://a:1").is_err() && enter("http://b:1").is_ok());
         drop(turns);
-        assert!(targets.0.lock().targets.is_empty());
+        let turns: Vec<_> = (0..CALLS_MAX)
+            .filter_map(|n| enter(&n.to_string()).ok())
+            .collect();
+        assert_eq!(turns.len(), CALLS_PER_NAMESPACE);
+        assert!(targets.enter("another", "http://a:1").is_ok());
+        drop(turns);
+        let known = targets.0.lock();
+        assert!(known.targets.is_empty() && known.of_namespace.is_empty());
     }
 }

@@ -379,3 +379,46 @@ async fn an_endpoint_with_a_url_is_called_over_http_and_its_completion_finds_a_r
         .await;
     stop([west, east]).await;
 }
+
+#[tokio::test]
+async fn a_completion_that_overtakes_replication_is_told_to_come_again() {
+    let (west, east) = with_bank(&[]).await;
+    west.begin(starting("known")).await;
+    alike(&west, &east, &["known"]).await;
+    west.allow(&east, true, false).await;
+    east.allow(&west, true, false).await;
+    let mut tokens = Vec::new();
+    for id in ["known", "unknown"] {
+        if id == "unknown" {
+            west.begin(starting(id)).await;
+        }
+        west.work(id, scheduling("bank")).await;
+        let mut start = start_in(&west.handle(running()).await);
+        tokens.push(
+            start
+                .callback_header
+                .remove("temporal-callback-token")
+                .unwrap(),
+        );
+        west.work(id, Vec::new()).await;
+    }
+    east.fail_over_to("east").await;
+    east.hears_of(&east).await;
+    let complete = async |token: &str| {
+        let headers = [
+            ("temporal-callback-token", token),
+            ("nexus-operation-state", "succeeded"),
+        ];
+        east.post("/nexus/callback", &headers, "").await.0
+    };
+    for token in &tokens {
+        assert_eq!(complete(token).await, 503);
+    }
+    west.allow(&east, true, true).await;
+    east.allow(&west, true, true).await;
+    alike(&west, &east, &["known", "unknown"]).await;
+    for token in &tokens {
+        assert_eq!([complete(token).await, complete(token).await], [200, 404]);
+    }
+    stop([west, east]).await;
+}
