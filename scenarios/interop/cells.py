@@ -174,7 +174,7 @@ async def move_about(cell: Cell, together: asyncio.Barrier) -> None:
 
 async def planned(cell: Cell, to: Cluster, old: Client, new: Client) -> None:
     across = Errands(to.name, cell.target)
-    away, shopping = cell.first if to is cell.other else cell.other, Shopping(f"shopper-{to.name}", cell.namespace, QUEUE)
+    away, shopping = cell.first if to is cell.other else cell.other, Shopping(f"shopper-{to.name}", QUEUE)
     await asyncio.gather(across.begin(old), shopping.begin(old, cell.namespace))
     # Events do not tell a Temporal Server of calls that have failed.
     await shopping.is_under_way(new, attempts=int(not to.is_temporal or away.is_temporal or cell.pairing.form == "state"))
@@ -191,7 +191,7 @@ async def planned(cell: Cell, to: Cluster, old: Client, new: Client) -> None:
 async def shop_abroad(cell: Cell, client: Client) -> None:
     """Operations whose handlers are in the other cell's namespace, which is active in the other cluster now."""
     [namespace] = set(NAMESPACES) - {cell.namespace}
-    shopping = Shopping("shopper-abroad", cell.namespace, QUEUE)
+    shopping = Shopping("shopper-abroad", QUEUE)
     await shopping.begin(client, namespace)
     await shopping.end(client, await cell.other.client(namespace), cell.other)
 

@@ -5,6 +5,7 @@ import contextlib
 import json
 import urllib.error
 import urllib.request
+import uuid
 
 import nexusrpc
 import nexusrpc.handler as handler
@@ -104,8 +105,9 @@ async def post(to: Cluster, path: str, headers: dict[str, str], content: str, st
 class Shopping:
     """One such workflow. `shop` is a client of the namespace that has its handlers."""
 
-    def __init__(self, id: str, namespace: str, queue: str) -> None:
-        self.id, self.name, self.queue = id, f"{namespace}-{id}", queue
+    def __init__(self, id: str, queue: str) -> None:
+        # The handlers of all cells are in one process.
+        self.id, self.name, self.queue = id, f"{id}-{uuid.uuid4().hex[:8]}", queue
 
     async def pending(self, client: Client) -> list:
         described = await client.get_workflow_handle(self.id).describe(rpc_metadata=HERE)
