@@ -82,7 +82,7 @@ fn client(channels: &Channels, at: SocketAddr) -> HistoryServiceClient {
         .max_encoding_message_size(INTERNAL_MESSAGE_BYTES_MAX)
 }
 
-fn plain() -> Channels {
+pub fn plain() -> Channels {
     Channels::new(
         SystemNetwork::shared(),
         Security::Plain,

@@ -16,6 +16,7 @@ use prost_reflect::{DescriptorPool, DynamicMessage, Value};
 use proto_messages::{
     Wire,
     meridian::history::v1::{QueryToken, TaskToken},
+    meridian::nexus::v1::DispatchNexusTaskRequest,
     temporal::{
         api::{
             common::v1::{DataBlob, WorkflowExecution, WorkflowType},
@@ -49,6 +50,7 @@ use proto_messages::{
 };
 use proto_rpcs::{ADMIN_SERVICE, Access, NEXUS_SERVICE, Rpc, Scope, WORKFLOW_SERVICE};
 use proto_services::{
+    Caller,
     meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient,
     temporal::{
         api::{
@@ -240,6 +242,44 @@ async fn every_rpc_knows_the_certificates_and_tokens_of_clusters() {
         .await;
         stop([west, east, north]).await;
     }
+}
+
+#[tokio::test]
+async fn a_cluster_calls_operations_for_its_workflows_where_it_shares_the_namespace() {
+    let folder = tempfile::tempdir().unwrap();
+    let dir = folder.path();
+    let mut west = start_with(dir, "west", Some(operators())).await;
+    let of = async |who| channel(issue(dir, &Leaf::new(who)).unwrap().mutual(), &west).await;
+    let (as_east, as_north, as_nobody) = (of("east").await, of("north").await, of("nobody").await);
+    west.channel = of("operator").await;
+    let east = start_with(dir, "east", Some(operators())).await;
+    let north = start_with(dir, "north", Some(operators())).await;
+    west.connect(&east).await;
+    west.connect(&north).await;
+    register(&west, "orders", &["west", "east"]).await;
+    let (own, passed_on) = (
+        ("xdc-redirection", "false"),
+        ("xdc-redirection-api", "true"),
+    );
+    for (to, headers, code) in [
+        // It is let in, and names no task queue.
+        (&as_east, &[own][..], Code::InvalidArgument),
+        (&as_east, &[], Code::PermissionDenied),
+        (&as_east, &[own, passed_on], Code::PermissionDenied),
+        (&as_north, &[own], Code::PermissionDenied),
+        (&as_nobody, &[own], Code::PermissionDenied),
+    ] {
+        let mut request = Request::new(DispatchNexusTaskRequest {
+            namespace: "orders".into(),
+            ..Default::default()
+        });
+        for (name, value) in headers {
+            request.metadata_mut().insert(*name, value.parse().unwrap());
+        }
+        let refused = Caller::new(to.clone()).call(request).await.unwrap_err();
+        assert_eq!(refused.code(), code, "{headers:?}: {refused:?}");
+    }
+    stop([west, east, north]).await;
 }
 
 /// All four have a certificate of the same CA; north is a cluster that was removed, or never added.
