@@ -10,6 +10,7 @@ mod dice;
 #[path = "../it/impostor.rs"]
 mod impostor;
 mod make;
+mod nexus;
 mod stream;
 mod texts;
 mod wire;
@@ -276,6 +277,7 @@ async fn feed(network: SharedNetwork, address: &str, options: ChannelOptions) {
     let before = resident_mb();
     calls::calls(&to, "orders", seed + 1, inputs / 2, &findings).await;
     texts::texts(seed, inputs / 8, &findings);
+    nexus::messages(seed, inputs / 8);
     serves(&to).await;
     let after = resident_mb();
 

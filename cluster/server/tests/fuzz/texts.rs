@@ -98,7 +98,8 @@ pub fn texts(seed: u64, count: usize, findings: &Findings) {
     }
 }
 
-fn damaged(dice: &mut Dice, text: &str) -> String {
+/// The text with a few of its lines damaged.
+pub fn damaged(dice: &mut Dice, text: &str) -> String {
     let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
     for _ in 0..=dice.below(4) {
         let (at, other) = (dice.below(lines.len()), dice.below(lines.len()));
