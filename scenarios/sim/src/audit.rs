@@ -187,7 +187,13 @@ impl<'a> Stored<'a> {
         }
         let row = self.store.visibility.visibility_get(namespace_id, run_id);
         let row = row.await?.map(|row| VisibilityRecord { version: 0, ..row });
-        let wanted = visibility_of(run);
+        let mut wanted = visibility_of(run);
+        // Callbacks are made after the end, and lists do not count them.
+        if let Some(row) = row.as_ref().filter(|_| !run.callbacks.is_empty()) {
+            wanted.state_transition_count = wanted
+                .state_transition_count
+                .min(row.state_transition_count);
+        }
         let is_visible = row.as_ref().is_some_and(|row| is_same(row, &wanted));
         let mut tasks = part.tasks_of(run);
         // Lists that were lost are filled from the runs.
