@@ -24,7 +24,7 @@ use proto_messages::{
             common::v1::WorkflowExecution,
             history::v1::{HistoryEvent, history_event::Attributes},
         },
-        server::api::adminservice::v1::ReapplyEventsRequest,
+        server::api::adminservice::v1::{DescribeMutableStateRequest, ReapplyEventsRequest},
     },
 };
 use replication_ndc::{Reappliable, Source};
@@ -99,15 +99,21 @@ impl Applier {
             .remotes
             .is_temporal(active, &key.namespace_id)
             .await;
-        let lost = lost.iter().filter(|event| {
-            !(is_temporal && (event.version == 0 || here.wrote(event.version.into())))
-        });
+        let is_own = |event: &HistoryEvent| here.wrote(event.version.into());
+        let lost = lost
+            .iter()
+            .filter(|event| !(is_temporal && (event.version == 0 || is_own(event))));
         let delivered = shard
             .read(key, |run| run.execution_info.reapplied.clone())
             .await;
-        let picked = Reappliable::pick(&key.run_id, lost, |mark| {
+        let mut picked = Reappliable::pick(&key.run_id, lost, |mark| {
             delivered.as_ref().is_ok_and(|marks| marks.contains(mark))
         });
+        // The stream brings them to a Meridian that has yet to get the run, too. It could not mark them in that, and would take
+        // them a second time if its current run is another one by then.
+        if picked.events.iter().any(is_own) && self.lacks(active, key).await? {
+            picked.events.retain(|event| !is_own(event));
+        }
         if picked.is_empty() {
             return Ok(());
         }
@@ -138,6 +144,29 @@ impl Applier {
             "events of a losing branch are handed back to the active cluster"
         );
         Ok(())
+    }
+
+    /// Whether that cluster says that it does not have the run.
+    async fn lacks(&self, cluster: &ClusterName, key: &RunKey) -> Result<bool, Status> {
+        let Some(namespace) = self.deps().registry.by_id(&key.namespace_id) else {
+            return Ok(false);
+        };
+        let question = request(DescribeMutableStateRequest {
+            namespace: namespace.name.to_string(),
+            execution: Some(WorkflowExecution {
+                workflow_id: key.workflow_id.to_string(),
+                run_id: key.run_id.to_string(),
+            }),
+            skip_force_reload: true,
+            ..Default::default()
+        });
+        let answer = self
+            .deps()
+            .remotes
+            .admin(cluster)?
+            .describe_mutable_state(question)
+            .await;
+        Ok(answer.is_err_and(|status| status.code() == Code::NotFound))
     }
 }
 

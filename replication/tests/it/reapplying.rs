@@ -10,7 +10,7 @@ use cluster_core::{
 };
 use proto_messages::{
     Wire,
-    meridian::replication::v1::GetShardReplicationStatusRequest,
+    meridian::replication::v1::{ApplyRequest, GetShardReplicationStatusRequest},
     temporal::{
         api::{
             command::v1::{
@@ -374,6 +374,39 @@ async fn a_losing_signal_is_delivered_once_even_after_its_run_ended() {
             .await;
         assert_eq!(signals, Some(0), "the signal is delivered to both runs");
     }
+}
+
+#[tokio::test]
+async fn a_signal_of_a_losing_run_is_delivered_once_although_the_winner_ends_before_it_has_that_run()
+ {
+    const LOSER: &str = "2f7e2b30-4c9c-4f6a-9a6c-d4c1a5b0e003";
+    let world = apart().await;
+    complete(&world.west).await;
+    world.west.start("wf", LOSER).await;
+    world.west.signal("wf", LOSER, "pay").await;
+    world.east.signal("wf", RUN, "east").await;
+    world.fail_over("east", 2);
+    for task in crate::forms::Stream::all(&world.east, &world.west).await {
+        let request = ApplyRequest {
+            shard_id: 1,
+            source_cluster: "east".into(),
+            task: Some(task),
+            ..Default::default()
+        };
+        world.west.client.apply(request).await.unwrap();
+    }
+    assert_eq!(world.west.current("wf").await.as_deref(), Some(RUN));
+    end_and_go_on(&world.east).await;
+    for task in &crate::forms::Stream::all(&world.west, &world.east).await {
+        crate::forms::apply(&world, task).await.unwrap();
+    }
+    let mut delivered = Vec::new();
+    for run in [RUN, OTHER] {
+        delivered.extend(crate::two_clusters::signals(
+            &world.east.history("wf", run).await,
+        ));
+    }
+    assert_eq!(delivered, ["east", "pay"]);
 }
 
 #[tokio::test]
