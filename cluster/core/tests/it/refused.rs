@@ -1,7 +1,7 @@
 //! Commands that are refused: names that no store can keep, schedules that never fire, search attributes that
 //! nobody knows.
 
-use cluster_core::{Limits, Reply};
+use cluster_core::{Limits, Reply, TaskKind};
 use proto_messages::temporal::api::{
     command::v1::{
         Command, ContinueAsNewWorkflowExecutionCommandAttributes, RecordMarkerCommandAttributes,
@@ -239,4 +239,22 @@ fn a_child_cannot_be_pinned_to_a_version() {
     let pinned = child(|a| a.versioning_override = Some(VersioningOverride::default()));
     let (cause, _) = refusal(pinned).expect("refused");
     assert_eq!(cause, Cause::FeatureDisabled);
+}
+
+#[test]
+fn a_retry_policy_that_was_accepted_is_not_refused_when_the_next_attempt_begins() {
+    let mut request = start_request();
+    request.workflow_run_timeout = crate::script::duration(60);
+    // Less than the first interval, once that has its default.
+    let longest = prost_types::Duration {
+        seconds: 0,
+        nanos: 500_000_000,
+    };
+    request
+        .retry_policy
+        .get_or_insert_default()
+        .maximum_interval = Some(longest);
+    let mut run = Run::with(start_of(request), Limits::default());
+    run.seconds(61).fire(TaskKind::RunTimeout);
+    assert!(run.new_run.is_some());
 }

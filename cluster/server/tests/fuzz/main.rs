@@ -217,7 +217,7 @@ async fn no_input_breaks_a_server_on_sqlite() {
     let options = ChannelOptions::between_clusters();
     feed(SystemNetwork::shared(), &address.to_string(), options).await;
     west.stop().await.expect("stops in good order");
-    assert!(PANICS.lock().is_empty(), "{:#?}", PANICS.lock());
+    nothing_has_panicked();
 }
 
 #[test]
@@ -247,7 +247,13 @@ fn no_input_breaks_a_simulated_server() {
         west.stop(Duration::from_secs(60)).await
     });
     fed.expect("a runtime").expect("stops in good order");
-    assert!(PANICS.lock().is_empty(), "{:#?}", PANICS.lock());
+    nothing_has_panicked();
+}
+
+fn nothing_has_panicked() {
+    // Not under the lock, which the hook takes when this fails.
+    let panics = PANICS.lock().clone();
+    assert!(panics.is_empty(), "{panics:#?}");
 }
 
 fn seed() -> u64 {
@@ -257,7 +263,7 @@ fn seed() -> u64 {
 /// Gives all kinds of input to the frontend at this address.
 async fn feed(network: SharedNetwork, address: &str, options: ChannelOptions) {
     std::panic::set_hook(Box::new(|panic| {
-        eprintln!("{panic}");
+        eprintln!("{panic}\n{}", std::backtrace::Backtrace::force_capture());
         PANICS.lock().push(panic.to_string());
     }));
     if let Ok(filter) = std::env::var("RUST_LOG") {

@@ -91,8 +91,13 @@ fn first_events(
     mut start: Start,
     ctx: &DecisionContext<'_>,
 ) -> Result<Transition, Refusal> {
-    if start.parent.is_none() {
+    // What a run hands to a child or a successor was accepted before, here or elsewhere, and there is nobody to refuse it to. Its
+    // retry policy has its defaults by now, which need not fit what was asked for.
+    if start.parent.is_none() && start.initiator.is_none() {
         check_priority(start.request.priority.as_ref())?;
+        if let Some(policy) = &start.request.retry_policy {
+            retry::validate(policy).map_err(Refusal::Invalid)?;
+        }
     }
     let backoff = first_backoff(&start, ctx)?;
     let signal = start.signal.take();
@@ -107,7 +112,7 @@ fn first_events(
     ));
     event.user_metadata = start.request.user_metadata.take();
     event.links = std::mem::take(&mut start.request.links);
-    let attributes = started(start, ctx, backoff, eager)?;
+    let attributes = started(start, ctx, backoff, eager);
     event.attributes = Some(Attributes::WorkflowExecutionStartedEventAttributes(
         attributes,
     ));
@@ -151,7 +156,7 @@ fn started(
     ctx: &DecisionContext<'_>,
     backoff: Duration,
     eager: bool,
-) -> Result<WorkflowExecutionStartedEventAttributes, Refusal> {
+) -> WorkflowExecutionStartedEventAttributes {
     let own = start.key.run_id.clone();
     let or_own = |id: RunId| if id.is_empty() { own.clone() } else { id };
     let mut request = *start.request;
@@ -169,7 +174,6 @@ fn started(
     };
     drop_nulls(&mut request);
     if let Some(policy) = &mut request.retry_policy {
-        retry::validate(policy).map_err(Refusal::Invalid)?;
         retry::fill_defaults(policy, &ctx.limits.default_workflow_retry);
     }
     let root = start
@@ -226,7 +230,7 @@ fn started(
     if let Some(parent) = parent {
         name_parent(&mut attributes, parent);
     }
-    Ok(attributes)
+    attributes
 }
 
 fn name_parent(attributes: &mut WorkflowExecutionStartedEventAttributes, parent: Parent) {
