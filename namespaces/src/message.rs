@@ -139,7 +139,7 @@ fn cluster_configs(namespace: &Namespace) -> Vec<ClusterReplicationConfig> {
 impl Namespace {
     /// The configuration of its task queues, for other clusters.
     pub fn task_queues_message(&self) -> ConfiguredTaskQueues {
-        task_queue::to_message(&self.task_queues)
+        task_queue::to_message(self)
     }
 
     /// Its workflow rules, for other clusters.

@@ -13,6 +13,7 @@ use proto_messages::{
         enums::v1::NamespaceState, namespace::v1::BadBinaryInfo, rules::v1::WorkflowRule,
         taskqueue::v1::TaskQueueConfig,
     },
+    temporal::server::api::taskqueue::v1::TaskQueueUserData,
 };
 
 /// A namespace. Its version numbers order changes: `config_version` rises with settings,
@@ -62,6 +63,9 @@ pub struct Namespace {
     pub failover_history: Vec<(Timestamp, FailoverVersion)>,
     /// The configuration of its task queues, of those that have one.
     pub task_queues: TaskQueueConfigs,
+    /// By the name of a task queue, what a Temporal Server has told of it beside its configuration: the versions of its workers. No
+    /// task goes by that here. It is kept for the Temporal Servers of the namespace.
+    pub worker_versioning: BTreeMap<String, TaskQueueUserData>,
     /// Its workflow rules, oldest first.
     pub workflow_rules: Vec<WorkflowRule>,
     /// The Nexus endpoints that it keeps, and tombstones of those that have left, by id; see [`crate::rules::Endpoints`].

@@ -152,8 +152,8 @@ impl Namespace {
             failover_notification_version: self.failover_notification_version,
             handover: self.handover,
             handover_until: self.handover_until.nanos(),
-            task_queues: (!self.task_queues.is_empty())
-                .then(|| task_queue::to_message(&self.task_queues)),
+            task_queues: Some(task_queue::to_message(self))
+                .filter(|all| *all != Default::default()),
             workflow_rules: self.workflow_rules.clone(),
             nexus_endpoints: self.nexus_endpoints.clone(),
             lacks_past_of: self.lacks_past_of.as_ref().map(ToString::to_string),
@@ -195,6 +195,11 @@ impl Namespace {
             notification_version: record.notification_version,
             handover: row.handover,
             handover_until: Timestamp::from_nanos(row.handover_until),
+            worker_versioning: row
+                .task_queues
+                .as_ref()
+                .map(|all| all.versioning.clone())
+                .unwrap_or_default(),
             task_queues: task_queue::from_message(row.task_queues.unwrap_or_default()),
             workflow_rules: row.workflow_rules,
             nexus_endpoints: row.nexus_endpoints,
@@ -258,6 +263,7 @@ mod tests {
             handover_until: Timestamp::from_millis(5),
             failover_history: vec![(Timestamp::from_millis(1_234), FailoverVersion::new(102))],
             task_queues: [(("q".to_owned(), 2), Default::default())].into(),
+            worker_versioning: [("q".to_owned(), Default::default())].into(),
             workflow_rules: vec![WorkflowRule::default()],
             nexus_endpoints: [("e".to_owned(), KeptEndpoint::default())].into(),
             lacks_past_of: Some("north".into()),

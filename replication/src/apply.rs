@@ -36,6 +36,7 @@ mod deleted;
 mod pointer;
 pub(crate) mod rebuild;
 mod reopen;
+mod standalone;
 mod state;
 pub(crate) mod status;
 
@@ -92,7 +93,7 @@ impl Applier {
     pub async fn apply(&self, request: ApplyRequest) -> Result<ApplyResponse, Status> {
         let source = ClusterName::new(&request.source_cluster);
         let task = request.task.unwrap_or_default();
-        let incoming =
+        let mut incoming =
             IncomingTask::read(&task).map_err(|e| Status::invalid_argument(e.to_string()))?;
         match incoming.kind {
             Kind::Nothing => return Ok(skipped("nothing to do")),
@@ -100,6 +101,13 @@ impl Applier {
                 return Err(Status::unimplemented(format!(
                     "replication tasks of type {number} are not known here"
                 )));
+            }
+            // Before the claim is looked at: what is fetched may be of a later version than the task.
+            Kind::Standalone(None) => {
+                match Box::pin(self.fetch_standalone(&source, &incoming.key)).await? {
+                    None => return Ok(skipped("the source does not have the activity any more")),
+                    told => incoming.kind = Kind::Standalone(told),
+                }
             }
             _ => {}
         }
@@ -149,7 +157,10 @@ impl Applier {
             }
             Kind::State(state) => Box::pin(self.state(at, &key, *state, &mut progress)).await?,
             Kind::Delete => self.delete(at, &key).await?,
-            Kind::Nothing | Kind::Unknown(_) => Outcome::Skipped,
+            Kind::Standalone(Some(told)) => {
+                Box::pin(self.standalone(at, &key, &told, &mut progress)).await?
+            }
+            Kind::Standalone(None) | Kind::Nothing | Kind::Unknown(_) => Outcome::Skipped,
         };
         Ok(ApplyResponse {
             outcome: outcome as i32,

@@ -37,6 +37,7 @@ mod lane;
 mod merge;
 mod shard;
 mod source;
+mod standalone;
 mod stream;
 
 pub use aside::UnsentRows;

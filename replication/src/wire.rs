@@ -23,7 +23,9 @@ mod incoming;
 mod run;
 pub mod state;
 
-pub use incoming::{IncomingHistory, IncomingState, IncomingTask, Kind, NewRun, run_key};
+pub use incoming::{
+    IncomingHistory, IncomingState, IncomingTask, Kind, NewRun, of_standalone, run_key,
+};
 pub use run::{non_history_from_wire, non_history_to_wire};
 
 /// A message that cannot be what its sender meant. The task goes to the dead letters at once.

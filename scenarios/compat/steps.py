@@ -27,7 +27,7 @@ TIME = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?( [+-]\d{4} UTC|Z|\
 # What depends on clocks, sizes and software, and says nothing about behaviour.
 VARIES = {
     "taskToken", "nextPageToken", "historySizeBytes", "historySize", "executionDuration", "stateTransitionCount", "conflictToken",
-    "binaryChecksum", "taskId", "nextPollToken",
+    "binaryChecksum", "taskId", "nextPollToken", "longPollToken", "stateSizeBytes",
 }
 # What most readers cannot tell from an absent field.
 NOTHING = ("0s", "0001-01-01T00:00:00Z", {}, [])

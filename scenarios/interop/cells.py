@@ -9,19 +9,21 @@ from pathlib import Path
 import agreement
 import errands
 import workflows as basic
+from chores import Chore, Chores, Contested
 from clusters import HERE, Cluster, Pairing, accepted, connect, has_moved, operated, typed, until
 from errands import Errands, Target
 from journey import END_WITHIN, QUEUE, TRAVELLERS, WORKFLOWS, Traveller, Workers, go_on, worker
 from operations import Shopping, add_endpoint
 from temporalio.api.enums.v1 import TaskQueueType
-from temporalio.api.workflowservice.v1 import DescribeTaskQueueRequest, UpdateTaskQueueConfigRequest
+from temporalio.api.workflowservice.v1 import (
+    DescribeTaskQueueRequest, GetWorkerVersioningRulesRequest, UpdateTaskQueueConfigRequest, UpdateWorkerVersioningRulesRequest)
 from temporalio.client import Client, WorkflowHistory
 from temporalio.worker import Replayer, UnsandboxedWorkflowRunner
 
 NAMESPACES = ["from-old", "from-new"]
 CLOSED_BEFORE = 4
 IDLE = 2
-# A task queue with a rate limit.
+# A task queue with a rate limit and, where it begins in a Temporal Server, a rule for versions of workers.
 LIMITED, LIMIT, ACTIVITIES = "limited", 7, TaskQueueType.TASK_QUEUE_TYPE_ACTIVITY
 # An errand that stays open, with its child, from before there is a second cluster until the old one is gone.
 PARKED = "parked"
@@ -42,6 +44,7 @@ class Cell:
     travellers: list[Traveller] = field(default_factory=list)
     target: Target = field(default_factory=Target)
     parked: bytes = b""
+    chore: Chore = field(default_factory=lambda: Chore("chore-before"))
     runs: int = 0
     began: float = field(default_factory=time.monotonic)
 
@@ -95,9 +98,13 @@ async def before(cell: Cell) -> None:
     await accepted(cell.first, "namespace", "register", "--namespace", cell.namespace)
     client = await cell.first.client(cell.namespace)
     await errands.add_stage(client)
-    await client.workflow_service.update_task_queue_config(UpdateTaskQueueConfigRequest(
-        namespace=cell.namespace, task_queue=LIMITED, task_queue_type=ACTIVITIES,
-        update_queue_rate_limit={"rate_limit": {"requests_per_second": LIMIT}}), retry=True)
+    await limit(client, LIMIT)
+    if cell.first.is_temporal:
+        await client.workflow_service.update_worker_versioning_rules(UpdateWorkerVersioningRulesRequest(
+            namespace=cell.namespace, task_queue=LIMITED, conflict_token=(await rules(client)).conflict_token,
+            insert_assignment_rule={"rule": {"target_build_id": "blue"}}), retry=True)
+    if cell.pairing.has_standalone:
+        await until(lambda: cell.chore.start(client), "the search attribute to be known")
     async with worker(client):
         for at in range(CLOSED_BEFORE):
             await client.execute_workflow(basic.Hello.run, "before", id=f"closed-{at}", task_queue=QUEUE)
@@ -118,11 +125,16 @@ async def before(cell: Cell) -> None:
 
 async def leave(cells: list[Cell], old: Cluster, new: Cluster) -> None:
     for cell in cells:
-        await has_limit(cell, old)
+        await has_limit(cell, old, LIMIT)
         described = await typed(new, "namespace", "describe", "--namespace", cell.namespace)
         if described["active_cluster"] != new.name:
             await move(cell, new, "planned")
             await has_moved(await new.client(cell.namespace), await old.client(cell.namespace))
+        await has_limit(cell, new, LIMIT)
+        await limit(await new.client(cell.namespace), LIMIT + 1)
+        await has_limit(cell, old, LIMIT + 1)
+        if cell.first.is_temporal and cell.first is old and not (await rules(await old.client(cell.namespace))).assignment_rules:
+            cell.differs.append("a change of a task queue's rate limit has taken the rule for its workers away")
         await accepted(new, "namespace", "update", "--namespace", cell.namespace, "--clusters", new.name)
     await accepted(new, "cluster", "remove", "--name", old.name)
     old.kill()
@@ -131,15 +143,31 @@ async def leave(cells: list[Cell], old: Cluster, new: Cluster) -> None:
         async with worker(client):
             await client.execute_workflow(basic.Hello.run, "after", id="after", task_queue=QUEUE)
             await errands.complete(client, PARKED, cell.parked)
-        await has_limit(cell, new)
+        if cell.pairing.has_standalone:
+            await cell.chore.take(client)
+            await cell.chore.complete(client)
 
 
-async def has_limit(cell: Cell, cluster: Cluster) -> None:
+async def limit(client: Client, rate: int) -> None:
+    await client.workflow_service.update_task_queue_config(UpdateTaskQueueConfigRequest(
+        namespace=client.namespace, task_queue=LIMITED, task_queue_type=ACTIVITIES,
+        update_queue_rate_limit={"rate_limit": {"requests_per_second": rate}}), retry=True)
+
+
+async def rules(client: Client):
+    request = GetWorkerVersioningRulesRequest(namespace=client.namespace, task_queue=LIMITED)
+    return await client.workflow_service.get_worker_versioning_rules(request, metadata=HERE, retry=True)
+
+
+async def has_limit(cell: Cell, cluster: Cluster, rate: int) -> None:
     client = await cluster.client(cell.namespace)
-    queue = await client.workflow_service.describe_task_queue(DescribeTaskQueueRequest(
-        namespace=cell.namespace, task_queue={"name": LIMITED}, task_queue_type=ACTIVITIES, report_config=True), metadata=HERE, retry=True)
-    if queue.config.queue_rate_limit.rate_limit.requests_per_second != LIMIT:
-        cell.differs.append(f"a task queue lacks its rate limit in {cluster.name}")
+
+    async def is_so() -> bool:
+        queue = await client.workflow_service.describe_task_queue(DescribeTaskQueueRequest(
+            namespace=cell.namespace, task_queue={"name": LIMITED}, task_queue_type=ACTIVITIES, report_config=True), metadata=HERE)
+        return queue.config.queue_rate_limit.rate_limit.requests_per_second == rate
+
+    await until(is_so, f"a task queue of {cell.namespace} to have the rate limit {rate} in {cluster.name}")
 
 
 async def move_about(cell: Cell, together: asyncio.Barrier) -> None:
@@ -178,11 +206,14 @@ async def planned(cell: Cell, to: Cluster, old: Client, new: Client) -> None:
     await asyncio.gather(across.begin(old), shopping.begin(old, cell.namespace))
     # Events do not tell a Temporal Server of calls that have failed.
     await shopping.is_under_way(new, attempts=int(not to.is_temporal or away.is_temporal or cell.pairing.form == "state"))
+    chores = [Chores(to.name)] if cell.pairing.has_standalone else []
+    await asyncio.gather(*(each.begin(old, new) for each in chores))
     await move(cell, to, "planned")
     # A Temporal Server drops a deletion that comes before it has heard that it is active no more.
     await has_moved(new, old)
     counted, *_ = await asyncio.gather(
-        across.end(new), shopping.end(new, new, away), shopping.call_standby(cell.namespace, away), go_on(cell.travellers, BETWEEN_MOVES))
+        across.end(new), shopping.end(new, new, away), shopping.call_standby(cell.namespace, away), go_on(cell.travellers, BETWEEN_MOVES),
+        *(each.end(new, old) for each in chores))
     await across.delete(new, old)
     if counted != 1 and cell.pairing.form == "state":
         cell.differs.append(f"a signal that was sent again after the move to {to.name} counts {counted} times")
@@ -206,6 +237,11 @@ async def split_brain(cell: Cell, clients: list[Client], together: asyncio.Barri
     """Both clusters are active for a while, and take writes. The first one wins."""
     links = [cell.first.link, cell.other.link]
     idle = [client.get_workflow_handle("idle-0") for client in clients]
+    contested = [Contested(*clients)] if cell.pairing.has_standalone else []
+    try:
+        await asyncio.gather(*(each.begin() for each in contested))
+    finally:
+        await together.wait()
     for link in links:
         link.cut()
     for each in cell.travellers:
@@ -215,6 +251,7 @@ async def split_brain(cell: Cell, clients: list[Client], together: asyncio.Barri
         await go_on(cell.travellers, APART)
         for handle in idle:
             await handle.signal(basic.Basket.add, "apart")
+        await asyncio.gather(*(each.part() for each in contested))
     finally:
         # The links are the other cell's, too.
         await together.wait()
@@ -226,7 +263,7 @@ async def split_brain(cell: Cell, clients: list[Client], together: asyncio.Barri
 
     await has_moved(*clients, END_WITHIN)
     await until(has_both, "the signals of both sides", END_WITHIN, 1)
-    await go_on(cell.travellers, 1)
+    await asyncio.gather(go_on(cell.travellers, 1), *(each.end() for each in contested))
 
 
 async def nothing_aside(cell: Cell) -> None:
@@ -256,6 +293,8 @@ async def add_cluster(cell: Cell) -> list[Client]:
     await accepted(cell.first, "namespace", "update", "--namespace", cell.namespace, "--clusters", both)
     clients = [await cluster.client(cell.namespace) for cluster in [cell.first, cell.other]]
     await step(cell, "what was there before goes over", send_before(cell, *clients))
+    if cell.pairing.has_standalone:
+        await step(cell, "so does a standalone activity", cell.chore.is_alike(clients, "RUNNING"))
     # A Temporal Server neither tells nor hears of endpoints.
     for client in clients:
         await add_endpoint(client, QUEUE)

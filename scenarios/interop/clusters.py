@@ -33,6 +33,7 @@ SETTINGS = {
     # Polls that a move has left at a Temporal Server stay there for so long; by default a minute.
     "matching.longPollExpirationInterval": "5s",
     "frontend.sendTaskQueueConfigToTemporal": True,
+    "frontend.workerVersioningRuleAPIs": True,
     # An operation that is refused for a while must not wait for minutes after that.
     "component.nexusoperations.retryPolicy.maxInterval": "3s",
     "history.outboundQueue.circuitBreakerSettings": {"Timeout": "1s"},
@@ -70,6 +71,11 @@ class Pairing:
 
     def __str__(self) -> str:
         return "-".join([*self.servers, self.form, *map(str, self.shards), "tls" if self.tls else "plain"])
+
+    @property
+    def has_standalone(self) -> bool:
+        """A Temporal Server has standalone activities since 1.32, and replicates them by state alone."""
+        return "1.31" not in self.servers and self.form != "events"
 
     def settings(self) -> dict:
         """Streams have two lanes where the second cluster has fewer shards."""

@@ -166,10 +166,10 @@ impl MutableState {
             // An event type of a later release: nothing here can depend on it.
             return Ok(());
         };
-        match component::of_event(event_type(attributes)) {
-            Some(component) => (component.apply)(self, event, attributes, scope),
-            None => Ok(()),
+        if let Some(component) = component::of_event(event_type(attributes)) {
+            (component.apply)(self, event, attributes, scope)?;
         }
+        self.standalone_follows(event, attributes, scope)
     }
 
     /// Drops tasks whose reason is gone by the end of the batch that made them, and repeated ones.

@@ -18,6 +18,7 @@ pub mod pause;
 pub mod properties;
 pub mod schedule;
 pub mod signal;
+pub mod standalone;
 pub mod start;
 pub mod timer;
 pub mod update;
@@ -52,6 +53,7 @@ const ALL: &[Component] = &[
     batch::COMPONENT,
     callback::COMPONENT,
     nexus::COMPONENT,
+    standalone::COMPONENT,
 ];
 
 /// More than the highest number of an event type, a command type and a task type. Tables of that length are made

@@ -22,6 +22,7 @@ pub mod transition;
 pub mod version;
 
 mod apply;
+mod chasm;
 mod command;
 mod decision;
 mod describe;

@@ -46,6 +46,8 @@ pub struct MutableState {
     pub schedule: component::schedule::OwnSchedule,
     /// The batch job that the run is, if it is one.
     pub batch: component::batch::OwnBatch,
+    /// The standalone activity that the run is, if it is one.
+    pub standalone: component::standalone::OwnActivity,
     /// What is told over HTTP when the run has ended.
     pub callbacks: component::callback::Callbacks,
     /// Pending Nexus operations, by scheduled event.
@@ -155,9 +157,9 @@ impl MutableState {
             && self.execution_info.next_event_id > EventId::new(1)
     }
 
-    /// Whether workers drive the run. Schedules and batch jobs go on by themselves.
+    /// Whether workers drive the run. Schedules, batch jobs and standalone activities have no workflow tasks.
     pub(crate) fn has_worker(&self) -> bool {
-        self.schedule.is_none() && self.batch.is_none()
+        self.schedule.is_none() && self.batch.is_none() && self.standalone.is_none()
     }
 
     /// Whether an event id is one that history holds, or that is unset.

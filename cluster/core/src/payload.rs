@@ -7,8 +7,18 @@ pub fn text(text: &str) -> Payloads {
     Payloads {
         payloads: vec![Payload {
             metadata: [("encoding".to_owned(), "json/plain".into())].into(),
-            data: format!("\"{text}\"").into(),
+            data: quoted(text).into(),
             ..Default::default()
         }],
     }
+}
+
+/// As a string of JSON.
+fn quoted(text: &str) -> String {
+    let escaped = text.chars().map(|c| match c {
+        '"' | '\\' => format!("\\{c}"),
+        ..' ' => format!("\\u{:04x}", u32::from(c)),
+        _ => c.to_string(),
+    });
+    format!("\"{}\"", escaped.collect::<String>())
 }

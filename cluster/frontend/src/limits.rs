@@ -69,6 +69,16 @@ pub(crate) static WORKFLOW_PAUSE: Key<bool> = Key::new(
     false,
     "Whether workflows may be paused. Those that are can be unpaused in any case.",
 );
+pub(crate) static STANDALONE: Key<bool> = Key::new(
+    "activity.enableStandalone",
+    true,
+    "Whether clients may start activities without a workflow, and ask about them.",
+);
+pub(crate) static STANDALONE_OPERATED: Key<bool> = Key::new(
+    "history.enableStandaloneActivityOperatorCommands",
+    false,
+    "Whether standalone activities may be paused, reset and given other options, as those of workflows.",
+);
 pub(crate) static RULES_API: Key<bool> = Key::new(
     "frontend.workflowRulesAPIsEnabled",
     false,
@@ -179,6 +189,8 @@ pub(crate) static KEYS: &[&dyn AnyKey] = &[
     &OPEN_ERRORS,
     &CONTEXT_METADATA,
     &WORKFLOW_PAUSE,
+    &STANDALONE,
+    &STANDALONE_OPERATED,
     &RULES_API,
     &RULES,
     &WORKER_HEARTBEATS,

@@ -13,6 +13,7 @@ mod metadata;
 mod policy;
 mod queue;
 mod schedule;
+mod standalone;
 mod start;
 mod versioning;
 
@@ -27,6 +28,7 @@ pub(crate) use identifier::{Checked, identifier, length, refuse, storable};
 pub(crate) use metadata::{links, user_metadata};
 pub(crate) use queue::task_queue;
 pub(crate) use schedule::{schedule, schedule_id, schedule_notes};
+pub(crate) use standalone::{standalone_enabled, standalone_end, standalone_run, standalone_start};
 pub(crate) use start::{NewWorkflow, listed_with, start};
 pub(crate) use versioning::{unversioned_worker, workflow_options};
 

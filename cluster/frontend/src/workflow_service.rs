@@ -37,6 +37,8 @@ mod schedule_list;
 mod shutdown_worker;
 mod signal;
 mod signal_with_start;
+mod standalone;
+mod standalone_list;
 mod start;
 mod sticky;
 mod system;

@@ -19,6 +19,7 @@ pub mod query;
 pub mod reset;
 pub mod schedule;
 pub mod signal;
+pub mod standalone;
 pub mod start;
 pub mod terminate;
 pub mod update;

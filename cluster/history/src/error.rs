@@ -58,6 +58,15 @@ pub fn status(error: HistoryError, key: &RunKey) -> Status {
             ?error, "the run's state or history is broken"
         );
     }
+    match (&error, key.workflow_id.activity_id()) {
+        (HistoryError::NoRun, Some(id)) => {
+            return statuses::not_found(format!("activity not found for ID: {id}"));
+        }
+        (HistoryError::Refused(Refusal::Closed(_) | Refusal::ActivityNotFound), Some(_)) => {
+            return statuses::not_found("activity task not found");
+        }
+        _ => {}
+    }
     match error {
         HistoryError::Refused(refusal) => refused(refusal),
         HistoryError::NoRun if key.run_id.is_empty() => {

@@ -187,7 +187,7 @@ pub fn activity_task(
     activity: &ActivityInfo,
     namespace: &str,
 ) -> api::PollActivityTaskQueueResponse {
-    api::PollActivityTaskQueueResponse {
+    let task = api::PollActivityTaskQueueResponse {
         task_token: token::activity(ms, activity),
         workflow_namespace: namespace.to_owned(),
         workflow_type: Some(ms.start.workflow_type.clone()),
@@ -207,6 +207,18 @@ pub fn activity_task(
         retry_policy: activity.retry_policy.clone(),
         priority: priority(ms.start.priority.as_ref(), activity.priority.as_ref()),
         ..Default::default()
+    };
+    if ms.standalone.is_none() {
+        return task;
+    }
+    api::PollActivityTaskQueueResponse {
+        workflow_type: None,
+        workflow_execution: Some(Default::default()),
+        activity_run_id: ms.key.run_id.to_string(),
+        header: ms.start.header.clone(),
+        input: ms.start.input.clone(),
+        scheduled_time: time(ms.start.start_time),
+        ..task
     }
 }
 

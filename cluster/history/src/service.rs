@@ -155,5 +155,8 @@ serve! {
     get_context_metadata(GetContextMetadataRequest) -> ContextMetadata, api::context_metadata::get;
     describe_batch_operation(DescribeBatchOperationRequest) -> public::DescribeBatchOperationResponse,
         api::batch::describe;
+    describe_activity_execution(DescribeActivityExecutionRequest, timeout) -> public::DescribeActivityExecutionResponse,
+        api::standalone::describe;
+    end_activity_execution(EndActivityExecutionRequest) -> Empty, api::standalone::end;
     rebuild_tasks(RebuildTasksRequest) -> Empty, api::admin::rebuild_tasks;
 }

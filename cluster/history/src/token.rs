@@ -47,6 +47,10 @@ pub fn check_started(ms: &MutableState, token: &TaskToken) -> Result<(), Refusal
 
 /// The token of a started activity attempt. It names no version, which Temporal Server would hold against it after a failover.
 pub fn activity(ms: &MutableState, activity: &ActivityInfo) -> Bytes {
+    if ms.standalone.is_some() {
+        let kind = &activity.activity_type.name;
+        return encode(&TaskToken::of_standalone(&ms.key, kind, activity.attempt));
+    }
     encode(&TaskToken {
         scheduled_event_id: activity.scheduled_event_id.get(),
         attempt: activity.attempt,

@@ -189,6 +189,9 @@ by_workflow! {
     get_context_metadata(GetContextMetadataRequest) -> ContextMetadata, |r| of(&r.execution);
     describe_batch_operation(DescribeBatchOperationRequest) -> api::DescribeBatchOperationResponse,
         |r| of(&r.execution);
+    describe_activity_execution(DescribeActivityExecutionRequest) -> api::DescribeActivityExecutionResponse,
+        |r| of(&r.execution);
+    end_activity_execution(EndActivityExecutionRequest) -> Empty, |r| of(&r.execution);
     update_schedule(UpdateScheduleRequest) -> Empty,
         |r| of(&r.execution);
     patch_schedule(PatchScheduleRequest) -> Empty,

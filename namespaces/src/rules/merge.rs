@@ -176,6 +176,7 @@ impl<'a> Message<'a> {
         namespace.bad_binaries.clear();
         self.apply_failover(&mut namespace);
         endpoint::merge(&mut namespace, self.task.nexus_endpoints.as_ref())?;
+        task_queue::merge_versioning(&mut namespace, self.task.task_queues.as_ref());
         if self.task.namespace_operation() == NamespaceOperation::Update {
             self.join_late(current, &mut namespace);
         }
@@ -198,6 +199,7 @@ impl<'a> Message<'a> {
             namespace.failover_notification_version = stamp.notification_version;
         }
         endpoint::merge(&mut namespace, self.task.nexus_endpoints.as_ref())?;
+        task_queue::merge_versioning(&mut namespace, self.task.task_queues.as_ref());
         if namespace.lives_in(current) && !known.lives_in(current) {
             self.join_late(current, &mut namespace);
         }

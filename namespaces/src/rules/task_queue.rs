@@ -1,7 +1,11 @@
 //! The configuration of task queues. It is part of their namespace, and goes with it to other clusters.
+//!
+//! So does what a Temporal Server keeps beside it, the versions of workers. That server replaces all of a queue's data at once, and
+//! takes the one with the later clock; so does a Meridian, without reading it.
 
 use std::collections::BTreeMap;
 
+use prost::Message;
 use proto_ids::{ClusterName, Timestamp};
 use proto_messages::{
     meridian::record::v1::{ConfiguredTaskQueue, ConfiguredTaskQueues},
@@ -14,7 +18,7 @@ use proto_messages::{
     temporal::server::api::{
         clock::v1::HybridLogicalClock,
         replication::v1::{NamespaceTaskAttributes, TaskQueueUserDataAttributes},
-        taskqueue::v1::{TaskQueueTypeUserData, TaskQueueUserData},
+        taskqueue::v1::TaskQueueUserData,
     },
     time,
 };
@@ -27,6 +31,9 @@ use crate::{
 
 /// Task queues of a namespace that have a configuration: every host keeps all of them in memory.
 const QUEUES_MAX: usize = 1_000;
+
+/// Bytes about versions of workers that a namespace keeps: they go with every message about it.
+const VERSIONING_BYTES_MAX: usize = 1 << 20;
 
 /// The namespace, with the configuration of one of its task queues changed. A queue has `overrides_max` fairness weights at
 /// most.
@@ -66,6 +73,10 @@ pub fn configure_task_queue(
         ));
     }
     check_count(&after)?;
+    if let Some(kept) = after.worker_versioning.get_mut(&wanted.task_queue) {
+        let clock = kept.clock.get_or_insert_default();
+        clock.wall_clock = stamp.now.millis().max(clock.wall_clock.saturating_add(1));
+    }
     after.config_version += 1;
     after.notification_version = stamp.notification_version;
     Ok(Change::of(Some(before), after))
@@ -90,7 +101,10 @@ pub fn merge_task_queue(
             namespace.task_queues.insert(key, config);
         }
     }
-    if namespace.task_queues == before.task_queues {
+    if let Some(data) = &told.user_data {
+        keep_versioning(&mut namespace, &told.task_queue_name, data);
+    }
+    if namespace == *before {
         return Ok(None);
     }
     check_count(&namespace)?;
@@ -101,29 +115,68 @@ pub fn merge_task_queue(
     }))
 }
 
-/// The configurations in a message about a namespace, as a Temporal Server takes them: it replaces all that it has of each queue, unless
-/// it has changed that after `at`. None unless the namespace is active `here`, since the word of another cluster may be old.
+/// Takes over what another Meridian has of versions of workers, whichever of the two has the later settings.
+pub(crate) fn merge_versioning(namespace: &mut Namespace, told: Option<&ConfiguredTaskQueues>) {
+    for (name, data) in told.iter().flat_map(|all| &all.versioning) {
+        keep_versioning(namespace, name, data);
+    }
+}
+
+/// Keeps a queue's data, but for its configuration, unless later data is here. Where there is no room the queue is forgotten: a Temporal
+/// Server must not be given old versions with the clock of a change that is made here.
+fn keep_versioning(namespace: &mut Namespace, name: &str, told: &TaskQueueUserData) {
+    let order = |data: &TaskQueueUserData| {
+        data.clock
+            .map(|at| (at.wall_clock, at.version, at.cluster_id))
+    };
+    let all = &mut namespace.worker_versioning;
+    if all.get(name).is_some_and(|kept| order(kept) >= order(told)) {
+        return;
+    }
+    let mut data = told.clone();
+    for of_type in data.per_type.values_mut() {
+        of_type.config = None;
+    }
+    all.insert(name.to_owned(), data);
+    let bytes = all
+        .iter()
+        .map(|(name, data)| name.len() + data.encoded_len());
+    if bytes.sum::<usize>() > VERSIONING_BYTES_MAX {
+        all.remove(name);
+    }
+}
+
+/// The task queues in a message about a namespace, as a Temporal Server takes them: it replaces all that it has of each, unless it has
+/// changed that later. None unless the namespace is active `here`, since the word of another cluster may be old.
+///
+/// Of a queue that no such server has told of, it would lose the versions of workers. Those are told only with `others_at`, the time of
+/// their change.
 pub fn task_queues_for_temporal(
     told: &NamespaceTaskAttributes,
     here: &ClusterName,
-    at: Timestamp,
+    others_at: Option<Timestamp>,
 ) -> Vec<TaskQueueUserDataAttributes> {
     let active = told.replication_config.as_ref();
     let is_active = active.is_some_and(|config| config.active_cluster_name == here.as_str());
-    let queues = told.task_queues.iter().filter(|_| is_active);
-    let mut by_name: BTreeMap<&str, TaskQueueUserData> = BTreeMap::new();
-    for queue in queues.flat_map(|all| &all.queues) {
-        let data = by_name.entry(&queue.name).or_default();
-        data.clock = Some(HybridLogicalClock {
-            wall_clock: at.millis(),
-        });
-        let config = queue.config.clone();
-        data.per_type
-            .insert(queue.kind, TaskQueueTypeUserData { config });
+    let Some(all) = told.task_queues.as_ref().filter(|_| is_active) else {
+        return Vec::new();
+    };
+    let mut by_name = all.versioning.clone();
+    for queue in &all.queues {
+        if let Some(at) = others_at {
+            let data = by_name.entry(queue.name.clone()).or_default();
+            data.clock.get_or_insert(HybridLogicalClock {
+                wall_clock: at.millis(),
+                ..Default::default()
+            });
+        }
+        if let Some(data) = by_name.get_mut(&queue.name) {
+            data.per_type.entry(queue.kind).or_default().config = queue.config.clone();
+        }
     }
-    let attributes = |(name, data): (&str, _)| TaskQueueUserDataAttributes {
+    let attributes = |(task_queue_name, data)| TaskQueueUserDataAttributes {
         namespace_id: told.id.clone(),
-        task_queue_name: name.to_owned(),
+        task_queue_name,
         user_data: Some(data),
     };
     by_name.into_iter().map(attributes).collect()
@@ -139,14 +192,15 @@ fn check_count(namespace: &Namespace) -> Result<(), Refusal> {
     )))
 }
 
-pub(crate) fn to_message(configs: &TaskQueueConfigs) -> ConfiguredTaskQueues {
+pub(crate) fn to_message(namespace: &Namespace) -> ConfiguredTaskQueues {
     let queue = |((name, kind), config): (&(String, i32), &TaskQueueConfig)| ConfiguredTaskQueue {
         name: name.clone(),
         kind: *kind,
         config: Some(config.clone()),
     };
     ConfiguredTaskQueues {
-        queues: configs.iter().map(queue).collect(),
+        queues: namespace.task_queues.iter().map(queue).collect(),
+        versioning: namespace.worker_versioning.clone(),
     }
 }
 
@@ -204,7 +258,7 @@ mod tests {
         assert!(configure_task_queue(&namespace, &wanted, 1, stamp).is_err());
         wanted.unset_fairness_weight_overrides = vec!["big".into()];
         assert!(configure_task_queue(&namespace, &wanted, 1, stamp).is_ok());
-        let kept = from_message(to_message(&namespace.task_queues));
+        let kept = from_message(to_message(&namespace));
         assert_eq!(kept, namespace.task_queues);
     }
 
@@ -256,5 +310,73 @@ mod tests {
             (weights, namespace.config_version),
             ([None, Some(2.0), Some(3.0), Some(3.0)], 0)
         );
+    }
+
+    fn versions(clock: i64, text: &str) -> TaskQueueUserDataAttributes {
+        let mut data = TaskQueueUserData {
+            versioning_data: text.to_owned().into(),
+            ..Default::default()
+        };
+        data.clock.get_or_insert_default().wall_clock = clock;
+        data.per_type.entry(1).or_default().deployment_data = text.to_owned().into();
+        TaskQueueUserDataAttributes {
+            task_queue_name: "q".into(),
+            user_data: Some(data),
+            ..Default::default()
+        }
+    }
+
+    #[test]
+    fn the_latest_versions_of_workers_are_kept_and_go_back_with_a_change_of_the_configuration() {
+        let mut namespace = Namespace {
+            is_global: true,
+            active_cluster: "west".into(),
+            clusters: vec!["west".into(), "east".into()],
+            ..Default::default()
+        };
+        let mut hears = |source: &str, told| {
+            let change = merge_task_queue(&namespace, &source.into(), &told, Stamp::default());
+            if let Some(change) = change.unwrap() {
+                namespace = change.namespace;
+            }
+            let kept = namespace.worker_versioning.get("q");
+            kept.map(|kept| kept.versioning_data.clone())
+        };
+        assert_eq!(hears("stranger", versions(9, "strange")), None);
+        assert_eq!(hears("west", versions(2, "first")).unwrap(), "first");
+        assert_eq!(
+            hears("west", versions(3, &"x".repeat(VERSIONING_BYTES_MAX))),
+            None
+        );
+        assert_eq!(hears("east", versions(5, "passive")).unwrap(), "passive");
+        assert_eq!(hears("west", versions(4, "late")).unwrap(), "passive");
+
+        let mut newcomer = Namespace::default();
+        merge_versioning(&mut newcomer, Some(&to_message(&namespace)));
+        assert_eq!(newcomer.worker_versioning, namespace.worker_versioning);
+
+        let handed_back = |namespace: &Namespace, here: &str| {
+            let message = NamespaceTaskAttributes {
+                replication_config: Some(namespace.replication_config()),
+                task_queues: Some(to_message(namespace)),
+                ..Default::default()
+            };
+            task_queues_for_temporal(&message, &here.into(), None)
+        };
+        assert_eq!(handed_back(&namespace, "west"), [versions(5, "passive")]);
+        assert_eq!(handed_back(&namespace, "east"), []);
+        for name in ["q", "of which no Temporal Server has told"] {
+            let wanted = UpdateTaskQueueConfigRequest {
+                task_queue: name.into(),
+                task_queue_type: 1,
+                ..Default::default()
+            };
+            let change = configure_task_queue(&namespace, &wanted, 1, Stamp::default());
+            namespace = change.unwrap().namespace;
+        }
+        let mut changed = versions(6, "passive");
+        let of_type = changed.user_data.as_mut().unwrap().per_type.entry(1);
+        of_type.or_default().config = Some(Default::default());
+        assert_eq!(handed_back(&namespace, "west"), [changed]);
     }
 }

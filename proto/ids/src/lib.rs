@@ -171,11 +171,28 @@ impl ShardId {
     }
 
     /// The shard of a workflow in a cluster of `count` shards. The hash is on the wire between clusters:
-    /// FarmHash Fingerprint32 of `namespace_id + "_" + workflow_id`, modulo the count, plus one.
+    /// FarmHash Fingerprint32 of `namespace_id + "_" + workflow_id`, modulo the count, plus one. The run of a standalone activity
+    /// goes by the activity's id, which is all that a Temporal Server knows of it.
     pub fn for_workflow(namespace_id: &NamespaceId, workflow_id: &WorkflowId, count: i32) -> Self {
-        let text = format!("{namespace_id}_{workflow_id}");
+        let id = workflow_id.activity_id().unwrap_or(workflow_id.as_str());
+        let text = format!("{namespace_id}_{id}");
         let hash = farmhash::fingerprint32(text.as_bytes());
         Self::new((hash % count.max(1) as u32) as i32 + 1)
+    }
+}
+
+impl WorkflowId {
+    /// What the workflow id of a standalone activity's run has before the activity's id. No workflow may begin so.
+    pub const ACTIVITY_PREFIX: &str = "temporal-sys-activity:";
+
+    /// That of a standalone activity's runs.
+    pub fn of_activity(activity_id: &str) -> Self {
+        Self::new(format!("{}{activity_id}", Self::ACTIVITY_PREFIX))
+    }
+
+    /// The id of the standalone activity that it stands for, if it stands for one.
+    pub fn activity_id(&self) -> Option<&str> {
+        self.as_str().strip_prefix(Self::ACTIVITY_PREFIX)
     }
 }
 

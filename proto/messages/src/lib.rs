@@ -11,6 +11,7 @@ mod command;
 mod external;
 mod names;
 pub mod schedule;
+pub mod standalone;
 pub mod time;
 mod token;
 

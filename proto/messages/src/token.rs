@@ -1,13 +1,47 @@
 //! Task tokens, in either of the forms that are about.
 
 use prost::{DecodeError, Message};
+use proto_ids::{RunKey, WorkflowId};
 
-use crate::meridian::history::v1::{FirstTaskToken, TaskToken};
+use crate::{
+    meridian::history::v1::{FirstTaskToken, TaskToken},
+    standalone,
+    temporal::server::api::persistence::v1::ChasmComponentRef,
+};
 
 impl TaskToken {
     /// Reads one. The first form always has a number where the present one has a text, so neither passes for the other.
     pub fn read(bytes: &[u8]) -> Result<Self, DecodeError> {
-        Self::decode(bytes).or_else(|_| FirstTaskToken::decode(bytes).map(Self::from))
+        let token =
+            Self::decode(bytes).or_else(|_| FirstTaskToken::decode(bytes).map(Self::from))?;
+        if token.component_ref.is_empty() {
+            return Ok(token);
+        }
+        let activity = ChasmComponentRef::decode(token.component_ref.clone())?;
+        Ok(Self {
+            workflow_id: WorkflowId::of_activity(&activity.business_id).into(),
+            run_id: activity.run_id,
+            scheduled_event_id: standalone::SCHEDULED_EVENT,
+            ..token
+        })
+    }
+
+    /// The token of an attempt of a standalone activity, in the form that a Temporal Server takes, too.
+    pub fn of_standalone(key: &RunKey, activity_type: &str, attempt: i32) -> Self {
+        let activity = ChasmComponentRef {
+            namespace_id: key.namespace_id.to_string(),
+            business_id: key.workflow_id.activity_id().unwrap_or_default().to_owned(),
+            run_id: key.run_id.to_string(),
+            archetype_id: standalone::ARCHETYPE,
+        };
+        Self {
+            component_ref: activity.encode_to_vec().into(),
+            namespace_id: activity.namespace_id,
+            activity_id: activity.business_id,
+            activity_type: activity_type.to_owned(),
+            attempt,
+            ..Self::default()
+        }
     }
 }
 
@@ -26,6 +60,7 @@ impl From<FirstTaskToken> for TaskToken {
             version: first.version,
             started_time: first.started_time,
             stamp: Some(first.stamp),
+            component_ref: Default::default(),
         }
     }
 }

@@ -52,9 +52,18 @@ pub(super) async fn take(
     if !run.is_running() || !run.activities.contains_key(&scheduled) {
         return Ok(Taken::Skipped);
     }
+    sync(txn, run_id, in_flight(attributes)).await
+}
+
+/// Takes over the state of an activity that is of the run's current branch.
+pub(super) async fn sync(
+    txn: &mut Txn,
+    run_id: &RunId,
+    activity: ActivityInfo,
+) -> Result<Taken, ApplyError> {
     let context = txn.decision_context();
     let run = loaded(txn, run_id).await?;
-    let Some(applied) = run.sync_activity(in_flight(attributes), context.borrowed().limits) else {
+    let Some(applied) = run.sync_activity(activity, context.borrowed().limits) else {
         return Ok(Taken::Duplicate);
     };
     let mut tasks = applied.tasks;

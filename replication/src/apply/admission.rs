@@ -61,7 +61,11 @@ impl Claim {
                     claim.activity(activity)?;
                 }
             }
-            Kind::Delete | Kind::Nothing | Kind::Unknown(_) => {}
+            Kind::Standalone(Some(told)) => {
+                claim.write(told.first_version)?;
+                claim.write(told.version)?;
+            }
+            Kind::Standalone(None) | Kind::Delete | Kind::Nothing | Kind::Unknown(_) => {}
         }
         if claim.written.is_empty() {
             let raw = task.raw_task_info.as_ref().map_or(0, |raw| raw.version);

@@ -2,12 +2,14 @@
 //! clusters.
 
 use futures::{StreamExt, TryStreamExt, stream};
+use proto_ids::{EventId, WorkflowId};
 use proto_messages::{
     meridian::replication::v1::{
         CompareRunsResponse, RunDifference, RunStanding, run_difference::Kind,
     },
+    standalone,
     temporal::{
-        api::common::v1::WorkflowExecution,
+        api::{common::v1::WorkflowExecution, enums::v1::WorkflowExecutionStatus},
         server::api::{
             adminservice::v1::DescribeMutableStateRequest, persistence::v1::WorkflowMutableState,
         },
@@ -75,13 +77,15 @@ impl Check {
         let Some(found) = found else {
             return lacking(Kind::Missing, 1);
         };
-        let histories = found.execution_info.and_then(|info| info.version_histories);
-        let histories = histories.unwrap_or_default();
-        let current = usize::try_from(histories.current_version_history_index).unwrap_or(0);
-        let held = histories.histories.get(current);
-        let held = wire::items_from_wire(held.map_or(&[], |history| &history.items));
-        match branch::first_lacking(&held, &wire::items_from_wire(&run.items)) {
-            Some(first) => lacking(Kind::Behind, first.get()),
+        let first_lacking = match execution
+            .workflow_id
+            .starts_with(WorkflowId::ACTIVITY_PREFIX)
+        {
+            true => is_activity_behind(&found, &run).then_some(standalone::SCHEDULED_EVENT),
+            false => first_lacking(found, &run),
+        };
+        match first_lacking {
+            Some(first) => lacking(Kind::Behind, first),
             None if run.is_current && !is_current => lacking(Kind::NotCurrent, run.next_event_id),
             None => Ok(None),
         }
@@ -93,10 +97,15 @@ impl Check {
         workflow_id: &str,
         run_id: &str,
     ) -> Result<Option<WorkflowMutableState>, ComparisonError> {
+        let (id, archetype_id) = match workflow_id.strip_prefix(WorkflowId::ACTIVITY_PREFIX) {
+            Some(activity_id) => (activity_id, standalone::ARCHETYPE),
+            None => (workflow_id, 0),
+        };
         let request = DescribeMutableStateRequest {
             namespace: self.namespace.to_string(),
+            archetype_id,
             execution: Some(WorkflowExecution {
-                workflow_id: workflow_id.to_owned(),
+                workflow_id: id.to_owned(),
                 run_id: run_id.to_owned(),
             }),
             skip_force_reload: true,
@@ -114,6 +123,36 @@ impl Check {
             Err(status) => Err(self.unknown(&status)),
         }
     }
+}
+
+fn first_lacking(found: WorkflowMutableState, run: &RunStanding) -> Option<i64> {
+    let histories = found.execution_info.and_then(|info| info.version_histories);
+    let histories = histories.unwrap_or_default();
+    let current = usize::try_from(histories.current_version_history_index).unwrap_or(0);
+    let held = histories.histories.get(current);
+    let held = wire::items_from_wire(held.map_or(&[], |history| &history.items));
+    branch::first_lacking(&held, &wire::items_from_wire(&run.items)).map(EventId::get)
+}
+
+/// It has no events of a standalone activity: there are the version of the last change, and whether it has ended.
+fn is_activity_behind(found: &WorkflowMutableState, run: &RunStanding) -> bool {
+    let transitions = found
+        .execution_info
+        .iter()
+        .flat_map(|info| &info.transition_history);
+    let theirs = transitions
+        .map(|last| last.namespace_failover_version)
+        .max();
+    let of_events = run.items.iter().map(|item| item.version);
+    let ours = of_events
+        .chain(run.activities.iter().map(|activity| activity.version))
+        .max();
+    let is_open = |status| status == WorkflowExecutionStatus::Running;
+    let is_open_there = found
+        .execution_state
+        .as_ref()
+        .is_some_and(|state| is_open(state.status()));
+    theirs < ours || theirs == ours && is_open_there && !is_open(run.status())
 }
 
 fn run_id(state: &WorkflowMutableState) -> &str {

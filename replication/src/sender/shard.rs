@@ -13,6 +13,7 @@ use super::{
     by_state::{self, Progress},
     hydrate,
     source::{ReaderId, SourceError, TaskSource},
+    standalone,
 };
 
 /// A shard's replication queue, with what is needed to make messages of its rows.
@@ -121,6 +122,22 @@ impl TaskSource for ShardSource {
             return Ok(None);
         };
         let is_active = namespace.is_active_in(&self.own);
+        if let Some(id) = row
+            .run
+            .workflow_id
+            .activity_id()
+            .filter(|_| self.is_for_temporal)
+        {
+            let aliases = &namespace.custom_search_attribute_aliases;
+            return Box::pin(standalone::message(
+                &self.shard,
+                row,
+                id,
+                aliases,
+                is_active,
+            ))
+            .await;
+        }
         if self
             .settings
             .get_for_namespace(&BY_STATE, namespace.name.as_str())

@@ -4,7 +4,7 @@
 use cluster_core::{
     MutableState, NoSnapshot, Task, TaskKind, VersionItem, component::activity::ActivityInfo,
 };
-use cluster_shard::{DlqEntry, QueuedTask, ShardError, TaskDlq, Txn};
+use cluster_shard::{DlqEntry, QueuedTask, ShardError, TaskDlq, Txn, TxnError};
 use proto_ids::{RunId, RunKey, TaskId};
 use proto_messages::temporal::server::api::{
     adminservice::v1::{
@@ -15,8 +15,9 @@ use proto_messages::temporal::server::api::{
     },
     enums::v1::TaskType,
     persistence::v1::ReplicationTaskInfo,
+    replication::v1::VersionedTransitionArtifact,
 };
-use proto_messages::{Wire, time};
+use proto_messages::{Wire, standalone, time};
 use replication_ndc::branch;
 use tonic::Status;
 
@@ -47,6 +48,7 @@ impl ReplicationHost {
     ) -> Result<DescribeMutableStateResponse, Status> {
         let namespace = self.namespace_named(&request.namespace)?;
         let key = run_key(namespace.id.as_str(), request.execution.as_ref())?;
+        let key = of_archetype(key, request.archetype_id, &request.archetype);
         let shard = self.shard_of(&key).await?;
         let found = shard
             .read(&key, state::to_wire)
@@ -67,6 +69,11 @@ impl ReplicationHost {
         request: SyncWorkflowStateRequest,
     ) -> Result<SyncWorkflowStateResponse, Status> {
         let key = run_key(&request.namespace_id, request.execution.as_ref())?;
+        if request.archetype_id == standalone::ARCHETYPE {
+            return self
+                .activity_state(standalone::key_of(key, request.archetype_id))
+                .await;
+        }
         // Without details: a peer then asks for the equivalent tasks instead.
         let events_only =
             || cluster_rpc::status::failed_precondition("state based replication is not enabled");
@@ -117,12 +124,35 @@ impl ReplicationHost {
         }
     }
 
+    /// The whole state of a standalone activity, as a Temporal Server keeps it.
+    async fn activity_state(&self, key: RunKey) -> Result<SyncWorkflowStateResponse, Status> {
+        let namespace = self
+            .deps
+            .registry
+            .by_id(&key.namespace_id)
+            .unwrap_or_default();
+        let look = |run: &MutableState| {
+            run.to_activity_snapshot(&namespace.custom_search_attribute_aliases)
+        };
+        let found = self.shard_of(&key).await?.read_stored(&key, look).await;
+        let (_, whole) = found
+            .map_err(status::read)?
+            .ok_or_else(|| ended(TxnError::Decided(Ended::NotFound)))?;
+        Ok(SyncWorkflowStateResponse {
+            versioned_transition_artifact: Some(VersionedTransitionArtifact {
+                state_attributes: Some(state::since(whole, None)),
+                ..Default::default()
+            }),
+        })
+    }
+
     pub(super) async fn send_again(
         &self,
         request: GenerateLastHistoryReplicationTasksRequest,
     ) -> Result<GenerateLastHistoryReplicationTasksResponse, Status> {
         let namespace = self.namespace_named(&request.namespace)?;
         let key = run_key(namespace.id.as_str(), request.execution.as_ref())?;
+        let key = of_archetype(key, request.archetype_id, &request.archetype);
         let shard = self.shard_of(&key).await?;
         if request.is_background {
             shard.background_turn(1.0, 1).await;
@@ -148,6 +178,7 @@ impl ReplicationHost {
         request: RefreshWorkflowTasksRequest,
     ) -> Result<(), Status> {
         let key = run_key(&request.namespace_id, request.execution.as_ref())?;
+        let key = of_archetype(key, request.archetype_id, &request.archetype);
         let shard = self.shard_of(&key).await?;
         let done = shard
             .replicate(
@@ -191,6 +222,7 @@ impl ReplicationHost {
                 raw.workflow_id.as_str(),
                 raw.run_id.as_str(),
             );
+            let key = standalone::key_of(key, raw.archetype_id);
             let made = from_raw(&raw).ok_or_else(|| {
                 invalid(format!("tasks of type {} cannot be added", raw.task_type))
             })?;
@@ -237,6 +269,14 @@ impl ReplicationHost {
     }
 }
 
+/// The run that a key means together with an archetype, which tools give by its number or its name.
+fn of_archetype(key: RunKey, number: u32, name: &str) -> RunKey {
+    match name {
+        standalone::ARCHETYPE_NAME => standalone::key_of(key, standalone::ARCHETYPE),
+        _ => standalone::key_of(key, number),
+    }
+}
+
 /// The run a key means: the current one when it names none.
 async fn named(txn: &mut Txn, key: &RunKey) -> Result<RunId, Ended> {
     if !key.run_id.is_empty() {
@@ -245,13 +285,12 @@ async fn named(txn: &mut Txn, key: &RunKey) -> Result<RunId, Ended> {
     Ok(txn.current().await?.ok_or(Ended::NotFound)?.run_id)
 }
 
-fn ended(error: cluster_shard::TxnError<Ended>) -> Status {
+fn ended(error: TxnError<Ended>) -> Status {
     match error {
-        cluster_shard::TxnError::Decided(Ended::NotFound) => {
+        TxnError::Decided(Ended::NotFound) => {
             cluster_rpc::status::not_found("workflow execution not found")
         }
-        cluster_shard::TxnError::Decided(Ended::Shard(error))
-        | cluster_shard::TxnError::Shard(error) => status::shard(error),
+        TxnError::Decided(Ended::Shard(error)) | TxnError::Shard(error) => status::shard(error),
         other => Status::unavailable(other.to_string()),
     }
 }

@@ -1,8 +1,10 @@
 //! A task as it arrives, taken apart and checked.
 
-use cluster_core::{EventBatch, NonHistoryState, VersionItem, component::start::BaseRun};
+use cluster_core::{
+    EventBatch, NonHistoryState, VersionItem,
+    component::{standalone::ToldActivity, start::BaseRun},
+};
 use proto_ids::{EventId, RunId, RunKey, TaskId};
-use proto_messages::meridian::replication::v1::RunState;
 use proto_messages::temporal::server::api::{
     enums::v1::ReplicationTaskType,
     history::v1::VersionHistories,
@@ -11,6 +13,7 @@ use proto_messages::temporal::server::api::{
         replication_task::Attributes,
     },
 };
+use proto_messages::{meridian::replication::v1::RunState, standalone};
 
 use super::{
     Malformed, batch_from_blob, batches_from_blobs, items_from_wire, non_history_from_wire,
@@ -18,7 +21,7 @@ use super::{
 
 mod state;
 
-pub use state::IncomingState;
+pub use state::{IncomingState, of_standalone};
 
 /// A replication task from another cluster.
 #[derive(Clone, Debug)]
@@ -40,6 +43,8 @@ pub enum Kind {
     Activity(Box<SyncActivityTaskAttributes>),
     /// Have the events up to a state, then take over what they do not tell.
     State(Box<IncomingState>),
+    /// Come to the state that a Temporal Server has of a standalone activity. None where the task has not all of it.
+    Standalone(Option<Box<ToldActivity>>),
     /// Delete the run.
     Delete,
     /// Without meaning in a stream.
@@ -77,6 +82,18 @@ impl IncomingTask {
     pub fn read(task: &ReplicationTask) -> Result<Self, Malformed> {
         let task_type = ReplicationTaskType::try_from(task.task_type);
         let kind = match (task_type, &task.attributes) {
+            (_, Some(Attributes::SyncVersionedTransitionTaskAttributes(a)))
+                if a.archetype_id == standalone::ARCHETYPE =>
+            {
+                Kind::Standalone(state::of_standalone(
+                    a.versioned_transition_artifact.as_ref(),
+                )?)
+            }
+            (_, Some(Attributes::VerifyVersionedTransitionTaskAttributes(a)))
+                if a.archetype_id == standalone::ARCHETYPE =>
+            {
+                Kind::Standalone(None)
+            }
             (
                 Ok(ReplicationTaskType::HistoryV2Task),
                 Some(Attributes::HistoryTaskAttributes(a)),
@@ -217,8 +234,12 @@ pub fn run_key(task: &ReplicationTask) -> RunKey {
         Some(Attributes::SyncActivityTaskAttributes(a)) => key!(a),
         Some(Attributes::SyncHsmAttributes(a)) => key!(a),
         Some(Attributes::BackfillHistoryTaskAttributes(a)) => key!(a),
-        Some(Attributes::VerifyVersionedTransitionTaskAttributes(a)) => key!(a),
-        Some(Attributes::SyncVersionedTransitionTaskAttributes(a)) => key!(a),
+        Some(Attributes::VerifyVersionedTransitionTaskAttributes(a)) => {
+            standalone::key_of(key!(a), a.archetype_id)
+        }
+        Some(Attributes::SyncVersionedTransitionTaskAttributes(a)) => {
+            standalone::key_of(key!(a), a.archetype_id)
+        }
         Some(Attributes::SyncWorkflowStateTaskAttributes(a)) => {
             let state = a.workflow_state.as_ref();
             let info = state.and_then(|s| s.execution_info.as_ref());
@@ -234,7 +255,7 @@ pub fn run_key(task: &ReplicationTask) -> RunKey {
         _ => task
             .raw_task_info
             .as_ref()
-            .map(|raw| key!(raw))
+            .map(|raw| standalone::key_of(key!(raw), raw.archetype_id))
             .unwrap_or_default(),
     }
 }

@@ -54,8 +54,13 @@ impl Stream {
 
     /// What a new stream brings until it has caught up.
     pub async fn all(from: &Cluster, to: &Cluster) -> Vec<ReplicationTask> {
+        Self::all_as(from, to, true).await
+    }
+
+    /// The same for a Meridian, or for a Temporal Server.
+    pub async fn all_as(from: &Cluster, to: &Cluster, is_meridian: bool) -> Vec<ReplicationTask> {
         let end = *from.shard("wf").await.replication_watermark().borrow();
-        let (mut stream, mut tasks) = (Self::between(from, to).await, Vec::new());
+        let (mut stream, mut tasks) = (Self::of(from, to, is_meridian).await, Vec::new());
         loop {
             let message = stream.messages.message().await.unwrap().unwrap();
             let Sent::Messages(message) = message.attributes.unwrap();

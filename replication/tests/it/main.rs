@@ -11,6 +11,7 @@ mod reapplying;
 mod resets;
 mod rows;
 mod setbacks;
+mod standalone;
 mod two_clusters;
 mod world;
 

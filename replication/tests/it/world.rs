@@ -408,18 +408,23 @@ impl Cluster {
             completion_callbacks: callbacks,
             ..Default::default()
         };
-        let shard = self.shard(workflow).await;
+        let start = Start {
+            key,
+            request: Box::new(request),
+            ..Default::default()
+        };
+        self.begin(start).await;
+    }
+
+    pub async fn begin(&self, start: Start) {
+        let key = start.key.clone();
+        let shard = self.shard(key.workflow_id.as_str()).await;
         let started = shard
             .transact(
                 &key.namespace_id,
                 &key.workflow_id,
                 async |txn: &mut Txn| {
                     let context = txn.decision_context();
-                    let start = Start {
-                        key: key.clone(),
-                        request: Box::new(request),
-                        ..Default::default()
-                    };
                     let (run, transition) = MutableState::start(start, &context.borrowed())
                         .map_err(|refusal| format!("{refusal:?}"))?;
                     txn.insert(

@@ -23,9 +23,10 @@ use proto_messages::temporal::api::enums::v1::{EventType, WorkflowTaskFailedCaus
 pub(crate) use self::{
     apply::{dispatch_again, fail_started, restart_clocks},
     attempt::start_eager,
-    describe::paused_types,
+    describe::{activity_state, paused_types},
     options::{check_priority, snake_case},
     record::{pause, read_pause},
+    schedule::scheduled,
     state::Earlier,
 };
 pub use self::{

@@ -57,6 +57,11 @@ pub(super) fn mark<M: Message + Name>(
     name: &str,
     message: &M,
 ) -> Result<(), Refusal> {
+    decision.write(holding(name, message)).map(drop)
+}
+
+/// A marker that holds a message.
+pub(super) fn holding<M: Message + Name>(name: &str, message: &M) -> Attributes {
     let detail = Payloads {
         payloads: vec![schedule::payload(message)],
     };
@@ -65,8 +70,7 @@ pub(super) fn mark<M: Message + Name>(
         details: [(DETAIL.to_owned(), detail)].into(),
         ..Default::default()
     };
-    let marker = Attributes::MarkerRecordedEventAttributes(marker);
-    decision.write(marker).map(drop)
+    Attributes::MarkerRecordedEventAttributes(marker)
 }
 
 /// The message that a marker holds.

@@ -4,7 +4,8 @@ use proto_messages::temporal::api::enums::v1::WorkflowTaskFailedCause;
 
 use super::Request;
 use crate::{
-    DecisionContext, Durability, MutableState, Refusal, Transition, component::workflow_task,
+    DecisionContext, Durability, MutableState, Refusal, Transition,
+    component::{standalone, workflow_task},
     decision::Decision,
 };
 
@@ -83,7 +84,9 @@ impl MutableState {
 }
 
 fn decide(mut decision: Decision<'_>, request: Request) -> Result<Transition, Refusal> {
+    let attempt = decision.ms.standalone_attempt();
     (request.0)(&mut decision)?;
+    standalone::settle(&mut decision, attempt)?;
     workflow_task::limit_buffer(&mut decision)?;
     decision.convert_speculative_if_changed()?;
     Ok(decision.finish())

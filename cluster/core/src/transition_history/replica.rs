@@ -22,6 +22,12 @@ impl TransitionHistory {
         last.map(|(version, last)| to_wire(*version, *last))
     }
 
+    /// The last transition of a version, whatever has changed since.
+    pub(crate) fn last_of(&self, version: FailoverVersion) -> Option<VersionedTransition> {
+        let last = self.last.iter().find(|(of, _)| *of == version);
+        last.map(|(version, last)| to_wire(*version, *last))
+    }
+
     /// The transition that stands for changes without a number: later than all that came before them.
     pub(crate) fn after_break(&self) -> Option<VersionedTransition> {
         self.versioned(self.break_point + 1)

@@ -14,5 +14,6 @@ mod refused;
 mod schedules;
 mod script;
 mod sequences;
+mod standalone;
 mod standby;
 mod updates;

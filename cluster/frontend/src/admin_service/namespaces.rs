@@ -23,7 +23,7 @@ use crate::{edge::ServeHere, frontend::Host, refusal};
 pub(super) static TASK_QUEUES_TO_TEMPORAL: Key<bool> = Key::new(
     "frontend.sendTaskQueueConfigToTemporal",
     false,
-    "Whether a Temporal Server is told the rate limits and fairness weights of task queues. It then forgets the versions of workers on those queues.",
+    "Whether a Temporal Server is also told the rate limits and fairness weights of task queues that it has never told of itself. It then forgets any versions of workers on those.",
 );
 
 /// The namespace as stored now.
@@ -111,11 +111,7 @@ fn task_queues(
         return Vec::new();
     };
     let name = told.info.as_ref().map_or("", |info| &info.name);
-    if !host
-        .settings
-        .get_for_namespace(&TASK_QUEUES_TO_TEMPORAL, name)
-        || done.contains(name)
-    {
+    if done.contains(name) {
         return Vec::new();
     }
     // What a consumer without a past is told has no time, and gives way to whatever was set there.
@@ -124,7 +120,11 @@ fn task_queues(
         .as_ref()
         .map(time::from_proto)
         .unwrap_or_default();
-    let queues = task_queues_for_temporal(told, &host.clusters.current_name(), at);
+    let tells_all = host
+        .settings
+        .get_for_namespace(&TASK_QUEUES_TO_TEMPORAL, name);
+    let here = host.clusters.current_name();
+    let queues = task_queues_for_temporal(told, &here, tells_all.then_some(at));
     if !queues.is_empty() {
         done.insert(name.to_owned());
     }

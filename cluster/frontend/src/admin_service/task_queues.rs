@@ -145,14 +145,20 @@ fn allocated(stored: matching::BacklogTask) -> AllocatedTaskInfo {
 impl ServeHere for GetTaskQueueUserDataRequest {
     async fn serve(self, host: &Host) -> Result<GetTaskQueueUserDataResponse, Status> {
         let namespace = stored(host, &self.namespace).await?;
-        let config = namespace.task_queue_config(&self.task_queue, kind(self.task_queue_type()));
-        Ok(
-            config.map_or_else(Default::default, |config| GetTaskQueueUserDataResponse {
-                user_data: Some(TaskQueueTypeUserData {
-                    config: Some(config.clone()),
-                }),
-                version: namespace.config_version,
-            }),
-        )
+        let kind = kind(self.task_queue_type());
+        let kept = namespace.worker_versioning.get(&self.task_queue);
+        let data = TaskQueueTypeUserData {
+            config: namespace.task_queue_config(&self.task_queue, kind).cloned(),
+            ..kept
+                .and_then(|kept| kept.per_type.get(&kind).cloned())
+                .unwrap_or_default()
+        };
+        if data == TaskQueueTypeUserData::default() {
+            return Ok(Default::default());
+        }
+        Ok(GetTaskQueueUserDataResponse {
+            user_data: Some(data),
+            version: namespace.config_version,
+        })
     }
 }

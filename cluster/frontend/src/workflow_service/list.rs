@@ -135,7 +135,11 @@ pub(super) fn parse_any(text: &str, aliases: &Aliases) -> Result<Query, Status> 
 
 /// A filter of a list.
 pub(super) fn parse(text: &str, aliases: &Aliases) -> Result<Query, Status> {
-    let query = parse_any(text, aliases)?;
+    ungrouped(parse_any(text, aliases)?)
+}
+
+/// Refuses for a list what only a count can do.
+pub(super) fn ungrouped(query: Query) -> Result<Query, Status> {
     if query.group_by.is_some() {
         return Err(status::invalid_argument(
             "invalid query: GROUP BY clause is not supported in list queries",

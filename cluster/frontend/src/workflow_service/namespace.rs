@@ -206,6 +206,8 @@ pub(crate) fn described(host: &Host, namespace: &Namespace) -> DescribeNamespace
     let of = |key| i64::try_from(limits.get(key)).unwrap_or(i64::MAX);
     let mut info = namespace.info();
     info.supports_schedules = limits.is_on(&limits::SCHEDULES);
+    let has_standalone =
+        const { capability("standalone_activities") } && limits.is_on(&limits::STANDALONE);
     info.capabilities = Some(Capabilities {
         eager_workflow_start: limits.is_on(&limits::EAGER_START),
         workflow_task_completion_pagination: limits.is_on(&limits::COMPLETION_PAGES),
@@ -219,10 +221,11 @@ pub(crate) fn described(host: &Host, namespace: &Namespace) -> DescribeNamespace
         workflow_pause: const { capability("workflow_pause") }
             && limits.is_on(&limits::WORKFLOW_PAUSE),
         reported_problems_search_attribute: limits.get(&limits::PROBLEMS_TO_REPORT) > 0,
-        standalone_activities: const { capability("standalone_activities") },
+        standalone_activities: has_standalone,
+        standalone_activity_start_delay: has_standalone,
         standalone_nexus_operation: const { capability("standalone_nexus_operation") },
-        // Those commands are there, and so far for activities of workflows alone.
-        standalone_activity_operator_commands: const { capability("standalone_activities") },
+        standalone_activity_operator_commands: has_standalone
+            && limits.is_on(&limits::STANDALONE_OPERATED),
         ..Default::default()
     });
     info.limits = Some(ApiLimits {

@@ -131,12 +131,22 @@ fn check_jitter(jitter: Option<&mut prost_types::Duration>) -> Result<(), Status
     Ok(())
 }
 
-/// The workflow of the activity. There are no activities without one.
-fn workflow(workflow_id: String, run_id: String) -> Result<Option<WorkflowExecution>, Status> {
+/// The run of the activity: its workflow's, or its own.
+fn run(
+    host: &Host,
+    call: &Call,
+    workflow_id: String,
+    run_id: String,
+    activity_id: &str,
+) -> Result<Option<WorkflowExecution>, Status> {
     if workflow_id.is_empty() {
-        return Err(cluster_rpc::status::unimplemented(
-            "Standalone activity is disabled",
-        ));
+        let limits = host.limits(call.namespace.name.as_str());
+        validate::standalone_enabled(limits)?;
+        if !limits.is_on(&crate::limits::STANDALONE_OPERATED) {
+            let text = "Standalone activity operator commands are disabled";
+            return Err(cluster_rpc::status::unimplemented(text));
+        }
+        return validate::standalone_run(activity_id, run_id, limits).map(Some);
     }
     Ok(Some(WorkflowExecution {
         workflow_id,
@@ -166,7 +176,7 @@ impl Serve for PauseActivityExecutionRequest {
     ) -> Result<PauseActivityExecutionResponse, Status> {
         let request = PauseActivityRequest {
             namespace: self.namespace,
-            execution: workflow(self.workflow_id, self.run_id)?,
+            execution: run(host, call, self.workflow_id, self.run_id, &self.activity_id)?,
             identity: self.identity,
             reason: self.reason,
             request_id: self.request_id,
@@ -199,7 +209,7 @@ impl Serve for UnpauseActivityExecutionRequest {
     ) -> Result<UnpauseActivityExecutionResponse, Status> {
         let request = UnpauseActivityRequest {
             namespace: self.namespace,
-            execution: workflow(self.workflow_id, self.run_id)?,
+            execution: run(host, call, self.workflow_id, self.run_id, &self.activity_id)?,
             identity: self.identity,
             jitter: self.jitter,
             activity: Some(unpause_activity_request::Activity::Id(activity(
@@ -226,7 +236,7 @@ impl Serve for ResetActivityExecutionRequest {
     ) -> Result<ResetActivityExecutionResponse, Status> {
         let request = ResetActivityRequest {
             namespace: self.namespace,
-            execution: workflow(self.workflow_id, self.run_id)?,
+            execution: run(host, call, self.workflow_id, self.run_id, &self.activity_id)?,
             identity: self.identity,
             reset_heartbeat: self.reset_heartbeat,
             keep_paused: self.keep_paused,
@@ -255,7 +265,7 @@ impl Serve for UpdateActivityExecutionOptionsRequest {
     ) -> Result<UpdateActivityExecutionOptionsResponse, Status> {
         let request = UpdateActivityOptionsRequest {
             namespace: self.namespace,
-            execution: workflow(self.workflow_id, self.run_id)?,
+            execution: run(host, call, self.workflow_id, self.run_id, &self.activity_id)?,
             identity: self.identity,
             activity_options: self.activity_options,
             update_mask: self.update_mask,

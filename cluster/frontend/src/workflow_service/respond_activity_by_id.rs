@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use prost::Message;
+use proto_ids::WorkflowId;
 use proto_messages::{
     meridian::history::v1::TaskToken,
     temporal::api::workflowservice::v1::{
@@ -19,7 +20,7 @@ use tonic::Status;
 use crate::{
     edge::{Call, Serve},
     frontend::Host,
-    validate,
+    limits, validate,
 };
 
 impl Serve for RecordActivityTaskHeartbeatByIdRequest {
@@ -114,7 +115,7 @@ impl Serve for RespondActivityTaskCanceledByIdRequest {
     }
 }
 
-/// A token that names an activity by its id; an empty run id means the current run.
+/// A token that names an activity by its id; an empty run id means the current run, and no workflow id a standalone activity.
 fn token(
     host: &Host,
     call: &Call,
@@ -123,7 +124,10 @@ fn token(
     activity_id: String,
 ) -> Result<Bytes, Status> {
     let limits = host.limits(call.namespace.name.as_str());
-    validate::workflow_id(&workflow_id, limits)?;
+    let workflow_id = match workflow_id.is_empty() && limits.is_on(&limits::STANDALONE) {
+        true => WorkflowId::of_activity(&activity_id).into(),
+        false => validate::workflow_id(&workflow_id, limits).map(|()| workflow_id)?,
+    };
     validate::run_id(&run_id)?;
     validate::identifier("ActivityId", &activity_id, limits)?;
     let token = TaskToken {

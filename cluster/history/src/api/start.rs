@@ -104,6 +104,8 @@ pub async fn start(
         params.start.parent = Some(parent(parent_execution));
     }
     params.start.eager &= wants_eager;
+    params.start.activity = request.activity.map(Box::new);
+    params.is_paced &= params.start.activity.is_none();
     let params_key = params.key.clone();
     let shard = engine.shard_of(&params_key).await?;
     let mut started = run(engine, &shard, params).await?;

@@ -13,6 +13,7 @@ mod owners;
 mod queries;
 mod resets;
 mod schedules;
+mod standalone;
 mod switches;
 mod update_with_start;
 mod updates;

@@ -369,6 +369,7 @@ fn sample() -> MutableState {
         updates_in_flight: Default::default(),
         schedule: Default::default(),
         batch: Default::default(),
+        standalone: Default::default(),
         callbacks: Default::default(),
         nexus_operations: Default::default(),
     }

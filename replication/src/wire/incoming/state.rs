@@ -9,6 +9,7 @@ use cluster_core::{
     component::{
         callback::{SettledCallback, SettledCallbacks},
         nexus::OperationAttempts,
+        standalone::ToldActivity,
         start::BaseRun,
     },
 };
@@ -26,7 +27,7 @@ use proto_messages::{
             replication::v1::{
                 BackfillHistoryTaskAttributes, SyncActivityTaskAttributes, SyncHsmAttributes,
                 SyncVersionedTransitionTaskAttributes, SyncWorkflowStateTaskAttributes,
-                versioned_transition_artifact::StateAttributes,
+                VersionedTransitionArtifact, versioned_transition_artifact::StateAttributes,
             },
         },
     },
@@ -114,6 +115,35 @@ pub(super) fn of_transition(
         });
     }
     Ok(state)
+}
+
+/// The state of a standalone activity; none where only some of it is told. The first mutation has all of it.
+pub fn of_standalone(
+    artifact: Option<&VersionedTransitionArtifact>,
+) -> Result<Option<Box<ToldActivity>>, Malformed> {
+    let artifact = artifact.ok_or_else(|| absent("transition artifact"))?;
+    let parts = match &artifact.state_attributes {
+        Some(StateAttributes::SyncWorkflowStateSnapshotAttributes(a)) => {
+            let whole = a.state.as_ref();
+            whole.map(|s| (&s.execution_info, &s.execution_state, &s.chasm_nodes))
+        }
+        Some(StateAttributes::SyncWorkflowStateMutationAttributes(a)) if artifact.is_first_sync => {
+            let first = a.state_mutation.as_ref();
+            first.map(|m| {
+                (
+                    &m.execution_info,
+                    &m.execution_state,
+                    &m.updated_chasm_nodes,
+                )
+            })
+        }
+        _ => return Ok(None),
+    };
+    let Some((Some(info), Some(run), nodes)) = parts else {
+        return Err(absent("state"));
+    };
+    let told = ToldActivity::read(info, run, nodes).map_err(Malformed)?;
+    Ok(Some(Box::new(told)))
 }
 
 /// Of a transition with several batches, as one that accepts an update has, Temporal Server may send only the first. Its branch

@@ -94,7 +94,13 @@ impl MutableState {
         scope: &mut Scope<'_>,
     ) {
         let id = EventId::new(event.event_id);
-        let at = event_time(event);
+        // The delay of a standalone activity is that of its run, and its timeouts count from the end of that.
+        let is_delayed =
+            self.standalone.is_some() && self.start.execution_time > self.start.start_time;
+        let at = match is_delayed {
+            true => self.start.execution_time,
+            false => event_time(event),
+        };
         let schedule_to_close = duration_from_proto(a.schedule_to_close_timeout.as_ref());
         let mut activity = ActivityInfo {
             version: FailoverVersion::new(event.version),
@@ -124,16 +130,11 @@ impl MutableState {
             },
             priority: a.priority.clone(),
             user_metadata: event.user_metadata.clone(),
+            // An attempt with a stamp is dispatched at its time.
+            stamp: is_delayed.into(),
             ..Default::default()
         };
-        scope.now(
-            event,
-            TaskKind::Activity {
-                scheduled_event_id: id,
-                attempt: 1,
-                stamp: 0,
-            },
-        );
+        dispatch(&activity, event, scope);
         if let Some((at, kind)) = activity.arm() {
             scope.at(event, at, kind);
         }
@@ -237,11 +238,16 @@ pub(crate) fn fail_started(
 
 /// The run was paused as a whole: the attempts that wait are dispatched again.
 pub(crate) fn dispatch_again(ms: &MutableState, event: &HistoryEvent, scope: &mut Scope<'_>) {
-    for (at, kind) in ms.activities.values().filter_map(ActivityInfo::dispatch) {
-        match at {
-            Some(at) => scope.at(event, at, kind),
-            None => scope.now(event, kind),
-        }
+    for activity in ms.activities.values() {
+        dispatch(activity, event, scope);
+    }
+}
+
+fn dispatch(activity: &ActivityInfo, event: &HistoryEvent, scope: &mut Scope<'_>) {
+    match activity.dispatch() {
+        Some((Some(at), kind)) => scope.at(event, at, kind),
+        Some((None, kind)) => scope.now(event, kind),
+        None => {}
     }
 }
 

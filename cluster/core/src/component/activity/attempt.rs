@@ -103,7 +103,8 @@ pub(super) fn change(
 /// Pauses the activity if a rule wants it, and says whether it did.
 pub(super) fn pause_by_rule(decision: &mut Decision<'_>, id: EventId) -> bool {
     let activity = decision.ms.activities.get(&id);
-    let Some(activity) = activity.filter(|a| a.pause.is_none()) else {
+    // Rules are about the activities of workflows.
+    let Some(activity) = activity.filter(|a| a.pause.is_none() && decision.ms.has_worker()) else {
         return false;
     };
     let time = decision.now();

@@ -60,7 +60,8 @@ fn activity(a: &ActivityInfo, now: Timestamp) -> view::PendingActivityInfo {
     }
 }
 
-fn activity_state(a: &ActivityInfo) -> PendingActivityState {
+/// Where a pending activity stands.
+pub(crate) fn activity_state(a: &ActivityInfo) -> PendingActivityState {
     if a.cancel_requested_event_id.get() > 0 {
         return PendingActivityState::CancelRequested;
     }

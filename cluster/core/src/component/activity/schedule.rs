@@ -12,7 +12,7 @@ use proto_messages::{
 };
 
 use crate::{
-    Refusal,
+    Limits, Refusal,
     command::{Check, CommandError, Write, check_durations, size},
     event::Attributes,
     retry,
@@ -143,11 +143,32 @@ fn check_timeouts(
     Ok(())
 }
 
-#[expect(deprecated, reason = "workers still tell it, and read it again")]
 pub(super) fn write(
-    mut a: ScheduleActivityTaskCommandAttributes,
+    a: ScheduleActivityTaskCommandAttributes,
     cx: &mut Write<'_, '_>,
 ) -> Result<(), Refusal> {
+    let limits = cx.decision.ctx.limits;
+    let may_be_eager = limits.eager_activities && !cx.decision.ms.is_paused();
+    let eager = a.request_eager_execution && may_be_eager;
+    let run_timeout = cx.decision.ms.start.run_timeout;
+    let id = cx.write(scheduled(a, run_timeout, cx.completed, limits))?;
+    if eager {
+        if let Some(activity) = cx.decision.ms.activities.0.get_mut(&id) {
+            activity.eager = true;
+        }
+        cx.done.eager.push(id);
+    }
+    Ok(())
+}
+
+/// The event that schedules an activity, for the workflow task that the event `completed` ended.
+#[expect(deprecated, reason = "workers still tell it, and read it again")]
+pub(crate) fn scheduled(
+    mut a: ScheduleActivityTaskCommandAttributes,
+    run_timeout: Duration,
+    completed: i64,
+    limits: &Limits,
+) -> Attributes {
     for timeout in [
         &mut a.schedule_to_close_timeout,
         &mut a.schedule_to_start_timeout,
@@ -156,37 +177,25 @@ pub(super) fn write(
     ] {
         cap_duration(timeout.as_mut());
     }
-    let limits = cx.decision.ctx.limits;
-    let timeouts = Timeouts::deduce(&a, cx.decision.ms.start.run_timeout);
+    let timeouts = Timeouts::deduce(&a, run_timeout);
     let mut retry_policy = a.retry_policy.unwrap_or_default();
     retry::fill_defaults(&mut retry_policy, &limits.default_activity_retry);
-    let may_be_eager = limits.eager_activities && !cx.decision.ms.is_paused();
-    let eager = a.request_eager_execution && may_be_eager;
     let set = |d: Duration| Some(duration_to_proto(d));
-    let id = cx.write(Attributes::ActivityTaskScheduledEventAttributes(
-        ActivityTaskScheduledEventAttributes {
-            activity_id: a.activity_id,
-            activity_type: a.activity_type,
-            task_queue: a.task_queue.map(of_known_kind),
-            header: a.header,
-            input: a.input,
-            schedule_to_close_timeout: set(timeouts.schedule_to_close),
-            schedule_to_start_timeout: set(timeouts.schedule_to_start),
-            start_to_close_timeout: set(timeouts.start_to_close),
-            heartbeat_timeout: set(timeouts.heartbeat),
-            workflow_task_completed_event_id: cx.completed,
-            retry_policy: Some(retry_policy),
-            use_workflow_build_id: a.use_workflow_build_id,
-            priority: a.priority,
-        },
-    ))?;
-    if eager {
-        if let Some(activity) = cx.decision.ms.activities.0.get_mut(&id) {
-            activity.eager = true;
-        }
-        cx.done.eager.push(id);
-    }
-    Ok(())
+    Attributes::ActivityTaskScheduledEventAttributes(ActivityTaskScheduledEventAttributes {
+        activity_id: a.activity_id,
+        activity_type: a.activity_type,
+        task_queue: a.task_queue.map(of_known_kind),
+        header: a.header,
+        input: a.input,
+        schedule_to_close_timeout: set(timeouts.schedule_to_close),
+        schedule_to_start_timeout: set(timeouts.schedule_to_start),
+        start_to_close_timeout: set(timeouts.start_to_close),
+        heartbeat_timeout: set(timeouts.heartbeat),
+        workflow_task_completed_event_id: completed,
+        retry_policy: Some(retry_policy),
+        use_workflow_build_id: a.use_workflow_build_id,
+        priority: a.priority,
+    })
 }
 
 /// Timeouts that agree with one another.

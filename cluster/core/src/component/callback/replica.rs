@@ -6,10 +6,7 @@ use prost::Message;
 use proto_ids::Timestamp;
 use proto_messages::{
     temporal::{
-        api::{
-            common::v1::{DataBlob, callback::Variant},
-            enums::v1::{CallbackState, EncodingType},
-        },
+        api::{common::v1::callback::Variant, enums::v1::CallbackState},
         server::api::persistence::v1::{
             self as wire, ChasmComponentAttributes, ChasmNode, VersionedTransition,
             chasm_node_metadata::Attributes,
@@ -19,7 +16,11 @@ use proto_messages::{
 };
 
 use super::{CallbackInfo, SettledCallback, describe};
-use crate::{MutableState, view::WORKFLOW_ARCHETYPE};
+use crate::{
+    MutableState,
+    chasm::{blob, node},
+    view::WORKFLOW_ARCHETYPE,
+};
 
 /// FarmHash's Fingerprint32 of `callback.callback` and `callback.invoke`.
 const CALLBACK: u32 = 4_052_090_371;
@@ -38,8 +39,9 @@ impl MutableState {
             type_id: WORKFLOW_ARCHETYPE,
             ..Default::default()
         };
-        let root = node(at, Attributes::ComponentAttributes(root), None);
+        let root = node(at, at, Attributes::ComponentAttributes(root), None);
         let collection = node(
+            at,
             at,
             Attributes::CollectionAttributes(Default::default()),
             None,
@@ -83,8 +85,10 @@ impl MutableState {
             type_id: CALLBACK,
             side_effect_tasks: invocation.into_iter().collect(),
             detached: true,
+            ..Default::default()
         };
         node(
+            at,
             at,
             Attributes::ComponentAttributes(component),
             Some(blob(&info)),
@@ -152,24 +156,5 @@ fn destination(callback: &CallbackInfo) -> String {
             .collect::<Vec<_>>()
             .join("/"),
         _ => String::new(),
-    }
-}
-
-fn node(at: VersionedTransition, attributes: Attributes, data: Option<DataBlob>) -> ChasmNode {
-    let metadata = wire::ChasmNodeMetadata {
-        initial_versioned_transition: Some(at),
-        last_update_versioned_transition: Some(at),
-        attributes: Some(attributes),
-    };
-    ChasmNode {
-        metadata: Some(metadata),
-        data,
-    }
-}
-
-fn blob(message: &impl Message) -> DataBlob {
-    DataBlob {
-        encoding_type: EncodingType::Proto3.into(),
-        data: message.encode_to_vec().into(),
     }
 }

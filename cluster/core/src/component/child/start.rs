@@ -1,6 +1,7 @@
 //! StartChildWorkflowExecution: a task queue that the command leaves empty is the parent's; timeouts are
 //! the child's own.
 
+use proto_ids::WorkflowId;
 use proto_messages::{
     temporal::api::{
         command::v1::StartChildWorkflowExecutionCommandAttributes,
@@ -32,6 +33,11 @@ pub(super) fn check<'a>(
             BAD,
             "Required field WorkflowId is not set on StartChildWorkflowExecutionCommand.",
         ));
+    }
+    if a.workflow_id.starts_with(WorkflowId::ACTIVITY_PREFIX) {
+        let prefix = WorkflowId::ACTIVITY_PREFIX;
+        let text = format!("WorkflowId cannot start with reserved prefix {prefix}");
+        return Err(CommandError::new(BAD, text));
     }
     if workflow_type.is_empty() {
         return Err(CommandError::new(

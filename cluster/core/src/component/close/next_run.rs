@@ -87,6 +87,7 @@ impl NextRun {
             reset_points: ms.execution_info.reset_points.clone(),
             signal: None,
             eager: false,
+            activity: None,
         };
         Self { start }
     }

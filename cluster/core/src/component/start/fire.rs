@@ -13,7 +13,7 @@ pub(super) fn fire(decision: &mut Decision<'_>, task: &TaskKind) -> Result<(), R
 /// The delay before the first workflow task is over.
 fn end_backoff(decision: &mut Decision<'_>) -> Result<(), Refusal> {
     // A run that is paused is asked again when it goes on.
-    if decision.ms.execution_info.first_workflow_task_scheduled
+    if !decision.ms.is_pending(&TaskKind::WorkflowBackoff)
         || decision.ms.is_paused()
         || decision.ms.start.execution_time > decision.now()
     {

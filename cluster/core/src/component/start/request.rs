@@ -5,6 +5,7 @@ use std::time::Duration;
 use proto_ids::{RunId, RunKey, Timestamp};
 use proto_messages::{
     temporal::api::{
+        command::v1::ScheduleActivityTaskCommandAttributes,
         common::v1::{Payloads, WorkflowExecution},
         enums::v1::ContinueAsNewInitiator,
         failure::v1::Failure,
@@ -19,7 +20,7 @@ use super::{Parent, apply::earlier_reset_points};
 use crate::{
     DecisionContext, Limits, MutableState, Refusal, Reply, Transition,
     component::{
-        activity::check_priority,
+        activity::{self, check_priority},
         properties::is_null,
         signal::{Signal, signaled},
     },
@@ -65,6 +66,8 @@ pub struct Start {
     pub signal: Option<Signal>,
     /// Start the first workflow task at once for the caller (eager start was asked for and is allowed).
     pub eager: bool,
+    /// The standalone activity that the run is made for.
+    pub activity: Option<Box<ScheduleActivityTaskCommandAttributes>>,
 }
 
 impl MutableState {
@@ -95,12 +98,13 @@ fn first_events(
     // retry policy has its defaults by now, which need not fit what was asked for.
     if start.parent.is_none() && start.initiator.is_none() {
         check_priority(start.request.priority.as_ref())?;
+        check_priority(start.activity.as_ref().and_then(|a| a.priority.as_ref()))?;
         if let Some(policy) = &start.request.retry_policy {
             retry::validate(policy).map_err(Refusal::Invalid)?;
         }
     }
     let backoff = first_backoff(&start, ctx)?;
-    let signal = start.signal.take();
+    let (signal, activity) = (start.signal.take(), start.activity.take());
     // A child waits until its parent knows it; a run that continues another one is known already.
     let held = start.parent.is_some() && start.continued_run_id.is_empty();
     let eager = start.eager && backoff.is_zero() && !held;
@@ -121,6 +125,14 @@ fn first_events(
     if let Some(signal) = signal {
         let event = signaled(&decision, signal);
         decision.write_event(event)?;
+    }
+    if let Some(activity) = activity {
+        decision.write(activity::scheduled(
+            *activity,
+            Duration::ZERO,
+            0,
+            ctx.limits,
+        ))?;
     }
     decision.tick_schedule()?;
     if backoff.is_zero() && !held && decision.ms.has_worker() {

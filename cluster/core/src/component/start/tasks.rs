@@ -11,7 +11,7 @@ use crate::{Limits, MutableState, component::PendingTasks, task::TaskKind};
 const RELEASED_WITHIN: Duration = Duration::from_secs(10);
 
 pub(super) fn is_pending(ms: &MutableState, kind: &TaskKind) -> bool {
-    let waits = || !ms.execution_info.first_workflow_task_scheduled;
+    let waits = || !ms.execution_info.first_workflow_task_scheduled && ms.has_worker();
     ms.is_running() && (*kind != TaskKind::WorkflowBackoff || waits())
 }
 
@@ -24,7 +24,7 @@ pub(super) fn pending_tasks(ms: &MutableState, pending: &mut PendingTasks<'_>) {
         pending.add(version, Some(at), kind);
     }
     let start = &ms.start;
-    if !ms.execution_info.first_workflow_task_scheduled && start.execution_time > start.start_time {
+    if is_pending(ms, &TaskKind::WorkflowBackoff) && start.execution_time > start.start_time {
         pending.add(
             version,
             Some(start.execution_time),

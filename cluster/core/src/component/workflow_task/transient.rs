@@ -29,7 +29,8 @@ impl Decision<'_> {
         let (start, info) = (&self.ms.start, &self.ms.execution_info);
         let is_delayed =
             !info.first_workflow_task_scheduled && start.execution_time > start.start_time;
-        if is_delayed && info.workflow_task.is_none() && info.pause.is_none() {
+        let is_free = info.workflow_task.is_none() && info.pause.is_none();
+        if is_delayed && is_free && self.ms.has_worker() {
             return self.add_workflow_task_scheduled_event().map(|_| ());
         }
         self.schedule_workflow_task()

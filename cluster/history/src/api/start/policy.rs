@@ -77,6 +77,7 @@ pub fn start_action(policies: &IdPolicies, current: &CurrentRecord, key: &RunKey
         "WorkflowId: {}, RunId: {}.",
         key.workflow_id, current.run_id
     );
+    let refuse = |current, text| refuse(current, key, text);
     match S::try_from(current.status).unwrap_or_default() {
         S::Running | S::Paused | S::Unspecified => match policies.conflict {
             Conflict::UseExisting => StartAction::UseExisting,
@@ -127,14 +128,13 @@ pub fn paced(
     ))))
 }
 
-fn refuse(current: &CurrentRecord, text: String) -> StartAction {
+fn refuse(current: &CurrentRecord, key: &RunKey, text: String) -> StartAction {
     let (run, first) = (current.run_id.as_str(), current.first_run_id.as_str());
-    StartAction::Reject(Box::new(status::already_started(
-        text,
-        &current.request_id,
-        run,
-        first,
-    )))
+    let by = &current.request_id;
+    StartAction::Reject(Box::new(match key.workflow_id.activity_id() {
+        Some(_) => status::activity_already_started("activity execution already started", by, run),
+        None => status::already_started(text, by, run, first),
+    }))
 }
 
 fn is_failure(status: S) -> bool {

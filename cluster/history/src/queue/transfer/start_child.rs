@@ -180,6 +180,7 @@ async fn call(
     request.user_metadata = user_metadata;
     request.priority = poll::priority(wanted.priority.as_ref(), request.priority.as_ref());
     let call = StartWorkflowExecutionRequest {
+        activity: None,
         namespace_id: namespace_id.clone(),
         request: Some(request),
         parent: Some(parent),

@@ -2,9 +2,10 @@
 //! `not := NOT not | '(' or ')' | comparison`. Depth and number of conditions are limited, since every walk
 //! over the AST is recursive.
 
+use proto_ids::WorkflowId;
 use proto_messages::{
     attributes::{Aliases, words},
-    schedule,
+    schedule, standalone,
 };
 
 use super::{
@@ -30,15 +31,34 @@ const LENGTH_MAX: usize = 256 * 1024;
 impl Query {
     /// Parses a list filter of a namespace with these custom attributes. An empty one matches all workflows.
     pub fn parse(text: &str, aliases: &Aliases) -> Result<Self, QueryError> {
-        Self::parse_with(text, aliases, false)
+        Self::parse_with(text, aliases, Subject::Workflows)
     }
 
     /// The same, which may end in `ORDER BY`.
     pub fn parse_ordered(text: &str, aliases: &Aliases) -> Result<Self, QueryError> {
-        Self::parse_with(text, aliases, true)
+        Self::parse_with(text, aliases, Subject::OrderedWorkflows)
     }
 
-    fn parse_with(text: &str, aliases: &Aliases, may_order: bool) -> Result<Self, QueryError> {
+    /// A filter of standalone activities, which may name `ActivityId` and `ActivityType`. It matches the runs behind them alone.
+    pub fn parse_activities(text: &str, aliases: &Aliases) -> Result<Self, QueryError> {
+        let query = Self::parse_with(text, aliases, Subject::Activities)?;
+        let theirs = Expr::Compare {
+            column: Column::DIVISION,
+            op: Op::Eq,
+            value: Value::Text(standalone::DIVISION.to_owned()),
+        };
+        let filter = match query.filter {
+            Some(asked) => Expr::And(Box::new(theirs), Box::new(asked)),
+            None => theirs,
+        };
+        Ok(Self {
+            filter: Some(filter),
+            without_divisions: false,
+            ..query
+        })
+    }
+
+    fn parse_with(text: &str, aliases: &Aliases, subject: Subject) -> Result<Self, QueryError> {
         if text.len() > LENGTH_MAX {
             return Err(QueryError(format!(
                 "query is longer than {LENGTH_MAX} bytes"
@@ -61,9 +81,10 @@ impl Query {
             depth: 0,
             conditions: 0,
             values: 0,
-            is_schedule: false,
+            subject,
+            id_prefix: "",
         };
-        let mut query = parser.query(may_order)?;
+        let mut query = parser.query(subject == Subject::OrderedWorkflows)?;
         query.without_divisions = !parser.names_division;
         // People end SQL with it.
         parser.sign(";");
@@ -74,7 +95,16 @@ impl Query {
     }
 }
 
+/// What a filter is about.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Subject {
+    Workflows,
+    OrderedWorkflows,
+    Activities,
+}
+
 struct Parser<'a> {
+    subject: Subject,
     aliases: &'a Aliases,
     /// The name of the last column, as it is written.
     written: String,
@@ -85,8 +115,8 @@ struct Parser<'a> {
     depth: usize,
     conditions: usize,
     values: usize,
-    /// The column was named by the schedule's id, which is part of its workflow id.
-    is_schedule: bool,
+    /// What a workflow id has before the id of a schedule or an activity, where the column was named by that.
+    id_prefix: &'static str,
 }
 
 impl Parser<'_> {
@@ -302,8 +332,15 @@ impl Parser<'_> {
         };
         self.next += 1;
         // A custom attribute of that name is itself.
-        self.is_schedule = column::is_schedule_id(&name) && self.aliases.field(&name).is_none();
-        let column = Column::named(&name, self.aliases).ok_or_else(|| {
+        let (meant, prefix) = match (name.as_str(), self.subject) {
+            (custom, _) if self.aliases.field(custom).is_some() => (custom, ""),
+            ("ActivityId", Subject::Activities) => ("WorkflowId", WorkflowId::ACTIVITY_PREFIX),
+            ("ActivityType", Subject::Activities) => ("WorkflowType", ""),
+            (name, _) if column::is_schedule_id(name) => (name, schedule::ID_PREFIX),
+            (name, _) => (name, ""),
+        };
+        self.id_prefix = prefix;
+        let column = Column::named(meant, self.aliases).ok_or_else(|| {
             QueryError(format!("invalid search attribute: {name} (position {at})"))
         })?;
         self.names_division |= column == Column::DIVISION;
@@ -340,7 +377,7 @@ impl Parser<'_> {
         })?;
         self.next += 1;
         Ok(match value {
-            Value::Text(id) if self.is_schedule => Value::Text(schedule::workflow_id(&id)),
+            Value::Text(id) => Value::Text(format!("{}{id}", self.id_prefix)),
             value => value,
         })
     }

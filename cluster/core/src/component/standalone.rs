@@ -1,0 +1,28 @@
+//! A run that is a standalone activity: one that a client starts, without a workflow. The run's first event holds what was asked
+//! for, the second schedules the activity, which then is like any other; when it has ended, so does the run. So storage, retention,
+//! deletion and replication between Meridians know nothing of standalone activities.
+//!
+//! A Temporal Server keeps one as a tree of state, without events. `replica` makes that tree, and `told` makes events of one.
+
+mod apply;
+mod events;
+mod record;
+mod replica;
+mod request;
+mod state;
+mod told;
+mod tree;
+mod view;
+
+pub(crate) use self::request::settle;
+pub use self::{
+    request::EndActivity,
+    state::OwnActivity,
+    told::{News, ToldActivity},
+};
+use super::Component;
+
+pub(super) const COMPONENT: Component = Component {
+    rows: Some(record::ROWS),
+    ..Component::NONE
+};

@@ -1,0 +1,117 @@
+//! Cancelling and terminating a standalone activity, and what follows any request: the run does what a workflow would.
+
+use proto_ids::EventId;
+use proto_messages::{camel, meridian::record::v1::LastAttempt};
+
+use super::events;
+use crate::{
+    DecisionContext, Durability, MutableState, Refusal, Reply, Transition,
+    component::{cancel::RequestCancel, close},
+    decision::Decision,
+    payload,
+    request::Decide,
+};
+
+/// Asks a standalone activity to cancel, or terminates it.
+#[derive(Clone, Debug, Default)]
+pub struct EndActivity {
+    /// It ends at once, whatever its worker does.
+    pub terminates: bool,
+    /// The reason.
+    pub reason: String,
+    /// The identity of the caller.
+    pub identity: String,
+    /// Dedup id: the same request again succeeds, also after the activity has ended.
+    pub request_id: String,
+}
+
+impl MutableState {
+    /// Decides that request. Unlike others it has an answer when the run is closed.
+    pub fn end_activity(
+        &mut self,
+        request: EndActivity,
+        ctx: &DecisionContext<'_>,
+    ) -> Result<Transition, Refusal> {
+        let Some(own) = self.standalone.as_deref() else {
+            return Err(Refusal::ActivityNotFound);
+        };
+        let terminated = own
+            .last_attempt
+            .as_ref()
+            .map(|last| &last.terminate_request_id);
+        let (earlier, already) = match request.terminates {
+            true => (terminated.filter(|id| !id.is_empty()), "already terminated"),
+            false => (
+                self.execution_info.cancel_request.as_ref(),
+                "cancellation already requested",
+            ),
+        };
+        let status = own.status().as_str_name();
+        let status = camel(status.trim_start_matches("ACTIVITY_EXECUTION_STATUS_"));
+        let refusal = match earlier {
+            Some(id) if *id == request.request_id => {
+                return Ok(Transition {
+                    reply: Reply::Duplicate,
+                    durability: Durability::None,
+                    ..Transition::default()
+                });
+            }
+            Some(id) if self.is_running() || request.terminates => {
+                format!("{already} with request ID {id}")
+            }
+            _ if self.is_running() => return self.handle(request, ctx),
+            _ if request.terminates => format!("invalid transition from {status}"),
+            _ => format!("activity is in terminal state {status}"),
+        };
+        Err(Refusal::Precondition(refusal))
+    }
+}
+
+impl Decide for EndActivity {
+    fn decide(self, decision: &mut Decision<'_>) -> Result<(), Refusal> {
+        if !self.terminates {
+            let request = RequestCancel {
+                reason: self.reason,
+                identity: self.identity,
+                request_id: self.request_id,
+                ..Default::default()
+            };
+            return request.decide(decision);
+        }
+        let mut attempt = decision.ms.standalone_attempt().unwrap_or_default();
+        attempt.terminate_request_id = self.request_id;
+        decision.write(events::last_attempt(&attempt))?;
+        close::terminate(decision, self.reason, None, self.identity)
+    }
+}
+
+/// Passes a request to cancel the run on to its activity, and ends the run when the activity has ended. `before` is the activity as it
+/// was before the decision, and none for a run that is no standalone activity.
+pub(crate) fn settle(
+    decision: &mut Decision<'_>,
+    before: Option<Box<LastAttempt>>,
+) -> Result<(), Refusal> {
+    let Some(before) = before.filter(|_| decision.ms.is_running()) else {
+        return Ok(());
+    };
+    let cancel = decision
+        .ms
+        .standalone
+        .as_ref()
+        .and_then(|own| own.cancel.clone());
+    if let (Some(cancel), Some(activity)) = (cancel, decision.ms.own_activity()) {
+        let is_started = activity.is_started();
+        if activity.cancel_requested_event_id == EventId::default() {
+            decision.write(events::cancel_requested())?;
+        }
+        if !is_started {
+            decision.write(events::canceled(Some(payload::text(&cancel.reason))))?;
+        }
+    }
+    if decision.ms.own_activity().is_none() {
+        let status = decision.ms.standalone.as_ref().map(|own| own.status());
+        decision.write(events::last_attempt(&before))?;
+        decision.write(events::end_of_run(status.unwrap_or_default()))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,411 @@
+//! A standalone activity as a Temporal Server tells it, and the events that lead there.
+//!
+//! That server has no events of it, and of two states it keeps the one that was written under the higher version. The events that are
+//! made here have the version of the state, so the election of branches comes to the same. They depend on nothing but the state and
+//! what the run has, so that two Meridians make the same ones.
+
+use std::collections::{BTreeMap, HashMap};
+
+use prost::Message;
+use proto_ids::{EventId, FailoverVersion, RunKey, Timestamp};
+use proto_messages::{
+    attributes::Aliases,
+    meridian::record::v1::LastAttempt,
+    standalone::{self, SCHEDULED_EVENT},
+    temporal::{
+        api::{
+            activity::v1::ActivityOptions,
+            common::v1::{Link, SearchAttributes},
+            enums::v1::ActivityExecutionStatus as Ended,
+            failure::v1::failure::FailureInfo,
+            history::v1::{self as history, HistoryEvent},
+            workflowservice::v1::StartActivityExecutionRequest,
+        },
+        server::api::persistence::v1::{
+            self as wire, ChasmNode, activity_root::Status, chasm_node_metadata::Attributes as Kind,
+        },
+    },
+    time::{duration_from_proto, from_proto},
+};
+
+use super::{events, tree};
+use crate::{
+    DecisionContext, EventBatch, IdSeed, Limits, MutableState, NonHistoryState, Refusal, Start,
+    VersionHistory, VersionItem,
+    component::activity::{ActivityInfo, Pause},
+    event::{Attributes as A, new_event},
+    request::is_reappliable,
+};
+
+/// The whole state of a standalone activity in a Temporal Server.
+#[derive(Clone, Debug)]
+pub struct ToldActivity {
+    /// The version under which it was started.
+    pub first_version: FailoverVersion,
+    /// The version of its last change.
+    pub version: FailoverVersion,
+    clock: i64,
+    request_id: String,
+    close_time: Timestamp,
+    links: Vec<Link>,
+    search_attributes: SearchAttributes,
+    root: wire::ActivityRoot,
+    attempt: wire::ActivityAttemptNode,
+    heartbeat: wire::ActivityHeartbeatNode,
+    request: wire::ActivityRequestNode,
+    outcome: wire::ActivityOutcomeNode,
+}
+
+/// What a run lacks of such a state.
+#[derive(Clone, Debug, Default)]
+pub struct News {
+    /// The branch that leads to it; empty when the run has been written under a higher version since.
+    pub items: Vec<VersionItem>,
+    /// The events of that branch that the run lacks.
+    pub batches: Vec<EventBatch>,
+    /// The activity, unless it has ended.
+    pub pending: Option<ActivityInfo>,
+    /// Request ids.
+    pub non_history: NonHistoryState,
+    /// What clients asked of a state that has lost: to be reapplied.
+    pub lost: Vec<HistoryEvent>,
+}
+
+impl ToldActivity {
+    /// Reads the parts of a state. The error says what is wrong with them.
+    pub fn read(
+        info: &wire::WorkflowExecutionInfo,
+        state: &wire::WorkflowExecutionState,
+        nodes: &HashMap<String, ChasmNode>,
+    ) -> Result<Self, String> {
+        let versions = info.transition_history.iter();
+        let versions = versions.map(|last| FailoverVersion::new(last.namespace_failover_version));
+        let (first_version, version) = (versions.clone().min())
+            .zip(versions.max())
+            .ok_or("the activity has no transitions")?;
+        let needed = [tree::ROOT, tree::ATTEMPT, tree::REQUEST, tree::OUTCOME];
+        if let Some(path) = needed.iter().find(|path| !nodes.contains_key(**path)) {
+            return Err(format!("the activity has no node {path:?}"));
+        }
+        let root = nodes[tree::ROOT].metadata.as_ref();
+        let requests: BTreeMap<_, _> = match root.and_then(|root| root.attributes.as_ref()) {
+            Some(Kind::ComponentAttributes(root)) => root.requests.iter().collect(),
+            _ => BTreeMap::new(),
+        };
+        Ok(Self {
+            first_version,
+            version,
+            clock: info.last_running_clock,
+            request_id: state.create_request_id.clone(),
+            close_time: moment(info.close_time),
+            links: requests
+                .into_values()
+                .flat_map(|of| of.links.clone())
+                .collect(),
+            search_attributes: data(nodes, tree::SEARCH_ATTRIBUTES)?,
+            root: data(nodes, tree::ROOT)?,
+            attempt: data(nodes, tree::ATTEMPT)?,
+            heartbeat: data(nodes, tree::HEARTBEAT)?,
+            request: data(nodes, tree::REQUEST)?,
+            outcome: data(nodes, tree::OUTCOME)?,
+        })
+    }
+
+    /// What the run lacks, of which `local` is what is here.
+    pub fn news(
+        &self,
+        key: &RunKey,
+        local: Option<&MutableState>,
+        aliases: &Aliases,
+    ) -> Result<News, Refusal> {
+        let mut news = News::default();
+        let mut branch = VersionHistory::default();
+        let scheduled = EventId::new(SCHEDULED_EVENT);
+        let mut lacking = [self.cancellation(), self.end()];
+        match local {
+            None => {
+                news.batches = self.first_batches(key, aliases)?;
+                branch.extend_to(scheduled, self.first_version);
+            }
+            Some(run) if run.written_version() > self.version => {
+                // By then a termination or a cancellation would go to the next run of the id.
+                if run.is_running() && !run.execution_info.zombie {
+                    branch.extend_to(scheduled, run.first_version().min(self.version));
+                    news.lost = self.numbered(lacking.concat(), &mut branch);
+                    news.lost.retain(is_reappliable);
+                }
+                return Ok(news);
+            }
+            Some(run) if self.overrules(run) => {
+                branch.extend_to(scheduled, run.first_version());
+                // A branch wins by an event.
+                if lacking.iter().all(Vec::is_empty) {
+                    let begun = moment(self.root.schedule_time);
+                    let marker =
+                        A::MarkerRecordedEventAttributes(history::MarkerRecordedEventAttributes {
+                            marker_name: "taken over".to_owned(),
+                            ..Default::default()
+                        });
+                    lacking[0].push((begun, marker));
+                }
+            }
+            Some(run) => {
+                branch = run.versions.current().clone();
+                if run.execution_info.cancel_request.is_some() {
+                    lacking[0].clear();
+                }
+                if !run.is_running() {
+                    lacking = Default::default();
+                }
+            }
+        }
+        for events in lacking.into_iter().filter(|events| !events.is_empty()) {
+            let events = self.numbered(events, &mut branch);
+            news.batches.push(EventBatch { events });
+        }
+        news.items = branch.items.to_vec();
+        news.pending = self.ended().is_none().then(|| self.pending());
+        news.non_history.create_request_id = self.request_id.clone();
+        news.non_history.cancel_request_id =
+            self.root.cancel.clone().unwrap_or_default().request_id;
+        Ok(news)
+    }
+
+    /// Whether the run has events of an earlier version that the writer of this state never had.
+    fn overrules(&self, run: &MutableState) -> bool {
+        let is_cancel_lost =
+            run.execution_info.cancel_request.is_some() && self.root.cancel.is_none();
+        run.last_version() < self.version && (is_cancel_lost || !run.is_running())
+    }
+
+    fn first_batches(&self, key: &RunKey, aliases: &Aliases) -> Result<Vec<EventBatch>, Refusal> {
+        let mut search_attributes = self.search_attributes.clone();
+        aliases.to_fields(&mut search_attributes);
+        let options = self.options();
+        let (request, activity) = standalone::start(StartActivityExecutionRequest {
+            activity_id: key.workflow_id.activity_id().unwrap_or_default().to_owned(),
+            activity_type: self.root.activity_type.clone(),
+            task_queue: options.task_queue,
+            schedule_to_close_timeout: options.schedule_to_close_timeout,
+            schedule_to_start_timeout: options.schedule_to_start_timeout,
+            start_to_close_timeout: options.start_to_close_timeout,
+            heartbeat_timeout: options.heartbeat_timeout,
+            retry_policy: options.retry_policy,
+            priority: options.priority,
+            start_delay: self.root.start_delay,
+            input: self.request.input.clone(),
+            header: self.request.header.clone(),
+            user_metadata: self.request.user_metadata.clone(),
+            search_attributes: Some(search_attributes),
+            links: self.links.clone(),
+            ..Default::default()
+        });
+        let start = Start {
+            key: key.clone(),
+            request: Box::new(request),
+            activity: Some(Box::new(activity)),
+            ..Start::default()
+        };
+        let ctx = DecisionContext {
+            now: moment(self.root.schedule_time),
+            version: self.first_version,
+            clock: self.clock,
+            limits: &Limits::default(),
+            seed: IdSeed::default(),
+        };
+        Ok(MutableState::start(start, &ctx)?.1.events)
+    }
+
+    /// As the next events of a branch.
+    fn numbered(
+        &self,
+        events: Vec<(Timestamp, A)>,
+        branch: &mut VersionHistory,
+    ) -> Vec<HistoryEvent> {
+        let numbered = events.into_iter().map(|(time, attributes)| {
+            let id = branch.last().unwrap_or_default().event_id.next();
+            branch.extend_to(id, self.version);
+            HistoryEvent {
+                event_id: id.get(),
+                task_id: self.clock,
+                ..new_event(attributes, time, self.version)
+            }
+        });
+        numbered.collect()
+    }
+
+    fn cancellation(&self) -> Vec<(Timestamp, A)> {
+        let Some(cancel) = self.root.cancel.clone() else {
+            return Vec::new();
+        };
+        let asked = history::WorkflowExecutionCancelRequestedEventAttributes {
+            cause: cancel.reason,
+            identity: cancel.identity,
+            ..Default::default()
+        };
+        let asked = A::WorkflowExecutionCancelRequestedEventAttributes(asked);
+        [asked, events::cancel_requested()]
+            .map(|event| (moment(cancel.time), event))
+            .into()
+    }
+
+    fn ended(&self) -> Option<Ended> {
+        match self.root.status() {
+            Status::Completed => Some(Ended::Completed),
+            Status::Failed => Some(Ended::Failed),
+            Status::Canceled => Some(Ended::Canceled),
+            Status::Terminated => Some(Ended::Terminated),
+            Status::TimedOut => Some(Ended::TimedOut),
+            _ => None,
+        }
+    }
+
+    fn end(&self) -> Vec<(Timestamp, A)> {
+        let Some(ended) = self.ended() else {
+            return Vec::new();
+        };
+        let last_failure = self.attempt.last_failure.clone().unwrap_or_default();
+        let failure = self
+            .outcome
+            .failed
+            .clone()
+            .and_then(|failed| failed.failure);
+        let failure = failure.or(last_failure.failure).unwrap_or_default();
+        let (scheduled_event_id, retry_state) = (SCHEDULED_EVENT, self.outcome.retry_state);
+        let end = match (ended, failure.failure_info.clone()) {
+            (Ended::Completed, _) => A::ActivityTaskCompletedEventAttributes(
+                history::ActivityTaskCompletedEventAttributes {
+                    scheduled_event_id,
+                    result: self.outcome.succeeded.clone().unwrap_or_default().result,
+                    ..Default::default()
+                },
+            ),
+            (Ended::Canceled, Some(FailureInfo::CanceledFailureInfo(info))) => {
+                events::canceled(info.details)
+            }
+            (Ended::Terminated, Some(FailureInfo::TerminatedFailureInfo(info))) => {
+                A::WorkflowExecutionTerminatedEventAttributes(
+                    history::WorkflowExecutionTerminatedEventAttributes {
+                        reason: failure.message,
+                        identity: info.identity,
+                        details: None,
+                    },
+                )
+            }
+            (Ended::TimedOut, _) => A::ActivityTaskTimedOutEventAttributes(
+                history::ActivityTaskTimedOutEventAttributes {
+                    scheduled_event_id,
+                    failure: Some(failure),
+                    retry_state,
+                    ..Default::default()
+                },
+            ),
+            _ => A::ActivityTaskFailedEventAttributes(history::ActivityTaskFailedEventAttributes {
+                scheduled_event_id,
+                failure: Some(failure),
+                retry_state,
+                ..Default::default()
+            }),
+        };
+        let last = events::last_attempt(&self.last_attempt());
+        let all = match end {
+            A::WorkflowExecutionTerminatedEventAttributes(_) => vec![last, end],
+            _ => vec![end, last, events::end_of_run(ended)],
+        };
+        all.into_iter()
+            .map(|event| (self.close_time, event))
+            .collect()
+    }
+
+    fn last_attempt(&self) -> LastAttempt {
+        LastAttempt {
+            number: self.attempt.count,
+            started_time: self.attempt.started_time,
+            worker_identity: self.attempt.worker_identity.clone(),
+            earlier_failure: self
+                .attempt
+                .last_failure
+                .clone()
+                .and_then(|last| last.failure),
+            earlier_complete_time: self.attempt.complete_time,
+            heartbeat_time: self.heartbeat.time,
+            heartbeat_details: self.heartbeat.details.clone(),
+            options: Some(self.options()),
+            terminate_request_id: self.root.termination.clone().unwrap_or_default().request_id,
+        }
+    }
+
+    fn options(&self) -> ActivityOptions {
+        let root = &self.root;
+        ActivityOptions {
+            task_queue: root.task_queue.clone(),
+            schedule_to_close_timeout: root.schedule_to_close_timeout,
+            schedule_to_start_timeout: root.schedule_to_start_timeout,
+            start_to_close_timeout: root.start_to_close_timeout,
+            heartbeat_timeout: root.heartbeat_timeout,
+            retry_policy: root.retry_policy.clone(),
+            priority: root.priority.clone(),
+            start_delay: None,
+        }
+    }
+
+    /// As [`MutableState::sync_activity`] takes it.
+    fn pending(&self) -> ActivityInfo {
+        let (root, attempt, status) = (&self.root, &self.attempt, self.root.status());
+        let is_paused = matches!(status, Status::Paused | Status::PauseRequested)
+            || status == Status::ResetRequested && root.reset_pauses;
+        let pause = root.last_pause.clone().unwrap_or_default();
+        let lasting = |timeout: Option<_>| duration_from_proto(timeout.as_ref());
+        let first = moment(root.schedule_time).plus(lasting(root.start_delay));
+        let again = moment(attempt.complete_time).plus(lasting(attempt.retry_interval));
+        ActivityInfo {
+            version: self.version,
+            scheduled_event_id: EventId::new(SCHEDULED_EVENT),
+            attempt: attempt.count.max(1),
+            stamp: attempt.stamp,
+            attempt_scheduled_time: attempt
+                .dispatch_time
+                .as_ref()
+                .map_or(first.max(again), from_proto),
+            started_time: match status {
+                Status::Scheduled | Status::Paused => Timestamp::ZERO,
+                _ => moment(attempt.started_time),
+            },
+            request_id: attempt.start_request_id.clone(),
+            identity: attempt.worker_identity.clone(),
+            last_worker_identity: attempt.worker_identity.clone(),
+            last_heartbeat_time: moment(self.heartbeat.time),
+            heartbeat_details: self.heartbeat.details.clone(),
+            last_failure: attempt.last_failure.clone().and_then(|last| last.failure),
+            last_attempt_complete_time: moment(attempt.complete_time),
+            pause: is_paused.then(|| Pause {
+                time: moment(pause.time),
+                identity: pause.identity,
+                reason: pause.reason,
+                request_id: pause.request_id,
+                rule_id: String::new(),
+            }),
+            reset: status == Status::ResetRequested,
+            reset_heartbeat: root.reset_clears_heartbeat,
+            task_queue: root.task_queue.clone().unwrap_or_default().name,
+            schedule_to_close_timeout: lasting(root.schedule_to_close_timeout),
+            schedule_to_start_timeout: lasting(root.schedule_to_start_timeout),
+            start_to_close_timeout: lasting(root.start_to_close_timeout),
+            heartbeat_timeout: lasting(root.heartbeat_timeout),
+            retry_policy: root.retry_policy.clone(),
+            priority: root.priority.clone(),
+            ..Default::default()
+        }
+    }
+}
+
+/// What a node holds; nothing where there is none.
+fn data<M: Message + Default>(nodes: &HashMap<String, ChasmNode>, path: &str) -> Result<M, String> {
+    let blob = nodes.get(path).and_then(|node| node.data.clone());
+    M::decode(blob.unwrap_or_default().data)
+        .map_err(|error| format!("the activity's node {path:?} cannot be read: {error}"))
+}
+
+fn moment(time: Option<prost_types::Timestamp>) -> Timestamp {
+    time.as_ref().map(from_proto).unwrap_or_default()
+}

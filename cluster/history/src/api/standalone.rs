@@ -1,0 +1,92 @@
+//! Standalone activities: described, waited for, cancelled and terminated. They start and are deleted as runs do.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use proto_ids::RunKey;
+use proto_messages::{
+    meridian::history::v1::{DescribeActivityExecutionRequest, Empty, EndActivityExecutionRequest},
+    temporal::api::workflowservice::v1::DescribeActivityExecutionResponse,
+};
+use tonic::Status;
+
+use cluster_core::{MutableState, component::standalone::EndActivity};
+use cluster_rpc::status;
+
+use crate::{
+    api,
+    engine::{self, Engine},
+    error::{self, HistoryError},
+    settings,
+};
+
+/// How long before the caller's deadline a call that waits is answered.
+const EARLY: Duration = Duration::from_secs(1);
+
+/// Serves DescribeActivityExecution and PollActivityExecution. One that has waited in vain gets an empty answer.
+pub async fn describe(
+    engine: &Engine,
+    request: DescribeActivityExecutionRequest,
+    timeout: Option<Duration>,
+) -> Result<DescribeActivityExecutionResponse, Status> {
+    let key = api::run_key(&request.namespace_id, request.execution.as_ref())?;
+    let wanted = api::required(request.request)?;
+    check_token(&wanted.long_poll_token, &key)?;
+    let wait = engine.deps.settings.get(&settings::LONG_POLL);
+    let wait = timeout.map_or(wait, |t| wait.min(t.saturating_sub(EARLY)));
+    let until = engine::deadline(Some(wait), wait);
+    let shard = engine.shard_of(&key).await?;
+    let found = shard.read(&key, |ms| ms.key.clone()).await;
+    let run = found.map_err(|e| error::status(e.into(), &key))?;
+    let look = |ms: &MutableState| {
+        let mut told = ms.describe_activity(&wanted, engine.now())?;
+        told.long_poll_token = token(ms);
+        let is_early = request.waits_for_end && ms.is_running();
+        Some((!is_early && told.long_poll_token != wanted.long_poll_token).then_some(told))
+    };
+    let mut progress = shard.watch_run(&run);
+    loop {
+        progress.mark_unchanged();
+        let found = shard.read(&run, look).await.map_err(HistoryError::from);
+        let found = found.and_then(|found| found.ok_or(HistoryError::NoRun));
+        if let Some(told) = found.map_err(|e| error::status(e, &key))? {
+            return Ok(told);
+        }
+        match tokio::time::timeout_at(until, progress.changed()).await {
+            Ok(Ok(())) => {}
+            Ok(Err(_)) => return Err(status::unavailable("the activity moved to another host")),
+            Err(_) => return Ok(Default::default()),
+        }
+    }
+}
+
+/// Stands for the state that the run has now.
+fn token(ms: &MutableState) -> Bytes {
+    let count = ms.execution_info.state_transition_count;
+    format!("{}/{count}", ms.key.run_id).into()
+}
+
+/// One that a Temporal Server gave out before a failover holds the run id, too. It stands for no state here.
+fn check_token(token: &[u8], key: &RunKey) -> Result<(), Status> {
+    match token.is_empty() || String::from_utf8_lossy(token).contains(key.run_id.as_str()) {
+        true => Ok(()),
+        false => Err(status::invalid_argument(
+            "long poll token does not match execution",
+        )),
+    }
+}
+
+/// Serves RequestCancelActivityExecution and TerminateActivityExecution.
+pub async fn end(engine: &Engine, request: EndActivityExecutionRequest) -> Result<Empty, Status> {
+    let key = api::run_key(&request.namespace_id, request.execution.as_ref())?;
+    let end = EndActivity {
+        terminates: request.terminates,
+        reason: request.reason,
+        identity: request.identity,
+        request_id: request.request_id,
+    };
+    let shard = engine.shard_of(&key).await?;
+    let ended = engine.update(&shard, &key, |ms, ctx| Ok((ms.end_activity(end, ctx)?, ())));
+    ended.await?;
+    Ok(Empty {})
+}
