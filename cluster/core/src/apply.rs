@@ -61,6 +61,7 @@ impl MutableState {
             self.execution_info.0.last_update_time = event_time(last);
         }
         self.keep_pending(&mut applied.tasks);
+        self.set_wall_times(&mut applied.tasks);
         if self.execution_info.zombie {
             // A zombie run is kept; only its visibility record and its removal are pending.
             let kept = |kind: &TaskKind| matches!(kind, TaskKind::Retention | TaskKind::Visibility);

@@ -19,6 +19,7 @@ pub mod properties;
 pub mod schedule;
 pub mod signal;
 pub mod start;
+pub mod time_skipping;
 pub mod timer;
 pub mod update;
 pub mod workflow_task;
@@ -39,6 +40,7 @@ const ALL: &[Component] = &[
     workflow_task::COMPONENT,
     activity::COMPONENT,
     timer::COMPONENT,
+    time_skipping::COMPONENT,
     external_cancel::COMPONENT,
     external_signal::COMPONENT,
     signal::COMPONENT,

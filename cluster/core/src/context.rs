@@ -11,7 +11,7 @@ use crate::component::activity::Rule;
 /// The context of one decision.
 #[derive(Clone, Copy, Debug)]
 pub struct DecisionContext<'a> {
-    /// The time of the decision; event times and derived deadlines use it.
+    /// The time of the decision by the wall clock; event times and derived deadlines use it, plus what the run has skipped.
     pub now: Timestamp,
     /// The namespace's failover version, stamped on new events. 0 for local namespaces.
     pub version: FailoverVersion,

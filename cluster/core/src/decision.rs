@@ -62,8 +62,9 @@ impl<'a> Decision<'a> {
         }
     }
 
+    /// The time of the decision by the run's clock.
     pub(crate) fn now(&self) -> Timestamp {
-        self.ctx.now
+        self.ms.own_time(self.ctx.now)
     }
 
     /// A new id.
@@ -80,7 +81,7 @@ impl<'a> Decision<'a> {
 
     /// An event with these attributes, at the time of the decision.
     pub(crate) fn event(&self, attributes: Attributes) -> HistoryEvent {
-        new_event(attributes, self.ctx.now, self.version)
+        new_event(attributes, self.now(), self.version)
     }
 
     /// Writes an event.
@@ -232,6 +233,7 @@ impl<'a> Decision<'a> {
     /// The decision.
     pub(crate) fn finish(mut self) -> Transition {
         self.end_batch();
+        self.ms.set_wall_times(&mut self.applied.tasks);
         if self.is_idle() && self.changed_in_memory {
             let mut tasks = self.applied.tasks;
             self.ms.keep_pending(&mut tasks);
@@ -250,7 +252,7 @@ impl<'a> Decision<'a> {
                 ..Default::default()
             };
         }
-        self.ms.execution_info.0.last_update_time = self.ctx.now;
+        self.ms.execution_info.0.last_update_time = self.now();
         let mut tasks = self.applied.tasks;
         self.ms.keep_pending(&mut tasks);
         self.ms.end_transition(&Changes {

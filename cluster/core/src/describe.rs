@@ -26,7 +26,7 @@ const BUILD_IDS: &str = "BuildIds";
 const PAUSE_INFO: &str = "TemporalPauseInfo";
 
 impl MutableState {
-    /// The description of the run. A run made by a reset is told to have started with the reset.
+    /// The description of the run at a time of the wall clock. A run made by a reset is told to have started with the reset.
     pub fn describe(&self, now: Timestamp) -> DescribeWorkflowExecutionResponse {
         let mut response = DescribeWorkflowExecutionResponse {
             execution_config: Some(config(self)),
@@ -35,7 +35,7 @@ impl MutableState {
             ..Default::default()
         };
         for component in component::all() {
-            (component.describe)(self, now, &mut response);
+            (component.describe)(self, self.own_time(now), &mut response);
         }
         response
     }

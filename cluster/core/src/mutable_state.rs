@@ -28,6 +28,8 @@ pub struct MutableState {
     pub activities: component::activity::Activities,
     /// Pending timers, by timer id.
     pub timers: component::timer::UserTimers,
+    /// How far its clock is ahead of the wall clock, and whether it skips more.
+    pub time_skipping: component::time_skipping::TimeSkipping,
     /// Pending children, by initiated event.
     pub children: component::child::Children,
     /// Pending cancels of other runs, by initiated event.
@@ -142,7 +144,7 @@ pub struct ExecutionInfo {
     pub pause: Option<component::activity::Pause>,
     /// The chain's workflow-task heartbeat began here; zero when the last completion made progress.
     pub workflow_task_heartbeat_since: Timestamp,
-    /// Its history tells of state that a Temporal Server keeps and this one does not, such as the version of a worker.
+    /// Its history tells of state that a Temporal Server keeps and is not sent, such as the version of a worker or skipped time.
     pub has_foreign_state: bool,
     /// It was terminated because another cluster's run of its workflow id took its place.
     pub ended_by_conflict: bool,

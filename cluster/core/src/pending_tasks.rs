@@ -11,6 +11,13 @@ use crate::{
 impl MutableState {
     /// Generates every pending task from mutable state: after reset, import, a change of shard owner or a lost outbox.
     pub fn pending_tasks(&self, limits: &Limits) -> Vec<Task> {
+        let mut tasks = self.pending_tasks_by_own_clock(limits);
+        self.set_wall_times(&mut tasks);
+        tasks
+    }
+
+    /// [`Self::pending_tasks`] with times by the run's clock.
+    pub(crate) fn pending_tasks_by_own_clock(&self, limits: &Limits) -> Vec<Task> {
         if self.execution_info.zombie {
             // A zombie run is kept, but has no pending tasks until it wins, or its retention has passed.
             return match self.is_running() {

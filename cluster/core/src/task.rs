@@ -8,7 +8,7 @@ use proto_ids::{EventId, FailoverVersion, RunId, Timestamp};
 pub struct Task {
     /// Version of the event or record that made it.
     pub version: FailoverVersion,
-    /// When to run it; `None` means at once.
+    /// When to run it; `None` means at once. By the wall clock once the task has left the core, by the run's clock before.
     pub fire_at: Option<Timestamp>,
     /// Its kind.
     pub kind: TaskKind,
@@ -156,6 +156,8 @@ pub enum TaskKind {
         /// The event that asked for it.
         event_id: EventId,
     },
+    /// The run's clock has come to the target of its fast-forward.
+    FastForward,
 
     // Visibility: at once, in a lane of its own.
     /// Write the run's visibility row from current state (start, upsert and close alike).
@@ -239,6 +241,8 @@ pub enum TaskType {
     NexusCall = 25,
     /// See [`TaskKind::NexusTimeout`].
     NexusTimeout = 26,
+    /// See [`TaskKind::FastForward`].
+    FastForward = 27,
 }
 
 /// The queue a task belongs to.
@@ -284,6 +288,7 @@ impl TaskKind {
             Self::Callback { .. } => TaskType::Callback,
             Self::NexusCall { .. } => TaskType::NexusCall,
             Self::NexusTimeout { .. } => TaskType::NexusTimeout,
+            Self::FastForward => TaskType::FastForward,
         }
     }
 
@@ -322,6 +327,7 @@ impl TaskType {
             | Self::Callback
             | Self::NexusCall
             | Self::NexusTimeout
+            | Self::FastForward
             | Self::ScheduleWake => Category::Timer,
             Self::Visibility => Category::Visibility,
             Self::ReplicateHistory

@@ -69,6 +69,16 @@ pub(crate) static WORKFLOW_PAUSE: Key<bool> = Key::new(
     false,
     "Whether workflows may be paused. Those that are can be unpaused in any case.",
 );
+pub(crate) static TIME_SKIPPING: Key<bool> = Key::new(
+    "frontend.WorkflowTimeSkippingEnabled",
+    false,
+    "Whether workflows may be told to skip the time in which they only wait. Those that were told go on with it.",
+);
+pub(crate) static TIME_SKIPS: Key<usize> = Key::new(
+    "frontend.WorkflowTimeSkippingMaxSkipPerSession",
+    200,
+    "Skips after which a workflow stops skipping time, where the request names no number.",
+);
 pub(crate) static RULES_API: Key<bool> = Key::new(
     "frontend.workflowRulesAPIsEnabled",
     false,
@@ -179,6 +189,8 @@ pub(crate) static KEYS: &[&dyn AnyKey] = &[
     &OPEN_ERRORS,
     &CONTEXT_METADATA,
     &WORKFLOW_PAUSE,
+    &TIME_SKIPPING,
+    &TIME_SKIPS,
     &RULES_API,
     &RULES,
     &WORKER_HEARTBEATS,

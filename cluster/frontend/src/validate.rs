@@ -14,6 +14,7 @@ mod policy;
 mod queue;
 mod schedule;
 mod start;
+mod time_skipping;
 mod versioning;
 
 pub(crate) use batch::{admin_batch, after_reset, batch, name_of};
@@ -28,6 +29,7 @@ pub(crate) use metadata::{links, user_metadata};
 pub(crate) use queue::task_queue;
 pub(crate) use schedule::{schedule, schedule_id, schedule_notes};
 pub(crate) use start::{NewWorkflow, listed_with, start};
+pub(crate) use time_skipping::{fast_forward_id, time_skipping, time_skipping_is_on};
 pub(crate) use versioning::{unversioned_worker, workflow_options};
 
 #[cfg(test)]

@@ -23,6 +23,7 @@ mod operate_activities;
 mod options;
 mod pause;
 mod poll_activity;
+mod poll_time_skipping;
 mod poll_update;
 mod poll_workflow;
 mod query;

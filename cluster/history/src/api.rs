@@ -21,6 +21,7 @@ pub mod schedule;
 pub mod signal;
 pub mod start;
 pub mod terminate;
+pub mod time_skipping;
 pub mod update;
 pub mod workflow_task;
 

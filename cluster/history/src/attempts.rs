@@ -165,6 +165,8 @@ pub fn handle(
     request: Request,
     attempts: impl IntoIterator<Item = Attempt>,
 ) -> Result<(Transition, Vec<Ended>), Refusal> {
+    // The request may end with a skip of time.
+    let at = ms.own_time(ctx.now);
     let transition = ms.handle(request, ctx)?;
     let ended = attempts.into_iter().filter_map(|attempt| {
         let (end, is_last) = attempt.end(ms, &transition)?;
@@ -173,7 +175,7 @@ pub fn handle(
             attempt,
             end,
             is_last,
-            at: ctx.now,
+            at,
         })
     });
     let ended = ended.collect();

@@ -122,6 +122,8 @@ serve! {
         api::update::update;
     poll_workflow_execution_update(PollWorkflowExecutionUpdateRequest) -> public::PollWorkflowExecutionUpdateResponse,
         api::update::poll;
+    poll_workflow_execution_time_skipping(PollWorkflowExecutionTimeSkippingRequest, timeout) -> public::PollWorkflowExecutionTimeSkippingResponse,
+        api::time_skipping::poll;
     reset_sticky_task_queue(ResetStickyTaskQueueRequest) -> Empty,
         api::workflow_task::reset_sticky;
     respond_workflow_task_completed(RespondWorkflowTaskCompletedRequest) -> public::RespondWorkflowTaskCompletedResponse,

@@ -158,6 +158,8 @@ by_workflow! {
         |r| r.request.as_ref().and_then(|q| of(&q.workflow_execution));
     poll_workflow_execution_update(PollWorkflowExecutionUpdateRequest) -> api::PollWorkflowExecutionUpdateResponse,
         |r| r.request.as_ref().and_then(|q| q.update_ref.as_ref()).and_then(|u| of(&u.workflow_execution));
+    poll_workflow_execution_time_skipping(PollWorkflowExecutionTimeSkippingRequest) -> api::PollWorkflowExecutionTimeSkippingResponse,
+        |r| r.request.as_ref().and_then(|q| of(&q.workflow_execution));
     execute_multi_operation(ExecuteMultiOperationRequest) -> api::ExecuteMultiOperationResponse,
         |r| r.start.as_ref().map(|q| Cow::from(&q.workflow_id));
     reset_sticky_task_queue(ResetStickyTaskQueueRequest) -> Empty,

@@ -171,6 +171,7 @@ fn operation(kind: &TaskKind, mode: ExecutionMode) -> &'static str {
         TaskKind::Callback { .. } => named!("Timer", "Callback"),
         TaskKind::NexusCall { .. } => named!("Timer", "NexusCall"),
         TaskKind::NexusTimeout { .. } => named!("Timer", "NexusTimeout"),
+        TaskKind::FastForward => named!("Timer", "TimeSkippingTimer"),
         TaskKind::ScheduleWake { .. } => named!("Timer", "ScheduleWake"),
         TaskKind::Visibility => "VisibilityTaskUpsertExecution",
         TaskKind::ReplicateHistory { .. } => "ReplicationTaskHistory",

@@ -32,7 +32,7 @@ pub(crate) const RPCS: &[Rpc] = &[
     served("PauseWorkflowExecution",                       ACT).flag("workflow_pause"),
     served("UnpauseWorkflowExecution",                     ACT).flag("workflow_pause"),
     served("UpdateWorkflowExecutionOptions",               WRITE),
-    later ("PollWorkflowExecutionTimeSkipping",            WAIT),
+    served("PollWorkflowExecutionTimeSkipping",            WAIT),
 
     // Workers and their tasks.
     served("PollWorkflowTaskQueue",                        POLL),

@@ -65,7 +65,7 @@ pub(super) fn facts(run: &MutableState) -> RunFacts {
         continues: run.start.continued_run_id.clone(),
         original: run.start.original_run_id.clone(),
         replaced_by: run.execution_info.reset_run_id.clone(),
-        started: run.start.start_time,
+        started: run.wall_start_time(),
     }
 }
 

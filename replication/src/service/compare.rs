@@ -197,7 +197,7 @@ impl ReplicationHost {
         // Each cluster deletes by its own clock.
         let kept = |retention: Duration| {
             let sure = retention - (retention / 10).min(CLOCKS_APART_MAX);
-            self.now() < run.execution_info.close_time.plus(sure)
+            self.now() < run.wall_time(run.execution_info.close_time).plus(sure)
         };
         !run.execution_info.zombie && (run.is_running() || retention.is_none_or(kept))
     }

@@ -1,5 +1,6 @@
-//! Events of what is not built here: versions of workers, skipped time. They are kept and passed on, and change no
-//! state. A Temporal Server derives state from them, which it would lose if it took over ours.
+//! Events from which a Temporal Server derives state that it would lose if it took over ours, so that their runs go to other
+//! clusters as events. Versions of workers are not built here: those events are kept and passed on, and change no state. Skipped
+//! time is state here too, but is not put into Temporal's message of a run.
 
 use proto_messages::temporal::api::{
     common::v1::WorkerVersionStamp, enums::v1::VersioningBehavior, history::v1::HistoryEvent,
@@ -7,7 +8,7 @@ use proto_messages::temporal::api::{
 
 use crate::event::Attributes as A;
 
-/// Whether a Temporal Server keeps something for the event that has no place in a run here.
+/// Whether a Temporal Server keeps something for the event that the state which it is sent would not tell.
 #[expect(deprecated, reason = "older SDKs version their workers so")]
 pub(super) fn has_state(event: &HistoryEvent) -> bool {
     let is_versioned =

@@ -9,13 +9,13 @@ use super::Decide;
 use crate::{Refusal, component, decision::Decision, task::TaskKind};
 
 /// A timer task is due. State is checked again: what no longer applies changes nothing. `NotDue` when its time has not
-/// come by the run's clock, although it had by the clock that woke it: wall clocks are set back, too, and a standby's
+/// come by the decision's clock, although it had by the clock that woke it: wall clocks are set back, too, and a standby's
 /// may have been ahead. Whoever asks has to ask again then, or the timer is lost.
 #[derive(Clone, Debug)]
 pub struct Fire {
     /// The task.
     pub task: TaskKind,
-    /// Its time.
+    /// Its time, by the wall clock.
     pub due: Timestamp,
 }
 
@@ -33,7 +33,7 @@ impl Fire {
 
 impl Decide for Fire {
     fn decide(self, decision: &mut Decision<'_>) -> Result<(), Refusal> {
-        let early = self.due.since(decision.now());
+        let early = self.due.since(decision.ctx.now);
         let is_early = !early.is_zero() && decision.ms.is_pending(&self.task);
         if is_early && !self.ends_inherited(decision) && !mutant::is(Mutant::TimerEarly) {
             return Err(Refusal::NotDue(early));

@@ -86,5 +86,6 @@ fn decide(mut decision: Decision<'_>, request: Request) -> Result<Transition, Re
     (request.0)(&mut decision)?;
     workflow_task::limit_buffer(&mut decision)?;
     decision.convert_speculative_if_changed()?;
+    decision.skip_time()?;
     Ok(decision.finish())
 }

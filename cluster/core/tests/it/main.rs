@@ -15,4 +15,5 @@ mod schedules;
 mod script;
 mod sequences;
 mod standby;
+mod time_skipping;
 mod updates;

@@ -126,13 +126,13 @@ fn operation(operation: &mut Operation, limits: Limits<'_>) -> Checked {
         Operation::ResetOperation(of) => reset(of, limits),
         Operation::UpdateWorkflowOptionsOperation(of) => {
             length("Identity", &of.identity, limits)?;
-            let Some(options) = &of.workflow_execution_options else {
+            let Some(options) = &mut of.workflow_execution_options else {
                 return refuse("must provide UpdateOptions");
             };
             if of.update_mask.is_none() {
                 return refuse("must provide UpdateMask");
             }
-            workflow_options(options)
+            workflow_options(options, limits)
         }
         Operation::UnpauseActivitiesOperation(of) => match &of.activity {
             None => refuse("activity filter must be set"),
@@ -154,7 +154,7 @@ fn operation(operation: &mut Operation, limits: Limits<'_>) -> Checked {
     }
 }
 
-fn reset(of: &BatchOperationReset, limits: Limits<'_>) -> Checked {
+fn reset(of: &mut BatchOperationReset, limits: Limits<'_>) -> Checked {
     length("Identity", &of.identity, limits)?;
     #[expect(deprecated, reason = "clients still send it")]
     let older = (of.reset_type(), of.reset_type);
@@ -171,13 +171,13 @@ fn reset(of: &BatchOperationReset, limits: Limits<'_>) -> Checked {
         }
         _ => {}
     }
-    after_reset(&of.post_reset_operations, limits)
+    after_reset(&mut of.post_reset_operations, limits)
 }
 
 /// Checks what is to be done to runs that a reset makes.
-pub(crate) fn after_reset(operations: &[PostResetOperation], limits: Limits<'_>) -> Checked {
+pub(crate) fn after_reset(operations: &mut [PostResetOperation], limits: Limits<'_>) -> Checked {
     for operation in operations {
-        match &operation.variant {
+        match &mut operation.variant {
             Some(Variant::SignalWorkflow(signal)) => {
                 identifier("SignalName", &signal.signal_name, limits)?;
                 blob(signal.input.as_ref(), limits)?;
@@ -185,8 +185,8 @@ pub(crate) fn after_reset(operations: &[PostResetOperation], limits: Limits<'_>)
                 links(&signal.links, limits)?;
             }
             Some(Variant::UpdateWorkflowOptions(update)) => {
-                if let Some(options) = &update.workflow_execution_options {
-                    workflow_options(options)?;
+                if let Some(options) = &mut update.workflow_execution_options {
+                    workflow_options(options, limits)?;
                 }
             }
             None => {}

@@ -50,7 +50,7 @@ pub(crate) struct NewWorkflow<'a> {
     pub(crate) user_metadata: Option<&'a UserMetadata>,
     pub(crate) links: &'a [Link],
     pub(crate) versioning_override: Option<&'a VersioningOverride>,
-    pub(crate) time_skipping: Option<&'a TimeSkippingConfig>,
+    pub(crate) time_skipping: Option<&'a mut TimeSkippingConfig>,
 }
 
 /// Checks the common fields, fills in defaults and drops values that stand for nothing.
@@ -82,7 +82,7 @@ pub(crate) fn start(new: NewWorkflow<'_>, limits: Limits<'_>) -> Checked {
     blob(new.header, limits)?;
     user_metadata(new.user_metadata, limits)?;
     versioning::no_override(new.versioning_override)?;
-    versioning::no_time_skipping(new.time_skipping)?;
+    super::time_skipping(new.time_skipping, limits)?;
     links(new.links, limits)
 }
 

@@ -4,13 +4,14 @@
 
 use cluster_rpc::status;
 use proto_messages::temporal::api::{
-    common::v1::{TimeSkippingConfig, WorkerVersionCapabilities},
+    common::v1::WorkerVersionCapabilities,
     deployment::v1::WorkerDeploymentOptions,
     enums::v1::WorkerVersioningMode,
     workflow::v1::{VersioningOverride, WorkflowExecutionOptions},
 };
 
-use super::{Checked, refuse};
+use super::{Checked, refuse, time_skipping};
+use crate::limits::Limits;
 
 /// Refuses the poll of a worker that takes tasks of its version only. INVALID_ARGUMENT, because SDKs stop a
 /// worker for it, and say why; they would repeat UNIMPLEMENTED for ever.
@@ -40,19 +41,11 @@ pub(crate) fn no_override(wanted: Option<&VersioningOverride>) -> Checked {
     }
 }
 
-/// Refuses a run whose clock is to be moved on.
-pub(crate) fn no_time_skipping(wanted: Option<&TimeSkippingConfig>) -> Checked {
-    match wanted {
-        None => Ok(()),
-        // The text is Temporal's, where the feature is off by default.
-        Some(_) => Err(status::unimplemented(
-            "The Time-Skipping feature is not enabled for namespace.",
-        )),
-    }
-}
-
-/// Refuses options of a run that this server does not have.
-pub(crate) fn workflow_options(options: &WorkflowExecutionOptions) -> Checked {
+/// Checks options of a run, and refuses those that this server does not have.
+pub(crate) fn workflow_options(
+    options: &mut WorkflowExecutionOptions,
+    limits: Limits<'_>,
+) -> Checked {
     no_override(options.versioning_override.as_ref())?;
-    no_time_skipping(options.time_skipping_config.as_ref())
+    time_skipping(options.time_skipping_config.as_mut(), limits)
 }

@@ -17,7 +17,7 @@ use crate::{
 
 impl Serve for UpdateWorkflowExecutionOptionsRequest {
     async fn serve(
-        self,
+        mut self,
         host: &Host,
         call: &Call,
     ) -> Result<UpdateWorkflowExecutionOptionsResponse, Status> {
@@ -28,11 +28,11 @@ impl Serve for UpdateWorkflowExecutionOptionsRequest {
         if self.update_mask.is_none() {
             return Err(status::invalid_argument("UpdateMask is required"));
         }
-        let Some(options) = &self.workflow_execution_options else {
+        let Some(options) = &mut self.workflow_execution_options else {
             let text = "WorkflowExecutionOptions is required";
             return Err(status::invalid_argument(text));
         };
-        validate::workflow_options(options)?;
+        validate::workflow_options(options, limits)?;
         let request = history::UpdateWorkflowExecutionOptionsRequest {
             namespace_id: call.namespace_id(),
             request: Some(self),

@@ -25,7 +25,7 @@ impl Serve for ResetWorkflowExecutionRequest {
         validate::length("RequestId", &self.request_id, limits)?;
         validate::length("Identity", &self.identity, limits)?;
         validate::length("Reason", &self.reason, limits)?;
-        validate::after_reset(&self.post_reset_operations, limits)?;
+        validate::after_reset(&mut self.post_reset_operations, limits)?;
         if self.request_id.is_empty() {
             self.request_id = host.ids.make();
         }

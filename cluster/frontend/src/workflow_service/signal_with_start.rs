@@ -54,7 +54,7 @@ fn check(
         user_metadata: request.user_metadata.as_ref(),
         links: &request.links,
         versioning_override: request.versioning_override.as_ref(),
-        time_skipping: request.time_skipping_config.as_ref(),
+        time_skipping: request.time_skipping_config.as_mut(),
     };
     validate::start(new, limits)?;
     validate::blob(request.signal_input.as_ref(), limits)

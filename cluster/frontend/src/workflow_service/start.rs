@@ -51,7 +51,7 @@ pub(crate) fn check(
         user_metadata: request.user_metadata.as_ref(),
         links: &links,
         versioning_override: request.versioning_override.as_ref(),
-        time_skipping: request.time_skipping_config.as_ref(),
+        time_skipping: request.time_skipping_config.as_mut(),
     };
     validate::start(new, limits)?;
     validate::failure(request.continued_failure.as_mut());

@@ -176,7 +176,7 @@ fn route(ms: &MutableState, query_context: QueryContext) -> QueryRoute {
         }
         if !ms.execution_info.first_workflow_task_scheduled && task.is_none() || !is_active {
             // A start delay, a retry's or a cron schedule's back-off may last longer than the caller waits.
-            return match task.is_none() && ms.start.execution_time > until {
+            return match task.is_none() && ms.wall_time(ms.start.execution_time) > until {
                 true => QueryRoute::NotReady("Workflow task is not scheduled yet."),
                 false => QueryRoute::Wait,
             };

@@ -101,6 +101,7 @@ pub async fn start(
     );
     if let Some(parent_execution) = request.parent {
         params.parent_branch = branch(&parent_execution);
+        params.start.time_skipping = parent_execution.time_skipping;
         params.start.parent = Some(parent(parent_execution));
     }
     params.start.eager &= wants_eager;

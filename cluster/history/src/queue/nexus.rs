@@ -52,6 +52,8 @@ struct Calling<'a> {
     namespace: String,
     operation: NexusOperationInfo,
     call: NexusCall,
+    /// How far the clock of the run, and with it the operation's deadlines, are ahead of the wall clock.
+    skipped: Duration,
 }
 
 /// Executes the task.
@@ -79,9 +81,10 @@ async fn attempt(
             call,
             (attempts.round, attempts.failures),
             ms.versions.current().branch.clone(),
+            ms.time_skipping.skipped(),
         ))
     };
-    let (operation, call, (round, failures), branch) = shard
+    let (operation, call, (round, failures), branch, skipped) = shard
         .read(run, look)
         .await
         .map_err(after_read)?
@@ -108,6 +111,7 @@ async fn attempt(
         namespace,
         operation,
         call,
+        skipped,
     };
     let answered = calling.make(scheduled).await?;
     let (answer, links) = read(
@@ -133,7 +137,7 @@ impl Calling<'_> {
         scheduled: NexusOperationScheduledEventAttributes,
     ) -> Result<NexusAnswer, Outcome> {
         let (outbound, operation) = (&self.deps.outbound, &self.operation);
-        let now = Timestamp::from_nanos(outbound.clock.now_nanos());
+        let now = Timestamp::from_nanos(outbound.clock.now_nanos()).plus(self.skipped);
         let left = operation.deadlines().map(|(at, _)| at.since(now)).min();
         let most = outbound
             .settings

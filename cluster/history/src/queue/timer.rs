@@ -36,7 +36,7 @@ impl Timer {
                 activity
                     .deadlines()
                     .first()
-                    .is_some_and(|(at, _)| *at <= ctx.now)
+                    .is_some_and(|(at, _)| *at <= ms.own_time(ctx.now))
             });
             let due: Vec<_> = due.map(Attempt::of).collect();
             attempts::handle(ms, ctx, fire.into(), due)

@@ -24,6 +24,7 @@ mod peers;
 mod quotas;
 mod schedules;
 mod switches;
+mod time_skipping;
 mod two_sides;
 mod workers;
 mod workflow_rules;

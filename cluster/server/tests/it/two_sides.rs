@@ -6,4 +6,5 @@ mod nexus;
 mod pair;
 mod rejoin;
 mod runs;
+mod time_skipping;
 mod updates;

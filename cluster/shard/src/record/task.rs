@@ -157,6 +157,7 @@ fn write_kind(kind: &TaskKind, to: &mut stored::Task) {
             to.timeout = timeout_number(*timeout);
             (26, *scheduled_event_id, 0)
         }
+        TaskKind::FastForward => (27, none, 0),
     };
     (to.kind, to.event, to.number) = (number, event.get(), value);
 }
@@ -237,6 +238,7 @@ fn read_kind(t: &stored::Task) -> Result<TaskKind, RecordError> {
             scheduled_event_id: event,
             timeout: read_timeout(t.timeout)?,
         },
+        27 => TaskKind::FastForward,
         other => return Err(RecordError::Unknown("task kind", other.to_string())),
     })
 }

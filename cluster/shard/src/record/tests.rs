@@ -367,6 +367,7 @@ fn sample() -> MutableState {
         // Not in version 1.
         updates: Default::default(),
         updates_in_flight: Default::default(),
+        time_skipping: Default::default(),
         schedule: Default::default(),
         batch: Default::default(),
         callbacks: Default::default(),
@@ -555,6 +556,7 @@ fn what_is_written_is_read() {
             scheduled_event_id: event_id,
             timeout: Timeout::StartToClose,
         },
+        TaskKind::FastForward,
     ];
     tasks.extend(later.map(|kind| {
         let mut task = all_tasks().remove(0);

@@ -349,7 +349,7 @@ fn current_of(ms: &MutableState) -> CurrentRecord {
         request_id: ms.start.request_id.clone(),
         status: ms.execution_info.status as i32,
         last_write_version: ms.last_version().get(),
-        start_time: ms.start.start_time,
+        start_time: ms.wall_start_time(),
         first_run_id: ms.start.first_run_id.clone(),
     }
 }

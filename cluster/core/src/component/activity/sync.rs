@@ -81,6 +81,7 @@ impl MutableState {
         if let Some((at, kind)) = local.arm() {
             add_task(Some(at), kind);
         }
+        self.set_wall_times(&mut applied.tasks);
         Some(applied)
     }
 

@@ -122,6 +122,7 @@ pub(super) fn write(
         cx.decision.ctx.limits,
     );
     let search_attributes = cx.fields_in(&namespace, a.search_attributes);
+    let (time_skipping_config, time_skipping_state_propagation) = ms.time_skipping.for_child();
     let attributes = StartChildWorkflowExecutionInitiatedEventAttributes {
         namespace,
         namespace_id,
@@ -144,7 +145,8 @@ pub(super) fn write(
         inherit_build_id: a.inherit_build_id,
         priority: a.priority,
         versioning_override: a.versioning_override,
-        ..Default::default()
+        time_skipping_config,
+        time_skipping_state_propagation,
     };
     cx.write(Attributes::StartChildWorkflowExecutionInitiatedEventAttributes(attributes))
         .map(|_| ())

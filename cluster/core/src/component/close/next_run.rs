@@ -48,6 +48,7 @@ impl NextRun {
             _ => ms.callbacks_to_carry(),
         };
         let set = |d: Duration| (!d.is_zero()).then(|| duration_to_proto(d));
+        let (time_skipping_config, time_skipping) = ms.time_skipping.for_next_run();
         let request = StartWorkflowExecutionRequest {
             namespace: decision.ctx.limits.namespace.clone(),
             workflow_id: ms.key.workflow_id.as_str().to_owned(),
@@ -65,6 +66,7 @@ impl NextRun {
             header: ms.start.header.clone(),
             priority: ms.start.priority.clone(),
             completion_callbacks,
+            time_skipping_config,
             ..Default::default()
         };
         let start = Start {
@@ -85,6 +87,7 @@ impl NextRun {
             first_workflow_task_backoff: backoff,
             execution_expiration: ms.start.execution_expiration,
             reset_points: ms.execution_info.reset_points.clone(),
+            time_skipping,
             signal: None,
             eager: false,
         };

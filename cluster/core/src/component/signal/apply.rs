@@ -73,6 +73,9 @@ impl MutableState {
             self.add_update_callbacks(event, to, scope);
             self.call_updates_back(event, scope);
         }
+        if a.time_skipping_config_updated {
+            self.configure_clock(event, a.time_skipping_config.as_ref(), scope);
+        }
         if a.priority.is_some() && a.priority != self.start.priority {
             self.start.0.priority = a.priority.clone();
             scope.applied.delta.start = true;

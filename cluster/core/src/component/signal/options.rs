@@ -1,4 +1,4 @@
-//! Changes of a run's options. The priority is the one there is; other options are refused before they come here.
+//! Changes of a run's options. Those are the priority and time skipping; others are refused before they come here.
 
 use proto_messages::temporal::api::{
     common::v1::{Link, Priority},
@@ -17,6 +17,9 @@ use crate::{
     request::Decide,
 };
 
+const NOT_IN_PART: &str =
+    "error applying update_options: time_skipping_config doesn't support partial update";
+
 /// Takes over the options that the paths name, in the spelling of the API or of its JSON form.
 #[derive(Clone, Debug, Default)]
 pub struct UpdateWorkflowOptions {
@@ -33,6 +36,8 @@ impl Decide for UpdateWorkflowOptions {
         let before = decision.ms.start.priority.clone();
         let mut priority = before.clone();
         let given = self.options.priority.clone().unwrap_or_default();
+        let mut skipping = decision.ms.time_skipping.config().cloned();
+        let mut is_skipping_set = false;
         for path in &self.paths {
             let own = &mut priority;
             match snake_case(path).as_str() {
@@ -46,8 +51,18 @@ impl Decide for UpdateWorkflowOptions {
                 "priority.fairness_weight" => {
                     own.get_or_insert_default().fairness_weight = given.fairness_weight;
                 }
+                "time_skipping_config" => {
+                    let wanted = &self.options.time_skipping_config;
+                    // The same fast-forward once more is another one, from now on.
+                    let goes_forward = wanted.iter().any(|c| c.fast_forward_config.is_some());
+                    is_skipping_set |= goes_forward || *wanted != skipping;
+                    skipping = wanted.clone();
+                }
+                part if part.starts_with("time_skipping_config.") => {
+                    return Err(Refusal::Invalid(NOT_IN_PART.into()));
+                }
                 // Nothing is there that could be unset.
-                "versioning_override" | "time_skipping_config" => {}
+                "versioning_override" => {}
                 _ => {
                     let text = format!("error parsing UpdateMask: invalid path {path:?}");
                     return Err(Refusal::Invalid(text));
@@ -55,10 +70,12 @@ impl Decide for UpdateWorkflowOptions {
             }
         }
         check_priority(priority.as_ref())?;
-        let is_changed = priority.clone().unwrap_or_default() != before.unwrap_or_default();
+        let is_priority_set = priority.clone().unwrap_or_default() != before.unwrap_or_default();
+        let is_changed = is_priority_set || is_skipping_set;
         decision.reply = Reply::WorkflowOptions {
             options: Box::new(WorkflowExecutionOptions {
                 priority: priority.clone(),
+                time_skipping_config: skipping.clone(),
                 ..Default::default()
             }),
             updated: is_changed.then(|| decision.now()),
@@ -72,7 +89,9 @@ impl Decide for UpdateWorkflowOptions {
             decision,
             WorkflowExecutionOptionsUpdatedEventAttributes {
                 identity: self.identity,
-                priority: Some(priority.unwrap_or_default()),
+                priority: is_priority_set.then(|| priority.unwrap_or_default()),
+                time_skipping_config: skipping,
+                time_skipping_config_updated: is_skipping_set,
                 ..Default::default()
             },
             Vec::new(),
@@ -93,18 +112,18 @@ pub(crate) fn repeat(
     };
     record_attached(decision, attach)?;
     callback::repeat_for_updates(decision, &a.workflow_update_options)?;
-    let Some(priority) = &a.priority else {
-        return Ok(());
-    };
-    let is_known = |own: &Priority| own == priority;
-    if decision.ms.start.priority.as_ref().is_some_and(is_known) {
+    let is_new = |priority: &Priority| decision.ms.start.priority.as_ref() != Some(priority);
+    let priority = a.priority.clone().filter(is_new);
+    if priority.is_none() && !a.time_skipping_config_updated {
         return Ok(());
     }
     record_updated(
         decision,
         WorkflowExecutionOptionsUpdatedEventAttributes {
             identity: a.identity.clone(),
-            priority: Some(priority.clone()),
+            priority,
+            time_skipping_config: a.time_skipping_config.clone(),
+            time_skipping_config_updated: a.time_skipping_config_updated,
             ..Default::default()
         },
         Vec::new(),

@@ -44,7 +44,7 @@ impl MutableState {
         if event.event_id != 1 {
             return Err(corrupt(event, "a run starts with its first event only"));
         }
-        let at = event_time(event);
+        let at = self.begin_clock(event, a, scope);
         let backoff = duration_from_proto(a.first_workflow_task_backoff.as_ref());
         let own = |id: &str| {
             if id.is_empty() {
@@ -53,11 +53,8 @@ impl MutableState {
                 RunId::new(id)
             }
         };
-        let expiration = a
-            .workflow_execution_expiration_time
-            .as_ref()
-            .map(from_proto)
-            .unwrap_or_default();
+        let expiration = a.workflow_execution_expiration_time.as_ref();
+        let expiration = self.own_time(expiration.map(from_proto).unwrap_or_default());
         let goes_on = a.retry_policy.is_some() || !a.cron_schedule.is_empty();
         self.start.0 = StartInfo {
             workflow_type: a.workflow_type.clone().unwrap_or_default(),
@@ -101,7 +98,8 @@ impl MutableState {
         self.execution_info.0.workflow_task_attempt = 1;
         self.execution_info.0.memo = a.memo.clone();
         self.execution_info.0.search_attributes = a.search_attributes.clone();
-        self.execution_info.0.reset_points = earlier_reset_points(a, at, scope.limits.retention);
+        self.execution_info.0.reset_points =
+            earlier_reset_points(a, event_time(event), scope.limits.retention);
         scope.applied.delta.start = true;
         scope.now(event, TaskKind::Visibility);
         if let Some((at, kind)) = self.run_deadline() {

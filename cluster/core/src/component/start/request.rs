@@ -5,7 +5,7 @@ use std::time::Duration;
 use proto_ids::{RunId, RunKey, Timestamp};
 use proto_messages::{
     temporal::api::{
-        common::v1::{Payloads, WorkflowExecution},
+        common::v1::{Payloads, TimeSkippingStatePropagation, WorkflowExecution},
         enums::v1::ContinueAsNewInitiator,
         failure::v1::Failure,
         history::v1::WorkflowExecutionStartedEventAttributes,
@@ -22,6 +22,7 @@ use crate::{
         activity::check_priority,
         properties::is_null,
         signal::{Signal, signaled},
+        time_skipping::skipped_before,
     },
     cron,
     decision::Decision,
@@ -61,6 +62,8 @@ pub struct Start {
     pub root: Option<WorkflowExecution>,
     /// Points of earlier runs a reset by build id can go back to.
     pub reset_points: Option<ResetPoints>,
+    /// The clock of the parent, or of the run that this one continues, if that has skipped time or may.
+    pub time_skipping: Option<TimeSkippingStatePropagation>,
     /// Signal delivered with the start.
     pub signal: Option<Signal>,
     /// Start the first workflow task at once for the caller (eager start was asked for and is allowed).
@@ -130,6 +133,7 @@ fn first_events(
         let request_id = decision.ms.start.request_id.clone();
         decision.start_workflow_task(&request_id, &identity)?;
     }
+    decision.skip_time()?;
     decision.reply = Reply::Started { eager };
     Ok(decision.finish())
 }
@@ -147,7 +151,8 @@ fn first_backoff(start: &Start, ctx: &DecisionContext<'_>) -> Result<Duration, R
     if !delay.is_zero() || schedule.is_empty() {
         return Ok(delay);
     }
-    cron::backoff(schedule, ctx.now, ctx.now)
+    let now = ctx.now.plus(skipped_before(start.time_skipping.as_ref()));
+    cron::backoff(schedule, now, now)
         .ok_or_else(|| Refusal::Invalid("invalid CronSchedule.".into()))
 }
 
@@ -168,7 +173,7 @@ fn started(
         ctx.limits,
     );
     let expiration = match (start.execution_expiration, timeouts.execution) {
-        (at, _) if !at.is_zero() => Some(at),
+        (at, _) if !at.is_zero() => Some(at.minus(skipped_before(start.time_skipping.as_ref()))),
         (_, Duration::ZERO) => None,
         (_, length) => Some(ctx.now.plus(backoff).plus(length)),
     };
@@ -223,6 +228,8 @@ fn started(
         versioning_override: request.versioning_override,
         priority: request.priority,
         eager_execution_accepted: eager,
+        time_skipping_config: request.time_skipping_config,
+        time_skipping_state_propagation: start.time_skipping,
         ..Default::default()
     };
     attributes.prev_auto_reset_points =

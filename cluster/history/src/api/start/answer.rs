@@ -91,6 +91,7 @@ pub fn start_request(
         links: api_request.links,
         versioning_override: api_request.versioning_override,
         priority: api_request.priority,
+        time_skipping_config: api_request.time_skipping_config,
         ..Default::default()
     }
 }

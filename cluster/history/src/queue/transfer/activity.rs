@@ -56,7 +56,7 @@ fn request(ms: &MutableState, scheduled: EventId) -> Option<AddTaskRequest> {
         attempt: activity.attempt,
         stamp: activity.stamp,
         schedule_to_start_timeout: (!timeout.is_zero()).then(|| duration_to_proto(timeout)),
-        created_time: Some(to_proto(activity.attempt_scheduled_time)),
+        created_time: Some(to_proto(ms.wall_time(activity.attempt_scheduled_time))),
         priority: poll::priority(ms.start.priority.as_ref(), activity.priority.as_ref()),
         ..Default::default()
     })

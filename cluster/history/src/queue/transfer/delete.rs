@@ -90,8 +90,8 @@ async fn remove(shard: &Shard, run: &RunKey, cause: Cause) -> Outcome {
         let info = &ms.execution_info;
         (
             ms.is_running() && !info.zombie,
-            ms.start.start_time,
-            info.close_time,
+            ms.wall_start_time(),
+            ms.wall_time(info.close_time),
         )
     };
     // A copy that is open in another cluster would go on after a failover, and once the run is gone no comparison finds it.

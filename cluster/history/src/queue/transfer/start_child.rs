@@ -174,6 +174,7 @@ async fn call(
         initiated_event_version: version,
         root_execution: Some(wanted.root.clone()),
         version_history_items: items,
+        time_skipping: attributes.time_skipping_state_propagation,
     };
     let mut request = request(attributes, namespace);
     request.request_id = wanted.child.create_request_id.clone();
@@ -208,6 +209,7 @@ fn request(
         search_attributes: attributes.search_attributes,
         header: attributes.header,
         priority: attributes.priority,
+        time_skipping_config: attributes.time_skipping_config,
         ..Default::default()
     }
 }

@@ -85,7 +85,7 @@ fn request(ms: &MutableState, task: &WorkflowTask) -> AddTaskRequest {
         execution: Some(poll::execution(&ms.key)),
         scheduled_event_id: task.scheduled_event_id.get(),
         attempt: task.attempt,
-        created_time: Some(to_proto(task.scheduled_time)),
+        created_time: Some(to_proto(ms.wall_time(task.scheduled_time))),
         // Said even when there is none, so that a change of it is noticed.
         priority: Some(ms.start.priority.clone().unwrap_or_default()),
         ..Default::default()

@@ -21,7 +21,10 @@ pub type WorkflowTask = api::PollWorkflowTaskQueueResponse;
 /// West and east, which know each other.
 pub async fn connected() -> (Cluster, Cluster) {
     let folder = tempfile::tempdir().unwrap();
-    let values = [("history.workflowIdReuseMinimalInterval", "0s")];
+    let values = [
+        ("history.workflowIdReuseMinimalInterval", "0s"),
+        crate::time_skipping::SWITCH,
+    ];
     let dynamic = settings(folder.path(), &values);
     let change = |config: &mut NodeConfig| {
         config.redirection = RedirectionPolicy::Noop;
