@@ -20,6 +20,7 @@ pub mod schedule;
 pub mod signal;
 pub mod standalone;
 pub mod start;
+pub mod time_skipping;
 pub mod timer;
 pub mod update;
 pub mod workflow_task;
@@ -40,6 +41,7 @@ const ALL: &[Component] = &[
     workflow_task::COMPONENT,
     activity::COMPONENT,
     timer::COMPONENT,
+    time_skipping::COMPONENT,
     external_cancel::COMPONENT,
     external_signal::COMPONENT,
     signal::COMPONENT,

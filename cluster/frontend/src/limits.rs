@@ -79,6 +79,16 @@ pub(crate) static STANDALONE_OPERATED: Key<bool> = Key::new(
     false,
     "Whether standalone activities may be paused, reset and given other options, as those of workflows.",
 );
+pub(crate) static TIME_SKIPPING: Key<bool> = Key::new(
+    "frontend.WorkflowTimeSkippingEnabled",
+    false,
+    "Whether workflows may be told to skip the time in which they only wait. Those that were told go on with it.",
+);
+pub(crate) static TIME_SKIPS: Key<usize> = Key::new(
+    "frontend.WorkflowTimeSkippingMaxSkipPerSession",
+    200,
+    "Skips after which a workflow stops skipping time, where the request names no number.",
+);
 pub(crate) static RULES_API: Key<bool> = Key::new(
     "frontend.workflowRulesAPIsEnabled",
     false,
@@ -191,6 +201,8 @@ pub(crate) static KEYS: &[&dyn AnyKey] = &[
     &WORKFLOW_PAUSE,
     &STANDALONE,
     &STANDALONE_OPERATED,
+    &TIME_SKIPPING,
+    &TIME_SKIPS,
     &RULES_API,
     &RULES,
     &WORKER_HEARTBEATS,

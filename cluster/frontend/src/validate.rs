@@ -15,6 +15,7 @@ mod queue;
 mod schedule;
 mod standalone;
 mod start;
+mod time_skipping;
 mod versioning;
 
 pub(crate) use batch::{admin_batch, after_reset, batch, name_of};
@@ -30,6 +31,7 @@ pub(crate) use queue::task_queue;
 pub(crate) use schedule::{schedule, schedule_id, schedule_notes};
 pub(crate) use standalone::{standalone_enabled, standalone_end, standalone_run, standalone_start};
 pub(crate) use start::{NewWorkflow, listed_with, start};
+pub(crate) use time_skipping::{fast_forward_id, time_skipping, time_skipping_is_on};
 pub(crate) use versioning::{unversioned_worker, workflow_options};
 
 #[cfg(test)]

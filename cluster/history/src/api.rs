@@ -22,6 +22,7 @@ pub mod signal;
 pub mod standalone;
 pub mod start;
 pub mod terminate;
+pub mod time_skipping;
 pub mod update;
 pub mod workflow_task;
 

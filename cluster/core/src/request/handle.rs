@@ -89,5 +89,6 @@ fn decide(mut decision: Decision<'_>, request: Request) -> Result<Transition, Re
     standalone::settle(&mut decision, attempt)?;
     workflow_task::limit_buffer(&mut decision)?;
     decision.convert_speculative_if_changed()?;
+    decision.skip_time()?;
     Ok(decision.finish())
 }

@@ -16,4 +16,5 @@ mod script;
 mod sequences;
 mod standalone;
 mod standby;
+mod time_skipping;
 mod updates;

@@ -7,4 +7,5 @@ mod pair;
 mod rejoin;
 mod runs;
 mod standalone;
+mod time_skipping;
 mod updates;
