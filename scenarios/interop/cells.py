@@ -29,6 +29,8 @@ LIMITED, LIMIT, ACTIVITIES = "limited", 7, TaskQueueType.TASK_QUEUE_TYPE_ACTIVIT
 PARKED = "parked"
 # Of journeys, by the search attribute that they set.
 EARLIER_RUNS = "Stage > 0 AND ExecutionStatus = 'ContinuedAsNew'"
+# Without a query a Temporal Server sends workflows alone.
+WITH_ACTIVITIES = "TemporalNamespaceDivision IS NULL OR TemporalNamespaceDivision = '3332429922'"
 # Writes of each traveller at each cluster between two moves, and in the partition.
 BETWEEN_MOVES, APART = 2, 3
 
@@ -306,7 +308,7 @@ async def send_before(cell: Cell, client: Client, other: Client) -> None:
         await sends_changes(client, other)
         await operated(cell.first, "force-replication", {
             "Namespace": cell.namespace, "OverallRps": 100, "GetParentInfoRPS": 100, "ConcurrentActivityCount": 4,
-            "EnableVerification": True, "TargetClusterName": cell.other.name, "VerifyIntervalInSeconds": 1})
+            "EnableVerification": True, "TargetClusterName": cell.other.name, "VerifyIntervalInSeconds": 1, "Query": WITH_ACTIVITIES})
     else:
         await until(lambda: complete(cell), "Temporal to have everything", END_WITHIN, 1)
 

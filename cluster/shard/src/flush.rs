@@ -119,7 +119,7 @@ impl Shard {
             regenerate::run(self);
             return self.mark_dirty();
         }
-        self.bound_replication();
+        self.bound_replication(remotes);
         let due = self.0.last_flush.lock().elapsed() >= host.options.progress_every;
         let moved = self.0.queues.has_moved(remotes);
         if due && moved {

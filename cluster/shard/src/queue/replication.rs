@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cluster_core::task::Category;
-use cluster_shard_state::{AckRefused, EndOfRun, QueuedTask, Reader, reader_name};
+use cluster_shard_state::{AckRefused, EndOfRun, QueuedTask, Reader, Remote, reader_name};
 use proto_ids::{ClusterName, NamespaceId, ShardId, TaskId, Timestamp};
 use tokio::{sync::watch, time::Instant};
 
@@ -123,13 +123,21 @@ impl Shard {
     }
 
     /// Gives up the tasks beyond the limit that wait for other clusters, and warns before.
-    pub(crate) fn bound_replication(&self) {
+    pub(crate) fn bound_replication(&self, remotes: &[Remote]) {
+        let awaited = remotes.iter().flat_map(|remote| {
+            let joined = self
+                .id()
+                .mapped(self.0.host.options.shard_count, remote.shard_count);
+            joined
+                .into_iter()
+                .map(|theirs| reader_name(remote.name.as_str(), theirs))
+        });
         let (limit, today) = (limits::tail(&self.0.host.deps.settings), self.0.host.now());
         let mut state = self.0.queues.state.lock();
         let comes_near = state.replication.comes_near(limit, today);
         let gone = state
             .replication
-            .shorten(limit, today, Instant::now().into_std());
+            .shorten(limit, awaited, today, Instant::now().into_std());
         drop(state);
         if gone > 0 {
             tracing::warn!(shard = %self.id(), tasks = gone, "too many changes wait for another cluster; the oldest go, \

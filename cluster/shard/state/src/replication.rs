@@ -255,9 +255,15 @@ impl ReplicationQueue {
         self.readers.values().any(|reader| reader.needs_resync)
     }
 
-    /// Gives up the oldest tasks when they are beyond a limit, and wait for clusters that do not take them. Those need a resync.
-    /// Returns how many tasks went.
-    pub fn shorten(&mut self, limit: TailLimit, today: Timestamp, now: Instant) -> usize {
+    /// Gives up the oldest tasks when they are beyond a limit, and wait for clusters that do not take them. Those need a resync:
+    /// the readers that are known, and the `awaited` ones, which may never have opened a stream. Returns how many tasks went.
+    pub fn shorten(
+        &mut self,
+        limit: TailLimit,
+        awaited: impl IntoIterator<Item = String>,
+        today: Timestamp,
+        now: Instant,
+    ) -> usize {
         let mut left = self.bytes;
         let beyond = self.open.values().take_while(|(made, bytes)| {
             left -= bytes;
@@ -275,6 +281,9 @@ impl ReplicationQueue {
         let earlier = self.given_up_since.filter(|_| self.any_needs_resync());
         self.given_up_since = earlier.or(oldest);
         self.drop_below(first);
+        for name in awaited {
+            self.readers.entry(name).or_default();
+        }
         let lacking = self.readers.iter_mut();
         for (name, reader) in lacking.filter(|(_, reader)| reader.acked < first) {
             reader.complete_since = first;

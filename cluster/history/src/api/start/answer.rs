@@ -22,7 +22,9 @@ pub async fn started(
     namespace: &str,
     started: Started,
 ) -> Result<public::StartWorkflowExecutionResponse, Status> {
-    let is_started = started.is_new || started.is_repeated;
+    // Of a standalone activity Temporal says so only once.
+    let is_started =
+        started.is_new || started.is_repeated && key.workflow_id.activity_id().is_none();
     let link = link_of(key, namespace, &started);
     let eager_workflow_task = match started.task {
         Some(view) => Some(view.answer(shard, Vec::new()).await?),

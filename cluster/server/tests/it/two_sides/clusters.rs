@@ -12,7 +12,9 @@ use proto_messages::{
             workflowservice::v1 as api,
         },
         server::api::{
-            adminservice::v1::GetNamespaceReplicationMessagesRequest,
+            adminservice::v1::{
+                GetNamespaceReplicationMessagesRequest, GetReplicationMessagesRequest,
+            },
             replication::v1::replication_task::Attributes,
         },
     },
@@ -256,4 +258,23 @@ async fn the_active_cluster_tells_a_temporal_server_of_task_queues_where_that_is
         assert_eq!(queues_told(&west).await, told);
         stop([west, east]).await;
     }
+}
+
+#[tokio::test]
+async fn a_cluster_that_polls_for_tasks_is_told_to_use_streams() {
+    let (west, east) = pair(|_| ()).await;
+    let request = GetReplicationMessagesRequest::default();
+    let refused = west
+        .admin()
+        .get_replication_messages(request)
+        .await
+        .unwrap_err();
+    assert_eq!(refused.code(), Code::Unimplemented);
+    assert!(
+        refused
+            .message()
+            .contains("history.enableReplicationStream"),
+        "{refused}"
+    );
+    stop([west, east]).await;
 }

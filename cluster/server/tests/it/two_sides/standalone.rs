@@ -9,7 +9,7 @@ use proto_messages::temporal::api::{
 use tonic::Code;
 
 use super::pair::{fail_over, queue, replicating, starting};
-use crate::cluster::{Cluster, stop, until, within};
+use crate::cluster::{Cluster, register, settings, start, stop, until, within};
 
 fn text(text: &'static str) -> Payloads {
     let payload = Payload {
@@ -186,4 +186,33 @@ async fn a_deleted_standalone_activity_goes_from_the_standby_whether_it_ran_or_h
         }
     }
     stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn a_standalone_activity_is_paused_only_where_that_is_on() {
+    let folder = tempfile::tempdir().unwrap();
+    for (is_on, answer) in [
+        ("false", Err(Code::Unimplemented)),
+        ("true", Ok(Status::Paused)),
+    ] {
+        let dynamic = settings(
+            folder.path(),
+            &[("history.enableStandaloneActivityOperatorCommands", is_on)],
+        );
+        let west = start("west", |config| config.dynamic = dynamic).await;
+        register(&west, "orders", &[]).await;
+        west.give("held").await;
+        let request = api::PauseActivityExecutionRequest {
+            namespace: "orders".into(),
+            activity_id: "held".into(),
+            ..Default::default()
+        };
+        let paused = west.workflows().pause_activity_execution(request).await;
+        let status = west.chore("held").await.unwrap().info.unwrap().status();
+        assert_eq!(
+            paused.map(|_| status).map_err(|refused| refused.code()),
+            answer
+        );
+        stop([west]).await;
+    }
 }

@@ -60,7 +60,12 @@ fn rows_stay_until_every_store_has_them() {
                     tasks: command.number("to").unwrap(),
                     age: Duration::MAX,
                 };
-                let gone = queue.shorten(limit, Timestamp::ZERO, at(command.number("at").unwrap()));
+                let gone = queue.shorten(
+                    limit,
+                    [],
+                    Timestamp::ZERO,
+                    at(command.number("at").unwrap()),
+                );
                 format!("{gone} tasks go")
             }
             "level" => {
@@ -104,10 +109,30 @@ fn tasks_go_by_their_age_after_one_warning() {
         [false, true, false]
     );
     assert_eq!(
-        [100, 101, 131].map(|ms| queue.shorten(limit, at(ms), now)),
+        [100, 101, 131].map(|ms| queue.shorten(limit, [], at(ms), now)),
         [0, 1, 1]
     );
     assert!(queue.readers()["east/1"].needs_resync);
+}
+
+#[test]
+fn a_reader_that_has_never_come_needs_a_resync_once_its_tasks_are_given_up() {
+    let (today, now) = (Timestamp::ZERO, Instant::now());
+    let mut queue = ReplicationQueue::new(1.into(), 0.into(), Default::default(), 8);
+    let limit = TailLimit {
+        tasks: 1,
+        bytes: usize::MAX,
+        age: Duration::MAX,
+    };
+    for (id, gone) in [(1, 0), (2, 1)] {
+        queue.open(id.into(), today, 1);
+        assert_eq!(
+            queue.shorten(limit, ["east/1".to_owned()], today, now),
+            gone
+        );
+        assert_eq!(queue.readers().len(), gone);
+    }
+    assert!(queue.enter("east/1", "store", now).needs_resync);
 }
 
 #[test]
@@ -125,7 +150,7 @@ fn tasks_go_by_their_bytes_after_one_warning() {
         queue.open(id.into(), today, bytes);
         (
             queue.comes_near(limit, today),
-            queue.shorten(limit, today, now),
+            queue.shorten(limit, [], today, now),
         )
     });
     assert_eq!(
@@ -167,7 +192,7 @@ fn the_end_of_a_run_is_owed_to_a_reader_that_may_have_its_beginning() {
             tasks,
             age: Duration::MAX,
         };
-        assert_eq!(queue.shorten(limit, at(8), now), 1);
+        assert_eq!(queue.shorten(limit, [], at(8), now), 1);
         assert_eq!(ends(&queue)[1], EndOfRun::GivenUp);
         assert_ne!(ends(&queue)[2], EndOfRun::GivenUp);
     }
