@@ -49,7 +49,10 @@ pub fn check_started(ms: &MutableState, token: &TaskToken) -> Result<(), Refusal
 pub fn activity(ms: &MutableState, activity: &ActivityInfo) -> Bytes {
     if ms.standalone.is_some() {
         let kind = &activity.activity_type.name;
-        return encode(&TaskToken::of_standalone(&ms.key, kind, activity.attempt));
+        return encode(&TaskToken {
+            stamp: Some(activity.stamp),
+            ..TaskToken::of_standalone(&ms.key, kind, activity.attempt)
+        });
     }
     encode(&TaskToken {
         scheduled_event_id: activity.scheduled_event_id.get(),

@@ -203,6 +203,10 @@ async fn pick(
     let Some(target) = txn.peek(current).await? else {
         return Ok(None);
     };
+    // Runs of a workflow continue one another. Two activities of one id have nothing in common.
+    if target.standalone.is_some() && source != current {
+        return Ok(None);
+    }
     let (facts, marks) = (
         pointer::facts(target),
         target.execution_info.reapplied.clone(),

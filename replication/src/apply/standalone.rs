@@ -1,7 +1,10 @@
 //! A standalone activity of a Temporal Server, which has a state of it and no events. The core makes events of that state, and they
 //! go the way of all others. A task that has only what changed has the whole fetched.
 
-use cluster_core::component::standalone::ToldActivity;
+use cluster_core::{
+    NonHistoryState,
+    component::standalone::{ToldActivity, ToldHistory},
+};
 use cluster_shard::{ReadError, Txn};
 use proto_ids::{ClusterName, RunKey};
 use proto_messages::{
@@ -62,42 +65,41 @@ impl Applier {
         told: &ToldActivity,
         progress: &mut Progress,
     ) -> Result<Outcome, Status> {
-        let aliases = &at.namespace.custom_search_attribute_aliases;
-        let (news, is_known) = match at
-            .shard
-            .read(key, |run| told.news(key, Some(run), aliases))
-            .await
-        {
-            Ok(news) => (news, true),
-            Err(ReadError::NotFound) => (told.news(key, None, aliases), false),
+        let writer = self.deps().clusters.cluster_of(told.version);
+        let is_from_writer = told.version.get() != 0 && writer == at.source;
+        let history = match at.shard.read(key, |run| told.end_of(run)).await {
+            // Its writer has events of its own, and sends them if it can.
+            Ok(end) if !is_from_writer => end.filter(|_| !self.hears_from(at, &writer)),
+            Ok(_) | Err(ReadError::NotFound) => {
+                let aliases = &at.namespace.custom_search_attribute_aliases;
+                Some(told.history(key, aliases).map_err(|refusal| {
+                    let text = format!("the activity cannot be started here: {refusal:?}");
+                    Status::invalid_argument(text)
+                })?)
+            }
             Err(error) => return Err(status::read(error)),
         };
-        let news = news.map_err(|refusal| {
-            Status::invalid_argument(format!("the activity cannot be started here: {refusal:?}"))
-        })?;
-        if news.items.is_empty() {
-            self.reapply_event(at, key, &news.lost).await?;
-            return Ok(Outcome::Duplicate);
-        }
-        if !news.batches.is_empty() {
+        if let Some(ToldHistory { items, batches }) = history {
             let history = IncomingHistory {
-                items: news.items,
-                batches: news.batches,
+                items,
+                batches,
                 new_run: None,
-                non_history: news.non_history.clone(),
+                non_history: NonHistoryState {
+                    // It may lose, and its request to cancel with it.
+                    cancel_request_id: String::new(),
+                    ..told.non_history()
+                },
             };
             self.history(at, key, history, progress).await?;
         }
-        // What it only passes on was made of a state that is here, or comes from its writer, and has lost detail on the way.
-        let is_first_hand =
-            told.version.get() == 0 || self.deps().clusters.cluster_of(told.version) == at.source;
-        let pending = news.pending.filter(|_| is_first_hand || !is_known);
         let take = async |txn: &mut Txn| {
-            if txn.peek(&key.run_id).await?.is_none() {
-                return Ok(Taken::Skipped);
+            match txn.peek(&key.run_id).await? {
+                None => return Ok(Taken::Skipped),
+                Some(run) if run.last_version() != told.version => return Ok(Taken::Duplicate),
+                Some(_) => {}
             }
-            absorb::take_non_history(txn, &key.run_id, news.non_history).await?;
-            match pending {
+            absorb::take_non_history(txn, &key.run_id, told.non_history()).await?;
+            match told.pending(is_from_writer) {
                 Some(pending) => activity::sync(txn, &key.run_id, pending).await,
                 None => Ok(Taken::Duplicate),
             }
@@ -112,5 +114,11 @@ impl Applier {
                 _ => Outcome::Applied,
             },
         )
+    }
+
+    /// Whether that is a third cluster of the namespace.
+    fn hears_from(&self, at: &ApplyTarget, cluster: &ClusterName) -> bool {
+        let is_third = *cluster != at.source && *cluster != self.here().name;
+        is_third && at.namespace.clusters.contains(cluster)
     }
 }

@@ -1,6 +1,7 @@
 //! Comparison with a cluster of Temporal Server. It offers none, but describes single runs to operators and to other
 //! clusters.
 
+use cluster_core::component::standalone::ToldActivity;
 use futures::{StreamExt, TryStreamExt, stream};
 use proto_ids::{EventId, WorkflowId};
 use proto_messages::{
@@ -134,25 +135,19 @@ fn first_lacking(found: WorkflowMutableState, run: &RunStanding) -> Option<i64> 
     branch::first_lacking(&held, &wire::items_from_wire(&run.items)).map(EventId::get)
 }
 
-/// It has no events of a standalone activity: there are the version of the last change, and whether it has ended.
+/// It has no events of a standalone activity: there are the version of the last change, a request to cancel, and the end.
 fn is_activity_behind(found: &WorkflowMutableState, run: &RunStanding) -> bool {
-    let transitions = found
-        .execution_info
-        .iter()
-        .flat_map(|info| &info.transition_history);
-    let theirs = transitions
-        .map(|last| last.namespace_failover_version)
-        .max();
-    let of_events = run.items.iter().map(|item| item.version);
-    let ours = of_events
-        .chain(run.activities.iter().map(|activity| activity.version))
-        .max();
+    let (Some(info), Some(state)) = (&found.execution_info, &found.execution_state) else {
+        return true;
+    };
+    let Ok(theirs) = ToldActivity::read(info, state, &found.chasm_nodes) else {
+        return true;
+    };
     let is_open = |status| status == WorkflowExecutionStatus::Running;
-    let is_open_there = found
-        .execution_state
-        .as_ref()
-        .is_some_and(|state| is_open(state.status()));
-    theirs < ours || theirs == ours && is_open_there && !is_open(run.status())
+    let ours = run.items.last().map_or(0, |item| item.version);
+    let is_cancel_lacking = run.cancel_requested && !theirs.is_cancel_requested();
+    let is_earlier = is_open(state.status()) && (is_cancel_lacking || !is_open(run.status()));
+    theirs.version.get() < ours || theirs.version.get() == ours && is_earlier
 }
 
 fn run_id(state: &WorkflowMutableState) -> &str {

@@ -45,6 +45,13 @@ pub(super) async fn message(
             found => found.flatten(),
         },
     };
+    // The state is not the one of this row any more, and goes out from the cluster that wrote it.
+    if found
+        .as_ref()
+        .is_some_and(|(at, _)| at.namespace_failover_version > row.task.version.get())
+    {
+        return Ok(None);
+    }
     let Some((at, state)) = found else {
         raw.set_task_type(TaskType::ReplicationDeleteExecution);
         return Ok(Some(ReplicationTask {

@@ -400,6 +400,7 @@ fn standing_of(run: &MutableState) -> RunStanding {
         status: run.execution_info.status as i32,
         buffered_events: i32::try_from(run.buffered.len()).unwrap_or(i32::MAX),
         activities: activities.collect(),
+        cancel_requested: run.execution_info.cancel_request.is_some(),
         ..RunStanding::default()
     }
 }

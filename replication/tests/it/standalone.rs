@@ -30,9 +30,7 @@ use crate::{
 
 const ID: &str = "temporal-sys-activity:wash";
 
-/// Both have an activity that waits for a worker.
-async fn begun() -> World {
-    let world = World::new(1, 1).await;
+fn start(run_id: &str) -> Start {
     let (request, activity) = standalone::start(StartActivityExecutionRequest {
         activity_id: "wash".into(),
         task_queue: Some(TaskQueue::default()),
@@ -42,13 +40,26 @@ async fn begun() -> World {
         }),
         ..Default::default()
     });
-    let start = Start {
-        key: key(ID, RUN),
+    Start {
+        key: key(ID, run_id),
         request: Box::new(request),
         activity: Some(Box::new(activity)),
         ..Default::default()
-    };
-    world.west.begin(start).await;
+    }
+}
+
+fn termination() -> EndActivity {
+    EndActivity {
+        terminates: true,
+        identity: "ann".into(),
+        ..Default::default()
+    }
+}
+
+/// Both have an activity that waits for a worker.
+async fn begun() -> World {
+    let world = World::new(1, 1).await;
+    world.west.begin(start(RUN)).await;
     let task = latest(&world).await;
     for outcome in [Outcome::Applied, Outcome::Duplicate] {
         assert_eq!(apply(&world, &task).await.unwrap(), outcome);
@@ -146,13 +157,8 @@ async fn an_activity_that_ended_here_runs_again_when_the_other_side_wins_without
 async fn of_an_activity_that_has_lost_a_termination_counts_and_a_result_does_not() {
     for (terminates, left) in [(true, Status::Terminated), (false, Status::Running)] {
         let world = begun().await;
-        let end = EndActivity {
-            terminates,
-            identity: "ann".into(),
-            ..Default::default()
-        };
         match terminates {
-            true => world.west.ask(&key(ID, RUN), end).await,
+            true => world.west.ask(&key(ID, RUN), termination()).await,
             false => complete(&world.west).await,
         }
         world.fail_over("east", 2);
@@ -160,4 +166,18 @@ async fn of_an_activity_that_has_lost_a_termination_counts_and_a_result_does_not
         apply(&world, &latest(&world).await).await.unwrap();
         assert_eq!(status(&world.east).await, Some(left));
     }
+}
+
+#[tokio::test]
+async fn a_termination_that_has_lost_leaves_the_next_activity_of_the_id_alone() {
+    const NEXT: &str = "00000000-0000-0000-0000-00000000beef";
+    let world = begun().await;
+    world.west.ask(&key(ID, RUN), termination()).await;
+    let lost = latest(&world).await;
+    world.fail_over("east", 2);
+    complete(&world.east).await;
+    world.east.begin(start(NEXT)).await;
+    apply(&world, &lost).await.unwrap();
+    let is_running = world.east.read(ID, NEXT, MutableState::is_running);
+    assert_eq!(is_running.await, Some(true));
 }

@@ -312,8 +312,10 @@ impl<'a> Stored<'a> {
             let has_it = reader.has(&run.key, last.event_id, last.version);
             let is_kept = || all.iter().any(|s| s.keeps(&run.key, last.event_id, reader));
             let is_kept = || reader.letters.contains(&run.key) || is_kept();
-            let is_from_backup = self.cluster.is_incomplete && reader.deleted.contains(&run.key);
-            let is_deleted = || is_from_backup || all.iter().any(|s| s.deletes(&run.key));
+            // It is from a backup, or its deletion is among the dead letters.
+            let is_behind = self.cluster.is_incomplete || self.letters.contains(&run.key);
+            let is_left_over = is_behind && reader.deleted.contains(&run.key);
+            let is_deleted = || is_left_over || all.iter().any(|s| s.deletes(&run.key));
             let name = reader.cluster.name;
             (!has_it && !is_kept() && !is_deleted()).then(|| {
                 format!(

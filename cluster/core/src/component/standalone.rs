@@ -18,7 +18,7 @@ pub(crate) use self::request::settle;
 pub use self::{
     request::EndActivity,
     state::OwnActivity,
-    told::{News, ToldActivity},
+    told::{ToldActivity, ToldHistory},
 };
 use super::Component;
 

@@ -4,6 +4,7 @@
 //! skip: the earlier ones come late and find nothing to do. All state here follows from events.
 
 mod apply;
+mod clock;
 mod inherit;
 mod record;
 mod skip;

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use cluster_core::{
-    DecisionContext, EventBatch, IdSeed, Limits, MutableState, Refusal, Start, TaskKind,
+    DecisionContext, IdSeed, Limits, MutableState, Refusal, Start, TaskKind,
     component::{
         activity::{CancelActivity, Heartbeat},
-        standalone::{EndActivity, News, ToldActivity},
+        standalone::{EndActivity, ToldActivity},
     },
 };
 use proto_ids::{RunKey, WorkflowId};
@@ -17,6 +17,7 @@ use proto_messages::{
         activity::v1::activity_execution_outcome::Value,
         common::v1::{ActivityType, RetryPolicy},
         enums::v1::{ActivityExecutionStatus as Status, EventType},
+        history::v1::HistoryEvent,
         taskqueue::v1::TaskQueue,
         workflowservice::v1::{
             DescribeActivityExecutionRequest, DescribeActivityExecutionResponse,
@@ -89,27 +90,28 @@ fn status(ms: &MutableState) -> Status {
     described(ms).info.unwrap().status()
 }
 
-/// What `local` lacks of the state in the form of a Temporal Server.
-fn news(of: &MutableState, local: Option<&MutableState>) -> News {
+fn told(of: &MutableState) -> ToldActivity {
     let (_, whole) = of.to_activity_snapshot(&Aliases::default()).unwrap();
-    let (info, state) = (
-        whole.execution_info.unwrap(),
-        whole.execution_state.unwrap(),
-    );
-    let told = ToldActivity::read(&info, &state, &whole.chasm_nodes).unwrap();
-    told.news(&of.key, local, &Aliases::default()).unwrap()
+    let (info, state) = (whole.execution_info, whole.execution_state);
+    ToldActivity::read(&info.unwrap(), &state.unwrap(), &whole.chasm_nodes).unwrap()
 }
 
-/// A copy with the news, which continue its branch.
-fn following(of: &MutableState, local: Option<MutableState>) -> MutableState {
-    let (news, limits) = (news(of, local.as_ref()), Limits::default());
-    let mut copy = local.unwrap_or_else(|| MutableState::empty(of.key.clone(), Default::default()));
-    for batch in &news.batches {
+fn told_events(of: &MutableState) -> Vec<HistoryEvent> {
+    let history = told(of).history(&of.key, &Aliases::default()).unwrap();
+    history.batches.into_iter().flat_map(|b| b.events).collect()
+}
+
+/// A copy that was made of the state in the form of a Temporal Server.
+fn following(of: &MutableState) -> MutableState {
+    let (told, limits) = (told(of), Limits::default());
+    let history = told.history(&of.key, &Aliases::default()).unwrap();
+    let mut copy = MutableState::empty(of.key.clone(), Default::default());
+    for batch in &history.batches {
         copy.apply(batch, &limits).unwrap();
     }
-    assert_eq!(copy.versions.current().items[..], news.items[..]);
-    copy.sync_non_history(news.non_history);
-    if let Some(pending) = news.pending {
+    assert_eq!(copy.versions.current().items[..], history.items[..]);
+    copy.sync_non_history(told.non_history());
+    if let Some(pending) = told.pending(true) {
         copy.sync_activity(pending, &limits);
     }
     copy
@@ -163,21 +165,22 @@ fn it_ends_in_each_way_and_is_the_same_after_a_temporal_servers_form() {
         ("take beat move terminate", Status::Terminated),
     ] {
         let mut run = started(|_| ());
-        let mut follower = following(&run.ms, None);
         for each in script.split(' ') {
             assert_eq!(status(&run.ms), Status::Running, "{script}: {each}");
+            let (earlier, version) = (told_events(&run.ms), run.ms.last_version());
             step(&mut run, each);
             run.check_stored();
-            follower = following(&run.ms, Some(follower));
-            for copy in [&follower, &following(&run.ms, None)] {
-                assert_eq!(described(copy), described(&run.ms), "{script}: {each}");
-                assert_eq!(copy.start.request_id, "start");
-            }
-            assert_eq!(
-                news(&run.ms, Some(&follower)).batches,
-                [],
-                "{script}: {each}"
-            );
+            let copy = following(&run.ms);
+            assert_eq!(described(&copy), described(&run.ms), "{script}: {each}");
+            assert_eq!(copy.start.request_id, "start");
+            let echo = told(&copy).pending(false);
+            assert!(echo.is_none_or(|echo| run.ms.knows_activity(&echo)));
+            // Within a version events are only added.
+            let places = |events: &[HistoryEvent]| -> Vec<_> {
+                events.iter().map(|e| (e.event_type(), e.version)).collect()
+            };
+            let is_continued = places(&told_events(&run.ms)).starts_with(&places(&earlier));
+            assert!(is_continued || run.ms.last_version() > version, "{script}");
         }
         assert_eq!(
             (status(&run.ms), run.ms.is_running()),
@@ -210,7 +213,8 @@ fn a_delay_holds_back_the_first_attempt_and_the_timeouts() {
     );
     let is_dispatch = |kind: &TaskKind| matches!(kind, TaskKind::Activity { .. });
     assert!(!run.tasks.iter().any(|task| is_dispatch(&task.kind)));
-    assert_eq!(described(&following(&run.ms, None)), described(&run.ms));
+    assert_eq!(described(&following(&run.ms)), described(&run.ms));
+    assert_eq!(told(&run.ms).pending(true).unwrap().stamp, 1);
     step(&mut run, "cancel");
     assert_eq!(status(&run.ms), Status::Canceled);
     assert!(
@@ -259,7 +263,7 @@ fn the_same_cancellation_or_termination_succeeds_again_and_another_is_refused() 
             limits: &run.limits,
             seed: IdSeed::default(),
         };
-        for mut ms in [following(&run.ms, None), run.ms.clone()] {
+        for mut ms in [following(&run.ms), run.ms.clone()] {
             match ms.end_activity(ending(terminates, request_id), &ctx) {
                 Ok(transition) => assert_eq!((&transition.events[..], answer), (&[][..], "")),
                 Err(refusal) => assert_eq!(refusal, Refusal::Precondition(answer.into())),
@@ -269,38 +273,27 @@ fn the_same_cancellation_or_termination_succeeds_again_and_another_is_refused() 
 }
 
 #[test]
-fn of_two_sides_the_higher_version_wins_with_or_without_an_event() {
-    let after = |script: &str| {
-        let mut run = started(|_| ());
-        script.split(' ').for_each(|each| step(&mut run, each));
-        run
-    };
-    let winner = after("take move beat");
-    for script in ["take complete", "take cancel", "take terminate"] {
-        let loser = after(script);
-        let there = news(&winner.ms, Some(&loser.ms));
-        let branch: Vec<_> = there
-            .items
-            .iter()
-            .map(|i| (i.event_id.get(), i.version.get()))
-            .collect();
-        assert_eq!(branch, [(2, 1), (3, 11)], "{script}");
-        let events: Vec<EventBatch> = [&loser.history[..1], &there.batches[..]].concat();
-        let replayed = MutableState::replay(
-            loser.ms.key.clone(),
-            Default::default(),
-            events,
-            &loser.limits,
-        );
-        let reopened = following(&winner.ms, Some(replayed.unwrap().0));
-        assert_eq!(described(&reopened), described(&winner.ms), "{script}");
+fn a_version_under_which_anything_changes_has_one_event_for_it() {
+    let mut run = started(|_| ());
+    "take move beat beat move move fail take"
+        .split(' ')
+        .for_each(|each| step(&mut run, each));
+    let versions: Vec<_> = run.events().map(|e| e.version).collect();
+    assert_eq!(versions, [1, 1, 11, 31]);
+}
 
-        let here = news(&loser.ms, Some(&winner.ms));
-        assert!(here.items.is_empty() && here.batches.is_empty() && here.pending.is_none());
-        assert_eq!(
-            here.lost.len(),
-            usize::from(script != "take complete"),
-            "{script}"
-        );
+#[test]
+fn an_end_that_is_only_passed_on_continues_the_events_that_are_there() {
+    let mut run = started(|_| ());
+    "take move beat move cancel"
+        .split(' ')
+        .for_each(|each| step(&mut run, each));
+    let mut restored = run.ms.clone();
+    assert!(told(&run.ms).end_of(&restored).is_none());
+    step(&mut run, "give-up");
+    for batch in told(&run.ms).end_of(&restored).unwrap().batches {
+        restored.apply(&batch, &run.limits).unwrap();
     }
+    assert_eq!(described(&restored), described(&run.ms));
+    assert!(told(&run.ms).end_of(&restored).is_none());
 }

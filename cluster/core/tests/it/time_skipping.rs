@@ -133,6 +133,16 @@ fn an_idle_run_skips_from_one_thing_that_it_waits_for_to_the_next() {
 }
 
 #[test]
+fn nothing_is_skipped_to_the_end_of_time() {
+    let mut run = started(skips(100), |_| {});
+    let long = 90 * 366 * 24 * HOUR;
+    run.poll().complete(vec![timer("first", long)]);
+    fire_due(&mut run, is_timer);
+    run.poll().complete(vec![timer("second", long)]);
+    assert_eq!(skipped(&run), long);
+}
+
+#[test]
 fn skips_are_counted_until_the_configuration_is_set_again() {
     let mut run = started(skips(2), |request| {
         request.workflow_start_delay = duration(HOUR);

@@ -15,8 +15,9 @@ use proto_messages::temporal::api::{
 use proto_messages::temporal::server::api::adminservice::v1::StartAdminBatchOperationRequest;
 
 use super::{
-    Checked, blob, execution::run_id, identifier, length, links, refuse, task_queue, workflow_id,
-    workflow_options,
+    Checked, blob,
+    execution::{new_id, run_id},
+    identifier, length, links, refuse, task_queue, workflow_id, workflow_options,
 };
 use crate::limits::Limits;
 
@@ -42,7 +43,7 @@ pub(crate) fn batch(request: &mut StartBatchOperationRequest, limits: Limits<'_>
              (Query OR Executions OR TargetExecutions)",
         );
     };
-    identifier("JobId", &request.job_id, limits)?;
+    new_id("JobId", &request.job_id, limits)?;
     length("Reason", &request.reason, limits)?;
     if targets > 1 {
         return refuse(
@@ -77,7 +78,7 @@ pub(crate) fn admin_batch(
             "must provide required parameters: Operation, Reason, Namespace, AND one of (Query OR Executions)",
         );
     }
-    identifier("JobId", &request.job_id, limits)?;
+    new_id("JobId", &request.job_id, limits)?;
     length("Reason", &request.reason, limits)?;
     length("Identity", &request.identity, limits)?;
     if has_query && has_list {

@@ -1,5 +1,6 @@
 //! Names of runs.
 
+use proto_ids::WorkflowId;
 use proto_messages::temporal::api::common::v1::WorkflowExecution;
 use tonic::Status;
 
@@ -23,6 +24,18 @@ pub(crate) fn execution<'a>(
 
 pub(crate) fn workflow_id(id: &str, limits: Limits<'_>) -> Checked {
     identifier("WorkflowId", id, limits)
+}
+
+/// The workflow id of a run that is to be started.
+pub(super) fn new_id(field: &str, id: &str, limits: Limits<'_>) -> Checked {
+    identifier(field, id, limits)?;
+    let prefix = WorkflowId::ACTIVITY_PREFIX;
+    match id.starts_with(prefix) {
+        true => refuse(format!(
+            "{field} cannot start with reserved prefix {prefix}"
+        )),
+        false => Ok(()),
+    }
 }
 
 pub(crate) fn run_id(id: &str) -> Checked {

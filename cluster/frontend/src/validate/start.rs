@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 
 use prost::Message;
-use proto_ids::WorkflowId;
 use proto_messages::{
     attributes::{self, Aliases},
     temporal::api::{
@@ -56,13 +55,7 @@ pub(crate) struct NewWorkflow<'a> {
 
 /// Checks the common fields, fills in defaults and drops values that stand for nothing.
 pub(crate) fn start(new: NewWorkflow<'_>, limits: Limits<'_>) -> Checked {
-    super::workflow_id(new.workflow_id, limits)?;
-    let prefix = WorkflowId::ACTIVITY_PREFIX;
-    if new.workflow_id.starts_with(prefix) {
-        return refuse(format!(
-            "WorkflowId cannot start with reserved prefix {prefix}"
-        ));
-    }
+    super::execution::new_id("WorkflowId", new.workflow_id, limits)?;
     policy::retry(new.retry_policy)?;
     delay(new.start_delay, new.cron_schedule)?;
     policy::id_policies(new.reuse_policy, new.conflict_policy, new.default_conflict)?;

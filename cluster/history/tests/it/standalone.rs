@@ -55,6 +55,7 @@ async fn a_standby_lets_an_ended_activity_expire_and_keeps_the_task_of_one_that_
     let world = World::in_paused_time().await;
     world.retain_for(Duration::from_secs(60));
     start(&world, "ended").await;
+    tokio::time::sleep(Duration::from_secs(30)).await;
     let task = world.poll_activity().await;
     assert_eq!(task.activity_id, "ended");
     world

@@ -8,6 +8,7 @@ use proto_messages::{
         enums::v1::ActivityExecutionStatus as Status,
         history::v1::{
             ActivityTaskCancelRequestedEventAttributes, ActivityTaskCanceledEventAttributes,
+            MarkerRecordedEventAttributes,
         },
     },
 };
@@ -19,6 +20,14 @@ pub(super) const LAST_ATTEMPT: &str = "last attempt";
 
 pub(super) fn last_attempt(attempt: &LastAttempt) -> A {
     marker::holding(LAST_ATTEMPT, attempt)
+}
+
+/// The first event of a version that would have none: a branch wins by its events.
+pub(super) fn taken_over() -> A {
+    A::MarkerRecordedEventAttributes(MarkerRecordedEventAttributes {
+        marker_name: "taken over".to_owned(),
+        ..Default::default()
+    })
 }
 
 pub(super) fn cancel_requested() -> A {

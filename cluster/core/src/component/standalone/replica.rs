@@ -57,16 +57,19 @@ impl MutableState {
     /// The last transition and the whole state; `None` for a run that is no standalone activity.
     ///
     /// Of other clusters' transitions the numbers are not kept. They get the lowest that can be, so that a receiver never takes this
-    /// state for newer than what it has of their version.
+    /// state for newer than what it has of their version; but an end is after everything.
     pub fn to_activity_snapshot(
         &self,
         aliases: &Aliases,
     ) -> Option<(VersionedTransition, wire::WorkflowMutableState)> {
         let own = self.standalone.as_deref()?;
-        let (first, last) = (transition(self.first_version(), 1), self.written_version());
+        let (first, last) = (transition(self.first_version(), 1), self.last_version());
         let is_later = last > self.first_version();
-        let lowest = transition(last, 1 + i64::from(is_later));
-        let latest = self.transitions.last_of(last).unwrap_or(lowest);
+        let guess = match self.is_running() {
+            true => transition(last, 1 + i64::from(is_later)),
+            false => transition(last, i32::MAX.into()),
+        };
+        let latest = self.transitions.last_of(last).unwrap_or(guess);
         let history = is_later.then_some(first).into_iter().chain([latest]);
         let run = &self.execution_info;
         let info = wire::WorkflowExecutionInfo {
@@ -119,7 +122,8 @@ impl MutableState {
     ) -> HashMap<String, ChasmNode> {
         let last = self.last_attempt(own);
         let pending = self.own_activity().filter(|_| self.is_running());
-        let mut root = pending.map(|a| with_tasks(a, latest)).unwrap_or_default();
+        let root = pending.map(|a| with_tasks(a, self.stamp(a), latest));
+        let mut root = root.unwrap_or_default();
         root.type_id = ARCHETYPE;
         if !own.links.is_empty() {
             let links = own.links.clone();
@@ -214,7 +218,7 @@ impl MutableState {
             cancel,
             termination: (own.status() == ActivityExecutionStatus::Terminated)
                 .then_some(termination),
-            schedule_to_close_stamp: pending.map_or(0, stamp),
+            schedule_to_close_stamp: pending.map_or(0, |a| self.stamp(a)),
             reset_pauses: pause.is_some() && pending.is_some_and(|a| a.reset),
             reset_clears_heartbeat: pending.is_some_and(|a| a.reset_heartbeat),
             last_pause: pause.map(|pause| Pause {
@@ -252,12 +256,17 @@ impl MutableState {
                 activity.attempt_scheduled_time,
             );
             attempt.count = activity.attempt;
-            attempt.stamp = stamp(activity);
+            attempt.stamp = self.stamp(activity);
             attempt.retry_interval = lasting(next.since(ended)).filter(|_| !ended.is_zero());
             attempt.dispatch_time = at(next);
             attempt.start_request_id = activity.request_id.clone();
         }
         attempt
+    }
+
+    fn stamp(&self, activity: &ActivityInfo) -> i32 {
+        let is_delayed = self.start.execution_time > self.start.start_time;
+        (activity.stamp).saturating_add(tree::stamp_lead(activity.attempt, is_delayed))
     }
 }
 
@@ -266,11 +275,6 @@ fn transition(version: FailoverVersion, transition_count: i64) -> VersionedTrans
         namespace_failover_version: version.get(),
         transition_count,
     }
-}
-
-/// Temporal's stamp rises with each attempt, too.
-fn stamp(activity: &ActivityInfo) -> i32 {
-    activity.stamp.saturating_add(activity.attempt)
 }
 
 fn status(own: &StandaloneActivity, pending: Option<&ActivityInfo>) -> Status {
@@ -313,8 +317,12 @@ fn outcome(own: &StandaloneActivity) -> wire::ActivityOutcomeNode {
 }
 
 /// The root of a pending activity, with its tasks.
-fn with_tasks(activity: &ActivityInfo, latest: VersionedTransition) -> ChasmComponentAttributes {
-    let stamp = stamp(activity).into();
+fn with_tasks(
+    activity: &ActivityInfo,
+    stamp: i32,
+    latest: VersionedTransition,
+) -> ChasmComponentAttributes {
+    let stamp = stamp.into();
     let waits = activity_state(activity) == PendingActivityState::Scheduled;
     let dispatch = waits.then(|| {
         task(

@@ -113,5 +113,10 @@ pub(crate) fn settle(
         decision.write(events::last_attempt(&before))?;
         decision.write(events::end_of_run(status.unwrap_or_default()))?;
     }
+    // Of two sides the later one wins, also when all it did was to give out an attempt. So it is in a Temporal Server.
+    if decision.version() > decision.ms.last_version() && !decision.is_idle() {
+        decision.durability = Durability::Durable;
+        decision.write(events::taken_over())?;
+    }
     Ok(())
 }

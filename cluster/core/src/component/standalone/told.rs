@@ -1,8 +1,9 @@
 //! A standalone activity as a Temporal Server tells it, and the events that lead there.
 //!
 //! That server has no events of it, and of two states it keeps the one that was written under the higher version. The events that are
-//! made here have the version of the state, so the election of branches comes to the same. They depend on nothing but the state and
-//! what the run has, so that two Meridians make the same ones.
+//! made here have the version of the state, so the election of branches comes to the same. They depend on nothing but the state, so
+//! two Meridians make the same ones whichever states they have seen before: each version has a branch of its own from the start on,
+//! and a later state of a version only adds to that.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -34,7 +35,6 @@ use crate::{
     VersionHistory, VersionItem,
     component::activity::{ActivityInfo, Pause},
     event::{Attributes as A, new_event},
-    request::is_reappliable,
 };
 
 /// The whole state of a standalone activity in a Temporal Server.
@@ -44,6 +44,7 @@ pub struct ToldActivity {
     pub first_version: FailoverVersion,
     /// The version of its last change.
     pub version: FailoverVersion,
+    transitions: i64,
     clock: i64,
     request_id: String,
     close_time: Timestamp,
@@ -56,19 +57,13 @@ pub struct ToldActivity {
     outcome: wire::ActivityOutcomeNode,
 }
 
-/// What a run lacks of such a state.
+/// Events that lead to such a state.
 #[derive(Clone, Debug, Default)]
-pub struct News {
-    /// The branch that leads to it; empty when the run has been written under a higher version since.
+pub struct ToldHistory {
+    /// Their branch.
     pub items: Vec<VersionItem>,
-    /// The events of that branch that the run lacks.
+    /// Gapless, to the end of that branch.
     pub batches: Vec<EventBatch>,
-    /// The activity, unless it has ended.
-    pub pending: Option<ActivityInfo>,
-    /// Request ids.
-    pub non_history: NonHistoryState,
-    /// What clients asked of a state that has lost: to be reapplied.
-    pub lost: Vec<HistoryEvent>,
 }
 
 impl ToldActivity {
@@ -95,6 +90,7 @@ impl ToldActivity {
         Ok(Self {
             first_version,
             version,
+            transitions: (info.transition_history.last()).map_or(0, |last| last.transition_count),
             clock: info.last_running_clock,
             request_id: state.create_request_id.clone(),
             close_time: moment(info.close_time),
@@ -111,71 +107,40 @@ impl ToldActivity {
         })
     }
 
-    /// What the run lacks, of which `local` is what is here.
-    pub fn news(
-        &self,
-        key: &RunKey,
-        local: Option<&MutableState>,
-        aliases: &Aliases,
-    ) -> Result<News, Refusal> {
-        let mut news = News::default();
+    /// All events of the run. Those after the start are one batch, so that a run that has ended is never open for a moment.
+    pub fn history(&self, key: &RunKey, aliases: &Aliases) -> Result<ToldHistory, Refusal> {
         let mut branch = VersionHistory::default();
-        let scheduled = EventId::new(SCHEDULED_EVENT);
-        let mut lacking = [self.cancellation(), self.end()];
-        match local {
-            None => {
-                news.batches = self.first_batches(key, aliases)?;
-                branch.extend_to(scheduled, self.first_version);
-            }
-            Some(run) if run.written_version() > self.version => {
-                // By then a termination or a cancellation would go to the next run of the id.
-                if run.is_running() && !run.execution_info.zombie {
-                    branch.extend_to(scheduled, run.first_version().min(self.version));
-                    news.lost = self.numbered(lacking.concat(), &mut branch);
-                    news.lost.retain(is_reappliable);
-                }
-                return Ok(news);
-            }
-            Some(run) if self.overrules(run) => {
-                branch.extend_to(scheduled, run.first_version());
-                // A branch wins by an event.
-                if lacking.iter().all(Vec::is_empty) {
-                    let begun = moment(self.root.schedule_time);
-                    let marker =
-                        A::MarkerRecordedEventAttributes(history::MarkerRecordedEventAttributes {
-                            marker_name: "taken over".to_owned(),
-                            ..Default::default()
-                        });
-                    lacking[0].push((begun, marker));
-                }
-            }
-            Some(run) => {
-                branch = run.versions.current().clone();
-                if run.execution_info.cancel_request.is_some() {
-                    lacking[0].clear();
-                }
-                if !run.is_running() {
-                    lacking = Default::default();
-                }
-            }
-        }
-        for events in lacking.into_iter().filter(|events| !events.is_empty()) {
-            let events = self.numbered(events, &mut branch);
-            news.batches.push(EventBatch { events });
-        }
-        news.items = branch.items.to_vec();
-        news.pending = self.ended().is_none().then(|| self.pending());
-        news.non_history.create_request_id = self.request_id.clone();
-        news.non_history.cancel_request_id =
-            self.root.cancel.clone().unwrap_or_default().request_id;
-        Ok(news)
+        branch.extend_to(EventId::new(SCHEDULED_EVENT), self.first_version);
+        let is_later = self.version > self.first_version;
+        let marker = is_later.then(|| (moment(self.root.schedule_time), events::taken_over()));
+        let later = [Vec::from_iter(marker), self.cancellation(), self.end()];
+        let mut history = self.continuing(branch, later.concat());
+        history
+            .batches
+            .splice(..0, self.first_batches(key, aliases)?);
+        Ok(history)
     }
 
-    /// Whether the run has events of an earlier version that the writer of this state never had.
-    fn overrules(&self, run: &MutableState) -> bool {
-        let is_cancel_lost =
-            run.execution_info.cancel_request.is_some() && self.root.cancel.is_none();
-        run.last_version() < self.version && (is_cancel_lost || !run.is_running())
+    /// Its end, for a run that has real events of that version, which [`Self::history`] would contradict. `None` when there is no
+    /// such end to come.
+    pub fn end_of(&self, run: &MutableState) -> Option<ToldHistory> {
+        let lacks = self.ended().is_some() && run.is_running();
+        (lacks && run.last_version() <= self.version)
+            .then(|| self.continuing(run.versions.current().clone(), self.end()))
+    }
+
+    /// Whether a client has asked it to cancel.
+    pub fn is_cancel_requested(&self) -> bool {
+        self.root.cancel.is_some()
+    }
+
+    /// Request ids.
+    pub fn non_history(&self) -> NonHistoryState {
+        NonHistoryState {
+            create_request_id: self.request_id.clone(),
+            cancel_request_id: self.root.cancel.clone().unwrap_or_default().request_id,
+            ..Default::default()
+        }
     }
 
     fn first_batches(&self, key: &RunKey, aliases: &Aliases) -> Result<Vec<EventBatch>, Refusal> {
@@ -216,12 +181,8 @@ impl ToldActivity {
         Ok(MutableState::start(start, &ctx)?.1.events)
     }
 
-    /// As the next events of a branch.
-    fn numbered(
-        &self,
-        events: Vec<(Timestamp, A)>,
-        branch: &mut VersionHistory,
-    ) -> Vec<HistoryEvent> {
+    /// The branch with these as its next events.
+    fn continuing(&self, mut branch: VersionHistory, events: Vec<(Timestamp, A)>) -> ToldHistory {
         let numbered = events.into_iter().map(|(time, attributes)| {
             let id = branch.last().unwrap_or_default().event_id.next();
             branch.extend_to(id, self.version);
@@ -231,7 +192,11 @@ impl ToldActivity {
                 ..new_event(attributes, time, self.version)
             }
         });
-        numbered.collect()
+        let events: Vec<_> = numbered.collect();
+        ToldHistory {
+            items: branch.items.to_vec(),
+            batches: Vec::from_iter((!events.is_empty()).then_some(EventBatch { events })),
+        }
     }
 
     fn cancellation(&self) -> Vec<(Timestamp, A)> {
@@ -349,20 +314,27 @@ impl ToldActivity {
         }
     }
 
-    /// As [`MutableState::sync_activity`] takes it.
-    fn pending(&self) -> ActivityInfo {
+    /// The activity unless it has ended, as [`MutableState::sync_activity`] takes it. Only the writer of a state counts its
+    /// transitions, and only that count tells the order of what operators did to an attempt that runs.
+    pub fn pending(&self, is_from_writer: bool) -> Option<ActivityInfo> {
         let (root, attempt, status) = (&self.root, &self.attempt, self.root.status());
         let is_paused = matches!(status, Status::Paused | Status::PauseRequested)
             || status == Status::ResetRequested && root.reset_pauses;
+        let is_changed = root.last_pause.is_some() || status == Status::ResetRequested;
         let pause = root.last_pause.clone().unwrap_or_default();
         let lasting = |timeout: Option<_>| duration_from_proto(timeout.as_ref());
         let first = moment(root.schedule_time).plus(lasting(root.start_delay));
         let again = moment(attempt.complete_time).plus(lasting(attempt.retry_interval));
-        ActivityInfo {
+        let is_delayed = !lasting(root.start_delay).is_zero();
+        self.ended().is_none().then(|| ActivityInfo {
             version: self.version,
             scheduled_event_id: EventId::new(SCHEDULED_EVENT),
             attempt: attempt.count.max(1),
-            stamp: attempt.stamp,
+            stamp: (attempt.stamp).saturating_sub(tree::stamp_lead(attempt.count, is_delayed)),
+            changes: match is_from_writer && is_changed {
+                true => self.transitions.try_into().unwrap_or(i32::MAX),
+                false => 0,
+            },
             attempt_scheduled_time: attempt
                 .dispatch_time
                 .as_ref()
@@ -395,7 +367,7 @@ impl ToldActivity {
             retry_policy: root.retry_policy.clone(),
             priority: root.priority.clone(),
             ..Default::default()
-        }
+        })
     }
 }
 

@@ -1,6 +1,6 @@
 //! A standalone activity as clients see it.
 
-use proto_ids::{EventId, FailoverVersion, Timestamp};
+use proto_ids::{EventId, Timestamp};
 use proto_messages::{
     meridian::record::v1::{LastAttempt, StandaloneActivity},
     standalone::{self, SCHEDULED_EVENT},
@@ -55,13 +55,6 @@ impl MutableState {
             .clone()
             .or_else(pending)
             .unwrap_or_default()
-    }
-
-    /// The version of its last change, which may have left no event.
-    pub(super) fn written_version(&self) -> FailoverVersion {
-        let pending = self.own_activity().filter(|_| self.is_running());
-        let version = pending.map(|activity| activity.version);
-        self.last_version().max(version.unwrap_or_default())
     }
 
     /// The last failure of an attempt, and when the last attempt ended.

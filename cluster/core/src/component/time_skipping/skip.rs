@@ -10,6 +10,9 @@ use crate::{
     Durability, MutableState, Refusal, decision::Decision, event::Attributes, task::TaskKind,
 };
 
+/// The year 2200, beyond which nothing is skipped to. Times end in 2262, where all later ones meet: every timeout would be due there.
+const HORIZON: Timestamp = Timestamp::from_nanos(7_258_118_400_000_000_000);
+
 /// Ends the fast-forward if the run's clock has come to its target by itself.
 pub(super) fn fire(decision: &mut Decision<'_>, _: &TaskKind) -> Result<(), Refusal> {
     let target = decision.ms.time_skipping.pending_target();
@@ -31,7 +34,7 @@ impl Decision<'_> {
         }
         let end = self.ms.time_skipping.pending_target();
         let first = self.ms.awaited_times().chain(end).min();
-        let Some(target) = first.filter(|target| *target > self.now()) else {
+        let Some(target) = first.filter(|target| *target > self.now() && *target < HORIZON) else {
             return Ok(());
         };
         self.durability = Durability::Durable;
