@@ -79,8 +79,8 @@ struct Run {
 enum Stop {
     /// Before anything was changed.
     Refused(Box<SwitchoverResult>),
-    /// After writes were held back.
-    Undo(String),
+    /// After writes were held back, for so long.
+    Undo(String, Duration),
 }
 
 fn refused(reason: String) -> Stop {
@@ -220,8 +220,9 @@ impl Run {
             Ok(result) if result.switched => (format!("{} is active", self.to), result),
             Ok(result) => ("nothing was changed".into(), result),
             Err(Stop::Refused(result)) => (format!("refused: {}", result.reason), *result),
-            Err(Stop::Undo(reason)) => {
+            Err(Stop::Undo(reason, pause)) => {
                 let result = SwitchoverResult {
+                    pause: Some(time::duration_to_proto(pause)),
                     reason: reason.clone(),
                     ..Default::default()
                 };
@@ -390,7 +391,7 @@ impl Run {
             None,
         )
         .await;
-        Stop::Undo(reason)
+        Stop::Undo(reason, pause)
     }
 
     /// Lifts the barrier on every shard. A shard that is missed lifts it by itself.

@@ -98,8 +98,10 @@ impl Hands<'_> {
             (_, Some(Done::Expected(held, text))) => (held, format!("\nmeanwhile: {text}")),
             _ => (true, String::new()),
         };
+        // Who waited in vain has held writes back, and has to say for how long.
+        let hides_pause = ends == Ends::RolledBack && said.text.contains("held back for 0 ms");
         Ok(Done::Expected(
-            ends.is(said.code) && is_other_good,
+            ends.is(said.code) && is_other_good && !hides_pause,
             said.text + &other,
         ))
     }

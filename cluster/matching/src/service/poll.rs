@@ -58,6 +58,9 @@ impl MatchingService {
             if let Some(task) = Box::pin(poll.start_workflow_task(assigned, public)).await {
                 return Ok(self.with_partitions(task, &queue, &partition::READ));
             }
+            if poll.is_over() {
+                break;
+            }
         }
         self.engine.metrics.empty(&queue);
         Ok(Response::new(Default::default()))
@@ -93,6 +96,9 @@ impl MatchingService {
         while let Some(assigned) = poll.next().await {
             if let Some(task) = Box::pin(poll.start_activity_task(assigned, public)).await {
                 return Ok(self.with_partitions(task, &queue, &partition::READ));
+            }
+            if poll.is_over() {
+                break;
             }
         }
         self.engine.metrics.empty(&queue);
@@ -152,6 +158,11 @@ impl Poll<'_> {
         };
         drop(waiting);
         assigned
+    }
+
+    /// Whether its time is up. [`Self::next`] gives a task that is there even then, and one that was refused is there again.
+    fn is_over(&self) -> bool {
+        Instant::now() >= self.until
     }
 
     /// Handles a task whose start was refused: obsolete ones are dropped, others go back.

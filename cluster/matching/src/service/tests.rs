@@ -29,10 +29,12 @@ use super::*;
 
 const NAMESPACE: &str = "ns";
 
-/// Starts tasks; those of workflow "gone" are obsolete. Counts how many starts had to be durable.
+/// Starts tasks; those of workflow "gone" are obsolete, and those of "held" are refused 400 times. Counts how many starts had to be
+/// durable.
 #[derive(Default)]
 struct History {
     durable: AtomicUsize,
+    held: AtomicUsize,
 }
 
 #[async_trait]
@@ -47,6 +49,9 @@ impl HistoryService for History {
         let execution = request.execution.unwrap_or_default();
         if execution.workflow_id == "gone" {
             return Err(status::not_found("Workflow task not found."));
+        }
+        if execution.workflow_id == "held" && self.held.fetch_add(1, Ordering::Relaxed) < 400 {
+            return Err(status::unavailable("the namespace is held back"));
         }
         Ok(Response::new(PollWorkflowTaskQueueResponse {
             task_token: execution.workflow_id.clone().into_bytes().into(),
@@ -166,6 +171,14 @@ async fn what_another_owner_has_left_is_found() {
     let both = async { tokio::join!(polled, add).0 };
     let polled = tokio::time::timeout(Duration::from_secs(300), both).await;
     assert_eq!(polled.as_deref(), Ok("left"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_poll_ends_in_time_while_its_task_cannot_be_started() {
+    let world = world(&MemoryStore::new());
+    world.add("held", TaskQueueKind::Normal).await.unwrap();
+    assert_eq!(world.workflow_polled().await, "");
+    assert_eq!(world.workflow_polled().await, "held");
 }
 
 #[tokio::test]
