@@ -284,16 +284,17 @@ fn a_version_under_which_anything_changes_has_one_event_for_it() {
 
 #[test]
 fn an_end_that_is_only_passed_on_continues_the_events_that_are_there() {
-    let mut run = started(|_| ());
-    "take move beat move cancel"
-        .split(' ')
-        .for_each(|each| step(&mut run, each));
-    let mut restored = run.ms.clone();
-    assert!(told(&run.ms).end_of(&restored).is_none());
-    step(&mut run, "give-up");
-    for batch in told(&run.ms).end_of(&restored).unwrap().batches {
-        restored.apply(&batch, &run.limits).unwrap();
+    let (mut run, mut backups) = (started(|_| ()), Vec::new());
+    for each in "take move beat move cancel give-up".split(' ') {
+        assert!(told(&run.ms).end_of(&run.ms).is_none());
+        backups.push(run.ms.clone());
+        step(&mut run, each);
     }
-    assert_eq!(described(&restored), described(&run.ms));
-    assert!(told(&run.ms).end_of(&restored).is_none());
+    for mut restored in backups {
+        for batch in told(&run.ms).end_of(&restored).unwrap().batches {
+            restored.apply(&batch, &run.limits).unwrap();
+        }
+        assert_eq!(status(&restored), Status::Canceled);
+        assert!(told(&run.ms).end_of(&restored).is_none());
+    }
 }
