@@ -22,6 +22,7 @@ use crate::{
     message_waiters::MessageWaiters,
     metrics::Meters,
     query_registry::QueryRegistry,
+    settings,
 };
 
 /// The dependencies of the service.
@@ -152,6 +153,13 @@ impl Engine {
         change::apply_request(&shard, key, request)
             .await
             .map_err(|e| error::status(e.into(), key))
+    }
+
+    /// When a call that waits for a change answers without one: by the setting, and a little before the caller's deadline.
+    pub fn long_poll_until(&self, timeout: Option<Duration>) -> tokio::time::Instant {
+        const EARLY: Duration = Duration::from_millis(500);
+        let most = self.deps.settings.get(&settings::LONG_POLL);
+        deadline(timeout.map(|t| most.min(t.saturating_sub(EARLY))), most)
     }
 }
 

@@ -26,15 +26,12 @@ use cluster_shard::Shard;
 
 use crate::{
     api,
-    engine::{self, Engine},
+    engine::Engine,
     error,
     events::{self, Range},
     poll::{PAGE_BATCHES, PAGE_BYTES},
-    settings, token,
+    token,
 };
-
-/// How long before the caller's deadline a waiting call answers.
-const EARLY: Duration = Duration::from_millis(500);
 
 /// The part of a run's state that decides how far its history can be read.
 struct Extent {
@@ -54,9 +51,7 @@ pub async fn get_history(
 ) -> Result<public::GetWorkflowExecutionHistoryResponse, Status> {
     let api_request = api::required(request.request)?;
     let mut key = api::run_key(&request.namespace_id, api_request.execution.as_ref())?;
-    let wait = engine.deps.settings.get(&settings::LONG_POLL);
-    let wait = timeout.map_or(wait, |t| wait.min(t.saturating_sub(EARLY)));
-    let until = engine::deadline(Some(wait), wait);
+    let until = engine.long_poll_until(timeout);
     let shard = engine.shard_of(&key).await?;
     let page_token = match api_request.next_page_token.is_empty() {
         true => None,

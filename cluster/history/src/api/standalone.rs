@@ -15,13 +15,9 @@ use cluster_rpc::status;
 
 use crate::{
     api,
-    engine::{self, Engine},
+    engine::Engine,
     error::{self, HistoryError},
-    settings,
 };
-
-/// How long before the caller's deadline a call that waits is answered.
-const EARLY: Duration = Duration::from_secs(1);
 
 /// Serves DescribeActivityExecution and PollActivityExecution. One that has waited in vain gets an empty answer.
 pub async fn describe(
@@ -32,9 +28,7 @@ pub async fn describe(
     let key = api::run_key(&request.namespace_id, request.execution.as_ref())?;
     let wanted = api::required(request.request)?;
     check_token(&wanted.long_poll_token, &key)?;
-    let wait = engine.deps.settings.get(&settings::LONG_POLL);
-    let wait = timeout.map_or(wait, |t| wait.min(t.saturating_sub(EARLY)));
-    let until = engine::deadline(Some(wait), wait);
+    let until = engine.long_poll_until(timeout);
     let shard = engine.shard_of(&key).await?;
     let found = shard.read(&key, |ms| ms.key.clone()).await;
     let run = found.map_err(|e| error::status(e.into(), &key))?;

@@ -15,14 +15,7 @@ use tonic::Status;
 use cluster_core::MutableState;
 use cluster_rpc::status;
 
-use crate::{
-    api,
-    engine::{self, Engine},
-    error, settings,
-};
-
-/// How long before the caller's deadline the call answers.
-const EARLY: Duration = Duration::from_millis(500);
+use crate::{api, engine::Engine, error};
 
 const OTHER_ID: &str =
     "the requested fast_forward_id does not match the execution's current fast-forward";
@@ -48,9 +41,7 @@ pub async fn poll(
 ) -> Result<Response, Status> {
     let public = api::required(request.request)?;
     let key = api::run_key(&request.namespace_id, public.workflow_execution.as_ref())?;
-    let wait = engine.deps.settings.get(&settings::LONG_POLL);
-    let wait = timeout.map_or(wait, |t| wait.min(t.saturating_sub(EARLY)));
-    let until = engine::deadline(Some(wait), wait);
+    let until = engine.long_poll_until(timeout);
     let shard = engine.shard_of(&key).await?;
     let found = shard.read(&key, |ms| ms.key.clone()).await;
     let mut key = found.map_err(|e| error::status(e.into(), &key))?;
