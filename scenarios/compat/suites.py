@@ -1,4 +1,4 @@
-"""Runs the test suite of an SDK against Temporal Server and against Meridian, and makes the table in docs/compatibility.md of what
+"""Runs the test suite of an SDK against Temporal Server and against Meridian, and makes the table in docs/reference/compatibility.md of what
 all suites came to; see README.md beside this file."""
 
 import argparse
@@ -114,7 +114,7 @@ def table() -> str:
 
 
 def write_table() -> None:
-    page = ROOT / "docs/compatibility.md"
+    page = ROOT / "docs/reference/compatibility.md"
     before, rest = page.read_text().split(BEGIN)
     page.write_text(before + BEGIN + table() + END + rest.split(END, 1)[1])
     print(table())

@@ -1,4 +1,4 @@
-"""Follows docs/migrating.md literally while workflows run and clients write; see README.md beside this file."""
+"""Follows docs/guides/migrate-from-temporal.md literally while workflows run and clients write; see README.md beside this file."""
 
 import argparse
 import asyncio
@@ -154,7 +154,7 @@ async def migrate(release: str, programs: dict[str, str], port: int, folder: Pat
     async with Pairing((release, MERIDIAN), tuning={}).clusters(port, folder) as (old, new):
         for name, program in programs.items():
             (folder / name).symlink_to(Path(program).resolve())
-        guide = Guide(servers.ROOT / "docs/migrating.md", {"old:7233": old.address, "new:7233": new.address}, folder)
+        guide = Guide(servers.ROOT / "docs/guides/migrate-from-temporal.md", {"old:7233": old.address, "new:7233": new.address}, folder)
         await asyncio.wait_for(Migration(guide, old, new).play(), 20 * 60)
 
 
