@@ -124,7 +124,6 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="cargo xtask compat", description=__doc__)
     parser.add_argument("--on", choices=["temporal", "meridian"], help="this server alone; of the other the last result counts")
     parser.add_argument("--check", action="store_true", help="write neither results nor table")
-    parser.add_argument("--tolerate", type=int, default=0, metavar="N", help="tests that may fail without a known reason")
     parser.add_argument("--table", action="store_true", help="run nothing; make the table of the last results")
     parser.add_argument("--suite", choices=PACKAGED, help="what is run without a command; by default the tests of the Rust SDK")
     parser.add_argument("--name", help="of the suite that the command runs, with its version")
@@ -159,10 +158,10 @@ def main() -> None:
         file.write_text(json.dumps(result, indent=1, ensure_ascii=False) + "\n")
         write_table()
     servers.lacks(not {"temporal", "meridian"} <= result.keys(), "a run on the other server, too, to compare with")
-    wrong = [f"fails on Meridian alone: {test}" for test, reason in only_here(result).items() if not reason]
-    if 0 < len(wrong) <= arguments.tolerate:
-        print("\n".join(["tolerated:", *wrong]))
-        wrong = []
+    wrong = [f"fails only on Meridian and has no waiver in suites.toml: {test}" for test, reason in only_here(result).items() if not reason]
+    for test, reason in only_here(result).items():
+        if reason:
+            print(f"waived: {test}: {reason}")
     if result["meridian"]["run"] < result["temporal"]["run"]:
         wrong.append("fewer tests ran on Meridian than on Temporal Server")
     sys.exit("\n".join(wrong) or 0)

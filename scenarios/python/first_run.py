@@ -1,46 +1,61 @@
-"""What a first user does with `meridian up`: reads its table from the file that is named, asks each cluster's health,
-and starts a workflow that every cluster then knows."""
+"""Follows the output of `meridian up`, saved in the named file, as a new user would.
+
+Checks each cluster's health, starts a workflow, runs the printed switchover command (with the `meridian` on the PATH),
+and completes the workflow on the other cluster.
+"""
 
 import asyncio
 import re
+import shlex
+import subprocess
 import sys
-import time
 import uuid
+from pathlib import Path
 
+from temporalio.api.workflowservice.v1 import DescribeNamespaceRequest
 from temporalio.client import Client
-from temporalio.service import RPCError, RPCStatusCode
+from temporalio.worker import Worker
 
+import workflows
 from program import run_and_exit
 
+QUEUE = "first-run"
 
-async def known(client: Client, workflow_id: str) -> None:
-    """Waits until the cluster knows the workflow."""
-    end = time.monotonic() + 30
-    while True:
-        try:
-            await client.get_workflow_handle(workflow_id).describe()
-            return
-        except RPCError as error:
-            if error.status != RPCStatusCode.NOT_FOUND or time.monotonic() > end:
-                raise
-        await asyncio.sleep(0.1)
+
+def worker(client: Client) -> Worker:
+    return Worker(client, task_queue=QUEUE, workflows=workflows.ALL_WORKFLOWS, activities=workflows.ALL_ACTIVITIES)
 
 
 async def main() -> None:
-    with open(sys.argv[1], encoding="utf-8") as printed:
-        rows = re.findall(r"^(\w+) +([\w.:]+:\d+) +(active|standby) +serving", printed.read(), re.M)
-    assert [role for _, _, role in rows] == ["active", "standby"], f"the table is not as expected: {rows}"
-    clients = {name: await Client.connect(address) for name, address, _ in rows}
-    for name, client in clients.items():
-        assert await client.service_client.check_health(), f"{name} does not say that it serves"
+    printed = Path(sys.argv[1]).read_text(encoding="utf-8")
+    rows = re.findall(r"^(\w+) +([\w.:]+:\d+) +(active|standby) +serving", printed, re.M)
+    assert [role for _, _, role in rows] == ["active", "standby"], f"expected an active and a standby cluster: {rows}"
+    switchover = re.search(r"meridian namespace switchover .*", printed)
+    assert switchover, "the output has no switchover command"
+    source, target = [await Client.connect(address) for _, address, _ in rows]
+    target_name = rows[1][0]
+    for client in (source, target):
+        assert await client.service_client.check_health(), f"{client.service_client.config.target_host} is not healthy"
+
     workflow_id = f"first-{uuid.uuid4().hex[:8]}"
-    first = next(iter(clients.values()))
-    handle = await first.start_workflow("Nobody", id=workflow_id, task_queue="nobody")
-    for name, client in clients.items():
-        await known(client, workflow_id)
-        print(f"{name} serves and knows {workflow_id}")
-    await handle.terminate()
+    async with worker(source):
+        before = await source.start_workflow(workflows.Basket.run, id=workflow_id, task_queue=QUEUE)
+        assert await before.execute_update(workflows.Basket.put, "before") == 1
+
+    print(f"$ {switchover[0]}", flush=True)
+    await asyncio.to_thread(subprocess.run, shlex.split(switchover[0]), check=True)
+    namespace = await target.workflow_service.describe_namespace(DescribeNamespaceRequest(namespace=target.namespace))
+    active = namespace.replication_config.active_cluster_name
+    assert active == target_name, f"{active} is active after the switchover"
+
+    async with worker(target):
+        after = target.get_workflow_handle(workflow_id)
+        await after.signal(workflows.Basket.add, "after")
+        await after.signal(workflows.Basket.finish)
+        result = await after.result()
+    assert result == ["before", "after"], f"the workflow returned {result}"
+    print(f"{workflow_id} started on {rows[0][0]} and completed on {target_name} with {result}")
 
 
 if __name__ == "__main__":
-    run_and_exit(lambda: asyncio.run(main()))
+    run_and_exit(lambda: asyncio.run(asyncio.wait_for(main(), 120)))

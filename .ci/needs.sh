@@ -1,0 +1,91 @@
+# shellcheck shell=bash
+# Builds and installs that stages share. Each function is cheap when its result is cached.
+# `cost NEED WARM COLD` estimates minutes on two cores: warm with every file of this project changed
+# and all third-party code compiled, cold on a new machine.
+
+export DEBUG_BIN="$CACHE/target/debug/meridian"
+export RELEASE_BIN="$CACHE/bin/release/meridian"
+export ASSERTIONS_BIN="$CACHE/bin/assertions/meridian"
+export PYTHON="$CACHE/venv/bin/python"
+
+apt_install() {
+  echo "installing $*"
+  apt-get -o DPkg::Lock::Timeout=300 update -qq
+  DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 install -y -qq "$@" >/dev/null
+}
+
+# conda_install PACKAGE VERSION PROGRAM: puts this one program on the PATH.
+conda_install() {
+  local prefix="$CACHE/tools/$1-$2"
+  if [ ! -x "$prefix/bin/$3" ]; then
+    command -v micromamba >/dev/null || fail "micromamba is required to install $1 from conda-forge"
+    echo "installing $1 $2"
+    rm -rf "$prefix"
+    micromamba create --quiet --yes --prefix "$prefix" --channel conda-forge "$1=$2"
+  fi
+  mkdir -p "$WORK/bin"
+  ln -sf "$prefix/bin/$3" "$WORK/bin/"
+  PATH="$WORK/bin:$PATH"
+}
+
+pip_install() {
+  "$PYTHON" -m pip --version >/dev/null 2>&1 || python3 -m venv --clear "$CACHE/venv"
+  "$PYTHON" -m pip install --quiet --disable-pip-version-check "$@"
+}
+
+# Clippy's driver lints while it compiles, which saves a separate pass over every crate.
+with_clippy() { RUSTC_WORKSPACE_WRAPPER=clippy-driver "$@"; }
+
+# Both optimised builds write target/release/meridian, so each keeps a copy. Their other artefacts coexist.
+build_optimised() {
+  cargo build --release --locked "${@:2}"
+  install -D "$CARGO_TARGET_DIR/release/meridian" "$1"
+}
+
+# The test programs and $DEBUG_BIN. `cargo build` would select other features and compile everything again.
+cost debug 7 15
+need_debug() { with_clippy cargo test --workspace --locked --no-run 2>&1 | tee "$WORK/build.log" | sed '/^ *Executable /d'; }
+
+# Most of the two optimised builds happens while other stages wait; the costs are the remainder.
+cost release 2 6
+need_release() { build_optimised "$RELEASE_BIN"; }
+
+cost assertions 3 4
+need_assertions() { build_optimised "$ASSERTIONS_BIN" --config .ci/assertions.toml; }
+
+cost postgres 0 1
+need_postgres() { compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || apt_install postgresql; }
+
+cost python 0 0
+need_python() { pip_install -r scenarios/python/requirements.txt; }
+
+# The cold cost includes `cargo doc` checking the third-party crates.
+cost linters 0 3
+need_linters() {
+  pip_install -r scenarios/webui/requirements.txt ruff==0.17.5 mypy==2.4.1
+  conda_install cargo-deny 0.19.0 cargo-deny
+  conda_install shellcheck 0.11.0 shellcheck
+}
+
+cost temporal-server 0 5
+need_temporal_server() { PYTHONPATH=scenarios/compat python3 -c 'import servers; servers.temporal_server()'; }
+
+cost temporal-cli 0 1
+need_temporal_cli() { conda_install temporalio-cli 1.7.0 temporal; }
+
+# The cold cost includes the Go build of the Web UI's server.
+cost browser 0 3
+need_browser() {
+  { command -v chromium && command -v chromedriver; } >/dev/null || apt_install chromium chromium-driver
+  pip_install -r scenarios/webui/requirements.txt
+}
+
+cost rust-sdk-tests 0 6
+need_rust_sdk_tests() { PYTHONPATH=scenarios/compat python3 -c 'import sdk_core; sdk_core.built()'; }
+
+cost omes 0 2
+need_omes() { PYTHONPATH=scenarios/compat python3 -c 'import omes; omes.built()'; }
+
+# scenarios/upgrade/run.py builds the released binaries itself; only the cost is declared here.
+cost releases 0 4
+need_releases() { :; }

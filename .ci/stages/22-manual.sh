@@ -1,0 +1,6 @@
+# shellcheck shell=bash
+stage core 5 'the commands of the tutorial and the runbooks, as printed'
+needs postgres debug python
+overlaps_builds
+
+run() { MERIDIAN_BIN=$DEBUG_BIN "$PYTHON" scenarios/manual/run.py; }
