@@ -1,15 +1,15 @@
-# One node that is a whole cluster, on SQLite: all four services in one process.
+# A complete cluster in one process, on SQLite.
 #
 #   meridian server --config docs/samples/one-node.yaml
 log: { level: info }
 persistence:
-  numHistoryShards: 4                # fixed for the cluster's life
+  numHistoryShards: 4                # cannot be changed later
   defaultStore: main
   datastores:
     main:
       sql:
         pluginName: sqlite
-        databaseName: data/one-node.db   # set up by the first start
+        databaseName: data/one-node.db   # created on first start
 global:
   metrics: { prometheus: { listenAddress: "127.0.0.1:9090" } }
 services:

@@ -1,5 +1,5 @@
-# One cluster of several processes on PostgreSQL, all on one machine. Each process reads this file and runs some of the
-# services; the port of its metrics comes from the environment, since every process needs its own.
+# One cluster of several processes on PostgreSQL, all on one machine. Each process reads this file and
+# runs some of the services. Each needs its own metrics port, which comes from the environment.
 #
 #   meridian schema setup --config docs/samples/several-processes.yaml
 #   METRICS_PORT=9090 meridian server --config docs/samples/several-processes.yaml --services frontend,worker
@@ -7,7 +7,7 @@
 #   METRICS_PORT=9092 meridian server --config docs/samples/several-processes.yaml --services matching
 log: { level: info, format: json }
 persistence:
-  numHistoryShards: 16               # fixed for the cluster's life
+  numHistoryShards: 16               # cannot be changed later
   defaultStore: main
   datastores:
     main:
@@ -16,7 +16,7 @@ persistence:
         databaseName: meridian
         connectAddr: 127.0.0.1:${PGPORT:-5432}
         user: meridian
-        password: ${PGPASSWORD:-meridian}   # from the environment; the default is for a trial only
+        password: ${PGPASSWORD:-meridian}   # do not use the default in production
         maxConns: 10
 global:
   membership: { broadcastAddress: 127.0.0.1 }

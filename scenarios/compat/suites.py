@@ -100,16 +100,16 @@ def only_here(result: dict) -> dict[str, str | None]:
 
 
 def table() -> str:
-    lines = ["| suite | when | passed on Temporal Server | passed on Meridian | failed on Meridian alone |", "| --- " * 5 + "|"]
+    lines = ["| Suite | Passed on Temporal | Passed on Meridian | Failed only on Meridian |", "| --- " * 4 + "|"]
     reasons: dict[str, list[str]] = {}
     for file in sorted((HERE / "results").glob("*.json")):
         result = json.loads(file.read_text())
         if not {"temporal", "meridian"} <= result.keys():
             continue
         passed = [f"{side['run'] - len(side['failed'])} of {side['run']}" for side in (result["temporal"], result["meridian"])]
-        lines.append(f"| {result['suite']} | {result['meridian']['day']} | {' | '.join(passed)} | {len(only_here(result))} |")
+        lines.append(f"| {result['suite']} | {' | '.join(passed)} | {len(only_here(result))} |")
         for test, reason in only_here(result).items():
-            reasons.setdefault(reason or "The reason is not known", []).append(f"`{test}`")
+            reasons.setdefault(reason or "Cause unknown", []).append(f"`{test}`")
     return "\n".join([*lines, "", *(f"* {reason}: {', '.join(tests)}." for reason, tests in reasons.items()), ""])
 
 

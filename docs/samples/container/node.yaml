@@ -1,9 +1,11 @@
-# The node of the image that the Dockerfile beside it makes: a whole cluster on SQLite, reachable from outside the
-# container. Mount another file at /etc/meridian/meridian.yaml to change it. On a port that others can reach without a
-# certificate, operators and other clusters are not served: publish it on 127.0.0.1, or give it global.tls.frontend.
+# The default configuration of the container image: a complete cluster on SQLite that listens on all
+# addresses. Mount another file at /etc/meridian/meridian.yaml to change it.
+#
+# It has no authentication, so publish the port on 127.0.0.1 only. Admin and replication calls are
+# rejected until you require client certificates or enable authorization (docs/guides/security.md).
 log: { level: info, format: json }
 persistence:
-  numHistoryShards: 4                # fixed for the cluster's life
+  numHistoryShards: 4                # cannot be changed later
   defaultStore: main
   datastores:
     main:

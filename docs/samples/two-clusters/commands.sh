@@ -1,4 +1,5 @@
-# From nothing to a namespace that moves: run in this folder, with `meridian` on the path and both servers started by
+# Connects the two clusters, registers a global namespace and switches it over.
+# Run it in this directory, with `meridian` on the PATH, after starting both servers:
 #
 #   meridian certs issue --dir certs --clusters west,east
 #   meridian server --config west.yaml
@@ -10,7 +11,7 @@ meridian cluster upsert --address 127.0.0.1:7233 --frontend-address 127.0.0.1:73
 meridian cluster upsert --address 127.0.0.1:7333 --frontend-address 127.0.0.1:7233
 meridian cluster list --address 127.0.0.1:7233
 meridian namespace register --address 127.0.0.1:7233 --namespace orders --clusters west,east --active-cluster west
-# East hears of the namespace within a moment; until then its state is unknown, and the command says so and ends with 1.
+# The status is unknown, and the command exits with 1, until east has received the namespace.
 until meridian replication status --address 127.0.0.1:7233; do sleep 1; done
 meridian namespace switchover --address 127.0.0.1:7233 --namespace orders --to east --max-pause 5s --dry-run
 meridian namespace switchover --address 127.0.0.1:7233 --namespace orders --to east --max-pause 5s

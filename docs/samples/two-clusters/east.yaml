@@ -1,7 +1,8 @@
-# The cluster east of two that replicate to each other, on SQLite. Clients, operators and the other cluster use the same
-# port, with mutual TLS. Run it in the folder of this file, after
+# Cluster east, which replicates with west. It uses SQLite. Clients, operators and the peer share one
+# port with mutual TLS. Create the certificates first, and start the server in this directory:
 #
 #   meridian certs issue --dir certs --clusters west,east
+#   meridian server --config east.yaml
 log: { level: info }
 persistence:
   numHistoryShards: 4
@@ -25,8 +26,8 @@ services:
   frontend: { rpc: { grpcPort: 7333, membershipPort: 7033, bindOnIP: 127.0.0.1 } }
 clusterMetadata:
   enableGlobalNamespace: true
-  failoverVersionIncrement: 100      # equal in all clusters
-  masterClusterName: west            # where global namespaces are registered
+  failoverVersionIncrement: 100      # must be the same in all clusters
+  masterClusterName: west            # the cluster that registers global namespaces
   currentClusterName: east
   clusterInformation:
     east: { enabled: true, initialFailoverVersion: 2, rpcAddress: "127.0.0.1:7333" }
