@@ -224,6 +224,12 @@ pub mod {module}_client {{
             Self(self.0.metadata(metadata))
         }}
 
+        /// Names the server in the messages of calls that fail in the transport.
+        #[must_use]
+        pub fn peer(self, peer: &str) -> Self {{
+            Self(self.0.peer(peer))
+        }}
+
         /// Compresses requests; the server has to support it.
         #[must_use]
         pub fn send_compressed(self, encoding: CompressionEncoding) -> Self {{

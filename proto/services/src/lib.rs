@@ -4,6 +4,7 @@
 
 mod call;
 mod rpc;
+pub mod transport;
 
 pub use call::client::Caller;
 pub use rpc::Rpc;

@@ -1,5 +1,7 @@
 //! Calling. The generated clients are thin names over [`Caller`].
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use futures_core::future::BoxFuture;
 use http::uri::PathAndQuery;
@@ -12,6 +14,7 @@ pub(crate) use tonic::{
 use tonic::{Request, client::Grpc, metadata::KeyAndValueRef};
 
 use super::{Raw, Streamed, unreadable};
+use crate::transport;
 
 /// Calls any method over a channel.
 #[derive(Clone, Debug)]
@@ -19,6 +22,8 @@ pub struct Caller {
     grpc: Grpc<Channel>,
     /// Goes with every call.
     metadata: MetadataMap,
+    /// How error messages refer to the server.
+    peer: Option<Arc<str>>,
 }
 
 impl Caller {
@@ -26,6 +31,7 @@ impl Caller {
         Self {
             grpc: Grpc::new(channel),
             metadata: MetadataMap::new(),
+            peer: None,
         }
     }
 
@@ -37,6 +43,18 @@ impl Caller {
     pub(crate) fn metadata(mut self, metadata: MetadataMap) -> Self {
         self.metadata = metadata;
         self
+    }
+
+    pub(crate) fn peer(mut self, peer: &str) -> Self {
+        self.peer = Some(Arc::from(peer));
+        self
+    }
+
+    fn name_peer(&self, status: Status) -> Status {
+        match &self.peer {
+            Some(peer) => transport::name_peer(status, peer),
+            None => status,
+        }
     }
 
     fn complete<T>(&self, mut request: Request<T>) -> Request<T> {
@@ -83,7 +101,8 @@ impl Caller {
         self.ready().await?;
         let (path, codec) = (PathAndQuery::from_static(path), Streamed::answers());
         let request = self.complete(request);
-        self.grpc.server_streaming(request, path, codec).await
+        let result = self.grpc.server_streaming(request, path, codec).await;
+        result.map_err(|status| self.name_peer(status))
     }
 
     pub(crate) async fn streaming<Q: Wire, A: Wire>(
@@ -94,7 +113,8 @@ impl Caller {
         self.ready().await?;
         let (path, codec) = (PathAndQuery::from_static(path), Streamed::answers());
         let request = self.complete(request);
-        self.grpc.streaming(request, path, codec).await
+        let result = self.grpc.streaming(request, path, codec).await;
+        result.map_err(|status| self.name_peer(status))
     }
 
     /// Boxed, so that it is compiled here and once.
@@ -107,12 +127,16 @@ impl Caller {
             self.ready().await?;
             let path = PathAndQuery::from_static(path);
             let request = self.complete(request);
-            self.grpc.unary(request, path, Raw).await
+            let result = self.grpc.unary(request, path, Raw).await;
+            result.map_err(|status| self.name_peer(status))
         })
     }
 
     async fn ready(&mut self) -> Result<(), Status> {
         let ready = self.grpc.ready().await;
-        ready.map_err(|error| Status::unknown(format!("Service was not ready: {error}")))
+        ready.map_err(|error| {
+            let cause = transport::root_cause(&error);
+            Status::unknown(format!("Service was not ready: {cause}"))
+        })
     }
 }

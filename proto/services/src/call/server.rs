@@ -79,7 +79,7 @@ impl<H> Once<H> {
         match self.0.take() {
             Some(handler) => handler(request),
             None => Box::pin(ready(Err(Status::internal(
-                "one request was handed over twice",
+                "a request was dispatched twice",
             )))),
         }
     }
