@@ -91,11 +91,11 @@ struct ChannelsInner {
 enum ConnectError {
     #[error("no valid certificate has been loaded yet")]
     NoCertificate,
-    #[error("{0:?} cannot be the name in a certificate")]
+    #[error("{0:?} is not a valid TLS server name")]
     ServerName(String),
-    #[error("connect to {0}")]
+    #[error("cannot connect to {0}")]
     Connect(String, #[source] io::Error),
-    #[error("TLS handshake with {0}")]
+    #[error("TLS handshake with {0} failed")]
     Handshake(String, #[source] io::Error),
 }
 
@@ -107,7 +107,7 @@ impl Security {
             Self::Tls { tls, server_name } => Ok(Some((tls, server_name.as_deref()))),
             Self::ByHost { hosts, otherwise } => hosts.get(host).unwrap_or(otherwise).tls_for(host),
             Self::Refused(remedy) => Err(status::failed_precondition(format!(
-                "no connection to {host}: {remedy}"
+                "cannot connect to {host}: {remedy}"
             ))),
         }
     }
@@ -194,9 +194,7 @@ impl Channels {
 impl ChannelsInner {
     fn channel(&self, to: &Address) -> Result<Channel, Status> {
         let bad = |e: &dyn fmt::Display| {
-            status::invalid_argument(format!(
-                "address {to} cannot be called: {e}; it must be host:port"
-            ))
+            status::invalid_argument(format!("invalid address {to}: {e}; it must be host:port"))
         };
         let endpoint = Endpoint::from_shared(format!("http://{to}")).map_err(|e| bad(&e))?;
         let host = endpoint.uri().host().unwrap_or_default().to_owned();

@@ -51,7 +51,7 @@ impl ClusterToken {
             }
             None if inner.is_required => {
                 return Err(status::unavailable(
-                    "there is no token for other clusters, and one is required",
+                    "a token is required for calls to other clusters, but the token file cannot be read; see the server log",
                 ));
             }
             None => {}
@@ -71,10 +71,10 @@ impl Inner {
         }
         let text = std::fs::read_to_string(&self.file).map_err(|error| error.to_string());
         let token = text.and_then(|text| match text.trim() {
-            "" => Err("it is empty".to_owned()),
+            "" => Err("the file is empty".to_owned()),
             token => {
                 let value = AsciiMetadataValue::try_from(format!("Bearer {token}"));
-                value.map_err(|_| "it holds no token".to_owned())
+                value.map_err(|_| "the file does not contain a valid token".to_owned())
             }
         });
         match token {
@@ -84,7 +84,7 @@ impl Inner {
             }
             // A file that is being replaced may be empty for a moment.
             Err(why) => self.failures.say(|unsaid| {
-                tracing::warn!(file = %self.file.display(), why, unsaid, "the token for other clusters cannot be read");
+                tracing::warn!(file = %self.file.display(), why, unsaid, "cannot read the token for calls to other clusters");
             }),
         }
         read.as_ref().map(|(token, _)| token.clone())

@@ -143,16 +143,18 @@ impl OtherClusters {
             what: path.rsplit('/').next().unwrap_or_default().to_owned(),
             ..Default::default()
         };
-        self.0
-            .audit
-            .refused(&actor, action, "the cluster has no right to it");
+        self.0.audit.refused(
+            &actor,
+            action,
+            "the cluster is not authorized for this call",
+        );
         self.0.refused.with_label_values(&[&cluster]).inc();
         self.0.lines.say(|unsaid| {
             tracing::warn!(
                 remote_cluster = cluster,
                 path,
                 unsaid,
-                "a cluster called what it has no right to"
+                "denied an unauthorized call from a remote cluster"
             );
         });
     }
@@ -161,7 +163,7 @@ impl OtherClusters {
 /// The refusal of a call that no other cluster may make.
 pub fn not_for_clusters(path: &str) -> Status {
     Status::permission_denied(format!(
-        "the certificate is of another cluster, and {} is not for clusters",
+        "the client certificate belongs to a remote cluster, and clusters may not call {}",
         path.trim_start_matches('/')
     ))
 }
@@ -171,9 +173,9 @@ impl GuardLayer {
         let is_guarded = |prefix: &&str| path.trim_start_matches('/').starts_with(prefix);
         if self.callers == Callers::Anybody && GUARDED.iter().any(is_guarded) {
             return Err(Status::permission_denied(
-                "this port can be reached by other machines and does not ask them who they are: the services of peers and \
-                 operators are not served here. Call the port that services.frontend.rpc.peerPort names, or set \
-                 global.tls.frontend.server.requireClientAuth",
+                "replication and operator services are disabled on this port, because it is reachable from \
+                 other machines and does not authenticate callers. Use the port in \
+                 services.frontend.rpc.peerPort, or set global.tls.frontend.server.requireClientAuth",
             ));
         }
         let Some(peer) = peer else { return Ok(()) };
@@ -182,7 +184,8 @@ impl GuardLayer {
             Reach::Nothing {
                 own_name: Some(own),
             } if !peer.speaks_for(own) => Err(Status::permission_denied(format!(
-                "this port is for the services of cluster {own}, which is not among the DNS names of the certificate ({})",
+                "this port accepts only the services of cluster {own}, which is not among the DNS names of the \
+                 client certificate ({})",
                 peer.subject
             ))),
             _ if (self.others.0.name_of)(peer).is_none() => Ok(()),
@@ -253,8 +256,8 @@ impl From<Peer> for AuthenticatedPeer {
 pub fn check_speaks_for(extensions: &tonic::Extensions, cluster: &str) -> Result<(), Status> {
     match extensions.get::<AuthenticatedPeer>() {
         Some(peer) if !peer.speaks_for(cluster) => Err(Status::permission_denied(format!(
-            "the call claims to come from cluster {cluster}, and the certificate ({}) names {}: issue one with {cluster} \
-             among its DNS names",
+            "the call claims to come from cluster {cluster}, but the client certificate ({}) names {}; issue a \
+             certificate with {cluster} among its DNS names",
             peer.subject,
             peer.dns_names.join(", "),
         ))),
@@ -265,8 +268,8 @@ pub fn check_speaks_for(extensions: &tonic::Extensions, cluster: &str) -> Result
 /// Refuses a cluster that calls about a namespace which does not live there.
 pub fn not_shared(cluster: &str, namespace: &str) -> Status {
     Status::permission_denied(format!(
-        "the caller is cluster {cluster}, and namespace {namespace} does not live there: a cluster may only call \
-         about namespaces that it shares"
+        "namespace {namespace} is not replicated to the calling cluster {cluster}; a cluster may access only \
+         the namespaces that it shares"
     ))
 }
 

@@ -70,13 +70,14 @@ impl Remote {
         let address = &self.http_address;
         if address.is_empty() {
             return Err(status::unavailable(
-                "the active cluster takes Nexus calls over HTTP only, and has no httpAddress in its clusterInformation: \
-                 give it one, and upsert the cluster here again",
+                "the active cluster accepts Nexus calls only over HTTP, but has no httpAddress in its \
+                 clusterInformation; set httpAddress there, then run `meridian cluster upsert` against this \
+                 cluster again",
             ));
         }
         let request = call.to_http(&format!("http://{address}"));
         let mut request = request.map_err(|error| {
-            status::invalid_argument(format!("the call has no form in HTTP: {error}"))
+            status::invalid_argument(format!("cannot convert the Nexus call to HTTP: {error}"))
         })?;
         let within = deadline::timeout_of(&headers).unwrap_or(HTTP_TIMEOUT);
         let mut headers = headers.into_headers();
@@ -91,7 +92,8 @@ impl Remote {
         match tokio::time::timeout(within, self.channels.exchange(address, request)).await {
             Ok(Ok(response)) => Ok(call.answer(response)),
             Ok(Err(error)) => Err(status::unavailable(format!(
-                "call the active cluster at {address}: {error}"
+                "HTTP call to the active cluster at {address} failed: {}",
+                status::root_cause(&*error)
             ))),
             Err(_) => Err(Status::deadline_exceeded("upstream timeout")),
         }

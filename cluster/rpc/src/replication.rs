@@ -164,7 +164,7 @@ impl ReplicationClient {
             return Ok(shard_key(ShardId::new(shard)));
         }
         Err(status::invalid_argument(format!(
-            "there is no shard {shard}"
+            "shard {shard} does not exist"
         )))
     }
 }

@@ -71,7 +71,7 @@ impl<S: ?Sized> Route<S> {
     /// Names the service in this process. Only the first call counts.
     pub(crate) fn set_local(&self, service: Arc<S>) {
         if self.local.set(service).is_err() {
-            tracing::error!(role = %self.role, "the local service was set twice; the first stays");
+            tracing::error!(role = %self.role, "the local service was registered twice; keeping the first");
         }
     }
 
@@ -114,9 +114,9 @@ impl<S: ?Sized> Route<S> {
                 None => made.await,
                 Some(owner) => tokio::select! {
                     biased;
-                    answer = made => answer.map_err(lost_on_the_way),
+                    answer = made => answer.map_err(|error| lost_on_the_way(error, self.role, &owner.id)),
                     () = Box::pin(self.gone(&owner)) => Err(status::unavailable(format!(
-                        "{} member {} left while it was called", self.role, owner.id
+                        "{} host {} left the cluster during the call", self.role, owner.id
                     ))),
                 },
             }
@@ -163,7 +163,10 @@ impl<S: ?Sized> Route<S> {
                     Ok(made) => made.await,
                     Err(error) => Err(error),
                 }
-                .map_err(|error| tracing::warn!(member, %error, "a member did not answer"))
+                .map_err(|failure| {
+                    let error = status::summary(&failure);
+                    tracing::warn!(member, %error, "call to a cluster member failed");
+                })
                 .ok()
             }
         });
@@ -189,8 +192,12 @@ impl<S: ?Sized> Route<S> {
         } else {
             ring.owner(&key()?)
         };
-        let owner = owner
-            .ok_or_else(|| status::unavailable(format!("no {} member is known", self.role)))?;
+        let owner = owner.ok_or_else(|| {
+            status::unavailable(format!(
+                "no {} host is available; check that the service is running",
+                self.role
+            ))
+        })?;
         let target = self.target_of(peers, owner)?;
         let remote = matches!(target, Target::Remote(_)).then(|| owner.clone());
         Ok((remote, target))
@@ -201,7 +208,10 @@ impl<S: ?Sized> Route<S> {
             return self.here();
         }
         let at = member.rpc(self.role).ok_or_else(|| {
-            status::unavailable(format!("member {} does not play {}", member.id, self.role))
+            status::unavailable(format!(
+                "host {} does not run the {} service",
+                member.id, self.role
+            ))
         })?;
         peers.channels.get(at).map(Target::Remote)
     }
@@ -250,11 +260,13 @@ fn again<T: Clone>(request: &Request<T>) -> Request<T> {
 
 /// A connection that breaks under a call shows as UNKNOWN with an error of the transport behind it; the
 /// peer itself never answers so.
-fn lost_on_the_way(status: Status) -> Status {
-    let is_transport =
-        status.source().is_some() && matches!(status.code(), Code::Unknown | Code::Internal);
-    if is_transport {
-        status::unavailable(format!("connection lost: {}", status.message()))
+fn lost_on_the_way(status: Status, role: Role, member: &str) -> Status {
+    if status.source().is_none() {
+        return status;
+    }
+    let status = status::name_peer(status, &format!("{role} host {member}"));
+    if matches!(status.code(), Code::Unknown | Code::Internal) {
+        status::unavailable(status.message())
     } else {
         status
     }

@@ -190,7 +190,7 @@ impl Listener {
                         watched.ended(limit.reason);
                         full.say(|unsaid| {
                             tracing::warn!(%peer, listener = name, unsaid, limit = limit.value, setting = limit.setting,
-                                "a connection was refused: there are too many");
+                                "rejected a connection: connection limit reached");
                         });
                         continue;
                     }
@@ -220,7 +220,7 @@ impl Listener {
                 Ok(accepted) => return Some(accepted),
                 Err(error) => {
                     failures.say(|unsaid| {
-                        tracing::warn!(address = %self.at, %error, unsaid, "a connection could not be accepted");
+                        tracing::warn!(address = %self.at, %error, unsaid, "cannot accept a connection");
                     });
                     tokio::time::sleep(ACCEPT_PAUSE).await;
                 }

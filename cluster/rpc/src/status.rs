@@ -19,6 +19,7 @@ pub use peers::{
     current_branch_changed, is_shard_ownership_lost, is_sticky_worker_unavailable,
     retry_replication, shard_ownership_lost, sticky_worker_unavailable,
 };
+pub use proto_services::transport::{name_peer, root_cause, summary};
 pub use refusals::*;
 pub use updates::*;
 

@@ -154,7 +154,7 @@ impl Served {
             how = connection.burden(options) => {
                 let listener = self.watched.listener;
                 self.refusals.say(|unsaid| {
-                    tracing::info!(%peer, listener, reason = how, unsaid, "a client was disconnected");
+                    tracing::info!(%peer, listener, reason = how, unsaid, "disconnected a client");
                 });
                 how
             }

@@ -100,9 +100,10 @@ fn broken(path: &str, panic: &(dyn Any + Send)) -> Response<Body> {
         .downcast_ref::<&str>()
         .copied()
         .or_else(|| panic.downcast_ref::<String>().map(String::as_str))
-        .unwrap_or("a panic without text");
-    tracing::error!(path, reason, "a handler panicked");
-    let mut response = Status::internal("the handler failed").into_http();
+        .unwrap_or("panic without a message");
+    tracing::error!(path, reason, "request handler panicked");
+    let mut response =
+        Status::internal("the request handler panicked; see the server log").into_http();
     response.headers_mut().insert(
         http::header::CONTENT_TYPE,
         HeaderValue::from_static("application/grpc"),

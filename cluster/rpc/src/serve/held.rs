@@ -254,7 +254,8 @@ impl Connection {
     pub(super) fn check_share(&self) -> Result<(), Status> {
         match self.is_greedy() {
             true => Err(Status::resource_exhausted(
-                "the server holds too many half-sent requests and unread answers, and most of them for this connection",
+                "the server's memory limit for incomplete requests and unread responses is reached, and this \
+                 connection uses most of it",
             )),
             false => Ok(()),
         }
@@ -336,7 +337,7 @@ impl Half {
         let limit = self.connection.receiving_max;
         if before + bytes > limit {
             return Err(Status::resource_exhausted(format!(
-                "unfinished requests of this connection hold more than {limit} bytes"
+                "incomplete requests on this connection exceed {limit} bytes"
             )));
         }
         self.connection.check_share()

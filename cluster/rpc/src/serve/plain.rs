@@ -27,5 +27,5 @@ pub(super) async fn turn_away(socket: &mut BufReader<Socket>) -> io::Result<()> 
     socket.shutdown().await?;
     // To close over bytes that were not read resets the connection, and the answer may be lost with it.
     tokio::io::copy_buf(socket, &mut tokio::io::sink()).await?;
-    Err(io::Error::other("the client spoke plain HTTP"))
+    Err(io::Error::other("the client sent plain HTTP to a TLS port"))
 }

@@ -33,7 +33,7 @@ pub fn for_clients(status: Status, masking: Masking) -> Status {
         let mut hasher = DefaultHasher::new();
         status.message().hash(&mut hasher);
         let hash = format!("{:08x}", hasher.finish() as u32);
-        tracing::error!(hash, code = ?code, error = cut(status.message()), "call failed inside the server");
+        tracing::error!(hash, code = ?code, error = cut(status.message()), "call failed with an internal error");
         return Status::new(code, format!("something went wrong, please retry ({hash})"));
     } else {
         cut(status.message())

@@ -38,7 +38,7 @@ pub fn failed_precondition(text: impl Into<String>) -> Status {
 
 /// The worker has to send all pages of a workflow task's completion again.
 pub fn completion_pages_lost() -> Status {
-    let text = "pages of the workflow task completion are missing or found no room; send all of them again";
+    let text = "pages of the workflow task completion are missing or did not fit in the buffer; resend all pages";
     with_detail(
         Code::Aborted,
         text,
@@ -274,7 +274,7 @@ pub fn overloaded(why: Refused) -> Status {
         ),
         Refused::Behind => (
             ResourceExhaustedCause::SystemOverloaded,
-            "the server is overloaded and the task queue has too much waiting; try again later",
+            "the server is overloaded and the task queue backlog is too large; try again later",
         ),
         Refused::Persistence => (
             ResourceExhaustedCause::PersistenceLimit,
