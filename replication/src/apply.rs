@@ -99,13 +99,17 @@ impl Applier {
             Kind::Nothing => return Ok(skipped("nothing to do")),
             Kind::Unknown(number) => {
                 return Err(Status::unimplemented(format!(
-                    "replication tasks of type {number} are not known here"
+                    "replication task type {number} is not supported by this server"
                 )));
             }
             // Before the claim is looked at: what is fetched may be of a later version than the task.
             Kind::Standalone(None) => {
                 match Box::pin(self.fetch_standalone(&source, &incoming.key)).await? {
-                    None => return Ok(skipped("the source does not have the activity any more")),
+                    None => {
+                        return Ok(skipped(
+                            "the activity no longer exists in the source cluster",
+                        ));
+                    }
                     told => incoming.kind = Kind::Standalone(told),
                 }
             }
@@ -132,7 +136,9 @@ impl Applier {
             shard: shard.map_err(status::shard)?,
         };
         if request.replay && self.is_gone(&at, key).await {
-            return Ok(skipped("the run was deleted since its task was set aside"));
+            return Ok(skipped(
+                "the run was deleted after its task was moved to the DLQ",
+            ));
         }
         if deleted::was_too_late(&at, key, claim.highest).await? {
             return Ok(skipped("the run was deleted after a failover"));
@@ -211,7 +217,7 @@ impl Applier {
             }
         }
         Err(Status::unavailable(
-            "the run changes faster than the task can be applied",
+            "cannot apply the replication task: the run keeps changing concurrently",
         ))
     }
 
@@ -285,7 +291,7 @@ impl Applier {
     ) -> Result<Pulled, Status> {
         if progress.gap.replace(missing) == Some(missing) {
             return Err(Status::data_loss(format!(
-                "{} does not have what is missing of {key} before event {}",
+                "cluster {} does not have the missing events of {key} before event {}",
                 at.source, missing.before.event_id
             )));
         }
@@ -294,7 +300,7 @@ impl Applier {
             tracing::warn!(
                 remote_cluster = %at.source,
                 run = %key,
-                "the source does not have the run any more; its task is skipped"
+                "skipping replication task: the run no longer exists in the source cluster"
             );
         }
         Ok(pulled)
@@ -313,13 +319,13 @@ impl Applier {
                 Round::More => {}
                 Round::Gap(missing) => {
                     let wire = backfill::to_wire(&work.key, &missing);
-                    let text = "events are missing before the ones that were pulled";
+                    let text = "events are missing before the fetched events";
                     return Err(cluster_rpc::status::retry_replication(text, &wire));
                 }
             }
         }
         Err(Status::unavailable(
-            "the run changes faster than events can be pulled",
+            "cannot fetch the missing events: the run keeps changing concurrently",
         ))
     }
 
@@ -353,7 +359,7 @@ impl Applier {
             };
         }
         Err(Status::unavailable(
-            "the run changes faster than the task can be applied",
+            "cannot apply the replication task: the run keeps changing concurrently",
         ))
     }
 

@@ -30,7 +30,7 @@ pub(crate) async fn copy(remotes: &Remotes, copies: &Copies, cluster: &ClusterNa
                 // A Temporal Server keeps none.
                 Code::Unimplemented => tokio::time::sleep(REFUSED_PAUSE).await,
                 Code::InvalidArgument => {
-                    tracing::warn!(remote_cluster = %cluster, reason = refused.message(), "its audit log is not copied");
+                    tracing::warn!(remote_cluster = %cluster, reason = refused.message(), "cannot copy the audit log of the remote cluster");
                     tokio::time::sleep(REFUSED_PAUSE).await;
                 }
                 // The loop for namespaces says that the cluster cannot be reached, or refuses this one.
@@ -62,6 +62,7 @@ async fn page(
         after_hash: after.hash,
     };
     let mut client = AuditServiceClient::new(remotes.channel_to(cluster)?)
+        .peer(&remotes.label(cluster))
         .metadata(remotes.token()?)
         .max_decoding_message_size(INTERNAL_MESSAGE_BYTES_MAX);
     let page = client

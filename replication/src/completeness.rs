@@ -312,7 +312,7 @@ impl Check {
             if Instant::now() + LOOK_EVERY >= until {
                 let text = match names.is_empty() {
                     true => {
-                        format!("workflows went on changing while writes were held back: {changed}")
+                        format!("workflows kept changing during the write pause: {changed}")
                     }
                     false => format!("{} has not received {names}", self.to),
                 };
@@ -328,9 +328,7 @@ impl Check {
         let to = self.to.clone();
         let looked = tokio::time::timeout_at(until, self.changes()).await;
         looked.map_err(|_| {
-            ComparisonError::Interrupted(format!(
-                "the comparison with {to} did not end within the time"
-            ))
+            ComparisonError::Interrupted(format!("the comparison with cluster {to} timed out"))
         })?
     }
 
@@ -381,7 +379,7 @@ impl Check {
                 let difference = RunDifference {
                     execution: run.execution.clone(),
                     kind: Kind::Damaged as i32,
-                    detail: format!("it cannot be read in the active cluster: {}", run.damaged),
+                    detail: format!("the active cluster cannot read the run: {}", run.damaged),
                     ..Default::default()
                 };
                 let standing = run;
@@ -450,7 +448,7 @@ fn key_of(execution: Option<&WorkflowExecution>) -> Key {
 
 fn here(shard_id: i32, status: &Status) -> ComparisonError {
     ComparisonError::Interrupted(format!(
-        "shard {shard_id} of the active cluster cannot be looked at: {}",
+        "cannot read shard {shard_id} of the active cluster: {}",
         status.message()
     ))
 }

@@ -98,7 +98,7 @@ impl ReplicationDlq {
             return Ok((self.towards(target.into()), source));
         }
         Err(Status::invalid_argument(format!(
-            "entries from {source} to {target} are kept by {target}, not by {own}"
+            "DLQ entries from {source} to {target} are stored in cluster {target}, not in {own}; send the request to {target}"
         )))
     }
 
@@ -122,7 +122,7 @@ impl ReplicationDlq {
             (None, _) => Ok(self.clone()),
             (Some(target), 0) => Ok(self.towards(target.into())),
             (Some(target), _) => Err(Status::invalid_argument(format!(
-                "tasks could not be sent to several clusters, {target} among them; name one as the target"
+                "there are DLQs of unsent tasks for several clusters, including {target}; specify the target cluster"
             ))),
         }
     }
@@ -148,7 +148,7 @@ impl ReplicationDlq {
             reason = entry.reason,
             target_cluster = %self.target,
             entry = id,
-            "replication task is set aside as a dead letter"
+            "moved a replication task to the dead-letter queue; see `meridian dlq` and docs/runbooks/dead-letters.md"
         );
         Ok(id)
     }
@@ -254,7 +254,7 @@ impl ReplicationDlq {
         loop {
             match self.queues.queue_list("").await {
                 Ok(queues) => self.measure(&queues, &clusters, &meter),
-                Err(error) => tracing::warn!(%error, "dead letters cannot be counted"),
+                Err(error) => tracing::warn!(%error, "cannot count the dead-letter queue entries"),
             }
             tokio::time::sleep(MEASURE_EVERY).await;
         }
@@ -304,7 +304,9 @@ impl ReplicationDlq {
             [] => 0,
             token => <[u8; 8]>::try_from(token)
                 .map(i64::from_be_bytes)
-                .map_err(|_| Status::invalid_argument("the page token is not one of this call"))?,
+                .map_err(|_| {
+                    Status::invalid_argument("the page token is not valid for this request")
+                })?,
         };
         let limit = usize::try_from(request.page_size)
             .unwrap_or(0)
@@ -345,7 +347,7 @@ pub fn source_of(key: Option<&HistoryDlqKey>) -> Result<&str, Status> {
             Ok(&key.source_cluster)
         }
         Some(key) => Err(Status::invalid_argument(format!(
-            "dead letters are kept of category {CATEGORY} with a source cluster, not of {}",
+            "this DLQ requires task category {CATEGORY} and a source cluster; got category {}",
             key.task_category
         ))),
         None => Err(Status::invalid_argument("DLQ key is not set on request.")),
@@ -399,7 +401,7 @@ fn queue_name(source: &str, target: &str) -> String {
 /// One that cannot be read is shown as that; it must not hide the others.
 fn entry(stored: Stored) -> DlqEntry {
     let entry = DeadLetter::from_wire(stored.data.clone()).unwrap_or_else(|error| DeadLetter {
-        reason: format!("the stored entry cannot be decoded: {error}"),
+        reason: format!("cannot decode the stored entry: {error}"),
         undecoded_task: stored.data,
         ..DeadLetter::default()
     });

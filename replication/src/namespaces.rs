@@ -182,7 +182,7 @@ async fn pull_for_ever(deps: &NamespacePullerDeps, source: &ClusterName) {
             Err(status) => {
                 failures += 1;
                 if is_worth_a_line(failures) {
-                    tracing::warn!(remote_cluster = %source, attempts = failures, error = %status, "namespaces cannot be pulled; it is tried again");
+                    tracing::warn!(remote_cluster = %source, attempts = failures, error = %cluster_rpc::status::summary(&status), "cannot pull namespace changes from the remote cluster; retrying");
                 }
                 // Begin again from what the source knows to be done.
                 (retrieved, processed) = (UNKNOWN, UNKNOWN);
@@ -242,7 +242,7 @@ async fn pull(
     let count = messages.replication_tasks.len();
     if count > MESSAGES_MAX {
         return Err(Status::invalid_argument(format!(
-            "cluster {source} sent {count} namespace messages at once; at most {MESSAGES_MAX} are taken"
+            "cluster {source} sent {count} namespace messages in one response; the limit is {MESSAGES_MAX}"
         )));
     }
     let mut last = retrieved.max(messages.last_retrieved_message_id);
@@ -286,7 +286,7 @@ async fn take(
         namespace_id = attributes.id,
         reason = %refusal,
         entry = id,
-        "a namespace message could not be merged and is a dead letter"
+        "cannot merge a namespace message; moved it to the dead-letter queue"
     );
     Ok(())
 }
@@ -303,7 +303,7 @@ async fn take_task_queue(
         }
         Err(reason) => {
             tracing::error!(remote_cluster = %source, task_queue = told.task_queue_name, %reason,
-            "the configuration of a task queue is not taken over")
+            "cannot apply a replicated task queue configuration")
         }
         Ok(_) => {}
     }

@@ -257,7 +257,7 @@ impl Pullers {
                     shards = remote.shard_count,
                     own_shards = own.shard_count,
                     shards_max = route::SHARDS_MAX,
-                    "shard counts do not fit; nothing is replicated from this cluster"
+                    "not replicating from the remote cluster: the shard counts are incompatible"
                 );
                 continue;
             }

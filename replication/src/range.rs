@@ -29,7 +29,7 @@ pub struct Range {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unknown {
     /// No branch holds the end.
-    #[error("no branch holds event {}@{}", .0.event_id, .0.version)]
+    #[error("no branch contains event {}@{}", .0.event_id, .0.version)]
     End(VersionItem),
     /// The run has no events.
     #[error("the run has no events")]

@@ -101,6 +101,7 @@ impl Remotes {
     /// The admin service of a cluster.
     pub fn admin(&self, cluster: &ClusterName) -> Result<AdminServiceClient, Status> {
         Ok(AdminServiceClient::new(self.channel_to(cluster)?)
+            .peer(&self.label(cluster))
             .metadata(self.token()?)
             .max_decoding_message_size(INTERNAL_MESSAGE_BYTES_MAX))
     }
@@ -112,6 +113,7 @@ impl Remotes {
     ) -> Result<ReplicationExtensionServiceClient, Status> {
         Ok(
             ReplicationExtensionServiceClient::new(self.channel_to(cluster)?)
+                .peer(&self.label(cluster))
                 .metadata(self.token()?)
                 .max_decoding_message_size(INTERNAL_MESSAGE_BYTES_MAX),
         )
@@ -150,14 +152,27 @@ impl Remotes {
 
     /// The public API of a cluster.
     pub fn workflows(&self, cluster: &ClusterName) -> Result<WorkflowServiceClient, Status> {
-        Ok(WorkflowServiceClient::new(self.channel_to(cluster)?).metadata(self.token()?))
+        Ok(WorkflowServiceClient::new(self.channel_to(cluster)?)
+            .peer(&self.label(cluster))
+            .metadata(self.token()?))
+    }
+
+    /// The name and address of a cluster, for error messages.
+    pub(crate) fn label(&self, cluster: &ClusterName) -> String {
+        match self.clusters.get(cluster) {
+            Some(known) => format!("cluster {cluster} at {}", known.address),
+            None => format!("cluster {cluster}"),
+        }
     }
 
     /// A connection to a cluster's frontend, for calls that say themselves who makes them.
     pub fn channel_to(&self, cluster: &ClusterName) -> Result<Channel, Status> {
         let known = self.clusters.get(cluster).filter(|c| c.connection_enabled);
         let known = known.ok_or_else(|| {
-            Status::unavailable(format!("there is no connection to a cluster {cluster}"))
+            Status::unavailable(format!(
+                "cluster {cluster} is unknown or its connection is disabled; check \
+                 `meridian cluster list`"
+            ))
         })?;
         (self.channels)(&known.address).get(known.address.as_str())
     }

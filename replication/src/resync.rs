@@ -252,7 +252,7 @@ impl Resync {
             let pause = match compared {
                 Ok(0) => {
                     if before.is_some_and(|before| before.lacking.all() > 0) {
-                        tracing::info!(namespace = %replica.namespace, %cluster, "the cluster has all of the namespace");
+                        tracing::info!(namespace = %replica.namespace, %cluster, "resync complete: the remote cluster has every run of the namespace");
                     }
                     // One that still counts as empty has to be found complete in one go with its other namespaces.
                     if self.empty.borrow().contains(cluster) {
@@ -264,7 +264,7 @@ impl Resync {
                     }
                 }
                 Ok(runs) => {
-                    tracing::info!(namespace = %replica.namespace, %cluster, runs, "what the cluster lacks is sent again");
+                    tracing::info!(namespace = %replica.namespace, %cluster, runs, "resending missing runs to the remote cluster");
                     pauses.next_pause()
                 }
                 Err(reason) => {

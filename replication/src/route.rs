@@ -42,9 +42,7 @@ impl StreamKey {
                 .get(name)
                 .and_then(|value| value.to_str().ok())
                 .and_then(|text| text.parse().ok())
-                .ok_or_else(|| {
-                    Status::invalid_argument(format!("the header {name} has to be a number"))
-                })
+                .ok_or_else(|| Status::invalid_argument(format!("header {name} must be a number")))
         };
         Ok(Self {
             client: End {

@@ -153,7 +153,7 @@ impl ReplicationHost {
         let count = self.deps.clusters.current().shard_count;
         if !(1..=count).contains(&id) {
             return Err(cluster_rpc::status::invalid_argument(format!(
-                "there is no shard {id}; shards are numbered from 1 to {count}"
+                "shard {id} does not exist; shards are numbered from 1 to {count}"
             )));
         }
         self.deps

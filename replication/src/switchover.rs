@@ -127,7 +127,7 @@ impl Switchovers {
         };
         if max_pause + DEADLINE_SLACK > HANDOVER_MAX {
             return Err(status::invalid_argument(format!(
-                "max_pause is {max_pause:?}; at most {:?} can be promised",
+                "max_pause is {max_pause:?}; the limit is {:?}",
                 HANDOVER_MAX.saturating_sub(DEADLINE_SLACK)
             )));
         }
@@ -140,7 +140,7 @@ impl Switchovers {
             max_pause,
             accept_unknown: request.accept_unknown,
         };
-        tracing::info!(namespace = %run.namespace.name, to = %run.to, ?max_pause, dry_run = request.dry_run, reason = %request.reason, "switchover asked for");
+        tracing::info!(namespace = %run.namespace.name, to = %run.to, ?max_pause, dry_run = request.dry_run, reason = %request.reason, "switchover requested");
         let span = tracing::info_span!("switchover", namespace = %run.namespace.name, to = %run.to);
         Ok(run.go(request.dry_run).instrument(span))
     }
@@ -149,7 +149,7 @@ impl Switchovers {
         let here = self.clusters.current_name();
         if !namespace.is_replicated() {
             return Err(status::failed_precondition(format!(
-                "namespace {} lives in one cluster only; add clusters to it first",
+                "namespace {} has only one cluster; add another cluster to it first",
                 namespace.name
             )));
         }
@@ -162,26 +162,27 @@ impl Switchovers {
         }
         if *to == here {
             return Err(status::failed_precondition(format!(
-                "namespace {} is active in {to} already",
+                "namespace {} is already active in {to}",
                 namespace.name
             )));
         }
         if !namespace.lives_in(to) {
             return Err(status::invalid_argument(format!(
-                "namespace {} does not live in cluster {to}",
+                "namespace {} is not replicated to cluster {to}",
                 namespace.name
             )));
         }
         if namespace.is_held_since_restore() {
             return Err(status::failed_precondition(format!(
-                "namespace {} is held: the database of {here} was put back from a copy, and others may have what it \
-                 lacks; `meridian namespace failover --namespace {} --to {to}`, asked of {to}, ends that",
+                "namespace {} is blocked: the database of {here} was restored from a backup, and other \
+                 clusters may have newer writes. To unblock it, run `meridian namespace failover --namespace \
+                 {} --to {to}` against cluster {to}",
                 namespace.name, namespace.name
             )));
         }
         if namespace.handover {
             return Err(status::failed_precondition(format!(
-                "namespace {} is being handed over already",
+                "namespace {} is already in handover; wait for the running switchover to end",
                 namespace.name
             )));
         }
@@ -260,7 +261,7 @@ impl Run {
         let (began, clock) = (self.now(), Instant::now());
         let held = self.hold().await?;
         let deadline = clock + drain_within(self.max_pause, clock.elapsed());
-        self.report(Step::Hold, "writes are held back".into(), None)
+        self.report(Step::Hold, "writes are paused".into(), None)
             .await;
         let drained = match self.drain(check, deadline).await {
             Ok(drained) => drained,
@@ -274,7 +275,7 @@ impl Run {
         self.report(
             Step::Flip,
             format!(
-                "version {} belongs to {}",
+                "failover version {}: the active cluster is now {}",
                 flipped.failover_version, self.to
             ),
             None,
@@ -336,7 +337,7 @@ impl Run {
             ..Default::default()
         };
         let flipped = self.deps.manager.update(&self.namespace.name, wanted).await;
-        flipped.map_err(|refusal| format!("the flip was refused: {refusal}"))
+        flipped.map_err(|refusal| format!("cannot change the active cluster: {refusal}"))
     }
 
     /// Tells the target at once. The same update there gives the same version, so the message that comes
@@ -357,9 +358,12 @@ impl Run {
             Err(status) => Err(status),
         };
         match published {
-            Ok(()) => format!("both sides agree; calls are forwarded to {}", self.to),
+            Ok(()) => format!(
+                "both clusters confirmed the change; calls are forwarded to {}",
+                self.to
+            ),
             Err(status) => format!(
-                "{} hears of it through the namespace queue ({})",
+                "{} has not confirmed the change and will receive it through namespace replication ({})",
                 self.to,
                 status.message()
             ),
@@ -381,13 +385,17 @@ impl Run {
         };
         if let Err(refusal) = self.deps.manager.update(&self.namespace.name, wanted).await {
             // Another process ended the hold, or the store is away and the reconciler will.
-            tracing::warn!(namespace = %self.namespace.name, %refusal, "the hold could not be undone here");
+            tracing::warn!(namespace = %self.namespace.name, %refusal, "cannot clear the handover state while \
+                rolling back the switchover; it expires at its deadline");
         }
         self.unfreeze().await;
         let pause = self.now().since(began);
         self.report(
             Step::Rollback,
-            format!("writes resumed here after {} ms", pause.as_millis()),
+            format!(
+                "writes resumed in the original cluster after {} ms",
+                pause.as_millis()
+            ),
             None,
         )
         .await;
@@ -405,7 +413,7 @@ impl Run {
         });
         for lifted in futures::future::join_all(lifts).await {
             if let Err(status) = lifted {
-                tracing::info!(namespace = %self.namespace.name, reason = status.message(), "a shard lifts its barrier by itself");
+                tracing::info!(namespace = %self.namespace.name, reason = status.message(), "cannot resume writes on a shard; the shard resumes them automatically");
             }
         }
     }

@@ -39,9 +39,9 @@ pub(crate) const ID_LENGTH_MAX: usize = 64;
 /// A cluster has forgotten what it once told this one.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "cluster {cluster} is refused: it runs on an old copy of its database, which has counted to {count} where {heard} was heard of \
-     it before. Stop it, declare the copy with `meridian schema restored --config FILE` and start it again; it is then sent what it \
-     lacks"
+    "cluster {cluster} is refused: its database is an old copy (counter {count}, expected at least {heard}), \
+     probably restored from a backup. Stop it, run `meridian schema restored --config FILE`, then restart it; \
+     the missing runs are then resent. See docs/runbooks/restored-database.md"
 )]
 pub(crate) struct OldCopy {
     cluster: ClusterName,
@@ -55,7 +55,7 @@ pub(crate) enum Doubt {
     #[error(transparent)]
     OldCopy(OldCopy),
     /// It, or the store here, cannot tell now.
-    #[error(transparent)]
+    #[error("{}", cluster_rpc::status::summary(.0))]
     Unknown(#[from] Status),
 }
 
@@ -111,10 +111,14 @@ pub(crate) async fn answer(
     asked: TallyRequest,
 ) -> Result<TallyResponse, Status> {
     let tallies = remotes.tallies();
-    let tallies = tallies.ok_or_else(|| Status::unimplemented("no tally is kept here"))?;
+    let tallies = tallies.ok_or_else(|| {
+        Status::unimplemented("this cluster keeps no counter for detecting stale databases")
+    })?;
     let (store, caller) = (&tallies.store, &asked.cluster_name);
     if caller.contains('\0') {
-        return Err(Status::invalid_argument("the name has a NUL character"));
+        return Err(Status::invalid_argument(
+            "the cluster name contains a NUL character",
+        ));
     }
     let cluster_id = remotes.clusters().current().cluster_id.clone();
     let counted = store.queue_ack_get(COUNTED, caller).await;
@@ -166,7 +170,7 @@ pub(crate) async fn keep(remotes: &Remotes, cluster: &ClusterName) {
         let found = ask(remotes, cluster, Purpose::Advance).await;
         match &found {
             Ok(_) if std::mem::take(&mut is_refused) => {
-                tracing::info!(remote_cluster = %cluster, "the cluster is no longer refused");
+                tracing::info!(remote_cluster = %cluster, "the remote cluster's database is no longer stale; accepting the cluster again");
             }
             Err(Doubt::OldCopy(copy)) if !std::mem::replace(&mut is_refused, true) => {
                 tracing::error!(remote_cluster = %cluster, "{copy}");
@@ -224,10 +228,7 @@ async fn ask(remotes: &Remotes, cluster: &ClusterName, purpose: Purpose) -> Resu
         }
         return Ok(Passed::Counted);
     }
-    Err(Status::unavailable(format!(
-        "cluster {cluster} does not tell which store it has"
-    ))
-    .into())
+    Err(Status::unavailable(format!("cluster {cluster} did not report its cluster ID")).into())
 }
 
 /// Whether a call may succeed later; else the cluster does not offer it.

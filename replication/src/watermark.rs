@@ -30,7 +30,7 @@ pub enum Reception {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Disorder {
     /// Ids do not rise within the message.
-    #[error("task {id} follows task {before}")]
+    #[error("task {id} arrived out of order, after task {before}")]
     NotRising {
         /// The task.
         id: TaskId,

@@ -85,7 +85,7 @@ pub fn token_to_wire(token: &BranchToken) -> Bytes {
 /// A branch token as it came.
 pub fn token_from_wire(token: &[u8]) -> Result<BranchToken, Malformed> {
     let branch = HistoryBranch::decode(token)
-        .map_err(|e| Malformed(format!("the branch token cannot be read: {e}")))?;
+        .map_err(|e| Malformed(format!("cannot decode the branch token: {e}")))?;
     Ok(BranchToken {
         tree_id: branch.tree_id,
         branch_id: branch.branch_id,
@@ -121,12 +121,12 @@ pub fn events_to_blob(events: &[HistoryEvent]) -> DataBlob {
 pub fn events_from_blob(blob: &DataBlob) -> Result<Vec<HistoryEvent>, Malformed> {
     if blob.encoding_type != EncodingType::Proto3 as i32 {
         return Err(Malformed(format!(
-            "events come in encoding {}",
+            "unsupported event encoding {}",
             blob.encoding_type
         )));
     }
     let history = History::from_wire(blob.data.clone())
-        .map_err(|e| Malformed(format!("events cannot be read: {e}")))?;
+        .map_err(|e| Malformed(format!("cannot decode events: {e}")))?;
     Ok(history.events)
 }
 
@@ -139,17 +139,17 @@ pub fn batch_from_blob(blob: &DataBlob) -> Result<EventBatch, Malformed> {
 pub fn batch(events: Vec<HistoryEvent>) -> Result<EventBatch, Malformed> {
     let first = events
         .first()
-        .ok_or_else(|| Malformed("a batch holds no events".to_owned()))?;
+        .ok_or_else(|| Malformed("an event batch is empty".to_owned()))?;
     if first.event_id < 1 || first.event_id > i64::MAX / 2 {
         return Err(Malformed(format!(
-            "a batch begins with event {}",
+            "an event batch begins with invalid event ID {}",
             first.event_id
         )));
     }
     for (offset, event) in events.iter().enumerate() {
         if event.event_id != first.event_id + offset as i64 || event.version != first.version {
             return Err(Malformed(format!(
-                "event {}@{} does not belong into the batch that begins with {}@{}",
+                "event {}@{} does not belong to the batch that begins with {}@{}",
                 event.event_id, event.version, first.event_id, first.version
             )));
         }
@@ -168,7 +168,7 @@ pub fn batches_from_blobs<'a>(
             && batch.first_event_id() != before
         {
             return Err(Malformed(format!(
-                "a batch begins with event {} where {before} is next",
+                "an event batch begins with event {}, expected {before}",
                 batch.first_event_id()
             )));
         }

@@ -96,7 +96,9 @@ pub enum Refused {
     #[error("the version history is malformed")]
     Malformed(#[from] Broken),
     /// The events are not on the branch that came with them.
-    #[error("events {first}..{next} of version {version} are not on the branch they came with")]
+    #[error(
+        "events {first}..{next} of version {version} are not on the branch described by their version history"
+    )]
     OffBranch {
         /// First event.
         first: EventId,
@@ -106,7 +108,7 @@ pub enum Refused {
         version: FailoverVersion,
     },
     /// The run began differently here: the same run id was written by two unrelated histories.
-    #[error("no local branch shares an event with the incoming one")]
+    #[error("no local branch has a common ancestor with the incoming branch")]
     Unrelated,
 }
 

@@ -11,7 +11,7 @@ pub enum Broken {
     #[error("a branch has no items")]
     Empty,
     /// Ids or versions do not rise.
-    #[error("item {event_id}@{version} does not rise over the one before it")]
+    #[error("version history item {event_id}@{version} is not greater than the previous item")]
     NotRising {
         /// The item's event id.
         event_id: EventId,

@@ -294,7 +294,7 @@ async fn deliver_own(
         return Ok(lost.is_empty());
     }
     if txn.namespace().handover {
-        let text = "writes are held back, and events of a losing branch have to be delivered again";
+        let text = "cannot reapply events of a losing branch while the namespace is in handover";
         return Err(ApplyError::Blocked(text.to_owned()));
     }
     if !txn
@@ -439,7 +439,7 @@ async fn flush_buffered_events(txn: &mut Txn, run_id: &RunId) -> Result<(), Appl
         Err(refusal) => {
             txn.invalidate();
             Err(ApplyError::Blocked(format!(
-                "buffered events cannot be flushed: {refusal:?}"
+                "cannot flush buffered events: {refusal:?}"
             )))
         }
     }
@@ -450,7 +450,7 @@ pub(super) async fn loaded<'a>(
     txn: &'a mut Txn,
     run_id: &RunId,
 ) -> Result<&'a mut MutableState, ShardError> {
-    txn.run(run_id)
-        .await?
-        .ok_or_else(|| ShardError::Corrupt(format!("run {run_id} went away in a transaction")))
+    txn.run(run_id).await?.ok_or_else(|| {
+        ShardError::Corrupt(format!("run {run_id} disappeared during a transaction"))
+    })
 }

@@ -77,7 +77,7 @@ impl Claim {
     fn write(&mut self, version: FailoverVersion) -> Result<(), Status> {
         if version.get() < 0 {
             return Err(Status::invalid_argument(format!(
-                "{version} is no failover version"
+                "{version} is not a valid failover version"
             )));
         }
         self.written.push(version);
@@ -89,7 +89,7 @@ impl Claim {
         for item in items {
             if !(1..EVENT_ID_MAX).contains(&item.event_id.get()) || item.version.get() < 0 {
                 return Err(Status::invalid_argument(format!(
-                    "{}@{} is no event",
+                    "{}@{} is not a valid event ID and version",
                     item.event_id, item.version
                 )));
             }
@@ -101,7 +101,7 @@ impl Claim {
     fn batch(&mut self, batch: &EventBatch) -> Result<(), Status> {
         if batch.next_event_id().get() > EVENT_ID_MAX {
             return Err(Status::invalid_argument(format!(
-                "{} is no event",
+                "{} is not a valid event ID",
                 batch.first_event_id()
             )));
         }
@@ -136,11 +136,11 @@ impl Applier {
         claim: &Claim,
     ) -> Result<Admission, Status> {
         if id.as_str() == SYSTEM_NAMESPACE_ID {
-            return Ok(self.refuse(source, id, "the namespace is the cluster's own"));
+            return Ok(self.refuse(source, id, "the system namespace is not replicated"));
         }
         let mut known = self.deps().registry.by_id(id);
         if known.as_ref().is_some_and(|n| !n.is_global) {
-            return Ok(self.refuse(source, id, "the namespace is local here"));
+            return Ok(self.refuse(source, id, "the namespace is local in this cluster"));
         }
         let is_enough = |namespace: &Arc<Namespace>| namespace.failover_version >= claim.highest;
         if !known.as_ref().is_some_and(is_enough) {
@@ -153,16 +153,20 @@ impl Applier {
             known = registry.resolve_id(id).await.map_err(unavailable)?;
         }
         let Some(namespace) = known else {
-            return Ok(Admission::Skip("the namespace is not known here"));
+            return Ok(Admission::Skip(
+                "the namespace does not exist in this cluster",
+            ));
         };
         if !namespace.is_global {
-            return Ok(self.refuse(source, id, "the namespace is local here"));
+            return Ok(self.refuse(source, id, "the namespace is local in this cluster"));
         }
         if namespace.is_deleted() {
             return Ok(Admission::Skip("the namespace is deleted"));
         }
         if !namespace.lives_in(&self.deps().clusters.current_name()) {
-            return Ok(Admission::Skip("the namespace does not live here"));
+            return Ok(Admission::Skip(
+                "the namespace is not replicated to this cluster",
+            ));
         }
         self.check(source, &namespace, claim)?;
         Ok(Admission::Admit(namespace))
@@ -171,7 +175,7 @@ impl Applier {
     /// A task that no cluster sends by itself. It leaves a line, and no dead letter that would fill the store.
     fn refuse(&self, source: &ClusterName, id: &NamespaceId, why: &'static str) -> Admission {
         tracing::warn!(remote_cluster = %source, namespace_id = %id, why,
-            "a replication task is refused");
+            "rejected a replication task");
         Admission::Skip(why)
     }
 
@@ -185,20 +189,20 @@ impl Applier {
     ) -> Result<(), Status> {
         if !namespace.lives_in(source) {
             return Err(Status::permission_denied(format!(
-                "cluster {source} has no copy of namespace {}",
+                "cluster {source} is not in the cluster list of namespace {}",
                 namespace.name
             )));
         }
         if claim.highest > namespace.failover_version {
             return Err(Status::permission_denied(format!(
-                "version {} is still to come; namespace {} has got to {}",
+                "task has failover version {}, but namespace {} is at version {}",
                 claim.highest, namespace.name, namespace.failover_version
             )));
         }
         let strange = |version: &&FailoverVersion| !self.is_of(namespace, **version);
         match claim.written.iter().find(strange) {
             Some(version) => Err(Status::permission_denied(format!(
-                "version {version} is of cluster {}, which has no copy of namespace {}",
+                "failover version {version} belongs to cluster {}, which is not in the cluster list of namespace {}",
                 self.deps().clusters.cluster_of(*version),
                 namespace.name
             ))),

@@ -141,7 +141,7 @@ impl Applier {
             remote_cluster = %active,
             run = %key,
             events = picked.events.len(),
-            "events of a losing branch are handed back to the active cluster"
+            "forwarded events of a losing branch to the active cluster for reapplication"
         );
         Ok(())
     }
@@ -293,20 +293,21 @@ async fn give(txn: &mut Txn, target: &RunId, picked: &Reappliable) -> Result<boo
         Ok(transition) => {
             txn.put(target, transition)?;
             tracing::info!(run = %key, from_run = %picked.run_id, events = ?ids,
-                "events of a losing branch are delivered again");
+                "reapplied events of a losing branch");
             Ok(true)
         }
         // The winner has ended without them.
         Err(Refusal::Closed(_)) => match reopen::reopen(txn, target, picked).await? {
             Some(new_run) => {
                 tracing::info!(run = %key, from_run = %picked.run_id, events = ?ids, %new_run,
-                    "the current run is reset, so that it gets events it had not seen");
+                    "reset the closed current run to reapply events of a losing branch");
                 Ok(true)
             }
             // They stay readable on the losing branch.
             None => {
                 tracing::warn!(run = %key, from_run = %picked.run_id, events = ?ids,
-                    "events of a losing branch came after the current run had closed");
+                    "cannot reapply events of a losing branch: the current run is closed; the events remain on \
+                     the losing branch");
                 Ok(false)
             }
         },
@@ -315,7 +316,7 @@ async fn give(txn: &mut Txn, target: &RunId, picked: &Reappliable) -> Result<boo
                 txn.invalidate();
             }
             Err(ApplyError::Blocked(format!(
-                "events of a losing branch cannot be delivered again: {refusal:?}"
+                "cannot reapply events of a losing branch: {refusal:?}"
             )))
         }
     }

@@ -76,7 +76,7 @@ async fn take_place(txn: &mut Txn, run_id: &RunId) -> Result<(), ApplyError> {
     if run.revive() {
         let mut tasks = run.pending_tasks(context.borrowed().limits);
         keep_tasks(run, &mut tasks);
-        tracing::info!(run = %run.key, version = %run.last_version(), "a run takes its place back");
+        tracing::info!(run = %run.key, version = %run.last_version(), "zombie run became the current run again");
         txn.put(
             run_id,
             Transition {
@@ -111,7 +111,7 @@ async fn suppress_as_zombie(
             fire_at: Some(follower.started.plus(retention)),
             kind: TaskKind::Retention,
         });
-        tracing::info!(run = %run.key, version = %run.last_version(), "a run stands beside the current one");
+        tracing::info!(run = %run.key, version = %run.last_version(), "run became a zombie: another run of the workflow ID is current");
         txn.put(
             run_id,
             Transition {
@@ -147,7 +147,7 @@ async fn terminate(
         run = %run.key,
         version = %run.last_version(),
         winner = %winner,
-        "a run is terminated: another cluster's run of the same workflow id wins"
+        "terminated a run: it lost a conflict with another cluster's run of the same workflow ID"
     );
     let mut ctx = context.borrowed();
     ctx.version = run.last_version();
@@ -185,7 +185,7 @@ async fn terminate(
         Err(refusal) => {
             txn.invalidate();
             Err(ApplyError::Blocked(format!(
-                "the losing run cannot be terminated: {refusal:?}"
+                "cannot terminate the losing run: {refusal:?}"
             )))
         }
     }

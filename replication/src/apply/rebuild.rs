@@ -109,7 +109,7 @@ pub(crate) async fn from_history(shard: &Shard, key: &RunKey) -> Result<(), Stat
     {
         Ok(true) => Ok(()),
         Ok(false) => Err(cluster_rpc::status::failed_precondition(
-            "the run has events that wait for its workflow task to end, and would lose them; try again when it has ended",
+            "the run has buffered events that a rebuild would lose; retry after its workflow task completes",
         )),
         Err(error) => Err(status::txn(error, &key)),
     }
@@ -137,7 +137,7 @@ pub(super) async fn read(
         };
         let Some(last) = page.last() else {
             // An attempt that was given up may still be on its way to the store; if not, the retries end.
-            let text = format!("branch {} lacks event {from}", branch.branch_id);
+            let text = format!("branch {} is missing event {from}", branch.branch_id);
             return Err(ShardError::Unavailable(text).into());
         };
         from = last.next;

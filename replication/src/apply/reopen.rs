@@ -53,7 +53,7 @@ pub(super) async fn reopen(
         Ok(new) => new,
         Err(Refusal::Corrupt(corrupt)) => return Err(corrupt.into()),
         Err(refusal) => {
-            tracing::warn!(run = %base.key, ?refusal, "the run cannot be reset");
+            tracing::warn!(run = %base.key, ?refusal, "cannot reset the run to reapply events");
             return Ok(None);
         }
     };

@@ -51,7 +51,7 @@ impl Applier {
         };
         match wire::of_standalone(artifact.as_ref()) {
             Ok(None) => Err(Status::data_loss(format!(
-                "{source} tells only a part of {key}"
+                "cluster {source} returned incomplete state for {key}"
             ))),
             told => told.map_err(|error| Status::data_loss(error.to_string())),
         }
@@ -73,7 +73,9 @@ impl Applier {
             Ok(_) | Err(ReadError::NotFound) => {
                 let aliases = &at.namespace.custom_search_attribute_aliases;
                 Some(told.history(key, aliases).map_err(|refusal| {
-                    let text = format!("the activity cannot be started here: {refusal:?}");
+                    let text = format!(
+                        "cannot start the replicated activity in this cluster: {refusal:?}"
+                    );
                     Status::invalid_argument(text)
                 })?)
             }

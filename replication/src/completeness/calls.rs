@@ -56,9 +56,8 @@ impl Check {
         let changed = self.shards.list_changed_runs(request).await;
         let changed = changed.map_err(|s| here(shard_id, &s))?;
         if changed.began && self.seen.contains_key(&shard_id) {
-            let text = format!(
-                "shard {shard_id} changed hands during the comparison; it has to begin anew"
-            );
+            let text =
+                format!("shard {shard_id} changed owner during the comparison; retry the command");
             return Err(ComparisonError::Interrupted(text));
         }
         let look = Look {
@@ -132,9 +131,9 @@ impl Check {
 
     pub(super) fn unknown(&self, status: &Status) -> ComparisonError {
         ComparisonError::Unknown(match status.code() {
-            Code::Unimplemented => format!("cluster {} does not say which runs it has", self.to),
+            Code::Unimplemented => format!("cluster {} does not support comparing runs", self.to),
             _ => format!(
-                "cluster {} cannot say what it has: {}",
+                "cannot compare runs with cluster {}: {}",
                 self.to,
                 status.message()
             ),
@@ -172,7 +171,10 @@ impl Check {
                 (until, acked) = (Instant::now() + ACKNOWLEDGED_WITHIN, by_now);
             }
             if Instant::now() >= until {
-                let text = format!("{} is still behind with what was sent to it", self.to);
+                let text = format!(
+                    "{} has not yet acknowledged the tasks sent to it; check `meridian replication status`",
+                    self.to
+                );
                 return Err(ComparisonError::Interrupted(text));
             }
             tokio::time::sleep(LOOK_EVERY * 20).await;
@@ -202,7 +204,7 @@ impl Check {
                     Ok(Ok(_)) => {}
                     Ok(Err(status)) => return Err(here(shard_id, &status)),
                     Err(_) => {
-                        let text = "buffered events could not be written within the time";
+                        let text = "timed out flushing buffered events";
                         return Err(ComparisonError::Interrupted(text.to_owned()));
                     }
                 }
@@ -276,7 +278,7 @@ impl Check {
             Ok(_) => Ok(true),
             Err(status) if matches!(status.code(), Code::NotFound | Code::DataLoss) => Ok(false),
             Err(status) => {
-                let text = format!("a run cannot be sent again: {}", status.message());
+                let text = format!("cannot resend a run: {}", status.message());
                 Err(ComparisonError::Interrupted(text))
             }
         }

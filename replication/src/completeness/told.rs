@@ -24,7 +24,7 @@ impl Check {
                 differences.push(RunDifference {
                     execution: Some(run.clone()),
                     kind: Kind::Behind as i32,
-                    detail: "a change of it is a dead letter there".to_owned(),
+                    detail: "a replication task of this run is in the target's DLQ".to_owned(),
                     ..Default::default()
                 });
             }
@@ -84,7 +84,7 @@ fn buffered((workflow_id, run_id): &Key, events: i32) -> RunDifference {
             run_id: run_id.clone(),
         }),
         kind: Kind::Buffered as i32,
-        detail: format!("{events}, until the workflow task that a worker has ends"),
+        detail: format!("{events}, until the workflow task in flight completes"),
         ..Default::default()
     }
 }
@@ -107,7 +107,7 @@ pub fn names(found: &Completeness) -> String {
     };
     let entries = match found.dead_letters {
         0 => String::new(),
-        entries => format!("; {entries} changes are dead letters there"),
+        entries => format!("; {entries} replication tasks are in the target's DLQ"),
     };
     let noun = match found.lacking_runs {
         1 => "workflow",

@@ -65,7 +65,7 @@ impl ReplicationDlq {
                     false => match ReplicationTask::from_wire(entry.undecoded_task) {
                         Ok(task) => Some(task),
                         Err(error) => {
-                            let reason = format!("the task cannot be decoded: {error}");
+                            let reason = format!("cannot decode the task: {error}");
                             replayed.failed.push((id, reason));
                             continue;
                         }

@@ -79,7 +79,7 @@ impl DlqService {
         if TaskDlq::CATEGORIES.contains(&key.task_category) {
             return match is_other(&key.source_cluster) || is_other(&key.target_cluster) {
                 true => Err(Status::invalid_argument(format!(
-                    "tasks of category {} are from and to this cluster, {local}, not {} and {}",
+                    "the source and target of tasks of category {} must be this cluster, {local}; got {} and {}",
                     key.task_category, key.source_cluster, key.target_cluster
                 ))),
                 false => Ok(Queue::Tasks(key.task_category)),
@@ -119,8 +119,7 @@ impl DlqService {
         let queue = self.dlq.queue_name(source);
         match self.deps.queues.queue_last_id(&queue).await {
             Ok(0) => Err(Status::invalid_argument(format!(
-                "cluster {source} is not known here, and no dead letter came from it; \
-                 `meridian cluster list` shows the known ones"
+                "cluster {source} is unknown and has no DLQ entries; `meridian cluster list` shows the known clusters"
             ))),
             Ok(_) => Ok(()),
             Err(error) => Err(unavailable(error)),
@@ -312,7 +311,7 @@ impl AdminService for DlqService {
                     .map_err(unavailable)?;
                 if let Some((id, reason)) = replayed.failed.first() {
                     return Err(Status::failed_precondition(format!(
-                        "{} messages merged; message {id} was refused again: {reason}",
+                        "{} messages merged; message {id} failed again: {reason}",
                         replayed.done
                     )));
                 }

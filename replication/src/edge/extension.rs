@@ -27,7 +27,7 @@ use proto_services::{
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{
-    Request, Response, Status, async_trait,
+    Request, Response, Status, Streaming, async_trait,
     codegen::BoxStream,
     metadata::{AsciiMetadataValue, MetadataMap},
 };
@@ -131,9 +131,23 @@ impl Extension {
 
     /// The way to another cluster for a call that is passed on. It speaks for whoever called here, not for this cluster.
     fn client(&self, cluster: &ClusterName) -> Result<ReplicationExtensionServiceClient, Status> {
-        let channel = self.0.switchovers.remotes.channel_to(cluster)?;
-        let client = ReplicationExtensionServiceClient::new(channel);
+        let remotes = &self.0.switchovers.remotes;
+        let channel = remotes.channel_to(cluster)?;
+        let client = ReplicationExtensionServiceClient::new(channel).peer(&remotes.label(cluster));
         Ok(client.max_decoding_message_size(INTERNAL_MESSAGE_BYTES_MAX))
+    }
+
+    /// Relays a response stream of `cluster`, and names the cluster if the connection fails.
+    fn relay<T: Send + 'static>(
+        &self,
+        cluster: &ClusterName,
+        stream: Streaming<T>,
+    ) -> BoxStream<T> {
+        let peer = self.0.switchovers.remotes.label(cluster);
+        Box::pin(futures::TryStreamExt::map_err(
+            stream,
+            move |error: Status| status::name_peer(error, &peer),
+        ))
     }
 }
 
@@ -167,7 +181,7 @@ impl ReplicationExtensionService for Extension {
             self.check_peer(&request, known.as_deref()).is_ok()
         });
         let dlq = self.0.dead_letters.count().await.unwrap_or_else(|error| {
-            tracing::warn!(%error, "dead letters cannot be counted");
+            tracing::warn!(%error, "cannot count the dead-letter queue entries");
             None
         });
         let mut answer = Response::new(GetReplicationStatusResponse {
@@ -198,7 +212,7 @@ impl ReplicationExtensionService for Extension {
                 .client(&active)?
                 .list_unreplicated(passed_on(request))
                 .await?;
-            return Ok(Response::new(Box::pin(answer.into_inner())));
+            return Ok(Response::new(self.relay(&active, answer.into_inner())));
         }
         let request = request.into_inner();
         let (send, receive) = mpsc::channel(BEHIND);
@@ -271,7 +285,7 @@ impl ReplicationExtensionService for Extension {
         let here = self.0.switchovers.clusters.current_name();
         let Some(namespace) = namespace.filter(|n| n.lives_in(&here)) else {
             return Err(Status::not_found(format!(
-                "the namespace is not known in {here} yet"
+                "the namespace has not been replicated to cluster {here} yet"
             )));
         };
         let filled_by = ClusterName::new(&request.get_ref().filled_by);
@@ -295,7 +309,7 @@ impl ReplicationExtensionService for Extension {
         if let Some(other) = self.compared_by(&request, &namespace)? {
             let mut client = self.client(&other)?;
             let answer = client.check_completeness(passed_on(request)).await?;
-            return Ok(Response::new(Box::pin(answer.into_inner())));
+            return Ok(Response::new(self.relay(&other, answer.into_inner())));
         }
         let (send, receive) = mpsc::channel(BEHIND);
         let actor = origin::actor(request.metadata(), request.extensions());
@@ -371,7 +385,7 @@ impl ReplicationExtensionService for Extension {
         let namespace = self.named(&request, &request.get_ref().namespace).await?;
         if let Some(active) = self.elsewhere(&request, namespace) {
             let answer = self.client(&active)?.switchover(passed_on(request)).await?;
-            return Ok(Response::new(Box::pin(answer.into_inner())));
+            return Ok(Response::new(self.relay(&active, answer.into_inner())));
         }
         let mut actor = origin::actor(request.metadata(), request.extensions());
         let request = request.into_inner();

@@ -51,7 +51,11 @@ pub(super) async fn keep_trying(deps: PullerDeps) {
             {
                 Ok(tried) if tried.done == 0 => {}
                 Ok(tried) => {
-                    tracing::info!(remote_cluster, tried.done, "dead letters could be applied")
+                    tracing::info!(
+                        remote_cluster,
+                        tried.done,
+                        "replayed tasks from the dead-letter queue"
+                    )
                 }
                 Err(error) => {
                     tracing::debug!(remote_cluster, %error, "dead letters cannot be tried now")

@@ -50,7 +50,7 @@ pub enum LaneError {
     #[error(transparent)]
     Disorder(#[from] Disorder),
     /// Messages with and without priority on one stream.
-    #[error("messages with and without priority came on one stream")]
+    #[error("the stream mixes messages with and without a priority")]
     Mixed,
 }
 

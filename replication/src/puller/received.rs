@@ -21,9 +21,9 @@ pub(super) struct Undecoded {
 /// A message whose receiver cannot go on.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Unusable {
-    #[error("a message holds {0} tasks; at most {TASKS_MAX} are taken")]
+    #[error("a message contains {0} tasks; the limit is {TASKS_MAX}")]
     TooMany(usize),
-    #[error("a task of a message cannot be decoded, nor its id: {0}")]
+    #[error("cannot decode a task or its ID: {0}")]
     Nameless(String),
 }
 

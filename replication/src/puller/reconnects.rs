@@ -68,7 +68,7 @@ impl Reconnects {
             .due();
         if let Some(streams) = line {
             tracing::info!(remote_cluster = %cluster, streams, reason,
-                "replication streams ended and are opened again");
+                "replication streams ended; reconnecting");
         }
     }
 
@@ -87,7 +87,7 @@ impl Reconnects {
             .due();
         if let Some(failed) = line {
             tracing::warn!(remote_cluster = %cluster, attempts = failures, failed, reason,
-                "replication streams cannot be opened; it is tried again");
+                "cannot open replication streams; retrying");
         }
     }
 

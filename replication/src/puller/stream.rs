@@ -6,7 +6,7 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use cluster_rpc::INTERNAL_MESSAGE_BYTES_MAX;
+use cluster_rpc::{INTERNAL_MESSAGE_BYTES_MAX, status::summary};
 use cluster_runtime::retry;
 use parking_lot::Mutex;
 use proto_ids::{ClusterName, NamespaceId, Timestamp, WorkflowId};
@@ -55,13 +55,13 @@ pub(super) struct PullStream {
 /// Why a connection ended.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Ended {
-    #[error("{0}")]
+    #[error("{}", summary(.0))]
     Status(#[from] Status),
     #[error("the sender closed the stream")]
     Closed,
-    #[error("no message came for too long")]
+    #[error("timed out waiting for a message from the sender")]
     Silent,
-    #[error("the stream has reached its lifetime")]
+    #[error("the stream reached its maximum lifetime")]
     Recycled,
     #[error(transparent)]
     LaneError(#[from] super::lanes::LaneError),
@@ -116,16 +116,16 @@ impl PullStream {
     pub async fn attempt(&self, waiting: &Waiting, nth: u32) -> Result<(), Status> {
         if let Some(Undecoded { reason, .. }) = &waiting.undecoded {
             return Err(Status::invalid_argument(format!(
-                "the task cannot be decoded: {reason}"
+                "cannot decode the task: {reason}"
             )));
         }
         let task = &waiting.task;
         let answer = self.apply(task).await;
         if let Err(status) = &answer {
-            let run = wire::run_key(task);
+            let (run, status) = (wire::run_key(task), summary(status));
             let (remote_cluster, task) = (&self.cluster, task.source_task_id);
             if nth % TELL_EVERY == TELL_AFTER {
-                tracing::warn!(%remote_cluster, task, %run, nth, %status, "a replication task waits: it cannot be applied yet");
+                tracing::warn!(%remote_cluster, task, %run, nth, %status, "cannot apply a replication task yet; retrying");
             } else {
                 tracing::debug!(%remote_cluster, task, %run, nth, %status, "cannot apply a replication task");
             }
@@ -146,7 +146,7 @@ impl PullStream {
         let call = self.deps.replication.apply(request);
         match tokio::time::timeout(timeout, call).await {
             Ok(answer) => answer,
-            Err(_) => Err(Status::deadline_exceeded("applying the task took too long")),
+            Err(_) => Err(Status::deadline_exceeded("timed out applying the task")),
         }
     }
 
@@ -186,7 +186,7 @@ impl PullStream {
             source_shard_id: self.key.server.shard.get(),
             shard_id: self.key.client.shard.get(),
             task: Some(waiting.task.clone()),
-            reason: format!("{:?}: {}", status.code(), status.message()),
+            reason: summary(status),
             time: Some(time::to_proto(Timestamp::from_nanos(
                 self.deps.clock.now_nanos(),
             ))),
@@ -203,7 +203,7 @@ impl PullStream {
         };
         let put = || async {
             self.deps.dead_letters.put(&entry).await.inspect_err(|error| {
-                tracing::error!(remote_cluster = %self.cluster, %error, "cannot write a dead letter");
+                tracing::error!(remote_cluster = %self.cluster, %error, "cannot write a task to the dead-letter queue");
             })
         };
         // The policy has no end.

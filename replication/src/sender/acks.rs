@@ -32,7 +32,7 @@ impl SendStream {
                     Ok(next) => next,
                     Err(_) => {
                         return End::Failed(Status::deadline_exceeded(
-                            "no acknowledgement came in time",
+                            "timed out waiting for an acknowledgement",
                         ));
                     }
                 },
@@ -49,7 +49,7 @@ impl SendStream {
                 return End::Failed(status);
             }
             if self.settings.get(&TIERED) != (self.lanes.len() > 1) {
-                return End::Closed(Status::unavailable("the number of lanes was changed"));
+                return End::Closed(Status::unavailable("the number of priority lanes changed"));
             }
             patience = Some(self.settings.get(&ACK_EVERY) * MISSED_ACKS_MAX);
         }
@@ -71,12 +71,12 @@ impl SendStream {
             }
             ([_], ..) => {
                 return Err(Status::invalid_argument(
-                    "the acknowledgement is by priority, the stream is not",
+                    "the acknowledgement has priority lanes, but the stream does not",
                 ));
             }
             _ => {
                 return Err(Status::invalid_argument(
-                    "the stream is by priority, the acknowledgement is not",
+                    "the stream has priority lanes, but the acknowledgement does not",
                 ));
             }
         }
@@ -84,7 +84,7 @@ impl SendStream {
         let sent = self.lanes.iter().map(Lane::sent).min().unwrap_or_default();
         if below > sent {
             return Err(self.refused(format!(
-                "task {below} is acknowledged, and only those below {sent} were sent"
+                "task {below} was acknowledged, but only tasks below {sent} were sent"
             )));
         }
         let below = match mutant::is(Mutant::AckBeyondSent) {
@@ -114,7 +114,7 @@ impl SendStream {
             .with_label_values(&[self.peer.name.as_str()])
             .inc();
         Err(Status::unavailable(format!(
-            "the stream has stood at task {at} for {most:?}"
+            "the stream has been stuck at task {at} for {most:?}"
         )))
     }
 
@@ -127,7 +127,7 @@ impl SendStream {
             shard = %self.key.server.shard,
             remote_shard = %self.key.client.shard,
             reason = why,
-            "an acknowledgement is refused"
+            "rejected an invalid replication acknowledgement"
         );
         Status::invalid_argument(why)
     }

@@ -131,7 +131,7 @@ impl UnsentRows {
         if !self.is_fresh(cluster)
             && let Err(error) = self.read(cluster).await
         {
-            tracing::warn!(%cluster, %error, "rows that were set aside cannot be counted");
+            tracing::warn!(%cluster, %error, "cannot count the unsent tasks in the dead-letter queue");
             return None;
         }
         let known = self.0.known.lock();

@@ -95,7 +95,7 @@ pub(super) async fn message(
         TaskKind::ReplicateDelete => Some((ReplicationTaskType::DeleteExecutionTask, None)),
         other => {
             return Err(SourceError::Stuck(format!(
-                "{other:?} is no replication task"
+                "{other:?} is not a replication task"
             )));
         }
     };
@@ -154,7 +154,7 @@ fn fits(task: &ReplicationTask) -> Result<(), String> {
     let bytes = task.wire_len();
     if bytes > MESSAGE_BYTES_MAX {
         return Err(format!(
-            "the message has {bytes} bytes; {MESSAGE_BYTES_MAX} can be sent"
+            "the message has {bytes} bytes; the limit is {MESSAGE_BYTES_MAX}"
         ));
     }
     if let Some(Attributes::SyncActivityTaskAttributes(activity)) = &task.attributes {
@@ -162,7 +162,7 @@ fn fits(task: &ReplicationTask) -> Result<(), String> {
         let depth = std::iter::successors(first, |f| f.cause.as_deref()).count();
         if depth > FAILURE_DEPTH_MAX {
             return Err(format!(
-                "the activity's failure is {depth} causes deep; {FAILURE_DEPTH_MAX} can be sent"
+                "the activity's failure has {depth} nested causes; the limit is {FAILURE_DEPTH_MAX}"
             ));
         }
     }
@@ -191,14 +191,14 @@ async fn history(
     let Some(history) = holder(&versions, last) else {
         if is_active {
             return Err(SourceError::Stuck(format!(
-                "no branch holds event {}@{}",
+                "no branch contains event {}@{}",
                 last.event_id, last.version
             )));
         }
         // The run was deleted by its retention, and came back from the active cluster, which had not got so far. What was
         // deleted cannot be had any more.
         tracing::warn!(run = %row.run, event = %last.event_id, version = %last.version,
-            "an event was deleted before another cluster had it");
+            "an event was deleted before it was replicated");
         return Ok(Some(None));
     };
     let read = shard
@@ -218,7 +218,7 @@ async fn history(
         }
         // The receiver notices what it lacks at the next batch, and asks.
         return Err(SourceError::Stuck(format!(
-            "events {first}..{next} are not all there"
+            "some of the events {first}..{next} are missing"
         )));
     }
     let (new_run_events, new_run_state) = match new_run {

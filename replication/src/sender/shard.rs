@@ -166,7 +166,7 @@ impl TaskSource for ShardSource {
         let (own, cluster) = (self.shard.id(), ClusterName::new(cluster));
         let put = self.aside.put(own, row, &cluster, shard, reason);
         put.await
-            .map_err(|e| SourceError::Unavailable(format!("the row cannot be set aside: {e}")))
+            .map_err(|e| SourceError::Unavailable(format!("cannot move the task to the DLQ: {e}")))
     }
 
     fn open(&self, reader: &ReaderId) -> Reader {

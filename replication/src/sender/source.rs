@@ -19,7 +19,7 @@ pub enum SourceError {
         owner: String,
     },
     /// The row cannot be turned into a message now, and waiting does not help. It goes to the dead-letter queue.
-    #[error("the task cannot be sent: {0}")]
+    #[error("cannot send the task: {0}")]
     Stuck(String),
 }
 

@@ -118,7 +118,7 @@ impl SendStream {
                     shard = %self.key.server.shard,
                     remote_cluster = %self.peer.name,
                     reason = status.message(),
-                    "replication stream is closed"
+                    "replication stream closed"
                 );
                 Err(status)
             }
@@ -126,8 +126,8 @@ impl SendStream {
                 tracing::warn!(
                     shard = %self.key.server.shard,
                     remote_cluster = %self.peer.name,
-                    error = %status,
-                    "replication stream ends"
+                    error = %cluster_rpc::status::summary(&status),
+                    "replication stream failed"
                 );
                 Err(status)
             }
@@ -142,14 +142,14 @@ impl SendStream {
             match self.clusters.get(name) {
                 Some(peer) if !remotes::may_replicate(&peer, &self.settings) => {
                     return End::Closed(Status::failed_precondition(format!(
-                        "replication with cluster {name} is disabled here"
+                        "replication with cluster {name} is disabled in the source cluster"
                     )));
                 }
                 // A cluster with other shards asks for other rows.
                 Some(peer) if peer.shard_count == self.peer.shard_count => {}
                 _ => {
                     return End::Closed(Status::unavailable(format!(
-                        "the directory's entry of cluster {name} has changed"
+                        "the cluster metadata of {name} changed"
                     )));
                 }
             }
@@ -170,7 +170,7 @@ impl SendStream {
                 remote_shard = %self.key.client.shard,
                 since = %reader.complete_since,
                 needs_resync = reader.needs_resync,
-                "the reader has not got what was trimmed before it came; it needs a resync"
+                "tasks were trimmed before the remote cluster read them; it needs a resync"
             );
         }
         // Before anything is acknowledged: a switchover waits for deletions that are in the queue.

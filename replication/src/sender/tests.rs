@@ -546,5 +546,11 @@ async fn a_stream_that_stands_still_is_ended_when_tasks_wait() {
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
     assert_eq!(client.next().await, (vec![5], 6));
-    assert!(client.end().await.message().contains("has stood at task 5"));
+    assert!(
+        client
+            .end()
+            .await
+            .message()
+            .contains("has been stuck at task 5")
+    );
 }

@@ -192,7 +192,7 @@ impl AdminService for ReplicationHost {
         let due = due.map_or(Timestamp::ZERO, time::from_proto);
         if request.task_id < 0 || due < Timestamp::ZERO {
             return Err(statuses::invalid_argument(
-                "Invalid task key: neither its id nor its time can be negative",
+                "Invalid task key: the task ID and time must not be negative",
             ));
         }
         let (shard, id) = (
@@ -203,13 +203,14 @@ impl AdminService for ReplicationHost {
             TRANSFER => shard.remove_transfer_task(id),
             TIMER if due.is_zero() => {
                 return Err(statuses::invalid_argument(
-                    "Invalid task key: a timer is named by its id and its visibility time",
+                    "Invalid task key: a timer requires a task ID and a visibility time",
                 ));
             }
             TIMER => shard.remove_timer_task(id, due),
             CATEGORY | VISIBILITY => {
                 return Err(statuses::unimplemented(
-                    "tasks of replication and of visibility cannot be removed; those that cannot be done become dead letters by themselves",
+                    "replication and visibility tasks cannot be removed; tasks that keep failing move to the \
+                     DLQ automatically",
                 ));
             }
             other => {

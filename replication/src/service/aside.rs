@@ -23,7 +23,7 @@ pub(super) async fn keep_trying(host: Arc<ReplicationHost>, meters: Sending) {
             }
             if let Err(error) = host.try_again(&remote.name).await {
                 tracing::warn!(remote_cluster = %remote.name, %error,
-                    "tasks that were set aside cannot be looked at; it is tried again");
+                    "cannot read the unsent tasks in the dead-letter queue; retrying");
             }
             let lacking = host.aside.total(&remote.name).unwrap_or(-1);
             let labels = &[remote.name.as_str()];
@@ -47,7 +47,7 @@ impl ReplicationHost {
                 removed.map_err(unavailable)?;
                 tracing::info!(remote_cluster = %cluster, shard = %shard.id(), task_id = %id,
                     workflow_id = row.raw.workflow_id, run_id = row.raw.run_id,
-                    "a task that was set aside is sent, or its run is gone");
+                    "removed a task from the dead-letter queue: it was sent, or its run no longer exists");
             }
         }
         Ok(())

@@ -237,7 +237,7 @@ impl ReplicationHost {
         let namespace_id = NamespaceId::new(&request.namespace_id);
         if !self.deps.shards.is_frozen(&namespace_id) {
             return Err(Status::failed_precondition(
-                "buffered events are flushed only while the namespace is frozen",
+                "buffered events can be flushed only while the namespace is in handover",
             ));
         }
         let mut events = 0;
@@ -269,7 +269,7 @@ async fn flush(shard: &Shard, key: &RunKey) -> Result<i32, Status> {
                     Err(refusal) => {
                         txn.invalidate();
                         Err(Status::failed_precondition(format!(
-                            "buffered events of {key} cannot be flushed: {refusal:?}"
+                            "cannot flush buffered events of {key}: {refusal:?}"
                         )))
                     }
                 }
@@ -316,7 +316,7 @@ async fn compare(
         return lacking(Kind::Behind, first.get(), String::new());
     }
     if local.zombie {
-        let text = "it is kept as a run that lost to another one of the same id";
+        let text = "it is stored as a zombie: it lost to another run of the same workflow ID";
         return lacking(Kind::NotCurrent, theirs.next_event_id, text.into());
     }
     if theirs.is_current {
@@ -324,14 +324,14 @@ async fn compare(
         let current = current.await.map_err(status::shard)?;
         if current.as_ref().is_none_or(|c| c.run_id != key.run_id) {
             let text = match current {
-                Some(other) => format!("the current run of the id is {}", other.run_id),
-                None => "the id has no current run".to_owned(),
+                Some(other) => format!("the current run of the workflow ID is {}", other.run_id),
+                None => "the workflow ID has no current run".to_owned(),
             };
             return lacking(Kind::NotCurrent, theirs.next_event_id, text);
         }
     }
     if let Some(id) = local.stale_activity {
-        let text = format!("attempts or heartbeats of activity {id} are lacking");
+        let text = format!("attempts or heartbeats of activity {id} are missing");
         return lacking(Kind::Activity, theirs.next_event_id, text);
     }
     if theirs.last_event_digest.is_empty() {
@@ -341,7 +341,7 @@ async fn compare(
     match digest {
         Some(digest) if digest[..] == theirs.last_event_digest[..] => Ok(None),
         Some(_) => {
-            let text = format!("event {} is not what was sent", last.event_id);
+            let text = format!("event {} differs from the source's event", last.event_id);
             lacking(Kind::Damaged, last.event_id.get(), text)
         }
         None => {
@@ -453,7 +453,7 @@ fn execution(key: &RunKey) -> WorkflowExecution {
 fn keys(namespace_id: &str, executions: &[WorkflowExecution]) -> Result<Vec<RunKey>, Status> {
     if executions.len() > PAGE_MAX {
         return Err(Status::invalid_argument(format!(
-            "at most {PAGE_MAX} runs can be named in one call"
+            "at most {PAGE_MAX} runs can be listed in one request"
         )));
     }
     executions

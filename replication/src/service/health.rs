@@ -45,7 +45,7 @@ impl ReplicationHost {
         let fault = match probed {
             Ok(Ok(())) => (value > threshold).then(|| "the store is slow".to_owned()),
             Ok(Err(error)) => Some(error.to_string()),
-            Err(_) => Some("the store does not answer".to_owned()),
+            Err(_) => Some("the store is not responding".to_owned()),
         };
         let state = match fault {
             None => HealthState::Serving,

@@ -37,12 +37,12 @@ impl ReplicationHost {
         let end = batches.last().map(|batch| batch.next_event_id().get() - 1);
         let Some(last) = items.last().filter(|last| Some(last.event_id.get()) == end) else {
             return Err(invalid(
-                "the batches do not end where their version history ends",
+                "the last event of the batches does not match the end of the version history",
             ));
         };
         if last.version > namespace.failover_version {
             return Err(Status::invalid_argument(format!(
-                "the history has version {}, and namespace {} has got to {}",
+                "the history has failover version {}, but namespace {} is at version {}",
                 last.version, namespace.name, namespace.failover_version
             )));
         }

@@ -75,7 +75,7 @@ impl ReplicationApplyService for ReplicationHost {
         let remote = ClusterName::new(&request.remote_cluster);
         let remote = self.deps.clusters.get(&remote).ok_or_else(|| {
             Status::invalid_argument(format!(
-                "cluster {} is not known here",
+                "cluster {} is unknown to this cluster; add it with `meridian cluster upsert`",
                 request.remote_cluster
             ))
         })?;
@@ -168,7 +168,7 @@ impl ReplicationApplyService for ReplicationHost {
         if !held.is_some_and(|namespace| namespace.handover) {
             shards.unfreeze(&namespace_id);
             return Err(cluster_rpc::status::failed_precondition(format!(
-                "writes of namespace {namespace_id} are not held back by what is stored"
+                "cannot pause writes: namespace {namespace_id} is not in the handover state"
             )));
         }
         Ok(Response::new(FreezeNamespaceResponse {

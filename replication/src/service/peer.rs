@@ -40,7 +40,8 @@ impl ReplicationHost {
         let own = self.deps.clusters.current();
         if i64::from(key.server.cluster) != own.initial_failover_version {
             return Err(Status::invalid_argument(format!(
-                "this is cluster {}, not {}",
+                "this cluster has initial failover version {}, but the request is for {}; check the \
+                 address in `meridian cluster list`",
                 own.initial_failover_version, key.server.cluster
             )));
         }
@@ -48,20 +49,21 @@ impl ReplicationHost {
         let client = self.deps.clusters.resolve_id(number).await;
         let Some(client) = client.filter(|c| c.name != own.name) else {
             return Err(Status::invalid_argument(format!(
-                "cluster {} is not known here",
+                "the source cluster knows no cluster with initial failover version {}; add it there \
+                 with `meridian cluster upsert`",
                 key.client.cluster
             )));
         };
         if !remotes::may_replicate(&client, &self.deps.settings) {
             return Err(Status::failed_precondition(format!(
-                "replication with cluster {} is disabled here",
+                "replication with cluster {} is disabled in the source cluster",
                 client.name
             )));
         }
         let (ours, theirs) = (own.shard_count, client.shard_count);
         if !route::is_joined(key.client.shard, theirs, key.server.shard, ours) {
             return Err(Status::invalid_argument(format!(
-                "shard {} of {theirs} is not joined with shard {} of {ours}",
+                "shard {} of {theirs} does not map to shard {} of {ours}",
                 key.client.shard, key.server.shard
             )));
         }
@@ -69,7 +71,7 @@ impl ReplicationHost {
         let incarnation = match store_id.filter(|id| !id.is_empty()) {
             Some(id) if id.len() > ID_LENGTH_MAX => {
                 return Err(Status::invalid_argument(format!(
-                    "the header {CLIENT_STORE} has {} characters; {ID_LENGTH_MAX} are allowed",
+                    "header {CLIENT_STORE} has {} characters; the limit is {ID_LENGTH_MAX}",
                     id.len()
                 )));
             }
@@ -109,8 +111,8 @@ impl ReplicationHost {
         let id = match answer {
             Ok(said) => said.into_inner().cluster_id,
             Err(status) => {
-                tracing::info!(remote_cluster = %cluster, %status,
-                    "the id of the cluster's store could not be learned; it is taken for the one of before");
+                tracing::info!(remote_cluster = %cluster, status = %cluster_rpc::status::summary(&status),
+                    "cannot fetch the remote cluster's ID; assuming that its database is unchanged");
                 String::new()
             }
         };
@@ -131,7 +133,7 @@ impl ReplicationHost {
                 remote_cluster = %cluster,
                 cluster_id = incarnation,
                 before,
-                "the cluster has a new store: what it had acknowledged does not count, and it needs a resync"
+                "the remote cluster has a new database and needs a resync; ignoring its earlier acknowledgements"
             );
         }
     }

@@ -203,7 +203,7 @@ impl ReplicationHost {
             if TaskDlq::CATEGORIES.contains(&task.category_id) {
                 let blob = task.blob.unwrap_or_default();
                 let entry = DlqEntry::from_bytes(&blob.data)
-                    .map_err(|e| invalid(format!("a task cannot be read: {e}")))?;
+                    .map_err(|e| invalid(format!("cannot decode a task: {e}")))?;
                 let shard = self.shard(request.shard_id).await?;
                 shard.retry_from_dlq(&entry).await.map_err(status::shard)?;
                 continue;
@@ -216,7 +216,7 @@ impl ReplicationHost {
             }
             let blob = task.blob.unwrap_or_default();
             let raw = ReplicationTaskInfo::from_wire(blob.data)
-                .map_err(|e| invalid(format!("a task cannot be read: {e}")))?;
+                .map_err(|e| invalid(format!("cannot decode a task: {e}")))?;
             let key = RunKey::new(
                 raw.namespace_id.as_str(),
                 raw.workflow_id.as_str(),

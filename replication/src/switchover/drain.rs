@@ -62,8 +62,8 @@ impl Run {
             }
         };
         let how = match &drained {
-            Drained::Compared(_) => "has everything",
-            Drained::Acknowledged(_) => "has acknowledged everything that was sent",
+            Drained::Compared(_) => "has every write",
+            Drained::Acknowledged(_) => "has acknowledged every task sent to it",
         };
         self.report(Step::Drain, format!("{} {how}", self.to), None)
             .await;
@@ -82,11 +82,13 @@ impl Run {
             let shards = self.deps.shards.clone();
             async move {
                 let frozen = shards.freeze_namespace(request).await;
-                frozen.map_err(|s| format!("shard {shard_id} cannot be held: {}", s.message()))
+                frozen.map_err(|s| {
+                    format!("cannot pause writes on shard {shard_id}: {}", s.message())
+                })
             }
         });
         let frozen = tokio::time::timeout_at(until, futures::future::try_join_all(freezes)).await;
-        frozen.map_err(|_| "the shards did not stop writing in time".to_owned())??;
+        frozen.map_err(|_| "timed out pausing writes on the shards".to_owned())??;
         Ok(())
     }
 
@@ -105,7 +107,7 @@ impl Run {
             }
             if Instant::now() + LOOK_EVERY >= until {
                 let what = match open {
-                    Ok(open) => format!("{open} {kind}"),
+                    Ok(open) => format!("{open} unacknowledged {kind}"),
                     Err(reason) => reason.to_owned(),
                 };
                 return Err(format!(

@@ -77,7 +77,7 @@ impl Run {
         let lag = self.lag(&self.standing().await);
         if lag > LAG_MAX {
             return Err(refused(format!(
-                "{} is {lag:?} behind; a switchover waits until it is less than {LAG_MAX:?}",
+                "{} is {lag:?} behind; retry when the replication lag is below {LAG_MAX:?}",
                 self.to
             )));
         }
@@ -91,8 +91,7 @@ impl Run {
         self.report(Step::Forecast, detail, None).await;
         if cost.pause() > self.max_pause {
             return Err(refused(format!(
-                "writes would pause for about {} ms, and at most {} ms are promised; promise more with --max-pause, or \
-                 wait until there is less load",
+                "writes would pause for about {} ms, but the limit is {} ms; raise --max-pause, or retry under less load",
                 cost.pause().as_millis(),
                 self.max_pause.as_millis()
             )));
@@ -104,10 +103,10 @@ impl Run {
         let ms = |d: Duration| format!("{:.1} ms", d.as_secs_f64() * 1e3);
         let loss = match found {
             Some(found) => format!("loss 0 ({} workflow runs compared)", found.checked_runs),
-            None => "loss unknown, as was accepted".to_owned(),
+            None => "loss unknown (--accept-unknown)".to_owned(),
         };
         format!(
-            "{} is {} behind, round trip {}, freeze {}, write {}; expected pause about {} ms (promised: at most {} ms), {loss}",
+            "{} is {} behind, round trip {}, freeze {}, write {}; expected pause about {} ms (limit {} ms), {loss}",
             self.to,
             ms(cost.lag),
             ms(cost.round_trip),
@@ -123,13 +122,9 @@ impl Run {
         let mut probe = probe.map_err(|s| refused(s.message().to_owned()))?;
         let began = Instant::now();
         let answer = probe.describe_cluster(remotes::request(Default::default()));
-        answer.await.map_err(|s| {
-            refused(format!(
-                "cluster {} does not answer: {}",
-                self.to,
-                s.message()
-            ))
-        })?;
+        answer
+            .await
+            .map_err(|s| refused(format!("cannot probe cluster {}: {}", self.to, s.message())))?;
         Ok(began.elapsed())
     }
 
@@ -155,13 +150,14 @@ impl Run {
         match compared.await {
             Ok(()) => {}
             Err(ComparisonError::Unknown(why)) if self.accept_unknown => {
-                tracing::warn!(namespace = %self.namespace.name, why, "the switchover goes on unknowing, as was accepted");
+                tracing::warn!(namespace = %self.namespace.name, why, "continuing switchover without verification (--accept-unknown)");
                 return Ok(None);
             }
             Err(ComparisonError::Unknown(why)) => {
                 return Err(Stop::Refused(Box::new(SwitchoverResult {
                     reason: format!(
-                        "it is unknown what {} lacks: {why}; --accept-unknown goes on all the same",
+                        "cannot verify that {} has every run: {why}; fix the cause, or pass --accept-unknown \
+                         to switch over without verification",
                         self.to
                     ),
                     unknown: true,
@@ -178,12 +174,12 @@ impl Run {
         }
         let entries = match found.dead_letters {
             0 => "",
-            _ => ", dead letters are replayed there with `meridian dlq replay`",
+            _ => ", and replay the target's DLQ with `meridian dlq replay`",
         };
         Err(Stop::Refused(Box::new(SwitchoverResult {
             reason: format!(
-                "{} is incomplete: it lacks {}; what is lacking is sent with `meridian replication repair --namespace {} \
-                 --to {}`{entries}",
+                "{} is incomplete: missing data of {}; resend the data with `meridian replication repair \
+                 --namespace {} --to {}`{entries}",
                 self.to,
                 completeness::names(&found),
                 self.namespace.name,
@@ -207,7 +203,7 @@ impl Run {
             })
         });
         let probed = futures::future::try_join_all(probes).await;
-        probed.map_err(|s| refused(format!("a shard cannot be held: {}", s.message())))?;
+        probed.map_err(|s| refused(format!("cannot pause writes on a shard: {}", s.message())))?;
         Ok(began.elapsed())
     }
 
@@ -262,12 +258,12 @@ impl Run {
         if status.shards.iter().filter(|s| reports(s)).count()
             < self.deps.shards.shard_count() as usize
         {
-            return Err("not all shards can tell");
+            return Err("some shards did not report their replication progress");
         }
         let ours = status.namespaces.iter();
         let mut ours = ours.filter(|n| n.namespace_id == id && n.cluster == to);
         ours.try_fold(0, |sum, n| match n.at_least {
-            true => Err("too much is pending to look through"),
+            true => Err("too many tasks are pending to count them"),
             false => Ok(sum + count(n)),
         })
     }

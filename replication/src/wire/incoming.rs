@@ -146,7 +146,9 @@ impl IncomingHistory {
             _ => at_least_one(batches_from_blobs(&a.events_batches)?)?,
         };
         if batches.iter().any(|b| b.version() != batches[0].version()) {
-            return Err(Malformed("a task holds events of two versions".to_owned()));
+            return Err(Malformed(
+                "a task contains events of two failover versions".to_owned(),
+            ));
         }
         let new_run = match &a.new_run_events {
             Some(events) if !events.data.is_empty() => Some(NewRun {

@@ -281,7 +281,7 @@ impl Play {
             if let Err(status) = self.cluster(to).client.apply(request).await {
                 // It comes again, and by the last time the worker has answered.
                 assert!(
-                    status.message().contains("a worker is being asked"),
+                    status.message().contains("the same update is in flight"),
                     "{status:?}"
                 );
             }

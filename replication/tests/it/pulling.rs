@@ -343,7 +343,7 @@ async fn a_task_that_cannot_be_decoded_stops_nothing_and_is_kept_as_it_came() {
     let entries = world.dlq.read("east", 0, 10).await.unwrap();
     let entry = &entries[0].entry;
     assert!(
-        entry.reason.contains("cannot be decoded"),
+        entry.reason.contains("cannot decode the task"),
         "{}",
         entry.reason
     );

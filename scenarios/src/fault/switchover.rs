@@ -40,7 +40,7 @@ impl Hands<'_> {
                 Done::Expected(false, said) => {
                     let says = |text| said.contains(text);
                     let is_expected = !self.troubles.is_empty() || planned.ends == Ends::Any;
-                    says("has to begin anew")
+                    says("during the comparison")
                         || (says("have no stream") && is_expected)
                         || (says("nothing was changed") && planned.ends == Ends::Any)
                 }

@@ -67,7 +67,7 @@ async fn a_short_promise_is_kept_or_refused(address: &str) {
                 assert!(pause <= 200, "{report}");
                 return;
             }
-            Some(1) if reason.contains("at most 200 ms are promised") => return,
+            Some(1) if reason.contains("the limit is 200 ms") => return,
             // It came to a hold, and the machine was too slow for it: nothing is lost, and it may be tried again.
             Some(2) => reports.push(output),
             other => panic!("{other:?}: {output}{errors}"),

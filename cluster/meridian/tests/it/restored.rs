@@ -129,7 +129,7 @@ async fn a_restored_cluster_writes_nothing_until_a_failover_has_raised_the_versi
     ];
     let (done, output, errors) = run(&refused).await;
     let said = format!("{output}{errors}");
-    assert!(!done && said.contains("put back from a copy"), "{said}");
+    assert!(!done && said.contains("restored from a backup"), "{said}");
     let refused = [
         "namespace",
         "failover",

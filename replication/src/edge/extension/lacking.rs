@@ -36,7 +36,7 @@ impl Extension {
             named => ClusterName::new(named),
         };
         if !namespace.lives_in(&from) {
-            let text = format!("namespace {name} does not live in cluster {from}");
+            let text = format!("namespace {name} is not replicated to cluster {from}");
             return Err(status::invalid_argument(text));
         }
         let here = self.0.switchovers.clusters.current_name();

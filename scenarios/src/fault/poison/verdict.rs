@@ -59,7 +59,7 @@ pub(super) fn judge(seen: &Seen) -> Done {
     rules.push((
         !switchover.success
             && switchover.text.contains("is incomplete")
-            && !switchover.text.contains("writes are held back")
+            && !switchover.text.contains("writes are paused")
             && names(&switchover.text),
         "the switchover is refused by name, before anything is held".to_owned(),
     ));
@@ -135,7 +135,7 @@ mod tests {
             |s| s.status.success = true,
             |s| s.status.text = s.status.text.replace(RUN, ""),
             |s| s.switchover.success = true,
-            |s| s.switchover.text += "writes are held back",
+            |s| s.switchover.text += "writes are paused",
             |s| s.failover.success = true,
             |s| s.failover.text = s.failover.text.replace(ROW, ""),
         ];
