@@ -25,9 +25,9 @@ impl Again {
         match tokio::time::timeout(WITHIN, look).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {
-                tracing::warn!(%error, "the store cannot be read; what was known stays")
+                tracing::warn!(%error, "cannot read the store; using cached data")
             }
-            Err(_) => tracing::warn!("the store takes too long to be read; what was known stays"),
+            Err(_) => tracing::warn!("timed out reading the store; using cached data"),
         }
         *ended = Some(Instant::now());
     }

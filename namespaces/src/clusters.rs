@@ -282,7 +282,7 @@ impl Clusters {
             Err(error) => return Err(error.into()),
         }
         tracing::info!(remote_cluster = %remote.name, address = remote.address,
-            connection_enabled = remote.connection_enabled, "remote cluster is in the directory");
+            connection_enabled = remote.connection_enabled, "remote cluster added or updated");
         self.refresh().await
     }
 
@@ -299,7 +299,7 @@ impl Clusters {
             return Err(Refusal::ClusterNotFound(name.to_string()));
         }
         store.cluster_delete(name).await?;
-        tracing::info!(remote_cluster = %name, "remote cluster is forgotten");
+        tracing::info!(remote_cluster = %name, "remote cluster removed");
         self.refresh().await
     }
 
@@ -307,7 +307,7 @@ impl Clusters {
         self.0
             .store
             .as_ref()
-            .ok_or_else(|| Refusal::Precondition("the cluster directory is fixed".to_owned()))
+            .ok_or_else(|| Refusal::Precondition("the cluster metadata is read-only".to_owned()))
     }
 
     async fn keep_fresh(&self, settings: Settings) {
@@ -316,7 +316,7 @@ impl Clusters {
             tokio::time::sleep(interval).await;
             while let Err(error) = self.refresh().await {
                 tracing::warn!(error = %error, cause = ?std::error::Error::source(&error),
-                    "the cluster directory could not be read; the known one stays");
+                    "cannot read the cluster metadata; using cached data");
                 tokio::time::sleep(interval / 2).await;
             }
         }
@@ -366,7 +366,10 @@ async fn read(current: ClusterName, store: &dyn ClusterStore) -> Result<Director
     let mut owners = Vec::new();
     for row in store.cluster_list().await? {
         let (info, secret) = record::decode(&row).map_err(|e| {
-            StoreError::Corrupt(format!("read the row of cluster {}: {e}", row.name))
+            StoreError::Corrupt(format!(
+                "cannot decode the metadata of cluster {}: {e}",
+                row.name
+            ))
         })?;
         if !secret.is_empty() {
             owners.push((row.name.clone(), secret));
@@ -399,7 +402,7 @@ async fn boot(
         rules::check_directory(&wanted)?;
         if !std::mem::replace(&mut said, true) {
             for text in overruled {
-                tracing::warn!(cluster = %own.name, "configuration is overruled: {text}");
+                tracing::warn!(cluster = %own.name, "stored cluster metadata overrides the configuration: {text}");
             }
         }
         let known = directory.keys_of(&own.name);

@@ -28,7 +28,7 @@ pub enum Refusal {
     #[error("{0}")]
     Precondition(String),
     /// Another cluster's namespace has this name with another id, or this id with another name.
-    #[error("namespace {name} with id {id} collides with one that exists here")]
+    #[error("namespace {name} with ID {id} conflicts with an existing namespace in this cluster")]
     Collision {
         /// The name in the message.
         name: String,
@@ -37,7 +37,9 @@ pub enum Refusal {
     },
     /// The cluster that tells of the namespace has no copy of it, as far as is known here; perhaps that is told by
     /// another one a little later.
-    #[error("cluster {cluster} tells of namespace {namespace}, which does not live there")]
+    #[error(
+        "cluster {cluster} sent a change of namespace {namespace}, but is not in the namespace's cluster list"
+    )]
     NotShared {
         /// The namespace's name.
         namespace: String,
@@ -45,10 +47,10 @@ pub enum Refusal {
         cluster: String,
     },
     /// Others changed namespaces all the time while this was tried; try again.
-    #[error("namespaces are being changed by others, try again")]
+    #[error("too many concurrent namespace changes; retry the request")]
     Contended,
     /// The store did not do it.
-    #[error("write the change")]
+    #[error("cannot store the change")]
     Store(#[from] StoreError),
 }
 

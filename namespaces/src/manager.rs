@@ -385,7 +385,7 @@ impl Manager {
     async fn written(&self, namespace: Namespace) -> Changed {
         tracing::info!(namespace = %namespace.name, active_cluster = %namespace.active_cluster,
             failover_version = %namespace.failover_version, config_version = namespace.config_version,
-            handover = namespace.handover, "namespace is written");
+            handover = namespace.handover, "namespace stored");
         self.refresh().await;
         Changed::Written(Arc::new(namespace))
     }
@@ -403,7 +403,7 @@ impl Manager {
     async fn refresh(&self) {
         if let Err(error) = self.0.registry.refresh().await {
             // The periodic look will see it.
-            tracing::warn!(%error, "the registry could not be refreshed after a write");
+            tracing::warn!(%error, "cannot refresh the namespace registry after a write");
         }
     }
 

@@ -46,10 +46,10 @@ const UNKNOWN: i64 = -1;
 #[derive(Debug, thiserror::Error)]
 pub enum MessageError {
     /// The store did not answer.
-    #[error("read the namespace replication queue")]
+    #[error("cannot read the namespace replication queue")]
     Store(#[from] StoreError),
     /// A stored message cannot be read.
-    #[error("read message {id} of the namespace replication queue")]
+    #[error("cannot read message {id} of the namespace replication queue")]
     Corrupt {
         /// Its position.
         id: i64,
@@ -207,7 +207,7 @@ impl Outbox {
             known.filter(|c| c.connection_enabled && c.name != self.clusters.current_name());
         let known = known.ok_or_else(|| {
             MessageError::Refused(format!(
-                "cluster {consumer} is not known or not enabled here"
+                "cluster {consumer} is unknown or disabled in the source cluster; add it there with `meridian cluster upsert`"
             ))
         })?;
         let claimed = store_id.filter(|id| !id.is_empty());
@@ -280,9 +280,9 @@ impl Outbox {
             return Ok(());
         }
         tracing::warn!(remote_cluster = %consumer, claimed, end,
-            "a position in the namespace replication queue is refused");
+            "rejected an invalid position in the namespace replication queue");
         Err(MessageError::Refused(format!(
-            "cluster {consumer} tells position {claimed}, and the namespace replication queue ends at {end}"
+            "cluster {consumer} reported position {claimed}, but the namespace replication queue ends at {end}"
         )))
     }
 

@@ -23,7 +23,7 @@ use crate::{
 
 /// A row that cannot be read.
 #[derive(Debug, thiserror::Error)]
-#[error("read the stored namespace {name}")]
+#[error("cannot read the stored namespace {name}")]
 pub struct RecordError {
     name: String,
     #[source]

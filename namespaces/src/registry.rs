@@ -164,7 +164,7 @@ impl Registry {
             tokio::time::sleep(settings.get(&REFRESH_INTERVAL)).await;
             looks = (looks + 1) % FULL_EVERY;
             if let Err(error) = self.look(looks == 0).await {
-                tracing::warn!(%error, "namespaces could not be read; the known ones stay");
+                tracing::warn!(%error, "cannot read the namespaces; using cached data");
             }
         }
     }
@@ -275,7 +275,7 @@ impl fmt::Debug for Registry {
 fn readable(record: &NamespaceRecord) -> Option<Arc<Namespace>> {
     Namespace::from_record(record)
         .inspect_err(|error| {
-            tracing::error!(namespace = %record.name, %error, "stored namespace cannot be read");
+            tracing::error!(namespace = %record.name, %error, "cannot decode a stored namespace");
         })
         .ok()
         .map(Arc::new)

@@ -41,7 +41,7 @@ pub async fn adopt(
     let moved = namespaces_of(store.namespace.as_ref(), &wrong).await?;
     if let Some(shared) = moved.iter().find(|n| n.is_replicated()) {
         return Err(Refusal::Precondition(format!(
-            "namespace {} is shared between {}: other clusters know this one as {}, so that it cannot get another name",
+            "cannot rename the cluster: namespace {} is replicated between {}, and the other clusters know this cluster as {}",
             shared.name,
             shared
                 .clusters
@@ -75,11 +75,11 @@ pub async fn adopt(
     for namespace in moved {
         let name = namespace.name.clone();
         rename(store.namespace.as_ref(), namespace, &wrong, &own.name).await?;
-        done.push(format!("namespace {name} lives in {}", own.name));
+        done.push(format!("namespace {name} moved to cluster {}", own.name));
     }
     for name in &wrong {
         store.cluster.cluster_delete(name).await?;
-        done.push(format!("cluster {name} is forgotten"));
+        done.push(format!("cluster {name} removed"));
     }
     done.push(format!("the database belongs to cluster {}", own.name));
     Ok(done)

@@ -31,7 +31,7 @@ impl Manager {
         let written = self.write(&Request::Endpoint(id, wanted)).await?;
         if let Err(error) = self.settle_endpoints().await {
             tracing::warn!(%error, endpoint = id,
-                "a Nexus endpoint is still in the namespace that it has left; the worker role takes it out");
+                "cannot remove a moved Nexus endpoint from its previous namespace; the worker service will retry");
         }
         let (written, here) = (
             written.namespace(&id.into())?,

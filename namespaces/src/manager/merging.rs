@@ -107,7 +107,7 @@ impl Manager {
         let mut trial = by_id.clone().unwrap_or_default();
         trial.name = name.into();
         if let Err(error) = endpoint::merge(&mut trial, task.nexus_endpoints.as_ref()) {
-            tracing::warn!(%error, ?source, "the Nexus endpoints of another cluster are not taken over");
+            tracing::warn!(%error, ?source, "cannot merge the Nexus endpoints of a remote cluster");
             task.nexus_endpoints = None;
         }
         let topology = self.0.clusters.topology();

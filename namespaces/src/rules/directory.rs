@@ -97,14 +97,14 @@ pub fn boot(
     let mut overruled = Vec::new();
     if stored.shard_count != own.shard_count {
         overruled.push(format!(
-            "the stored shard count {} stays, not the configured {}",
+            "using the stored shard count {}, not the configured {}",
             stored.shard_count, own.shard_count
         ));
         info.shard_count = stored.shard_count;
     }
     if stored.is_global_namespace_enabled {
         if !own.is_global_namespace_enabled {
-            overruled.push("global namespaces stay enabled".to_owned());
+            overruled.push("global namespaces remain enabled".to_owned());
             info.is_global_namespace_enabled = true;
         }
         if (
@@ -113,7 +113,7 @@ pub fn boot(
         ) != (own.failover_version_increment, own.initial_failover_version)
         {
             overruled.push(format!(
-                "the stored failover versions {} of {} stay, not the configured {} of {}",
+                "using the stored initial failover version {} and increment {}, not the configured {} and {}",
                 stored.initial_failover_version,
                 stored.failover_version_increment,
                 own.initial_failover_version,
@@ -144,9 +144,9 @@ pub fn check_owner(topology: &Topology, owners: &[&ClusterName]) -> Result<(), R
         owners => names(&mut owners.iter().copied().filter(|o| *o != own)),
     };
     Err(Refusal::Precondition(format!(
-        "this database belongs to cluster {belongs_to}, and clusterMetadata.currentClusterName is `{own}`. Nothing was \
-         written. Correct the name, or name a database of its own; if `{own}` is right and the database was started \
-         under a wrong name, `meridian schema adopt --config FILE` gives it to `{own}`"
+        "this database belongs to cluster {belongs_to}, but clusterMetadata.currentClusterName is `{own}`. \
+         Nothing was written. Correct the name, or configure a separate database. If `{own}` is correct and \
+         the database was initialized under a wrong name, run `meridian schema adopt --config FILE`"
     )))
 }
 
@@ -154,7 +154,7 @@ pub fn check_owner(topology: &Topology, owners: &[&ClusterName]) -> Result<(), R
 pub fn check_directory(topology: &Topology) -> Result<(), Refusal> {
     if !topology.clusters.contains_key(&topology.current) {
         return Err(Refusal::invalid(format!(
-            "current cluster {} is not in the cluster directory",
+            "current cluster {} is not in the cluster metadata",
             topology.current
         )));
     }
@@ -163,8 +163,9 @@ pub fn check_directory(topology: &Topology) -> Result<(), Refusal> {
         check_one(cluster)?;
         if let Some(other) = seen.insert(cluster.initial_failover_version, &cluster.name) {
             return Err(Refusal::invalid(format!(
-                "clusters {other} and {} have the same initial failover version {}; if one of them is a wrong name of this cluster, \
-                 stop it and run `meridian schema adopt --config FILE` with the right one",
+                "clusters {other} and {} have the same initial failover version {}; if one of them is a wrong \
+                 name for this cluster, stop the cluster and run `meridian schema adopt --config FILE` with \
+                 the correct name",
                 cluster.name, cluster.initial_failover_version
             )));
         }
@@ -191,7 +192,7 @@ fn check_one(cluster: &ClusterInfo) -> Result<(), Refusal> {
     }
     if cluster.connection_enabled && cluster.address.is_empty() {
         return Err(Refusal::invalid(format!(
-            "cluster {} is enabled and has no address",
+            "cluster {} is enabled but has no address",
             cluster.name
         )));
     }
@@ -229,14 +230,14 @@ pub fn check_remote(topology: &Topology, remote: &ClusterInfo) -> Result<(), Ref
     }
     if theirs > SHARDS_MAX {
         return Err(Refusal::Invalid(format!(
-            "Cannot add remote cluster: it claims {theirs} history shards, and {SHARDS_MAX} is the most that there can be"
+            "Cannot add remote cluster: it reports {theirs} history shards; the limit is {SHARDS_MAX}"
         )));
     }
     let streams = ShardId::pairs(ours, theirs);
     if streams > i64::from(SHARDS_MAX) {
         return Err(Refusal::Invalid(format!(
-            "Cannot add remote cluster: {ours} and {theirs} history shards would take {streams} streams, and {SHARDS_MAX} is the most \
-             that there can be. Choose numbers with a larger common divisor"
+            "Cannot add remote cluster: {ours} and {theirs} history shards would need {streams} streams; the \
+             limit is {SHARDS_MAX}. Choose shard counts with a larger common divisor"
         )));
     }
     if !remote.is_global_namespace_enabled {
@@ -249,8 +250,8 @@ pub fn check_remote(topology: &Topology, remote: &ClusterInfo) -> Result<(), Ref
         others.find(|c| !c.cluster_id.is_empty() && c.cluster_id == remote.cluster_id)
     {
         return Err(Refusal::Invalid(format!(
-            "Cannot add remote cluster {}: its store is that of cluster {}, or a copy of it. Give a new cluster an empty \
-             store; of one that was renamed, remove the old name first",
+            "Cannot add remote cluster {}: it uses the database of cluster {}, or a copy of it. Give a new \
+             cluster an empty database; if the cluster was renamed, remove its old name first",
             remote.name, known.name
         )));
     }
@@ -318,7 +319,7 @@ impl Topology {
         )
         .ok_or_else(|| {
             Refusal::Precondition(format!(
-                "failover version {current} is the last one: there is none after it for cluster {cluster}"
+                "failover version {current} is too high: no higher version is left for cluster {cluster}"
             ))
         })
     }

@@ -207,10 +207,10 @@ pub(crate) fn merge(
     for (id, theirs) in told.iter().flat_map(|told| &told.by_id) {
         let leads_here = |spec| target_namespace(spec) == Some(name.as_str());
         if !theirs.spec.as_ref().is_none_or(leads_here) {
-            return Err(refuse("one has another target"));
+            return Err(refuse("an endpoint targets another namespace"));
         }
         if !(1..=VERSION_MAX).contains(&theirs.version) {
-            return Err(refuse("a version is out of range"));
+            return Err(refuse("an endpoint version is out of range"));
         }
         let ours = namespace.nexus_endpoints.get(id);
         if ours.is_none_or(|ours| rank(ours) < rank(theirs)) {
@@ -222,7 +222,7 @@ pub(crate) fn merge(
     let bytes: usize = sizes.map(|(id, kept)| id.len() + kept.encoded_len()).sum();
     match bytes <= MERGED_BYTES_MAX {
         true => Ok(()),
-        false => Err(refuse("they are too large")),
+        false => Err(refuse("the endpoints exceed the size limit")),
     }
 }
 
@@ -271,7 +271,7 @@ fn put(
     let version = earlier.map(|kept| kept.version).max().unwrap_or(0) + 1;
     if VERSION_MAX < version {
         return Err(Refusal::Precondition(format!(
-            "Nexus endpoint {id} has the highest version that there is; delete it and create it anew"
+            "Nexus endpoint {id} has reached the maximum version; delete and recreate it"
         )));
     }
     let kept = KeptEndpoint {
@@ -285,7 +285,7 @@ fn put(
     let bytes = |n| -> usize { entries(n).map(|e| e.id.len() + e.kept.encoded_len()).sum() };
     if BYTES_MAX.max(bytes(home)) < bytes(&change.namespace) {
         return Err(Refusal::Precondition(format!(
-            "the Nexus endpoints of namespace {} would take more than {BYTES_MAX} bytes",
+            "the Nexus endpoints of namespace {} would exceed the limit of {BYTES_MAX} bytes",
             home.name
         )));
     }

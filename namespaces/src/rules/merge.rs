@@ -68,7 +68,7 @@ pub fn merge(
     message.check(topology)?;
     if by_id.is_some_and(|known| !known.is_global) {
         return Err(Refusal::Precondition(format!(
-            "namespace {} is local here; what another cluster tells about it is not taken",
+            "namespace {} is local in this cluster; changes from other clusters are rejected",
             message.info.name
         )));
     }
@@ -132,9 +132,7 @@ impl<'a> Message<'a> {
     /// Whether it can be true at all, from any source.
     fn check(&self, topology: &Topology) -> Result<(), Refusal> {
         if self.info.name == SYSTEM_NAMESPACE || self.id.as_str() == SYSTEM_NAMESPACE_ID {
-            return Err(Refusal::invalid(
-                "the namespace of the server itself is not replicated",
-            ));
+            return Err(Refusal::invalid("the system namespace is not replicated"));
         }
         for (what, version) in [
             ("failover version", self.task.failover_version),
@@ -151,7 +149,7 @@ impl<'a> Message<'a> {
         let owner = topology.cluster_of(FailoverVersion::new(self.task.failover_version));
         if topology.clusters.contains_key(&active) && owner != active {
             return Err(Refusal::Invalid(format!(
-                "failover version {} of namespace {} belongs to {owner}, not to {active}, which is told to be active",
+                "failover version {} of namespace {} belongs to {owner}, but the message names {active} as the active cluster",
                 self.task.failover_version, self.info.name
             )));
         }

@@ -187,7 +187,7 @@ fn check_count(namespace: &Namespace) -> Result<(), Refusal> {
         return Ok(());
     }
     Err(Refusal::Precondition(format!(
-        "{QUEUES_MAX} task queues of namespace {} have a configuration, and more cannot get one",
+        "the limit of {QUEUES_MAX} configured task queues is reached in namespace {}",
         namespace.name
     )))
 }

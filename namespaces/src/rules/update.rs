@@ -83,7 +83,7 @@ pub fn update(
         && expected != before.notification_version
     {
         return Err(Refusal::Precondition(format!(
-            "namespace {} was changed meanwhile",
+            "namespace {} was modified concurrently; retry the request",
             before.name
         )));
     }
@@ -92,8 +92,8 @@ pub fn update(
         && before.is_held_since_restore()
     {
         return Err(Refusal::Precondition(format!(
-            "namespace {} is held because this cluster's database was put back from a copy; a failover ends that \
-             (`meridian namespace failover`)",
+            "namespace {} is blocked because this cluster's database was restored from a backup; run `meridian \
+             namespace failover` to unblock it",
             before.name
         )));
     }

@@ -91,7 +91,8 @@ impl RuleCondition {
         let mut columns = all.iter().flat_map(Expr::columns);
         if columns.any(|column| RuleField::of(column).is_none()) {
             return Err(Refusal::invalid(
-                "invalid query: of a workflow, a rule knows WorkflowId, WorkflowType, ExecutionStatus and StartTime",
+                "invalid query: a workflow rule supports only the workflow fields WorkflowId, WorkflowType, \
+                 ExecutionStatus and StartTime",
             ));
         }
         Ok(Self(all))

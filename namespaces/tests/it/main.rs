@@ -466,10 +466,7 @@ async fn a_database_started_under_a_wrong_name_can_be_adopted() {
     let done = namespaces::clusters::adopt::adopt(&own("west", 1), &store, &Random::system())
         .await
         .unwrap();
-    assert!(
-        done.iter().any(|d| d.contains("wset is forgotten")),
-        "{done:?}"
-    );
+    assert!(done.iter().any(|d| d.contains("wset removed")), "{done:?}");
     let right = start_on(store.clone(), "west", 1).await;
     assert_eq!(right.clusters.all().len(), 1);
     assert_eq!(right.clusters.current().cluster_id, id);

@@ -193,7 +193,10 @@ fn a_peer_that_claims_absurd_numbers_of_shards_is_refused() {
             ..cluster("north", 3)
         };
         let message = check_remote(&topology(), &remote).unwrap_err().to_string();
-        assert!(message.contains("the most that there can be"), "{message}");
+        assert!(
+            message.contains("history shards; the limit is"),
+            "{message}"
+        );
     }
     let most = ClusterInfo {
         shard_count: SHARDS_MAX,
@@ -242,5 +245,8 @@ fn a_copy_of_a_known_cluster_is_refused_under_another_name() {
     let message = check_remote(&topology, &of_store("south", 4))
         .unwrap_err()
         .to_string();
-    assert!(message.contains("that of cluster north"), "{message}");
+    assert!(
+        message.contains("the database of cluster north"),
+        "{message}"
+    );
 }

@@ -273,8 +273,8 @@ fn a_hold_since_a_restore_ends_with_a_higher_version_only() {
     let mut restored = samples::global("west");
     restored.handover = true;
     restored.handover_until = Timestamp::MAX;
-    assert!(refuse(&restored, hold(false)).contains("put back from a copy"));
-    assert!(refuse(&restored, hold(true)).contains("put back from a copy"));
+    assert!(refuse(&restored, hold(false)).contains("restored from a backup"));
+    assert!(refuse(&restored, hold(true)).contains("restored from a backup"));
     let own = restored.active_cluster.clone();
     let before = restored.failover_version;
     let here = apply(&restored, to(own.as_str()));
