@@ -39,13 +39,13 @@ pub(super) fn authorization(
         (true, false) => {
             return Err(wrong(
                 "claimMapper",
-                "has to be `default` beside the authorizer: without it every caller counts as an administrator",
+                "must be `default` when an authorizer is set; otherwise every caller is an administrator",
             ));
         }
         (false, true) => {
             return Err(wrong(
                 "authorizer",
-                "has to be `default` beside the claim mapper: without it nothing is checked",
+                "must be `default` when a claim mapper is set; otherwise no permission is checked",
             ));
         }
     }
@@ -87,7 +87,7 @@ pub(super) fn authorization(
     if options.key_sources.is_empty() && !has_rules {
         return Err(wrong(
             "jwtKeyProvider.keySourceURIs",
-            "names no keys, and `certificates` no permissions: nobody could call anything",
+            "lists no keys, and `certificates` grants no permissions, so every call would be denied; configure one of them",
         ));
     }
     Ok(Some(options))
@@ -102,11 +102,11 @@ fn external_server(
         (None, false) => Ok(None),
         (None, true) => Err(wrong(
             "external.address",
-            "is missing; `authorizer: external` asks that server",
+            "is required with `authorizer: external`",
         )),
         (Some(_), false) => Err(wrong(
             "authorizer",
-            "has to be `external`, since a server for that is named",
+            "must be `external` when an external authorizer is configured",
         )),
     }
 }
@@ -144,7 +144,7 @@ pub(super) fn external_tls(
     if client.root_ca_files.is_empty() {
         return Err(ConfigError::value(
             format!("{key}.rootCaFiles"),
-            "has to name the CAs that the server's certificate comes from",
+            "must list the CAs that issued the server's certificate",
         ));
     }
     Ok(Some(TlsGroup {
@@ -164,11 +164,11 @@ pub(super) fn cluster_token(
         (true, false) => Ok(None),
         (true, true) => Err(wrong(
             "remoteClusterAuth.tokenFile",
-            "is missing, and `require` lets no cluster be called without a token",
+            "is required when `require` is set, because every call to another cluster needs a token",
         )),
         (false, _) if !is_secured => Err(wrong(
             "remoteClusterAuth.tokenFile",
-            "needs global.tls.remoteClusters: a token is not sent in plaintext",
+            "requires global.tls.remoteClusters, because tokens are never sent in plaintext",
         )),
         (false, is_required) => Ok(Some(ClusterTokenConfig {
             file: auth.token_file.clone(),
@@ -190,7 +190,7 @@ fn header(given: &file::Authorization) -> Result<String, ConfigError> {
         true => Ok(name.to_ascii_lowercase()),
         false => Err(wrong(
             "authHeaderName",
-            &format!("`{name}` cannot be the name of a header"),
+            &format!("`{name}` is not a valid header name"),
         )),
     }
 }
@@ -203,7 +203,10 @@ fn is_default(key: &str, value: Option<&str>) -> Result<bool, ConfigError> {
     match value {
         None | Some("") => Ok(false),
         value if is_named("default", value) => Ok(true),
-        Some(other) => Err(wrong(key, &format!("`{other}` is not known; `default` is"))),
+        Some(other) => Err(wrong(
+            key,
+            &format!("`{other}` is not supported; use `default`"),
+        )),
     }
 }
 

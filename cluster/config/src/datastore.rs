@@ -79,7 +79,7 @@ fn datastore(
         let known = known.join(", ");
         ConfigError::value(
             key,
-            format!("`{name}` is not among persistence.datastores ({known})"),
+            format!("`{name}` is not defined in persistence.datastores ({known})"),
         )
     })?;
     let key = format!("persistence.datastores.{name}.sql");
@@ -113,7 +113,8 @@ fn sqlite(key: &str, sql: &file::Sql) -> Result<DatastoreConfig, ConfigError> {
                 return Err(ConfigError::value(
                     format!("{key}.connectAttributes.{name}"),
                     format!(
-                        "`{value}` cannot be had: the file is opened for writing, with a write-ahead log and a sync per commit; remove the key"
+                        "`{value}` is not supported: the file is always opened for writing, with a write-ahead \
+                         log and one sync per commit; remove the key"
                     ),
                 ));
             }
@@ -122,7 +123,7 @@ fn sqlite(key: &str, sql: &file::Sql) -> Result<DatastoreConfig, ConfigError> {
     if sql.tls.as_ref().is_some_and(|tls| tls.enabled) {
         return Err(ConfigError::value(
             format!("{key}.tls.enabled"),
-            "a file is not reached over a network; remove the key",
+            "does not apply to an SQLite file; remove the key",
         ));
     }
     match (is_memory, sql.database_name.is_empty()) {
@@ -132,7 +133,7 @@ fn sqlite(key: &str, sql: &file::Sql) -> Result<DatastoreConfig, ConfigError> {
         }),
         (false, true) => Err(ConfigError::value(
             format!("{key}.databaseName"),
-            "has to name the database file",
+            "must name the database file",
         )),
     }
 }
@@ -171,7 +172,7 @@ fn place(key: &str, sql: &file::Sql) -> Result<(String, u16), ConfigError> {
     };
     if is_socket && !address.starts_with('/') {
         return Err(wrong(format!(
-            "`{address}` is not the folder of a unix socket, like /run/postgresql"
+            "`{address}` is not a unix socket directory such as /run/postgresql"
         )));
     }
     let (host, port) = match address.rsplit_once(':') {
@@ -180,14 +181,14 @@ fn place(key: &str, sql: &file::Sql) -> Result<(String, u16), ConfigError> {
             let number = port.parse();
             (
                 host,
-                number.map_err(|_| wrong(format!("`{port}` is not a port")))?,
+                number.map_err(|_| wrong(format!("`{port}` is not a valid port")))?,
             )
         }
         _ => (address.as_str(), 0),
     };
     let host = host.trim_start_matches('[').trim_end_matches(']');
     if host.is_empty() {
-        return Err(wrong("has to be host:port of the database server".into()));
+        return Err(wrong("must be the host:port of the database server".into()));
     }
     Ok((host.to_owned(), port))
 }
@@ -207,7 +208,7 @@ fn attributes(key: &str, sql: &file::Sql, found: &mut Postgres) -> Result<(), Co
             | "service" | "sslpassword" | "connect_timeout" => {
                 return Err(ConfigError::value(
                     key,
-                    "is not taken from here; user, password, connectAddr and databaseName have keys of their own",
+                    "is not allowed here; use the keys user, password, connectAddr and databaseName",
                 ));
             }
             // As libpq does: what is no word of the protocol is a setting of the session.
@@ -220,7 +221,7 @@ fn attributes(key: &str, sql: &file::Sql, found: &mut Postgres) -> Result<(), Co
         _ => {
             return Err(ConfigError::value(
                 format!("{key}.connectAttributes"),
-                "sslcert and sslkey go together",
+                "sslcert and sslkey must be set together",
             ));
         }
     };
@@ -276,7 +277,7 @@ fn database_tls(
         if authorities.is_some() || has_cert || has_key {
             return value(
                 "enabled",
-                "is false although certificates are named; set it to true",
+                "is false although certificates are configured; set it to true",
             );
         }
         return Ok(found.tls.clone());
@@ -284,16 +285,17 @@ fn database_tls(
     if found.host.starts_with('/') {
         return value(
             "enabled",
-            "a unix socket cannot be encrypted; remove the key",
+            "TLS is not supported on a unix socket; remove the key",
         );
     }
     if has_cert != has_key {
-        return value("certFile", "certFile and keyFile go together");
+        return value("certFile", "certFile and keyFile must be set together");
     }
     if !tls.server_name.is_empty() && tls.server_name != found.host {
         return value(
             "serverName",
-            "has to be the host of connectAddr, whose name the certificate is compared with; call the database by that name, or set enableHostVerification to false",
+            "must equal the host of connectAddr, against which the certificate is verified; use that name in \
+             connectAddr, or set enableHostVerification to false",
         );
     }
     let mode = match (tls.enable_host_verification, authorities.is_some()) {

@@ -29,7 +29,7 @@ pub(super) fn substitute(
         } else if let Some(inside) = rest.strip_prefix('{') {
             let end = inside
                 .find('}')
-                .ok_or("a reference to the environment, ${, is not closed by }")?;
+                .ok_or("an environment variable reference starts with ${ but has no closing }")?;
             let (name, default) = match inside[..end].split_once(":-") {
                 Some((name, default)) => (name, Some(default)),
                 None => (&inside[..end], None),

@@ -18,7 +18,7 @@ pub(super) fn explain(message: &str) -> String {
     let nearest = known.min_by_key(|k| distance(&k.to_lowercase(), &unknown.to_lowercase()));
     match nearest {
         Some(nearest) => format!("unknown key `{unknown}`; did you mean `{nearest}`?\n{message}"),
-        None => format!("unknown key `{unknown}`: no keys are known here\n{message}"),
+        None => format!("unknown key `{unknown}`: this section takes no keys\n{message}"),
     }
 }
 

@@ -221,7 +221,7 @@ fn log_filter(level: Option<&str>) -> Result<Option<String>, ConfigError> {
         {
             return Err(ConfigError::value(
                 "log.level",
-                format!("`{word}` is none of debug, info, warn, error, off"),
+                format!("`{word}` is not a log level; use debug, info, warn, error or off"),
             ));
         }
         Some(filter) => Some(filter.into()),
@@ -258,7 +258,7 @@ fn roles(
             Some(_) if rpc.bind_on_local_host => {
                 return Err(ConfigError::value(
                     key,
-                    "and bindOnLocalHost exclude each other; remove one",
+                    "cannot be combined with bindOnLocalHost; remove one",
                 ));
             }
             Some(text) => text
@@ -271,7 +271,7 @@ fn roles(
             if is_set && role != Role::Frontend {
                 return Err(ConfigError::value(
                     format!("services.{role}.rpc.{key}"),
-                    "is a port of the frontend's only",
+                    "is valid only for the frontend service",
                 ));
             }
         }
@@ -321,7 +321,7 @@ fn cluster(
     if own.is_some_and(|o| !o.enabled) {
         return Err(ConfigError::value(
             format!("clusterMetadata.clusterInformation.{name}.enabled"),
-            "has to be true for the current cluster",
+            "must be true for the current cluster",
         ));
     }
     let initial = own.map_or(1, |o| o.initial_failover_version);
@@ -329,7 +329,7 @@ fn cluster(
         return Err(ConfigError::value(
             format!("clusterMetadata.clusterInformation.{name}.initialFailoverVersion"),
             format!(
-                "{initial} has to be at least 1 and below failoverVersionIncrement, {increment}"
+                "{initial} must be at least 1 and less than failoverVersionIncrement ({increment})"
             ),
         ));
     }
@@ -408,7 +408,7 @@ fn dynamic(
     if client.filepath.as_os_str().is_empty() {
         return Err(ConfigError::value(
             "dynamicConfigClient.filepath",
-            "has to name the file of live settings",
+            "must name the dynamic configuration file",
         ));
     }
     Ok(Some(DynamicConfig {

@@ -9,7 +9,7 @@ impl ConfigFile {
         let unused = self.unused();
         if !unused.is_empty() {
             lines.push(format!(
-                "these keys of Temporal have no meaning here and are ignored: {}",
+                "ignoring Temporal keys that do not apply to Meridian: {}",
                 unused.join(", ")
             ));
         }
@@ -18,7 +18,8 @@ impl ConfigFile {
         for other in self.cluster_metadata.cluster_information.keys() {
             if other != current {
                 lines.push(format!(
-                    "clusterMetadata.clusterInformation.{other}: the entry of another cluster is ignored; connect it with `meridian cluster upsert`"
+                    "clusterMetadata.clusterInformation.{other}: entries for other clusters are ignored; \
+                     connect the cluster with `meridian cluster upsert`"
                 ));
             }
         }

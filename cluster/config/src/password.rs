@@ -34,20 +34,20 @@ pub(super) fn password(key: &str, sql: &Sql) -> Result<Secret, ConfigError> {
         (None, false, _) => Ok(sql.password.clone()),
         _ => Err(ConfigError::value(
             format!("{key}.password"),
-            "password, passwordFile and passwordCommand exclude each other; keep one",
+            "password, passwordFile and passwordCommand are mutually exclusive; keep one",
         )),
     }
 }
 
 fn from_command(key: &str, wanted: &PasswordCommand) -> Result<Secret, ConfigError> {
     let failed = |why: String| {
-        let problem = format!("`{}` gave no password: {why}", wanted.command);
+        let problem = format!("`{}` did not return a password: {why}", wanted.command);
         ConfigError::value(key, problem)
     };
     if wanted.command.is_empty() {
         return Err(ConfigError::value(
             format!("{key}.command"),
-            "has to name the program that prints the password",
+            "must name the program that prints the password",
         ));
     }
     let within = duration(&format!("{key}.timeout"), wanted.timeout.as_deref())?;
@@ -73,9 +73,9 @@ fn from_command(key: &str, wanted: &PasswordCommand) -> Result<Secret, ConfigErr
     }
     let ended = running.wait().map_err(|error| failed(error.to_string()))?;
     match text {
-        Err(_) => Err(failed(format!("it took longer than {within:?}"))),
+        Err(_) => Err(failed(format!("timed out after {within:?}"))),
         Ok(_) if !ended.success() => Err(failed(ended.to_string())),
-        Ok(None) => Err(failed("it printed no text".to_owned())),
+        Ok(None) => Err(failed("its output is not text".to_owned())),
         Ok(Some(text)) => Ok(without_end(&text)),
     }
 }

@@ -91,8 +91,8 @@ pub(crate) fn check(key: &str, name: &str, data: &str, has_file: bool) -> Result
     let wrong = |problem: &str| Err(ConfigError::value(format!("{key}.{name}"), problem));
     match data {
         "" => Ok(()),
-        _ if has_file => wrong("and a file for the same are both there; remove one"),
-        data if decoded(data).is_none() => wrong("is not base64"),
+        _ if has_file => wrong("cannot be combined with the corresponding file key; remove one"),
+        data if decoded(data).is_none() => wrong("is not valid base64"),
         _ => Ok(()),
     }
 }

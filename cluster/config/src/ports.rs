@@ -15,7 +15,7 @@ impl NodeConfig {
             if let Some((other, _)) = same {
                 return Err(ConfigError::value(
                     key,
-                    format!("{at} is the port of {other}, too; give each its own"),
+                    format!("{at} is also the port of {other}; use a different port for each"),
                 ));
             }
             taken.push((key, at));

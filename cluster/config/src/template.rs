@@ -20,11 +20,11 @@ pub(super) fn without_actions(text: &str) -> Result<Cow<'_, str>, String> {
     while let Some((before, after)) = rest.split_once("{{") {
         let (action, after) = after
             .split_once("}}")
-            .ok_or("a template action, {{, is not closed by }}")?;
+            .ok_or("a template action starts with {{ but has no closing }}")?;
         out.push_str(before);
         out.push_str(&reference(action).ok_or_else(|| {
             format!(
-                "the template action `{}` is not supported; `env \"NAME\"` and `default \"VALUE\" (env \"NAME\")` are",
+                "the template action `{}` is not supported; use `env \"NAME\"` or `default \"VALUE\" (env \"NAME\")`",
                 action.trim()
             )
         })?);

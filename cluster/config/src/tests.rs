@@ -91,12 +91,12 @@ fn mistakes_are_named_with_a_remedy() {
         (
             "initialFailoverVersion: 1",
             "initialFailoverVersion: 100",
-            "below failoverVersionIncrement, 100",
+            "less than failoverVersionIncrement (100)",
         ),
         (
             "defaultStore: main",
             "defaultStore: other",
-            "`other` is not among persistence.datastores (main)",
+            "`other` is not defined in persistence.datastores (main)",
         ),
         (
             "currentClusterName: west",
@@ -107,12 +107,12 @@ fn mistakes_are_named_with_a_remedy() {
         (
             "bindOnIP: 0.0.0.0",
             "bindOnIP: 0.0.0.0, bindOnLocalHost: true",
-            "exclude each other",
+            "cannot be combined with bindOnLocalHost",
         ),
         (
             "west: { enabled: true",
             "west: { enabled: false",
-            "has to be true for the current cluster",
+            "must be true for the current cluster",
         ),
         (
             "connectAddr: 127.0.0.1:5432",
@@ -122,7 +122,7 @@ fn mistakes_are_named_with_a_remedy() {
         (
             "user: m",
             "connectAttributes: { password: x }",
-            "keys of their own",
+            "use the keys user, password",
         ),
         (
             "user: m",
@@ -132,7 +132,7 @@ fn mistakes_are_named_with_a_remedy() {
         (
             "metrics:",
             "authorization: { authorizer: default }\n  metrics:",
-            "every caller counts as an administrator",
+            "every caller is an administrator",
         ),
     ];
     for (right, wrong, expected) in cases {
@@ -241,9 +241,13 @@ fn no_omission_in_a_tls_group_means_plaintext() {
         (
             "keyFile: c.key, clientCaFiles: [ca.pem], requireClientAuth: true",
             "keyFile: c.key",
-            "global.tls.peer.server.requireClientAuth: has to be true",
+            "global.tls.peer.server.requireClientAuth: must be true",
         ),
-        (", peerPort: 8236", "", "global.tls.peer is for that port"),
+        (
+            ", peerPort: 8236",
+            "",
+            "global.tls.peer applies to this port",
+        ),
         // Clients who would dial in plaintext.
         (
             "{ rootCaFiles: [ca.pem], certFile: d.pem, keyFile: d.key }",
@@ -263,12 +267,12 @@ fn no_omission_in_a_tls_group_means_plaintext() {
         (
             "keyFile: d.key }",
             "keyFile: d.key, rootCaData: [eA==] }",
-            "client.rootCaData: and a file for the same",
+            "client.rootCaData: cannot be combined with the corresponding file key",
         ),
         (
             "certFile: b.pem, keyFile: b.key",
             "certData: '!', keyFile: b.key",
-            "frontend.server.certData: is not base64",
+            "frontend.server.certData: is not valid base64",
         ),
         (
             "server: { certFile: b.pem, keyFile: b.key }",
@@ -278,7 +282,7 @@ fn no_omission_in_a_tls_group_means_plaintext() {
         (
             "      client: { rootCaFiles: [ca.pem] }\n",
             "      client: { rootCaFiles: [ca.pem] }\n      hostOverrides: { shop.example: {} }\n",
-            "global.tls.internode.hostOverrides: is for global.tls.frontend only",
+            "global.tls.internode.hostOverrides: is supported only in global.tls.frontend",
         ),
         (
             "keyFile: d.key }",
@@ -299,7 +303,7 @@ fn no_omission_in_a_tls_group_means_plaintext() {
         (
             "keyFile: b.key }",
             "keyFile: b.key, clientCaFiles: [ca.pem] }",
-            "nobody would be asked",
+            "no client certificate is requested",
         ),
     ];
     for (right, wrong, expected) in cases {
@@ -432,19 +436,22 @@ fn keys_of_database_tls_reach_the_driver() {
     for (tls, expected) in [
         (
             "{ enabled: true, certFile: c.pem }",
-            "certFile and keyFile go together",
+            "certFile and keyFile must be set together",
         ),
         ("{ enabled: false, caFile: ca.pem }", "set it to true"),
         ("{ enabled: false, caData: eA== }", "set it to true"),
-        ("{ enabled: true, keyData: eA== }", "go together"),
-        ("{ enabled: true, caData: '%' }", "caData: is not base64"),
+        ("{ enabled: true, keyData: eA== }", "must be set together"),
+        (
+            "{ enabled: true, caData: '%' }",
+            "caData: is not valid base64",
+        ),
         (
             "{ enabled: true, serverName: db.example }",
-            "has to be the host of connectAddr",
+            "must equal the host of connectAddr",
         ),
         (
             "{ enabled: true, caFile: ca.pem, caData: eA== }",
-            "caData: and a file for the same are both there",
+            "caData: cannot be combined with the corresponding file key",
         ),
     ] {
         let message = with(tls).expect_err(tls);
@@ -563,7 +570,7 @@ fn files_of_temporal_load_and_what_has_no_effect_is_named_once() {
         "log.stdout",
         "persistence.datastores.files.sql.maxConnLifetime",
         "persistence.datastores.search.elasticsearch",
-        "clusterInformation.other: the entry of another cluster is ignored",
+        "clusterInformation.other: entries for other clusters are ignored",
     ] {
         assert_eq!(notices.matches(key).count(), 1, "{key} in {notices}");
     }
@@ -615,7 +622,7 @@ fn passwords_come_from_the_environment_a_file_or_a_program() {
     assert!(refused.contains("is not supported"), "{refused}");
 
     for (key, expected) in [
-        ("password: x\n        passwordFile: y", "exclude each other"),
+        ("password: x\n        passwordFile: y", "mutually exclusive"),
         ("passwordFile: /nowhere", "cannot read /nowhere"),
         (
             "passwordCommand: { command: sh, args: [-c, 'echo s3cret; exit 3'] }",
@@ -623,7 +630,7 @@ fn passwords_come_from_the_environment_a_file_or_a_program() {
         ),
         (
             "passwordCommand: { command: sleep, args: ['60'], timeout: 50ms }",
-            "longer than 50ms",
+            "timed out after 50ms",
         ),
     ] {
         let refused = with(key).expect_err(key);
@@ -644,7 +651,7 @@ fn authorizers_and_tokens_for_clusters_are_checked() {
     let external = external.expect("an external authorizer");
     assert_eq!(external.timeout, std::time::Duration::from_secs(1));
     for (keys, expected) in [
-        (rules.to_owned(), "external.address: is missing"),
+        (rules.to_owned(), "external.address: is required"),
         (
             format!("{rules}, external: {{ address: rules }}"),
             "`rules` is not host:port",
@@ -655,15 +662,15 @@ fn authorizers_and_tokens_for_clusters_are_checked() {
         ),
         (
             "external: { address: 'rules:9443' }".to_owned(),
-            "has to be `external`",
+            "must be `external`",
         ),
         (
             "remoteClusterAuth: { require: true }".to_owned(),
-            "remoteClusterAuth.tokenFile: is missing",
+            "remoteClusterAuth.tokenFile: is required",
         ),
         (
             "remoteClusterAuth: { tokenFile: x }".to_owned(),
-            "not sent in plaintext",
+            "never sent in plaintext",
         ),
     ] {
         let refused = with(&keys).expect_err(&keys);

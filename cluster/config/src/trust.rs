@@ -36,7 +36,7 @@ pub(super) fn tls(
             if other.identity().is_none() {
                 return Err(ConfigError::value(
                     format!("{key}.certFile"),
-                    "is missing; remove the entry if the frontend's own certificate is meant",
+                    "is missing; set it, or remove the entry to use the frontend's certificate",
                 ));
             }
         }
@@ -53,7 +53,7 @@ pub(super) fn tls(
         (Some(_), None) => {
             return Err(ConfigError::value(
                 "services.frontend.rpc.peerPort",
-                "is missing: global.tls.peer is for that port, which other clusters use",
+                "is missing; global.tls.peer applies to this port, which other clusters connect to",
             ));
         }
         (None, _) => {}
@@ -71,7 +71,7 @@ pub(super) fn tls(
         return Err(ConfigError::value(
             "global.tls.peer.server.requireClientAuth",
             format!(
-                "has to be true: the port for other clusters, {at}, can be reached by other machines, and who calls there has to prove who it is"
+                "must be true: the peer port {at} is reachable from other machines, so callers must authenticate"
             ),
         ));
     }
@@ -115,7 +115,10 @@ fn given(path: &Path) -> bool {
 fn pair(key: &str, has_certificate: bool, has_key: bool) -> Result<(), ConfigError> {
     match has_certificate == has_key {
         true => Ok(()),
-        false => Err(ConfigError::value(key, "certFile and keyFile go together")),
+        false => Err(ConfigError::value(
+            key,
+            "certFile and keyFile must be set together",
+        )),
     }
 }
 
@@ -141,20 +144,20 @@ fn server(key: &str, server: &TlsServer) -> Result<(), ConfigError> {
     if server.require_client_auth && !has_authorities {
         return Err(ConfigError::value(
             format!("{key}.clientCaFiles"),
-            "has to name the CAs of client certificates, since requireClientAuth is set",
+            "must list the CAs of client certificates when requireClientAuth is set",
         ));
     }
     let asks = server.require_client_auth || has_authorities;
     if asks && !has_cert {
         return Err(ConfigError::value(
             format!("{key}.certFile"),
-            "is missing: client certificates can only be asked for where TLS is served",
+            "is missing; client certificates require TLS on the server",
         ));
     }
     if has_authorities && !server.require_client_auth {
         return Err(ConfigError::value(
             format!("{key}.requireClientAuth"),
-            "has to be true where clientCaFiles are named; without it nobody would be asked for a certificate",
+            "must be true when clientCaFiles is set; otherwise no client certificate is requested",
         ));
     }
     Ok(())
@@ -176,14 +179,14 @@ pub(super) fn client(key: &str, client: &TlsClient) -> Result<(), ConfigError> {
     if client.disable_host_verification {
         return Err(ConfigError::value(
             format!("{key}.disableHostVerification"),
-            "is not supported; name what the certificate says in serverName",
+            "is not supported; set serverName to the name in the certificate",
         ));
     }
     let wants_tls = client.force_tls || has_cert || !client.server_name.is_empty();
     if wants_tls && client.authorities().is_empty() {
         return Err(ConfigError::value(
             format!("{key}.rootCaFiles"),
-            "has to name the CAs that the other side's certificate comes from; without them the connection would be plaintext",
+            "must list the CAs that issued the server's certificate; otherwise the connection would be plaintext",
         ));
     }
     Ok(())
@@ -195,7 +198,7 @@ fn listens(key: &str, group: &TlsGroup) -> Result<(), ConfigError> {
         true => Ok(()),
         false => Err(ConfigError::value(
             format!("{key}.server.certFile"),
-            "is missing; without it the port would be plaintext. Remove the group if that is meant",
+            "is missing, so the port would be plaintext; set it, or remove the TLS section to use plaintext",
         )),
     }
 }
@@ -205,14 +208,14 @@ fn metrics(tls: &TlsServer, at: Option<SocketAddr>) -> Result<(), ConfigError> {
     if at.is_none() {
         return Err(ConfigError::value(
             "global.metrics.prometheus.listenAddress",
-            "is missing: global.tls.metrics is for that port",
+            "is missing; global.tls.metrics applies to this port",
         ));
     }
     match tls.identity().is_some() {
         true => Ok(()),
         false => Err(ConfigError::value(
             "global.tls.metrics.certFile",
-            "is missing; without it the port would be plaintext. Remove the group if that is meant",
+            "is missing, so the port would be plaintext; set it, or remove the TLS section to use plaintext",
         )),
     }
 }
@@ -222,7 +225,7 @@ fn no_overrides(key: &str, group: &TlsGroup) -> Result<(), ConfigError> {
         true => Ok(()),
         false => Err(ConfigError::value(
             format!("{key}.hostOverrides"),
-            "is for global.tls.frontend only; here one certificate can name several hosts",
+            "is supported only in global.tls.frontend; use one certificate that lists several hosts",
         )),
     }
 }
@@ -236,7 +239,7 @@ fn internode(group: &TlsGroup) -> Result<(), ConfigError> {
     if group.client.authorities().is_empty() {
         return Err(ConfigError::value(
             "global.tls.internode.client.rootCaFiles",
-            "has to name the CAs of global.tls.internode.server, since the services call one another with TLS",
+            "must list the CAs of global.tls.internode.server, because the services call each other over TLS",
         ));
     }
     Ok(())
@@ -248,7 +251,7 @@ fn remote(host: &str, group: &TlsGroup) -> Result<(), ConfigError> {
     if host.is_empty() || has_port {
         return Err(ConfigError::value(
             key,
-            "has to be the host of the other cluster's address, without a port, or `*` for all",
+            "must be the host of the remote cluster's address, without a port, or `*` for all hosts",
         ));
     }
     client(&format!("{key}.client"), &group.client)?;
@@ -257,7 +260,8 @@ fn remote(host: &str, group: &TlsGroup) -> Result<(), ConfigError> {
     if group.client.authorities().is_empty() {
         return Err(ConfigError::value(
             format!("{key}.client.rootCaFiles"),
-            "has to name the CAs that the other cluster's certificate comes from; without them the connection would be plaintext. Remove the entry if that is meant",
+            "must list the CAs that issued the remote cluster's certificate; otherwise the connection would be \
+             plaintext. Remove the entry to use plaintext",
         ));
     }
     Ok(())
