@@ -43,7 +43,7 @@ pub async fn schema_setup(options: &Options) -> Result<Vec<SchemaStatus>, StoreE
     let before = schema_status(options).await?;
     if let Some(set_up) = before.iter().find(|status| status.version > 0) {
         return Err(StoreError::Invalid(format!(
-            "{} has a schema already, version {} of {}; `meridian schema upgrade` brings it to the newest, and setting it up is not needed",
+            "{} already has a schema (version {} of {}); no setup is needed. Run `meridian schema upgrade` to upgrade it",
             set_up.database, set_up.version, set_up.latest
         )));
     }
@@ -85,11 +85,10 @@ pub async fn backup(
     match &options.plugin {
         Plugin::Sqlite(sqlite) if !sqlite.ephemeral => sqlite::backup(sqlite, folder).await,
         Plugin::Sqlite(_) => Err(StoreError::Invalid(
-            "a store in memory cannot be copied".to_owned(),
+            "an in-memory store cannot be backed up".to_owned(),
         )),
         Plugin::Postgres(_) => Err(StoreError::Invalid(
-            "PostgreSQL is backed up by its own tools: pg_dump for a copy of one moment, or base backups with archived \
-             logs"
+            "back up PostgreSQL with its own tools: pg_dump for a snapshot, or base backups with WAL archiving"
                 .to_owned(),
         )),
     }

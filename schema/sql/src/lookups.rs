@@ -45,7 +45,8 @@ impl<K: Clone, V> Lookups<K, V> {
             let Ok(found) = ask(connection, keys).await else {
                 drop(answers);
                 let found = ask(connect().await?, vec![key]).await?.pop();
-                return found.ok_or_else(|| StoreError::Invalid("a lookup has no answer".into()));
+                return found
+                    .ok_or_else(|| StoreError::Invalid("a lookup returned no result".into()));
             };
             for (answer, found) in answers.into_iter().zip(found) {
                 // A caller that went away does not get it.

@@ -33,7 +33,9 @@ pub(crate) fn ancestors_encode(ancestors: &[(String, i64, i64)]) -> Vec<u8> {
 /// Decodes them.
 pub(crate) fn ancestors_decode(data: &[u8]) -> Result<Vec<(String, i64, i64)>, StoreError> {
     let ancestors = Ancestors::decode(data).map_err(|error| {
-        StoreError::Corrupt(format!("decode the ancestors of a history branch: {error}"))
+        StoreError::Corrupt(format!(
+            "cannot decode the ancestors of a history branch: {error}"
+        ))
     })?;
     let plain = |ancestor: Ancestor| (ancestor.branch_id, ancestor.begin, ancestor.end);
     Ok(ancestors.all.into_iter().map(plain).collect())

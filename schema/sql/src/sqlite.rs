@@ -273,7 +273,7 @@ fn fail(error: sqlx::Error) -> StoreError {
     match (code(&error), &error) {
         // CORRUPT, NOTADB
         (Some(11 | 26), _) => StoreError::Corrupt(format!(
-            "{text}: a database file of this server is damaged; stop it, and start it again to have the files checked"
+            "{text}: a database file is damaged; restart the server to run an integrity check"
         )),
         (Some(19), error) if is_taken(error) => StoreError::Conflict(text),
         // ERROR (as in a bad statement), TOOBIG, CONSTRAINT of another kind, MISMATCH, RANGE

@@ -33,6 +33,6 @@ pub trait AuditStore: Send + Sync + 'static {
 /// The error of an append that came second; every backend says the same.
 pub fn overtaken(id: i64) -> StoreError {
     StoreError::Conflict(format!(
-        "line {id} does not follow the newest of the audit log"
+        "entry {id} does not follow the latest entry of the audit log"
     ))
 }

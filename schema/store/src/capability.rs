@@ -55,7 +55,7 @@ impl Capabilities {
         if self.atomicity < Atomicity::Database && batch.fences.len() > 1 {
             let shards = batch.fences.len();
             return Err(CommitError::Refused(format!(
-                "a batch of {shards} shards, and the store commits one at a time"
+                "the batch spans {shards} shards, but the store commits only one shard at a time"
             )));
         }
         Ok(())

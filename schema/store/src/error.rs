@@ -9,7 +9,7 @@ pub enum StoreError {
     #[error("the store is unavailable: {0}")]
     Unavailable(String),
     /// A compare-and-set lost, or the row exists already: read again and decide anew.
-    #[error("the stored value changed meanwhile: {0}")]
+    #[error("the stored value was modified concurrently: {0}")]
     Conflict(String),
     /// A row that has to be there is not.
     #[error("not found: {0}")]
@@ -36,20 +36,20 @@ pub enum CommitError {
     Fenced(Vec<ShardId>),
     /// These updates' guards failed (version, current run, or a run that exists). Nothing was written: answer
     /// them, submit the rest.
-    #[error("guards failed for {0:?}")]
+    #[error("write conditions failed for {0:?}")]
     Conflict(Vec<RunKey>),
     /// Nothing was written; the store is in trouble. Submit again after a pause.
     #[error("the store is unavailable: {0}")]
     Unavailable(String),
     /// Nothing was written; the store has no room and will have none before an operator makes some. Answer the
     /// waiting ones with the reason.
-    #[error("the store has no room: {0}")]
+    #[error("the store is full: {0}")]
     Full(String),
     /// The batch may or may not be written. Take the ranges again, then ask
     /// [`crate::execution::ExecutionStore::commit_happened`].
     #[error("the outcome of the commit is unknown: {0}")]
     Unknown(String),
     /// The database refuses the batch for its content: nothing was written. Halve it to find the culprit.
-    #[error("the store refused the batch: {0}")]
+    #[error("the store rejected the batch: {0}")]
     Refused(String),
 }

@@ -92,7 +92,7 @@ pub trait TaskQueueStore: Send + Sync + 'static {
 /// The error of a writer whose range is old; every backend says the same.
 pub fn fenced(key: &TaskQueueKey, range: RangeId) -> StoreError {
     StoreError::Fenced(format!(
-        "task queue {} (kind {}) of namespace {} is not held with range {range}",
+        "task queue {} (kind {}) of namespace {} is not owned with range ID {range}",
         key.name, key.kind, key.namespace_id
     ))
 }

@@ -139,8 +139,9 @@ pub(super) fn pointer_of(row: PointerRow) -> Result<CurrentRecord, StoreError> {
     Ok(CurrentRecord {
         run_id: RunId::from(run_id),
         request_id,
-        status: i32::try_from(status)
-            .map_err(|_| StoreError::Corrupt(format!("status {status} of a pointer")))?,
+        status: i32::try_from(status).map_err(|_| {
+            StoreError::Corrupt(format!("invalid status {status} in a current-run row"))
+        })?,
         last_write_version,
         start_time: Timestamp::from_nanos(start_time),
         first_run_id: RunId::from(first_run_id),

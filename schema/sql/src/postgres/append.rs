@@ -102,7 +102,7 @@ impl Backend {
             return Ok(());
         }
         Err(StoreError::Unavailable(
-            "the appends were not written".to_owned(),
+            "the appended rows were not written".to_owned(),
         ))
     }
 }

@@ -59,7 +59,7 @@ pub(super) fn connect_options(options: &Options) -> Result<PgConnectOptions, Sto
         PgConnectOptions::new()
     } else {
         options.url.parse().map_err(|error: sqlx::Error| {
-            StoreError::Invalid(format!("read the PostgreSQL URL: {error}"))
+            StoreError::Invalid(format!("invalid PostgreSQL URL: {error}"))
         })?
     };
     if options.host.starts_with('/') {
@@ -141,7 +141,8 @@ async fn reach(options: &PgConnectOptions, place: &str) -> Result<(), StoreError
         }
         Ok(Err(error)) => Err(unreachable(options, place, &error)),
         Err(_) => Err(StoreError::Unavailable(format!(
-            "PostgreSQL at {place} did not answer within {} s: see whether it runs there and whether a firewall is in between",
+            "PostgreSQL at {place} did not respond within {} s: check that it is running and that no firewall \
+             blocks the connection",
             CONNECT_WITHIN.as_secs()
         ))),
     }
@@ -154,22 +155,24 @@ fn unreachable(options: &PgConnectOptions, place: &str, error: &sqlx::Error) -> 
     );
     match (code(error).as_deref(), error) {
         (Some("28P01" | "28000"), _) => StoreError::Invalid(format!(
-            "PostgreSQL at {place} refuses user {user} ({error}): correct user and password, or let pg_hba.conf admit them"
+            "PostgreSQL at {place} rejected user {user} ({error}): correct the user and password, or allow the \
+             user in pg_hba.conf"
         )),
         (Some("3D000"), _) => StoreError::Invalid(format!(
             "PostgreSQL at {place} has no database {database}: create it (createdb {database}), then run `meridian schema setup`"
         )),
         (_, sqlx::Error::Tls(_) | sqlx::Error::Configuration(_)) => StoreError::Invalid(format!(
-            "TLS with PostgreSQL at {place} fails ({}): correct the database's tls keys, or let the server offer TLS",
+            "TLS with PostgreSQL at {place} failed ({}): correct the datastore's tls keys, or enable TLS on the server",
             chain(error)
         )),
         (_, sqlx::Error::Io(cause)) if cause.kind() == io::ErrorKind::InvalidData => {
             StoreError::Invalid(format!(
-                "TLS with PostgreSQL at {place} fails ({cause}): name the CAs of its certificate and a host that it is for"
+                "TLS with PostgreSQL at {place} failed ({cause}): configure the CAs of its certificate and \
+                 connect to a host name that the certificate lists"
             ))
         }
         (_, sqlx::Error::Io(cause)) => StoreError::Unavailable(format!(
-            "PostgreSQL at {place} cannot be reached ({cause}): see whether it runs and whether the address is right"
+            "PostgreSQL at {place} cannot be reached ({cause}): check that it is running and that the address is correct"
         )),
         _ => fail_at(place, error),
     }
@@ -267,7 +270,7 @@ impl Database {
         let version = self.server_version().await?;
         if version < SERVER_VERSION_MIN {
             return Err(StoreError::Invalid(format!(
-                "{} runs PostgreSQL {}, older than 13, the oldest that works",
+                "{} runs PostgreSQL {}; version 13 or later is required",
                 self.name,
                 version / 10_000
             )));

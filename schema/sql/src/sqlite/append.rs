@@ -41,7 +41,7 @@ impl Backend {
         }
         if fences.has_zero {
             return Err(StoreError::Invalid(
-                "a task queue's name has a zero byte".to_owned(),
+                "a task queue name contains a NUL byte".to_owned(),
             ));
         }
         let (fences, _) = fences.finish();

@@ -44,7 +44,7 @@ pub(crate) async fn checkpoint(options: &Options) -> Result<(), StoreError> {
         conn.close().await.map_err(fail)?;
         if busy != 0 {
             return Err(StoreError::Unavailable(format!(
-                "the log of {} was not written back, somebody still reads it",
+                "cannot checkpoint the write-ahead log of {}: another connection is still reading it",
                 path.display()
             )));
         }
@@ -63,13 +63,13 @@ pub(crate) async fn backup(options: &Options, folder: &Path) -> Result<Vec<Copie
         let to = folder.join(name);
         if !from.exists() {
             return Err(StoreError::Invalid(format!(
-                "there is no database {}",
+                "database {} does not exist",
                 from.display()
             )));
         }
         if to.exists() {
             return Err(StoreError::Invalid(format!(
-                "{} exists already: name a new folder",
+                "{} already exists: specify a new directory",
                 to.display()
             )));
         }
@@ -129,7 +129,7 @@ async fn copy(from: &Path, to: PathBuf) -> Result<Copied, StoreError> {
     }
     sync(&partial)?;
     std::fs::rename(&partial, &to).map_err(|e| broken("rename", &partial, e))?;
-    let bytes = std::fs::metadata(&to).map_err(|e| broken("look at", &to, e))?;
+    let bytes = std::fs::metadata(&to).map_err(|e| broken("read the metadata of", &to, e))?;
     Ok(Copied {
         bytes: bytes.len(),
         path: to,
@@ -157,5 +157,5 @@ fn sync(path: &Path) -> Result<(), StoreError> {
 }
 
 fn broken(step: &str, path: &Path, error: std::io::Error) -> StoreError {
-    StoreError::Unavailable(format!("{step} {}: {error}", path.display()))
+    StoreError::Unavailable(format!("cannot {step} {}: {error}", path.display()))
 }

@@ -121,7 +121,7 @@ impl Backend {
             values.progress(progress);
         }
         if values.all().iter().any(|rows| rows.has_zero) {
-            return Err(CommitError::Refused("an id has a zero byte".to_owned()));
+            return Err(CommitError::Refused("an ID contains a NUL byte".to_owned()));
         }
         let [fences, guards, pointer_guards] = [
             &mut values.fences,

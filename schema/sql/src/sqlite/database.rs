@@ -76,7 +76,7 @@ impl Database {
         let unusable = |error| match fail(error) {
             StoreError::Corrupt(text) => damaged(&tuning.path, &text),
             StoreError::Unavailable(text) => {
-                StoreError::Unavailable(format!("open {}: {text}", tuning.path.display()))
+                StoreError::Unavailable(format!("cannot open {}: {text}", tuning.path.display()))
             }
             other => other,
         };
@@ -215,8 +215,9 @@ fn private(path: &Path) -> Result<(), StoreError> {
         .truncate(false)
         .mode(PRIVATE)
         .open(path);
-    made.map(drop)
-        .map_err(|error| StoreError::Unavailable(format!("open {}: {error}", path.display())))
+    made.map(drop).map_err(|error| {
+        StoreError::Unavailable(format!("cannot open {}: {error}", path.display()))
+    })
 }
 
 impl Writer {

@@ -31,14 +31,14 @@ impl FileLock {
     pub(super) fn take(database: &Path) -> Result<(Self, Stopped), StoreError> {
         let path = lock_path(database);
         let broken = |step: &str, error: std::io::Error| {
-            StoreError::Unavailable(format!("{step} {}: {error}", path.display()))
+            StoreError::Unavailable(format!("cannot {step} {}: {error}", path.display()))
         };
         if let Some(folder) = path
             .parent()
             .filter(|folder| !folder.as_os_str().is_empty())
         {
             std::fs::create_dir_all(folder)
-                .map_err(|error| broken("create the folder of", error))?;
+                .map_err(|error| broken("create the directory of", error))?;
         }
         let mut file = File::options()
             .read(true)
@@ -54,8 +54,8 @@ impl FileLock {
                 let mut owner = String::new();
                 let _ = file.read_to_string(&mut owner);
                 return Err(StoreError::Unavailable(format!(
-                    "the database {} is in use by another server (process {}): stop that one first, or give this \
-                     one a data folder of its own",
+                    "the database {} is in use by another server (process {}): stop that server, or use a \
+                     separate data directory",
                     database.display(),
                     if owner.trim().is_empty() {
                         "unknown"

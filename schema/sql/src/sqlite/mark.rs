@@ -135,5 +135,5 @@ fn checksum(text: &str) -> String {
 }
 
 fn failed(step: &str, path: &Path, error: &io::Error) -> StoreError {
-    StoreError::Unavailable(format!("{step} {}: {error}", path.display()))
+    StoreError::Unavailable(format!("cannot {step} {}: {error}", path.display()))
 }

@@ -29,7 +29,8 @@ pub(super) fn check_files(
         if noted.is_some() && !has_content(beside) {
             tracing::error!(
                 file = %beside.display(),
-                "the visibility file is gone and is made anew: lists lack the workflows of before until they change"
+                "the visibility file is missing; recreating it. Existing workflows are missing from list \
+                 results until they change"
             );
         }
         return Ok(());
@@ -47,12 +48,12 @@ pub(super) fn check_files(
     Err(lost(
         main,
         &format!(
-            "is {}, although {} says that there was data",
+            "is {}, although {} shows that it contained data",
             if main.exists() { "empty" } else { "missing" },
             witness.display()
         ),
         &format!(
-            "to begin with nothing, remove {} as well",
+            "to start with an empty database, also remove {}",
             witness.display()
         ),
     ))
@@ -68,14 +69,15 @@ pub(super) async fn check_mark(
     let id = sqlx::query_as("PRAGMA user_version").fetch_one(&mut writer.conn);
     let (mut id,): (i32,) = id.await.map_err(fail)?;
     let go_on = format!(
-        "to go on with what is here, and without the rest, remove {}: the cluster then counts as one that was restored",
+        "to continue with the remaining data and accept the loss, remove {}: the cluster is then treated as \
+         restored from a backup",
         path_of(main).display()
     );
     if let Some(noted) = noted {
         if id != noted.database {
             return Err(lost(
                 main,
-                "is not the database that was here: it was replaced, or the log beside it (-wal) was removed",
+                "is not the database that this server last used: it was replaced, or its write-ahead log (-wal) was removed",
                 &go_on,
             ));
         }
@@ -87,8 +89,8 @@ pub(super) async fn check_mark(
             if last.is_none_or(|last| last < noted.seq) {
                 return Err(lost(
                     main,
-                    "lacks commits that were acknowledged: the log beside it (-wal) was removed or damaged, or the file is an \
-                     older copy",
+                    "is missing acknowledged commits: its write-ahead log (-wal) was removed or damaged, or \
+                     the file is an older copy",
                     &go_on,
                 ));
             }
@@ -148,7 +150,7 @@ pub(super) async fn check_pages(
     match found.as_slice() {
         [(only,)] if only == "ok" => {
             tracing::info!(file = %file.display(), took_ms = begun.elapsed().as_millis() as u64,
-                "checked after an unclean stop");
+                "checked database integrity after an unclean shutdown");
             Ok(())
         }
         problems => {
@@ -161,14 +163,14 @@ pub(super) async fn check_pages(
 /// The file is not what SQLite wrote.
 pub(super) fn damaged(file: &Path, problem: &str) -> StoreError {
     StoreError::Corrupt(format!(
-        "the database file {} is damaged ({problem}): keep a copy, then put back a backup of it",
+        "the database file {} is damaged ({problem}): keep a copy of it, then restore a backup",
         file.display()
     ))
 }
 
 fn lost(file: &Path, what: &str, go_on: &str) -> StoreError {
     StoreError::Invalid(format!(
-        "the database file {} {what}. Nothing was changed. Put it back with the files beside it; {go_on}",
+        "the database file {} {what}. Nothing was changed. Restore it together with its companion files; {go_on}",
         file.display()
     ))
 }

@@ -48,7 +48,7 @@ impl Visibility {
         }
         if rows.has_zero {
             return Err(StoreError::Invalid(
-                "a visibility record has a text with a zero byte".to_owned(),
+                "a visibility record contains a NUL byte".to_owned(),
             ));
         }
         let (json, bytes) = rows.finish();

@@ -56,7 +56,7 @@ async fn schema_commands(server: &Server) {
     assert!(both.1.is_ok(), "{both:?}");
     let again = schema_setup(&options).await;
     let again = again.expect_err("set up already").to_string();
-    assert!(again.contains("has a schema already"), "{again}");
+    assert!(again.contains("already has a schema"), "{again}");
     let after = schema_status(&options).await.expect("status");
     assert_eq!(after[0].version, after[0].latest);
     drop(schema_sql::open(options).await.expect("open"));

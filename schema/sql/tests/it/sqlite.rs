@@ -113,10 +113,7 @@ async fn a_database_in_use_is_copied_as_it_is_at_one_moment() {
     let missing = schema_sql::backup(&options, &to)
         .await
         .expect_err("nothing is there");
-    assert!(
-        missing.to_string().contains("there is no database"),
-        "{missing}"
-    );
+    assert!(missing.to_string().contains("does not exist"), "{missing}");
 
     let store = open(folder.path()).await;
     acquire(&store).await;
@@ -129,7 +126,10 @@ async fn a_database_in_use_is_copied_as_it_is_at_one_moment() {
     let again = schema_sql::backup(&options, &to)
         .await
         .expect_err("it is there");
-    assert!(again.to_string().contains("name a new folder"), "{again}");
+    assert!(
+        again.to_string().contains("specify a new directory"),
+        "{again}"
+    );
 }
 
 #[tokio::test]
@@ -151,7 +151,7 @@ async fn schema_commands() {
     );
     let again = schema_setup(&options).await;
     let again = again.expect_err("set up already").to_string();
-    assert!(again.contains("has a schema already"), "{again}");
+    assert!(again.contains("already has a schema"), "{again}");
     assert_eq!(
         versions(schema_upgrade(&options).await.expect("upgrade")),
         vec![(5, 5), (6, 6)]
@@ -346,7 +346,7 @@ async fn a_database_file_that_lost_what_was_acknowledged_is_noticed_with_its_nam
         (
             "an older copy",
             Box::new(|| std::fs::write(&path, &older).expect("write")),
-            "lacks commits that were acknowledged",
+            "is missing acknowledged commits",
         ),
         (
             "another database",
@@ -356,7 +356,7 @@ async fn a_database_file_that_lost_what_was_acknowledged_is_noticed_with_its_nam
                 other[60..64].copy_from_slice(&7_u32.to_be_bytes());
                 std::fs::write(&path, other).expect("write");
             }),
-            "is not the database that was here",
+            "is not the database that this server last used",
         ),
     ];
     for (what, spoil, expected) in &cases {
@@ -384,7 +384,7 @@ async fn a_database_file_that_lost_what_was_acknowledged_is_noticed_with_its_nam
     assert!(
         refused(&path)
             .await
-            .contains("west.db-visibility says that there was data")
+            .contains("west.db-visibility shows that it contained data")
     );
 }
 

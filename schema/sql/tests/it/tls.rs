@@ -90,12 +90,12 @@ async fn a_database_that_asks_for_tls_and_a_certificate_gets_both() {
         (
             "another name",
             options(UNNAMED, TlsMode::VerifiedHost, &issued, Some(&issued)),
-            "a host that it is for",
+            "a host name that the certificate lists",
         ),
         (
             "another authority",
             options(named, TlsMode::VerifiedHost, &foreign, Some(&issued)),
-            "name the CAs of its certificate",
+            "configure the CAs of its certificate",
         ),
         (
             "no certificate",
@@ -105,12 +105,12 @@ async fn a_database_that_asks_for_tls_and_a_certificate_gets_both() {
         (
             "the certificate of another user",
             options(named, TlsMode::VerifiedHost, &issued, Some(&stranger)),
-            "refuses user meridian",
+            "rejected user meridian",
         ),
         (
             "no encryption",
             options(named, TlsMode::Disabled, &issued, None),
-            "refuses user meridian",
+            "rejected user meridian",
         ),
     ];
     for (what, options, told) in refusals {
