@@ -37,11 +37,9 @@ impl CertError {
 
     pub(crate) fn read(file: &Path, error: io::Error) -> Self {
         let remedy = match error.kind() {
-            io::ErrorKind::NotFound => {
-                "put the file there or correct the path in the configuration"
-            }
-            io::ErrorKind::PermissionDenied => "let the server's user read it",
-            _ => "see whether the file system is healthy",
+            io::ErrorKind::NotFound => "create the file or correct the path in the configuration",
+            io::ErrorKind::PermissionDenied => "grant the server's user read access",
+            _ => "check the file system",
         };
         Self::new(file, "cannot be read", remedy).because(error)
     }
@@ -50,7 +48,7 @@ impl CertError {
         Self::new(
             file,
             "cannot be written",
-            "let this user write there and see that there is space",
+            "grant this user write access and check the free space",
         )
         .because(error)
     }

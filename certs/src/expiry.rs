@@ -26,8 +26,8 @@ impl Expiry {
     pub fn told(&self) -> String {
         let (file, subject) = (self.file.display(), &self.subject);
         let verb = match self.seconds_left(SystemTime::now()) < 0 {
-            true => "ended",
-            false => "ends",
+            true => "expired",
+            false => "expires",
         };
         format!(
             "certificate {file} ({subject}) {verb} {}: replace the file",

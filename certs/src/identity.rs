@@ -20,7 +20,7 @@ use crate::{
     source::{ClientAuth, Pem, Source},
 };
 
-const REISSUE: &str = "issue it again";
+const REISSUE: &str = "reissue the certificate";
 
 /// The files' bytes as they were read, to tell whether they have changed.
 #[derive(Default, PartialEq, Eq)]
@@ -95,11 +95,14 @@ impl Material {
             }
             let key = parse_key(key_file, key)?;
             let pair = CertifiedKey::from_der(chain, key, &provider()).map_err(|e| {
-                let problem = format!("the key does not fit the certificate in {}", file.display());
+                let problem = format!(
+                    "the key does not match the certificate in {}",
+                    file.display()
+                );
                 CertError::new(
                     key_file,
                     problem,
-                    "replace both files, certificate and key, together",
+                    "replace the certificate and the key together",
                 )
                 .because(e)
             })?;
@@ -119,7 +122,7 @@ impl Material {
             return Ok(None);
         };
         let unusable = |file: &Pem, e: Box<dyn std::error::Error + Send + Sync>| {
-            CertError::new(file.place(), "TLS refuses it", REISSUE).because(e)
+            CertError::new(file.place(), "was rejected by the TLS library", REISSUE).because(e)
         };
         let builder = ServerConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
@@ -136,11 +139,11 @@ impl Material {
                 builder.with_client_cert_verifier(verifier)
             }
             (ClientAuth::Required, ..) => {
-                let problem = "clients must show a certificate, but no authority for them is named";
+                let problem = "client certificates are required, but no client CA is configured";
                 return Err(CertError::new(
                     files.certificate.place(),
                     problem,
-                    "name a file of trusted authorities",
+                    "configure a file of trusted CAs",
                 ));
             }
         };
@@ -160,7 +163,7 @@ impl Material {
             return Ok(None);
         };
         let unusable = |e: Box<dyn std::error::Error + Send + Sync>| {
-            CertError::new(file.place(), "TLS refuses it", REISSUE).because(e)
+            CertError::new(file.place(), "was rejected by the TLS library", REISSUE).because(e)
         };
         let verifier = WebPkiServerVerifier::builder_with_provider(roots.clone(), provider())
             .with_crls(self.revoked.iter().cloned())
@@ -188,12 +191,13 @@ pub(crate) fn parse_certificates(
     file: &Path,
     pem: &[u8],
 ) -> Result<Vec<CertificateDer<'static>>, CertError> {
-    let remedy = "it must hold certificates between BEGIN CERTIFICATE and END CERTIFICATE lines";
+    let remedy =
+        "the file must contain certificates between BEGIN CERTIFICATE and END CERTIFICATE lines";
     let certificates: Vec<_> = CertificateDer::pem_slice_iter(pem)
         .collect::<Result<_, _>>()
         .map_err(|e| CertError::new(file, "is not PEM", remedy).because(e))?;
     if certificates.is_empty() {
-        return Err(CertError::new(file, "holds no certificate", remedy));
+        return Err(CertError::new(file, "contains no certificate", remedy));
     }
     Ok(certificates)
 }
@@ -202,21 +206,21 @@ pub(crate) fn parse_revoked(
     file: &Path,
     pem: &[u8],
 ) -> Result<Vec<CertificateRevocationListDer<'static>>, CertError> {
-    let remedy = "it must hold revocation lists between BEGIN X509 CRL and END X509 CRL lines";
+    let remedy =
+        "the file must contain revocation lists between BEGIN X509 CRL and END X509 CRL lines";
     let lists: Vec<_> = CertificateRevocationListDer::pem_slice_iter(pem)
         .collect::<Result<_, _>>()
         .map_err(|e| CertError::new(file, "is not PEM", remedy).because(e))?;
     match lists.is_empty() {
-        true => Err(CertError::new(file, "holds no revocation list", remedy)),
+        true => Err(CertError::new(file, "contains no revocation list", remedy)),
         false => Ok(lists),
     }
 }
 
 pub(crate) fn parse_key(file: &Path, pem: &[u8]) -> Result<PrivateKeyDer<'static>, CertError> {
-    let remedy =
-        "it must hold a private key without a passphrase, between BEGIN and END PRIVATE KEY lines";
+    let remedy = "the file must contain a private key without a passphrase, between BEGIN and END PRIVATE KEY lines";
     PrivateKeyDer::from_pem_slice(pem)
-        .map_err(|e| CertError::new(file, "holds no private key", remedy).because(e))
+        .map_err(|e| CertError::new(file, "contains no private key", remedy).because(e))
 }
 
 pub(crate) fn add_roots(
@@ -226,7 +230,12 @@ pub(crate) fn add_roots(
 ) -> Result<(), CertError> {
     for certificate in certificates {
         roots.add(certificate).map_err(|e| {
-            CertError::new(file, "a certificate in it cannot be an authority", REISSUE).because(e)
+            CertError::new(
+                file,
+                "contains a certificate that cannot be used as a CA",
+                REISSUE,
+            )
+            .because(e)
         })?;
     }
     Ok(())
@@ -238,7 +247,12 @@ fn check_validity(
     now: SystemTime,
 ) -> Result<Expiry, CertError> {
     let (_, parsed) = X509Certificate::from_der(certificate).map_err(|e| {
-        CertError::new(file, "a certificate in it cannot be read", REISSUE).because(e.to_string())
+        CertError::new(
+            file,
+            "contains a certificate that cannot be parsed",
+            REISSUE,
+        )
+        .because(e.to_string())
     })?;
     let validity = parsed.validity();
     let now = unix_seconds(now);
@@ -257,7 +271,7 @@ fn check_validity(
         return Err(CertError::new(
             file,
             problem,
-            "set this machine's clock, or wait",
+            "correct this machine's clock, or wait until the certificate is valid",
         ));
     }
     Ok(Expiry {

@@ -124,7 +124,7 @@ pub fn issue(dir: &Path, leaf: &Leaf) -> Result<Issued, CertError> {
         && leaf.cluster != "ca";
     if !is_plain {
         let problem = format!(
-            "the cluster's name {:?} cannot be a file's name",
+            "the cluster name {:?} is not a valid file name",
             leaf.cluster
         );
         return Err(CertError::new(
@@ -152,7 +152,7 @@ pub fn issue(dir: &Path, leaf: &Leaf) -> Result<Issued, CertError> {
         CertError::new(
             &files.certificate,
             "cannot be issued",
-            "correct the names it shall be for",
+            "correct the certificate's host names",
         )
         .because(e)
     };
@@ -193,10 +193,10 @@ pub(crate) fn authority(dir: &Path) -> Result<Issuer<'static, KeyPair>, CertErro
         (false, false) => return make_authority(dir),
         (has_certificate, _) => {
             let missing = if has_certificate { &key_file } else { &file };
-            let remedy = "bring it back, or remove both ca.pem and ca.key to get a new authority";
+            let remedy = "restore it, or remove both ca.pem and ca.key to create a new CA";
             return Err(CertError::new(
                 missing,
-                "is missing while its other half is there",
+                "is missing, but the other file of the CA exists",
                 remedy,
             ));
         }
@@ -218,8 +218,8 @@ pub(crate) fn authority(dir: &Path) -> Result<Issuer<'static, KeyPair>, CertErro
     let unusable = |file: &Path, e: rcgen::Error| {
         CertError::new(
             file,
-            "cannot be used as an authority",
-            "remove ca.pem and ca.key to get a new one",
+            "cannot be used as a CA",
+            "remove ca.pem and ca.key to create a new CA",
         )
         .because(e)
     };
@@ -229,8 +229,9 @@ pub(crate) fn authority(dir: &Path) -> Result<Issuer<'static, KeyPair>, CertErro
 
 fn make_authority(dir: &Path) -> Result<Issuer<'static, KeyPair>, CertError> {
     let file = dir.join("ca.pem");
-    let refused =
-        |e: rcgen::Error| CertError::new(&file, "cannot be issued", "report this").because(e);
+    let refused = |e: rcgen::Error| {
+        CertError::new(&file, "cannot be issued", "report this as a bug").because(e)
+    };
     let now = SystemTime::now();
     let mut params = CertificateParams::default();
     let key = KeyPair::generate().map_err(refused)?;

@@ -61,8 +61,9 @@ pub fn revoke(dir: &Path, cluster: &str) -> Result<PathBuf, CertError> {
             .collect(),
         key_identifier_method: KeyIdMethod::Sha256,
     };
-    let refused =
-        |e: rcgen::Error| CertError::new(&list, "cannot be issued", "report this").because(e);
+    let refused = |e: rcgen::Error| {
+        CertError::new(&list, "cannot be issued", "report this as a bug").because(e)
+    };
     let pem = params.signed_by(&issuer).and_then(|signed| signed.pem());
     write_whole(&list, pem.map_err(refused)?.as_bytes(), PUBLIC)?;
     Ok(list)
@@ -86,5 +87,5 @@ fn serials(
 }
 
 fn unreadable(file: &Path, error: &dyn std::fmt::Display) -> CertError {
-    CertError::new(file, "cannot be read", "issue it again").because(error.to_string())
+    CertError::new(file, "cannot be read", "reissue the certificate").because(error.to_string())
 }

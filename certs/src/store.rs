@@ -121,7 +121,7 @@ impl Store {
         }
         for expiry in &material.expiries {
             tracing::info!(file = %expiry.file.display(), subject = expiry.subject, not_after = expiry.not_after_text(),
-                "certificate in use");
+                "loaded certificate");
         }
         self.0.expiries.store(Arc::new(material.expiries));
         *seen = Seen {
@@ -148,7 +148,7 @@ impl Store {
             tracing::warn!(
                 error,
                 previous_stays_in_use = stays,
-                "replaced certificate files are refused"
+                "rejected the updated certificate files"
             );
             seen.complaint = Some(error);
         }

@@ -27,7 +27,7 @@ pub struct Peer {
 
 /// The certificate cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the peer's certificate cannot be read: {0}")]
+#[error("cannot parse the peer's certificate: {0}")]
 pub struct Unreadable(String);
 
 impl Peer {

@@ -267,7 +267,7 @@ async fn an_expired_certificate_is_refused_by_its_owner_and_by_its_peer() {
         .map(drop)
         .unwrap_err()
         .to_string();
-    assert!(error.ends_with("issue it again"), "{error}");
+    assert!(error.ends_with("reissue the certificate"), "{error}");
 
     // One that ends while it is in use is refused by the other side.
     let soon = Leaf::new("west").valid(now - day, now + Duration::from_secs(1));
@@ -302,10 +302,16 @@ async fn broken_replacements_leave_the_old_in_use() {
     let good = fs::read(&key).unwrap();
     fs::copy(dir.path().join("west.key"), &key).unwrap();
     let error = east.reload_now().await.unwrap_err().to_string();
-    assert!(error.contains("east.key: the key does not fit"), "{error}");
+    assert!(
+        error.contains("east.key: the key does not match"),
+        "{error}"
+    );
     fs::write(dir.path().join("east.pem"), "half a fi").unwrap();
     let error = east.reload_now().await.unwrap_err().to_string();
-    assert!(error.contains("east.pem: holds no certificate"), "{error}");
+    assert!(
+        error.contains("east.pem: contains no certificate"),
+        "{error}"
+    );
     fs::remove_file(dir.path().join("east.pem")).unwrap();
     let error = east.reload_now().await.unwrap_err().to_string();
     assert!(error.contains("east.pem: cannot be read"), "{error}");

@@ -69,6 +69,6 @@ fn a_half_authority_and_an_odd_name_are_told() {
     assert!(error.contains("ca.key: is missing"), "{error}");
     for name in ["", "../x", "ca", ".hidden"] {
         let error = issue(dir.path(), &Leaf::new(name)).unwrap_err().to_string();
-        assert!(error.contains("cannot be a file's name"), "{error}");
+        assert!(error.contains("is not a valid file name"), "{error}");
     }
 }
