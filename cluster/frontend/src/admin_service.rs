@@ -69,7 +69,8 @@ impl Admin {
 
     fn dead_letters(&self) -> Result<&Arc<dyn AdminService>, Status> {
         let keeper = self.delegates.dead_letters.as_ref();
-        keeper.ok_or_else(|| status::unimplemented("this frontend has no dead letters to offer"))
+        keeper
+            .ok_or_else(|| status::unimplemented("this frontend does not serve dead-letter queues"))
     }
 }
 
@@ -158,7 +159,7 @@ fn replicated(request: &AddTasksRequest) -> Result<Vec<NamespaceId>, Status> {
     let read = request.tasks.iter().map(|task| {
         if task.category_id != REPLICATION {
             return Err(Status::permission_denied(format!(
-                "a cluster may add replication tasks, and none of category {}",
+                "a remote cluster may add only replication tasks, not tasks of category {}",
                 task.category_id
             )));
         }
@@ -166,7 +167,7 @@ fn replicated(request: &AddTasksRequest) -> Result<Vec<NamespaceId>, Status> {
         match ReplicationTaskInfo::from_wire(data.unwrap_or_default()) {
             Ok(task) => Ok(NamespaceId::new(task.namespace_id)),
             Err(error) => Err(status::invalid_argument(format!(
-                "a task cannot be read: {error}"
+                "cannot decode a task: {error}"
             ))),
         }
     });

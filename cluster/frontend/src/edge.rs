@@ -125,7 +125,9 @@ impl Host {
         match caller {
             // Boxed, like all that is large and soon over: a poll would keep the room while it waits.
             Some(caller) => Box::pin(caller.check(row, namespace)).await,
-            None if self.is_authorized => Err(status::unauthorized("the caller is not known")),
+            None if self.is_authorized => {
+                Err(status::unauthorized("the caller is not authenticated"))
+            }
             None => Ok(()),
         }
     }
@@ -327,7 +329,7 @@ fn unread_refusal() -> Status {
     status::resource_exhausted(
         ResourceExhaustedCause::ConcurrentLimit,
         ResourceExhaustedScope::System,
-        "answers that this connection has not read yet hold too much memory",
+        "unread responses on this connection exceed the memory limit",
     )
 }
 

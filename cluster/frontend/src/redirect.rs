@@ -54,8 +54,7 @@ pub(crate) struct RedirectionHeaders {
 /// The text names no policy.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{0:?} is not a redirection policy; policies are noop, selected-apis-forwarding and \
-     all-apis-forwarding"
+    "{0:?} is not a redirection policy; use noop, selected-apis-forwarding or all-apis-forwarding"
 )]
 pub struct UnknownForwardingPolicy(String);
 

@@ -35,7 +35,9 @@ impl RemoteFrontends {
     pub fn get(&self, cluster: &ClusterName) -> Result<Remote, Status> {
         let info = self.clusters.get(cluster).filter(|c| c.connection_enabled);
         let info = info.ok_or_else(|| {
-            status::unavailable(format!("cluster {cluster} is not connected with this one"))
+            status::unavailable(format!(
+                "cluster {cluster} is not connected to this cluster; check `meridian cluster list`"
+            ))
         })?;
         Ok(Remote {
             channel: self.channels.get(info.address.as_str())?,
@@ -47,7 +49,7 @@ impl RemoteFrontends {
     /// Asks the cluster behind an address, known or not, to describe itself.
     pub async fn describe(&self, address: &str) -> Result<DescribeClusterResponse, Status> {
         let client = AdminServiceClient::new(self.channels.get(address)?);
-        let mut client = client.metadata(self.token.headers()?);
+        let mut client = client.metadata(self.token.headers()?).peer("the cluster");
         let mut request = Request::new(DescribeClusterRequest::default());
         request.set_timeout(DESCRIBE_TIMEOUT);
         let answer = tokio::time::timeout(DESCRIBE_TIMEOUT, client.describe_cluster(request)).await;
@@ -59,7 +61,7 @@ impl RemoteFrontends {
         match answer {
             Ok(Ok(answer)) => Ok(answer.into_inner()),
             Ok(Err(error)) => Err(failed(&error.message())),
-            Err(_) => Err(failed(&"no answer in 10 s")),
+            Err(_) => Err(failed(&"no response within 10 s")),
         }
     }
 }

@@ -40,8 +40,9 @@ impl ServeHere for DescribeHistoryHostRequest {
             (0, None, wanted) if !wanted.is_empty() => {
                 let ring = host.membership.ring(Role::History);
                 let member = ring.members().find(|member| address(member) == wanted);
-                let member = member
-                    .ok_or_else(|| status::not_found(format!("no history host is at {wanted}")))?;
+                let member = member.ok_or_else(|| {
+                    status::not_found(format!("no history host has the address {wanted}"))
+                })?;
                 return hosts.describe_member(member).await;
             }
             _ => {
@@ -118,10 +119,12 @@ async fn health(host: &Host, member: &Member) -> HostHealthDetail {
     let told = match asked.await {
         Ok(Ok(answer)) => {
             let mut hosts = answer.services.into_iter().flat_map(|s| s.hosts);
-            hosts.next().ok_or_else(|| "its answer is empty".to_owned())
+            hosts
+                .next()
+                .ok_or_else(|| "the host returned an empty response".to_owned())
         }
         Ok(Err(error)) => Err(error.message().to_owned()),
-        Err(_) => Err("it does not answer".to_owned()),
+        Err(_) => Err("the host is not responding".to_owned()),
     };
     told.unwrap_or_else(|message| HostHealthDetail {
         address: address(member),

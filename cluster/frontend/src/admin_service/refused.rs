@@ -17,7 +17,8 @@ impl ServeHere for GetReplicationMessagesRequest {
 
     async fn serve(self, _: &Host) -> Result<Self::Answer, Status> {
         Err(status::unimplemented(
-            "this cluster replicates by streams alone: leave history.enableReplicationStream on in the cluster that pulls",
+            "this cluster supports only stream-based replication: enable history.enableReplicationStream in \
+             the receiving cluster",
         ))
     }
 }
@@ -29,7 +30,8 @@ impl ServeHere for GetDlqReplicationMessagesRequest {
 
     async fn serve(self, _: &Host) -> Result<Self::Answer, Status> {
         Err(status::unimplemented(
-            "this cluster replicates by streams alone: MergeDLQTasks, or `meridian replication repair`, has tasks sent again",
+            "this cluster supports only stream-based replication: use MergeDLQTasks or `meridian replication \
+             repair` to resend tasks",
         ))
     }
 }
@@ -46,7 +48,7 @@ impl ServeHere for ResendReplicationTasksRequest {
 impl ServeHere for MigrateScheduleRequest {
     async fn serve(self, _: &Host) -> Result<Self::Answer, Status> {
         Err(status::unimplemented(
-            "this server has one scheduler: there is no other to move a schedule to",
+            "schedule migration is not supported: this server has only one scheduler",
         ))
     }
 }

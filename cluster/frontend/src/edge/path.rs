@@ -254,7 +254,7 @@ impl Host {
         let forward = async {
             let result = forward.await;
             self.metrics.forwarded(operation, cluster.as_str(), &result);
-            result.map_err(lost_on_the_way)
+            result.map_err(|error| lost_on_the_way(error, cluster))
         };
         let mut forward = std::pin::pin!(forward);
         if !is_long {
@@ -357,13 +357,13 @@ impl Host {
 
 /// A connection that breaks under a call shows as an inner error with the transport's behind it; clients
 /// shall try again.
-fn lost_on_the_way(status: Status) -> Status {
-    let is_inner = matches!(status.code(), Code::Unknown | Code::Internal);
-    match std::error::Error::source(&status) {
-        Some(cause) if is_inner => status::unavailable(format!(
-            "connection to the active cluster was lost: {}: {cause}",
-            status.message()
-        )),
+fn lost_on_the_way(status: Status, cluster: &ClusterName) -> Status {
+    if std::error::Error::source(&status).is_none() {
+        return status;
+    }
+    let status = status::name_peer(status, &format!("the active cluster {cluster}"));
+    match status.code() {
+        Code::Unknown | Code::Internal => status::unavailable(status.message()),
         _ => status,
     }
 }

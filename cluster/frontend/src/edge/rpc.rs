@@ -158,7 +158,7 @@ impl ErasedAnswer {
         let message = self.message.downcast::<A>();
         message
             .map(|message| *message)
-            .map_err(|_| Status::internal("an answer of another RPC"))
+            .map_err(|_| Status::internal("the response belongs to a different RPC"))
     }
 }
 

@@ -284,7 +284,7 @@ fn no_archival(history: i32, visibility: i32) -> Result<(), Status> {
     for (what, state) in [("history", history), ("visibility", visibility)] {
         if state == ArchivalState::Enabled as i32 {
             return Err(status::invalid_argument(format!(
-                "{what}_archival_state: this server does not archive"
+                "{what}_archival_state: this server does not support archival"
             )));
         }
     }
