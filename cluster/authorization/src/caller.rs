@@ -151,7 +151,10 @@ impl Caller {
             Scope::Namespace if !namespace.is_empty() => namespace,
             _ => "temporal-system",
         };
-        let reason = format!("it needs the permission {place}:{}", access(rpc.access));
+        let reason = format!(
+            "the call requires the permission {place}:{}",
+            access(rpc.access)
+        );
         self.refusal(rpc, name, namespace, Reason::Permission, reason)
     }
 

@@ -62,7 +62,7 @@ pub enum BadPattern {
     #[error(transparent)]
     Syntax(#[from] regex::Error),
     /// A group lacks.
-    #[error("needs the groups (?P<namespace>...) and (?P<role>...)")]
+    #[error("must contain the groups (?P<namespace>...) and (?P<role>...)")]
     Groups,
 }
 
@@ -118,7 +118,7 @@ impl Claims {
                 tracing::warn!(
                     permission,
                     subject = self.subject,
-                    "a permission that is not understood counts for nothing"
+                    "ignoring a permission that cannot be parsed"
                 );
                 continue;
             };

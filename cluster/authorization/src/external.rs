@@ -72,19 +72,19 @@ impl External {
                 remembered.insert(key, (answer.clone(), until));
                 return Ok(answer);
             }
-            Ok(Err(status)) => format!("{:?}: {}", status.code(), status.message()),
-            Err(_) => format!("no answer within {:?}", self.options.timeout),
+            Ok(Err(error)) => status::summary(&error),
+            Err(_) => format!("no response within {:?}", self.options.timeout),
         };
         self.failures.say(|unsaid| {
             tracing::error!(
                 address = self.options.address,
                 why,
                 unsaid,
-                "the external authorizer does not answer: calls are refused until it does"
+                "the external authorizer is not responding; rejecting calls until it recovers"
             );
         });
         Err(status::unavailable(
-            "the external authorizer does not answer",
+            "the external authorizer is not responding",
         ))
     }
 

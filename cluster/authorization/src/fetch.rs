@@ -21,7 +21,7 @@ pub enum Source {
 
 /// The text is no source of keys.
 #[derive(Debug, thiserror::Error)]
-#[error("has to begin with https://, http:// or file:///")]
+#[error("must begin with https://, http:// or file:///")]
 pub struct BadSource;
 
 impl FromStr for Source {
@@ -66,7 +66,7 @@ async fn get(uri: &Uri, network: &SharedNetwork, trust: &[PathBuf]) -> Result<By
     let response = client.call(request).await?;
     match response.status() {
         StatusCode::OK => Ok(response.into_body()),
-        status => Err(format!("the answer is {status}").into()),
+        status => Err(format!("the server returned HTTP status {status}").into()),
     }
 }
 

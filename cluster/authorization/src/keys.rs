@@ -86,7 +86,7 @@ impl Keys {
             match text.and_then(|text| Ok(serde_json::from_slice::<JwkSet>(&text)?)) {
                 Ok(set) => *keys = set.keys,
                 Err(error) => {
-                    tracing::error!(?source, %error, "the keys of tokens cannot be read; those known so far stay");
+                    tracing::error!(?source, %error, "cannot load the token signing keys; keeping the previous keys");
                 }
             }
             keys.sort_by(|a, b| a.common.key_id.cmp(&b.common.key_id));
@@ -128,7 +128,8 @@ fn usable(key: &Jwk) -> Option<(String, Arc<Key>)> {
         None => None,
     };
     let key = DecodingKey::from_jwk(key);
-    let key = key.inspect_err(|error| tracing::warn!(id, %error, "a key cannot be used"));
+    let key = key
+        .inspect_err(|error| tracing::warn!(id, %error, "ignoring an unusable token signing key"));
     Some((
         id,
         Arc::new(Key {

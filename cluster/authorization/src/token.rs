@@ -29,13 +29,13 @@ const LEEWAY_SECONDS: u64 = 60;
 pub(crate) enum BadToken {
     #[error("the authorization header is not `Bearer TOKEN`")]
     Form,
-    #[error("the token names no key (`kid`)")]
+    #[error("the token has no key ID (`kid`)")]
     Keyless,
     #[error("the token is signed with the unknown key {0:?}")]
     UnknownKey(String),
-    #[error("the token's key is not for its algorithm")]
+    #[error("the token's signing key does not match its algorithm")]
     Algorithm,
-    #[error("the token has no text as its subject (`sub`)")]
+    #[error("the token's subject (`sub`) is missing or not a string")]
     Subject,
     #[error("the token is not valid: {0}")]
     Invalid(#[from] jsonwebtoken::errors::Error),
