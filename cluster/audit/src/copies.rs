@@ -86,7 +86,7 @@ impl Copies {
                 && Entry::parse(line).is_ok_and(|entry| entry.cluster == cluster)
         };
         if lines.len() > PAGE || !lines.iter().all(is_its_own) {
-            let text = format!("cluster {cluster} sent what is no page of its audit log");
+            let text = format!("cluster {cluster} sent an invalid page of its audit log");
             return Err(StoreError::Invalid(text));
         }
         let (queue, mut newest) = (queue(cluster), 0);

@@ -150,7 +150,7 @@ impl AuditLog {
             async move {
                 loop {
                     if let Err(error) = log.trim().await {
-                        tracing::warn!(%error, "the audit log cannot be trimmed now");
+                        tracing::warn!(%error, "cannot trim the audit log");
                     }
                     tokio::time::sleep(TRIM_EVERY).await;
                 }
@@ -175,7 +175,7 @@ impl AuditLog {
             ..Default::default()
         };
         if let Err(error) = self.append(entry).await {
-            tracing::warn!(entry = begun.id, %error, "the audit log does not tell how an action ended");
+            tracing::warn!(entry = begun.id, %error, "cannot record the outcome of an action in the audit log");
         }
     }
 
@@ -222,7 +222,7 @@ impl AuditLog {
             return Ok(entry.id);
         }
         Err(StoreError::Unavailable(
-            "others append to the audit log all the time".to_owned(),
+            "cannot append to the audit log: too many concurrent writers".to_owned(),
         ))
     }
 

@@ -91,7 +91,7 @@ impl AuditLog {
         if let Err(full) = self.0.refusals.to_write.try_send(entry) {
             tracing::warn!(
                 what = full.into_inner().what,
-                "the audit log is behind, and lacks an entry"
+                "dropped an audit entry: the audit log writer is behind"
             );
         }
     }
@@ -101,7 +101,7 @@ impl AuditLog {
         while let Some(entry) = written.recv().await {
             let what = entry.what.clone();
             if let Err(error) = self.append(entry).await {
-                tracing::warn!(what, %error, "the audit log lacks an entry");
+                tracing::warn!(what, %error, "cannot write an audit entry");
             }
         }
     }

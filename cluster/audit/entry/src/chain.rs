@@ -6,17 +6,17 @@ use crate::{Entry, Mark};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Broken {
     /// It is no entry.
-    #[error("the line after entry {0} is no entry")]
+    #[error("the line after entry {0} is not a valid entry")]
     Unreadable(i64),
     /// Entries lack.
-    #[error("entry {0} is followed by entry {1}: what was between them lacks")]
+    #[error("entry {0} is followed by entry {1}: the entries between them are missing")]
     Gap(i64, i64),
     /// An entry is not what it was.
-    #[error("entry {0} was changed: entry {1} holds the hash of another one")]
+    #[error("entry {0} was changed: its hash differs from the hash recorded in entry {1}")]
     Changed(i64, i64),
     /// Entries before the first one lack, and the log does not tell of their removal.
     #[error(
-        "the log begins with entry {0}, and tells of no trim that ended there: what was before it lacks"
+        "the log begins with entry {0}, but records no trim up to that entry: earlier entries are missing"
     )]
     Beginning(i64),
 }
