@@ -140,7 +140,7 @@ impl Shards {
     /// Begins to execute tasks. Only the first call counts.
     pub fn run_queues(&self, executors: Executors) {
         if self.0.executes.swap(true, Ordering::AcqRel) {
-            tracing::warn!("queues run already");
+            tracing::warn!("task queues are already running");
             return;
         }
         let (host, dispatcher) = (&self.0.host, &self.0.dispatcher);
@@ -389,7 +389,7 @@ impl Shards {
             match self.acquire(id).await {
                 Ok(_) | Err(ShardError::NotOwner { .. }) => true,
                 Err(error) => {
-                    tracing::warn!(shard = %id, %error, "the shard cannot be acquired yet");
+                    tracing::warn!(shard = %id, %error, "cannot acquire the shard; retrying");
                     false
                 }
             }
@@ -440,7 +440,7 @@ impl Shards {
         if fired > 0 {
             tracing::info!(
                 workflow_tasks = fired,
-                "timing out workflow tasks of the side that was active before"
+                "timing out workflow tasks started in the previously active cluster"
             );
         }
     }

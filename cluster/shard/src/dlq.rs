@@ -68,7 +68,7 @@ impl TaskDlq {
             let entry = record::decode_dlq_entry(&message.data).unwrap_or_else(|error| DlqEntry {
                 category,
                 kind: "unknown".to_owned(),
-                cause: format!("the entry itself cannot be decoded: {error}"),
+                cause: format!("cannot decode the DLQ entry: {error}"),
                 row: message.data.clone(),
                 ..DlqEntry::default()
             });
@@ -176,7 +176,7 @@ impl Shard {
         tracing::error!(shard = %entry.shard, namespace_id = %entry.run.namespace_id,
             workflow_id = %entry.run.workflow_id, run_id = %entry.run.run_id, kind = entry.kind,
             cause = entry.cause, attempts = entry.attempts, queue = dlq.queue_name(entry.category), id,
-            "tasks cannot be done and are in the dead-letter queue; `meridian dlq` shows and retries them");
+            "moved failing tasks to the dead-letter queue; list and replay them with `meridian dlq`");
         Ok(())
     }
 
@@ -209,7 +209,7 @@ impl Shard {
                 Err(_) if !entry.run.run_id.is_empty() => None,
                 Err(error) => {
                     return Err(ShardError::Corrupt(format!(
-                        "{error}; the row does not say of which workflow it was, so it can only be purged"
+                        "{error}; the row does not identify its workflow, so it can only be purged"
                     )));
                 }
             },

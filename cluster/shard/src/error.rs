@@ -26,7 +26,7 @@ pub enum ShardError {
     #[error("the write was dropped: {0}")]
     Dropped(String),
     /// The store refuses the write for its content: do not repeat.
-    #[error("the store refused the write: {0}")]
+    #[error("the store rejected the write: {0}")]
     Rejected(String),
     /// Stored data cannot be read: do not repeat, an operator has to look.
     #[error("stored state cannot be read: {0}")]
@@ -37,7 +37,7 @@ pub enum ShardError {
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub enum TxnError<E> {
     /// The caller's own decision.
-    #[error("the transaction decided against it")]
+    #[error("the transaction was aborted")]
     Decided(E),
     /// The namespace is active in another cluster: redirect.
     #[error("namespace {namespace} is active in {active}, not in {current}")]
@@ -53,7 +53,7 @@ pub enum TxnError<E> {
     #[error("namespace {0} is in handover")]
     Handover(NamespaceName),
     /// The namespace does not exist.
-    #[error("namespace {0} is not known")]
+    #[error("namespace {0} was not found")]
     NamespaceNotFound(NamespaceId),
     /// Too much is waiting to be written: RESOURCE_EXHAUSTED.
     #[error("too many writes are waiting: {0}")]
@@ -86,7 +86,7 @@ pub enum UpdateError {
     #[error("namespace {0} is in handover")]
     Handover(NamespaceName),
     /// The namespace does not exist.
-    #[error("namespace {0} is not known")]
+    #[error("namespace {0} was not found")]
     NamespaceNotFound(NamespaceId),
     /// Too much is waiting to be written: RESOURCE_EXHAUSTED.
     #[error("too many writes are waiting: {0}")]

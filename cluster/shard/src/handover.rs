@@ -123,6 +123,6 @@ impl Shard {
 
 fn ran_out(shard: ShardId) -> ShardError {
     ShardError::Unavailable(format!(
-        "the hold ran out before all accepted writes of shard {shard} were durable"
+        "the write pause expired before all accepted writes of shard {shard} were durable"
     ))
 }

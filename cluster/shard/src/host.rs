@@ -133,8 +133,9 @@ impl Host {
                 .filter(|n| n.is_replicated() && !n.is_deleted() && n.lives_in(&current));
             let found: BTreeSet<_> = shared.flat_map(|n| n.clusters.iter().cloned()).collect();
             for cluster in found.iter().filter(|name| clusters.get(name).is_none()) {
-                tracing::warn!(remote_cluster = %cluster, "a namespace is replicated to a cluster that this host does \
-                    not know; changes are kept for it until it is added, or taken out of the namespace's clusters");
+                tracing::warn!(remote_cluster = %cluster, "a namespace is replicated to a cluster that is \
+                    unknown to this host; keeping its replication tasks until the cluster is added or is \
+                    removed from the namespace");
             }
             *copies = Some((version, found));
         }

@@ -138,7 +138,7 @@ impl Queues {
         let trims = self.state.lock().still_trims(outbox, timers);
         if let Some(lowest) = trims.not_done {
             tracing::error!(%shard, ?outbox, %lowest,
-                "outbox rows that are not done were about to be trimmed; they stay");
+                "prevented a trim of unfinished outbox rows");
         }
         (trims.outbox, trims.timers)
     }

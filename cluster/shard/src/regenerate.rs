@@ -55,7 +55,7 @@ pub(crate) fn run(shard: &Shard) {
                         tracing::warn!(shard = %shard.id(), %error,
                             namespace = %regeneration.key.namespace_id,
                             workflow_id = %regeneration.key.workflow_id,
-                            "the tasks of a workflow cannot be generated again yet");
+                            "cannot regenerate the tasks of a workflow; retrying");
                     }
                 }
             }

@@ -429,7 +429,7 @@ impl Txn {
             let ms = &self.locked.cached.runs[at].mutable_state;
             if handed_out.is_changed(ms) {
                 tracing::error!(shard = %self.locked.shard.id(), run = %ms.key,
-                    "a run was changed in memory and nothing of it staged; it is read again");
+                    "a run was modified in memory but not staged for commit; reloading it");
                 self.invalidated = true;
             }
         }

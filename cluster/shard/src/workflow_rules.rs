@@ -18,7 +18,7 @@ pub(crate) fn of(namespace: &Namespace) -> Vec<Rule> {
     let read = |rule: &WorkflowRule| {
         let spec = rule.spec.as_ref()?;
         let condition = RuleCondition::parse(spec).inspect_err(|error| {
-            tracing::warn!(namespace = %namespace.name, rule = spec.id, %error, "a workflow rule does nothing here");
+            tracing::warn!(namespace = %namespace.name, rule = spec.id, %error, "ignoring a workflow rule that cannot be evaluated");
         });
         Some(Rule {
             condition: Arc::new(Parsed(condition.ok()?)),

@@ -154,16 +154,16 @@ impl<S: Owner + Followers> Driver<S> {
                         tracing::error!(
                             lane = self.lane.name(),
                             ?keys,
-                            "the store names guards that are not in the batch"
+                            "the store reported failed write conditions that are not in the batch"
                         );
-                        self.drop_writes(rest, &mut progress, "a guard failed");
+                        self.drop_writes(rest, &mut progress, "a write condition failed");
                     } else {
                         tracing::warn!(
                             lane = self.lane.name(),
                             ?keys,
-                            "stored runs are not what this owner wrote; they are read again"
+                            "stored runs differ from what this shard owner wrote; reloading them"
                         );
-                        self.drop_writes(failed, &mut progress, "a guard failed");
+                        self.drop_writes(failed, &mut progress, "a write condition failed");
                         parts.push_front(rest);
                     }
                 }
@@ -230,7 +230,7 @@ impl<S: Owner + Followers> Driver<S> {
             lane = self.lane.name(),
             why,
             writes = writes.len(),
-            "the store has no room; writes are refused until there is some"
+            "the store is full; rejecting writes until space is freed"
         );
         give_up(progress, |_| true);
         let dropped = self.host.meters.dropped.with_label_values(&["full"]);
@@ -246,14 +246,14 @@ impl<S: Owner + Followers> Driver<S> {
             tracing::error!(
                 lane = self.lane.name(),
                 text,
-                "the store refuses queue positions"
+                "the store rejected a write of queue positions"
             );
             give_up(progress, |_| true);
         }
         for write in writes {
             give_up(progress, |p| p.shard.id() == write.shard.id());
             tracing::error!(shard = %write.shard.id(), namespace = %write.workflow.key().namespace_id,
-                workflow_id = %write.workflow.key().workflow_id, text, "the store refuses a write");
+                workflow_id = %write.workflow.key().workflow_id, text, "the store rejected a write");
             self.host
                 .meters
                 .dropped
@@ -277,13 +277,13 @@ impl<S: Owner + Followers> Driver<S> {
             Err(CommitError::Fenced(shards)) => {
                 let mut any = false;
                 for shard in prepared.shards.iter().filter(|s| shards.contains(&s.id())) {
-                    shard.lose("another owner took it");
+                    shard.lose("another host acquired it");
                     any = true;
                 }
                 if any {
                     CommitOutcome::Again
                 } else {
-                    CommitOutcome::NotStored("the store named no shard")
+                    CommitOutcome::NotStored("the store reported a fencing failure without a shard")
                 }
             }
             Err(CommitError::Conflict(keys)) => CommitOutcome::Conflict(keys),
@@ -294,7 +294,7 @@ impl<S: Owner + Followers> Driver<S> {
                     error = text,
                     ?pause,
                     waiting = count,
-                    "the store is unavailable; the batch is submitted again"
+                    "the store is unavailable; retrying the batch"
                 );
                 prepared.abort();
                 meters.batches.with_label_values(&["unavailable"]).inc();
@@ -306,7 +306,7 @@ impl<S: Owner + Followers> Driver<S> {
                     lane = self.lane.name(),
                     seq = self.seq,
                     error = text,
-                    "the outcome of a commit is unknown; its shards are acquired anew"
+                    "commit outcome unknown; reacquiring the affected shards"
                 );
                 meters.batches.with_label_values(&["unknown"]).inc();
                 if mutant::is(Mutant::UnknownTakenForFailure) {

@@ -38,7 +38,9 @@ pub(super) async fn resolve<S: Owner>(
     for shard in shards {
         // A shard that the ring gave away is not taken back only to learn something.
         if shard.is_lost() || !shard.is_mine() {
-            shard.lose("its last commit has an unknown outcome and the ring gives it away");
+            shard.lose(
+                "its last commit has an unknown outcome and it is now assigned to another host",
+            );
         } else {
             let _ = renew(host, shard).await;
         }
@@ -50,7 +52,7 @@ pub(super) async fn resolve<S: Owner>(
     let happened = retry::retry(
         &PAUSES,
         |error: &schema_store::StoreError| {
-            tracing::warn!(lane, seq, %error, "cannot see yet whether the commit happened");
+            tracing::warn!(lane, seq, %error, "cannot determine the commit outcome yet; retrying");
             true
         },
         || store.commit_happened(shard.id(), lane, seq),
@@ -69,7 +71,7 @@ pub(super) async fn renew<S: Owner>(host: &Host, shard: &S) -> Result<(), ()> {
     let taken = retry::retry(
         &PAUSES,
         |error: &schema_store::StoreError| {
-            tracing::warn!(shard = %shard.id(), %error, "the shard cannot be acquired anew yet");
+            tracing::warn!(shard = %shard.id(), %error, "cannot reacquire the shard; retrying");
             !shard.is_lost() && shard.is_mine()
         },
         || {
@@ -82,7 +84,7 @@ pub(super) async fn renew<S: Owner>(host: &Host, shard: &S) -> Result<(), ()> {
     match taken {
         Ok(record) if shard.ownership().lock().renew(record.range).is_ok() => Ok(()),
         _ => {
-            shard.lose("it had another owner meanwhile");
+            shard.lose("another host owned it in the meantime");
             Err(())
         }
     }

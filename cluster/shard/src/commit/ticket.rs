@@ -95,7 +95,7 @@ impl From<Failure> for ShardError {
             Failure::Lost(shard) => Self::Lost(shard),
             Failure::Dropped(why) => Self::Dropped(why.to_owned()),
             Failure::Rejected(why) => Self::Rejected(why),
-            Failure::Full(why) => Self::Unavailable(format!("the store has no room: {why}")),
+            Failure::Full(why) => Self::Unavailable(format!("the store is full: {why}")),
         }
     }
 }

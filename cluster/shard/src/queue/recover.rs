@@ -40,8 +40,12 @@ impl Shard {
             self.load_timers(edge).await?;
             self.load_rescheduled(edge).await
         };
-        let is_ours =
-            |error: &_| self.may_retry(error, "tasks left by the owner before cannot be read yet");
+        let is_ours = |error: &_| {
+            self.may_retry(
+                error,
+                "cannot read the previous shard owner's tasks; retrying",
+            )
+        };
         if retry::retry(&PAUSES, is_ours, attempt).await.is_ok() {
             self.0.queues.state.lock().recovered();
             self.mark_dirty();
@@ -81,7 +85,7 @@ impl Shard {
             }
         }
         if found > 0 {
-            tracing::info!(shard = %self.id(), tasks = found, "took over tasks that were not done");
+            tracing::info!(shard = %self.id(), tasks = found, "recovered pending tasks of the previous shard owner");
         }
         Ok(())
     }
@@ -213,7 +217,8 @@ impl Shard {
             let shard = shard.clone();
             async move {
                 let attempt = || shard.load_timers(edge);
-                let is_ours = |error: &_| shard.may_retry(error, "timer rows cannot be read yet");
+                let is_ours =
+                    |error: &_| shard.may_retry(error, "cannot read timer rows; retrying");
                 let _ = retry::retry(&PAUSES, is_ours, attempt).await;
             }
         });

@@ -26,7 +26,7 @@ impl Shard {
     /// Sees to it that every run of the shard has, or will have, its visibility row.
     pub(super) async fn refill_visibility(&self) {
         let is_ours =
-            |error: &_| self.may_retry(error, "visibility cannot be filled from the runs yet");
+            |error: &_| self.may_retry(error, "cannot rebuild visibility from the runs; retrying");
         let _ = retry::retry(&PAUSES, is_ours, || self.refill_now()).await;
     }
 
@@ -49,7 +49,7 @@ impl Shard {
         }
         store.visibility_set_complete(self.id()).await?;
         if count > 0 {
-            tracing::info!(shard = %self.id(), runs = count, "visibility is filled from the runs");
+            tracing::info!(shard = %self.id(), runs = count, "rebuilt visibility from the runs");
         }
         Ok(())
     }

@@ -34,8 +34,9 @@ impl Shard {
     fn remove(&self, category: Category, id: TaskId) -> Result<bool, ShardError> {
         self.check()?;
         let was_there = self.0.queues.state.lock().remove(category, id);
-        let was_there = was_there
-            .ok_or_else(|| ShardError::Unavailable("its tasks are still being read".to_owned()))?;
+        let was_there = was_there.ok_or_else(|| {
+            ShardError::Unavailable("the shard is still loading its tasks".to_owned())
+        })?;
         if was_there {
             tracing::info!(shard = %self.id(), task_id = %id, ?category, "an operator removed a task");
             self.mark_dirty();

@@ -140,11 +140,12 @@ impl Shard {
             .shorten(limit, awaited, today, Instant::now().into_std());
         drop(state);
         if gone > 0 {
-            tracing::warn!(shard = %self.id(), tasks = gone, "too many changes wait for another cluster; the oldest go, \
-                and it is compared and sent what it lacks when it returns");
+            tracing::warn!(shard = %self.id(), tasks = gone, "too many changes wait for another cluster; \
+                dropping the oldest replication tasks. The missing runs are resent when that cluster \
+                reconnects");
         } else if comes_near {
-            tracing::warn!(shard = %self.id(), "changes that wait for another cluster have reached half of what is kept; \
-                `meridian replication status` says for which");
+            tracing::warn!(shard = %self.id(), "the replication backlog has reached half of its limit; run \
+                `meridian replication status` to find the lagging cluster");
         }
     }
 

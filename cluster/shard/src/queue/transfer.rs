@@ -119,9 +119,11 @@ async fn process(host: &Arc<Host>, executor: &dyn Executor, mut executable: Exec
 /// A panic may come from what cannot be seen here, so the task is tried again; not for ever.
 fn after_panic(host: &Host, executable: &Executable) -> Outcome {
     tracing::error!(shard = %executable.shard.id(), run = %executable.task.run, kind = ?executable.task.task.kind,
-        attempt = executable.attempts.count(), "the executor of a task panicked");
+        attempt = executable.attempts.count(), "task executor panicked");
     if executable.attempts.count() >= host.options.panics_max {
-        return Outcome::PermanentFailure("its executor panics, see the log".to_owned());
+        return Outcome::PermanentFailure(
+            "the task executor panicked; see the server log".to_owned(),
+        );
     }
     Outcome::Retry(host.options.retry_max)
 }
@@ -190,7 +192,7 @@ async fn send_to_dlq(host: &Host, executable: Executable, cause: String) {
         Ok(()) => done(&executable),
         Err(error) => {
             tracing::warn!(shard = %executable.shard.id(), run = %executable.task.run, %error,
-                "a task cannot be sent to the dead-letter queue yet");
+                "cannot move a task to the dead-letter queue; retrying");
             retry(host, executable, host.options.retry_max);
         }
     }

@@ -148,7 +148,7 @@ impl Work {
             // A run that makes this panic is a run that cannot be read.
             let read = AssertUnwindSafe(read).catch_unwind().await;
             read.unwrap_or_else(|_| {
-                let cause = "making its visibility row panics, see the log".to_owned();
+                let cause = "building the visibility row panicked; see the server log".to_owned();
                 Err(ReadError::Shard(ShardError::Corrupt(cause)))
             })
         });
@@ -188,7 +188,7 @@ impl Work {
             return;
         }
         tracing::warn!(shard = %wanted.shard.id(), run = %key, %error,
-            "a run cannot be read for its visibility row yet");
+            "cannot read a run to build its visibility row; retrying");
         let at = self.host.now().plus(READ_AGAIN);
         for task in wanted.tasks {
             let executable = Executable::stored(wanted.shard.clone(), task);
@@ -249,7 +249,7 @@ impl Work {
         };
         let pause = piece.pauses.next_pause();
         let rows = &mut piece.batch.rows;
-        tracing::warn!(%error, rows = rows.len(), ?pause, "visibility rows cannot be written yet");
+        tracing::warn!(%error, rows = rows.len(), ?pause, "cannot write visibility rows; retrying");
         piece.not_before = Instant::now() + pause;
         rows.retain(|row| !row.wanted.shard.is_lost());
         if !rows.is_empty() {

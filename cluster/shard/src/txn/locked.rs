@@ -157,7 +157,7 @@ impl Locked {
             let run = self.entry.run_key(run_id);
             // A client that tries again and again would fill the log.
             if host.is_first_told_unreadable(&run) {
-                tracing::error!(shard = %self.shard.id(), %run, %error, "a stored run cannot be read");
+                tracing::error!(shard = %self.shard.id(), %run, %error, "cannot read a stored run");
             }
             ShardError::Corrupt(error.to_string())
         })?;
@@ -208,7 +208,7 @@ impl Drop for Locked {
         if held > LONG_HOLD {
             LONG_HOLDS.say(|unsaid| {
                 tracing::warn!(shard = %self.shard.id(), namespace = %self.entry.key.namespace_id,
-                    workflow_id = %self.entry.key.workflow_id, ?held, unsaid, "a workflow was locked for long");
+                    workflow_id = %self.entry.key.workflow_id, ?held, unsaid, "a workflow lock was held for a long time");
             });
         }
         let host = &self.shard.0.host;

@@ -270,7 +270,7 @@ impl Txn {
             return Err(TxnError::Handover(now.name.clone()));
         }
         if now.failover_version != self.namespace.failover_version {
-            let why = "the namespace failed over meanwhile".to_owned();
+            let why = "the namespace failed over during the transaction".to_owned();
             return Err(TxnError::Shard(ShardError::Dropped(why)));
         }
         Ok(())

@@ -51,7 +51,7 @@ pub enum EndOfRun {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AckRefused {
     /// It lies beyond what is durable here.
-    #[error("task {acked} is acknowledged, and the shard has written tasks below {end} only")]
+    #[error("task {acked} was acknowledged, but the shard has written only tasks below {end}")]
     NotWritten {
         /// The acknowledged position, exclusive.
         acked: TaskId,
@@ -59,7 +59,7 @@ pub enum AckRefused {
         end: TaskId,
     },
     /// The acknowledgement comes from another reader than the one whose position is kept.
-    #[error("the reader's place was taken by the store {incarnation:?}")]
+    #[error("the reader was replaced by a reader with cluster ID {incarnation:?}")]
     Replaced {
         /// The store that reads now.
         incarnation: String,

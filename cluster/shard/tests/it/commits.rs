@@ -129,7 +129,7 @@ async fn a_full_store_is_told_at_once() {
         "{reason}"
     );
     assert!(
-        reason.contains("no room") && reason.contains("injected"),
+        reason.contains("the store is full") && reason.contains("injected"),
         "{reason}"
     );
     world.signal("w", "1").await.unwrap();
