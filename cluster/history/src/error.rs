@@ -55,7 +55,7 @@ pub fn status(error: HistoryError, key: &RunKey) -> Status {
     {
         tracing::error!(
             namespace = %key.namespace_id, workflow_id = %key.workflow_id, run_id = %key.run_id,
-            ?error, "the run's state or history is broken"
+            ?error, "the run's state or history is corrupt"
         );
     }
     match (&error, key.workflow_id.activity_id()) {

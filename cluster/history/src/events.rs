@@ -167,7 +167,7 @@ pub async fn one(
 }
 
 fn missing(id: EventId) -> Status {
-    Status::data_loss(format!("event {id} of the run is not stored"))
+    Status::data_loss(format!("event {id} of the run is missing from the store"))
 }
 
 fn take(

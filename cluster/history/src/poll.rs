@@ -257,5 +257,5 @@ pub fn time(at: Timestamp) -> Option<prost_types::Timestamp> {
 pub fn decode(batch: &Bytes) -> Result<Vec<HistoryEvent>, Status> {
     History::from_wire(batch.clone())
         .map(|h| h.events)
-        .map_err(|error| Status::data_loss(format!("stored history cannot be read: {error}")))
+        .map_err(|error| Status::data_loss(format!("cannot read the stored history: {error}")))
 }

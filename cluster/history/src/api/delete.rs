@@ -56,7 +56,7 @@ async fn delete_copy(engine: &Engine, shard: &Shard, key: RunKey) -> Result<Empt
     }
     tracing::warn!(
         namespace = %run.namespace_id, workflow_id = %run.workflow_id, run_id = %run.run_id,
-        "an operator removed this cluster's copy of a run"
+        "an operator deleted a run from this cluster only"
     );
     Ok(Empty {})
 }

@@ -307,7 +307,7 @@ fn after_reset(
         }
         .into()),
         None => {
-            let text = "this operation after a reset is not supported";
+            let text = "this post-reset operation is not supported";
             Err(Stop::Failed(HistoryError::Status(status::unimplemented(
                 text,
             ))))

@@ -69,7 +69,7 @@ pub async fn invoke(
     let call = match shard.read(run, look).await {
         Ok(Some(Some(call))) => call,
         Ok(Some(None)) => {
-            return Outcome::PermanentFailure("no callback that is known here".into());
+            return Outcome::PermanentFailure("unsupported callback type".into());
         }
         Ok(None) => return Outcome::Done,
         Err(error) => return after_read(error),
@@ -92,7 +92,7 @@ pub async fn invoke(
         Err(status) => return after_call(&status, run),
     };
     let Some(completion) = completion::of(run, &namespace, &call, closed) else {
-        return Outcome::PermanentFailure("the event that ended the run is none that does".into());
+        return Outcome::PermanentFailure("the run's last event is not a close event".into());
     };
     let outbound = &deps.outbound;
     let turn = match outbound.targets.enter(&namespace, &call.nexus.url) {
@@ -111,10 +111,11 @@ pub async fn invoke(
     turn.end(is_inside || !refused.as_ref().is_some_and(refusal::is_retryable));
     let ended = refused.map_or(Invoked::Taken, |refused| {
         let (text, is_final) = (refusal::text(&refused), !refusal::is_retryable(&refused));
-        tracing::info!(%run, callback = id, attempt, text, is_final, "a completion callback was not taken");
+        tracing::info!(%run, callback = id, attempt, text, is_final, "completion callback failed");
         Invoked::Failed {
             text: text.chars().take(TEXT_MAX).collect(),
-            again: (!is_final).then(|| outbound.pause((&CALLBACK_RETRY_FIRST, &CALLBACK_RETRY_MAX), attempt)),
+            again: (!is_final)
+                .then(|| outbound.pause((&CALLBACK_RETRY_FIRST, &CALLBACK_RETRY_MAX), attempt)),
         }
     });
     let update = change::update(shard, run, |ms, ctx| {

@@ -98,7 +98,7 @@ async fn attempt(
         .attributes
     else {
         return Err(Outcome::PermanentFailure(format!(
-            "event {id} schedules no Nexus operation"
+            "event {id} does not schedule a Nexus operation"
         )));
     };
     // The answer could not be kept, and the handler would be called again and again.
@@ -315,7 +315,7 @@ impl Calling<'_> {
             Answer::Ended(Ended::Failed(_)) => "operation-unsuccessful",
             Answer::Refused { failure, again } => {
                 tracing::info!(run = %self.run, endpoint = self.operation.endpoint, call = ?self.call, text = refusal::text(failure), ?again,
-                    "a call to a Nexus handler was not taken");
+                    "call to a Nexus handler failed");
                 "handler-error"
             }
         };

@@ -122,7 +122,9 @@ impl Outbound {
             .get(name)
             .filter(|cluster| cluster.connection_enabled);
         let cluster = cluster.ok_or_else(|| {
-            status::unavailable(format!("cluster {name} is not connected with this one"))
+            status::unavailable(format!(
+                "cluster {name} is not connected to this cluster; check `meridian cluster list`"
+            ))
         })?;
         let remote = Remote {
             channel: self
@@ -141,6 +143,7 @@ impl Outbound {
         remote
             .call(call, request.into_parts().0, self.token.headers()?)
             .await
+            .map_err(|error| status::name_peer(error, &format!("cluster {name}")))
     }
 
     /// The pause after an attempt that so many failed ones came before: it doubles, from one setting up to the other.

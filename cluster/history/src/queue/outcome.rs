@@ -71,7 +71,7 @@ pub fn after_call(error: &Status, key: &RunKey) -> Outcome {
         code => {
             tracing::warn!(
                 namespace = %key.namespace_id, workflow_id = %key.workflow_id, run_id = %key.run_id,
-                ?code, error = error.message(), "a task's call failed; it is tried again"
+                ?code, error = error.message(), "a call made by a task failed; retrying"
             );
             Outcome::Retry(LATER)
         }

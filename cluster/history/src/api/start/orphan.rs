@@ -37,7 +37,7 @@ pub(super) async fn end(
         Err(error) => return Err(error),
     }
     tracing::info!(workflow_id = %params.key.workflow_id, run_id = %current.run_id,
-        parent = %parent.key, "an orphaned child makes room for the one its parent initiated again");
+        parent = %parent.key, "replacing an orphaned child workflow with the child that its parent started again");
     Ok(true)
 }
 

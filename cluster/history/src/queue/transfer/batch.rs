@@ -273,7 +273,7 @@ impl Job<'_> {
                     tracing::info!(
                         job = %self.task.run, workflow_id = execution.workflow_id,
                         run_id = execution.run_id, error = refused.message(),
-                        "a batch job cannot act on a workflow"
+                        "batch operation failed for a workflow"
                     );
                     return Ok(Ended::Failed);
                 }

@@ -120,7 +120,7 @@ impl Acting<'_> {
             Err(error) if is_final(&error) => {
                 tracing::info!(
                     schedule = %self.run, workflow_id = request.workflow_id,
-                    error = error.message(), "a schedule cannot start a workflow"
+                    error = error.message(), "a schedule failed to start a workflow"
                 );
                 String::new()
             }

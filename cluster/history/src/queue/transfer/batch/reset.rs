@@ -138,7 +138,7 @@ impl Job<'_> {
         let expires = point.expire_time.as_ref().map(from_proto);
         let now = self.deps.batches.now();
         if !point.resettable || expires.is_some_and(|at| !at.is_zero() && at < now) {
-            return refuse("one cannot go back any more to build");
+            return refuse("the reset point is no longer usable for build");
         }
         if current_run_only && run.is_none_or(|run| run.run_id != point.run_id) {
             return refuse("an earlier run has the reset point for build");
