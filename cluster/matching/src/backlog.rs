@@ -90,7 +90,7 @@ fn number(appends: Vec<Append>, engine: &Weak<Engine>) -> Vec<Numbered> {
             unload(engine, &append.queue);
             answer(
                 append,
-                Err(status::unavailable("the task queue is being loaded anew")),
+                Err(status::unavailable("the task queue is being reloaded")),
             );
             continue;
         };
@@ -185,12 +185,14 @@ fn complete_alone(group: Vec<Numbered>, result: Result<(), StoreError>, engine: 
 }
 
 fn refusal(error: &StoreError) -> Status {
-    status::unavailable(format!("append to the task queue's backlog: {error}"))
+    status::unavailable(format!(
+        "cannot append to the task queue's backlog: {error}"
+    ))
 }
 
 fn unload(engine: &Weak<Engine>, queue: &Arc<Queue>) {
     if let Some(engine) = engine.upgrade() {
-        engine.unload(queue, "another owner took it");
+        engine.unload(queue, "another host acquired it");
     }
 }
 

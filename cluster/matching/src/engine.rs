@@ -153,7 +153,7 @@ impl Engine {
                         engine.unload_taken().await;
                     }
                     if stop {
-                        engine.unload_all("the process stops");
+                        engine.unload_all("the process is stopping");
                         return;
                     }
                 }
@@ -344,7 +344,8 @@ impl Engine {
             return Ok(0);
         };
         let counted = self.store.task_queue_count(&queue.key, after).await;
-        counted.map_err(|e| status::unavailable(format!("count the task queue's backlog: {e}")))
+        counted
+            .map_err(|e| status::unavailable(format!("cannot count the task queue's backlog: {e}")))
     }
 
     /// Reads more of the backlog in the background, if there is any to read and room for it.
@@ -386,7 +387,7 @@ impl Engine {
                 match self.store.task_queue_ack(&queue.key, range, ack).await {
                     Ok(()) => queue.ack_written(ack),
                     Err(schema_store::StoreError::Fenced(_)) => {
-                        self.unload(&queue, "another owner took it");
+                        self.unload(&queue, "another host acquired it");
                         continue;
                     }
                     // Tried again with the next sweep; until then tasks are only kept longer.
@@ -402,7 +403,7 @@ impl Engine {
             );
             let mine = ring.owner(&key).is_none_or(|m| self.membership.is_me(m));
             if !mine {
-                self.unload(&queue, "it moved to another member");
+                self.unload(&queue, "it moved to another host");
             } else if queue.is_idle(IDLE) {
                 self.unload(&queue, "idle");
             }
@@ -418,7 +419,7 @@ impl Engine {
             };
             match self.store.task_queue_count(&queue.key, end).await {
                 Ok(0) => {}
-                Ok(_) => self.unload(&queue, "another owner took it"),
+                Ok(_) => self.unload(&queue, "another host acquired it"),
                 // The next look is soon enough.
                 Err(error) => {
                     tracing::debug!(task_queue = %queue.key.name, %error, "cannot look at the task queue");
@@ -432,7 +433,7 @@ fn decode(id: TaskId, data: Bytes) -> Option<(TaskId, Waiting)> {
     match AddTaskRequest::from_wire(data) {
         Ok(request) => Some((id, Waiting::new(request, Origin::Backlog(id)))),
         Err(error) => {
-            tracing::error!(task_id = %id, %error, "a task of the backlog cannot be read; it is skipped");
+            tracing::error!(task_id = %id, %error, "skipping a backlog task that cannot be decoded");
             None
         }
     }

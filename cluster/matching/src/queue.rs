@@ -55,7 +55,7 @@ const FAIR_WINDOW: usize = 20_000;
 const POLLER_RECENT: Duration = Duration::from_secs(5);
 
 /// Why a task was not started.
-const POLL_GONE: &str = "the poll that had the task went away";
+const POLL_GONE: &str = "the poll that received the task was canceled";
 
 /// A waiting poll.
 #[derive(Debug)]

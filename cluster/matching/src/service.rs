@@ -318,7 +318,7 @@ impl matching_service_server::MatchingService for MatchingService {
             request.partition,
         ));
         if let Some(queue) = &loaded {
-            self.engine.unload(queue, "an operator asked for it");
+            self.engine.unload(queue, "an operator requested it");
         }
         Ok(Response::new(UnloadPartitionResponse {
             was_loaded: loaded.is_some(),
@@ -334,7 +334,8 @@ impl matching_service_server::MatchingService for MatchingService {
         let key = key_of(&request.namespace_id, queue, kind, 0);
         let (after, limit) = (TaskId::new(request.after_task_id), request.limit as usize);
         let rows = self.engine.store.task_queue_read(&key, after, limit).await;
-        let rows = rows.map_err(|e| status::unavailable(format!("read the backlog: {e}")))?;
+        let rows =
+            rows.map_err(|e| status::unavailable(format!("cannot read the backlog: {e}")))?;
         let tasks = rows.into_iter().map(|row| BacklogTask {
             task_id: row.task_id.get(),
             task: AddTaskRequest::from_wire(row.data).ok(),

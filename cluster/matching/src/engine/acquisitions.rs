@@ -42,7 +42,7 @@ impl Acquisitions {
         let stopping = || status::unavailable("matching is shutting down");
         self.0.send((key, done)).await.map_err(|_| stopping())?;
         let answer = answer.await.map_err(|_| stopping())?;
-        answer.map_err(|why| status::unavailable(format!("acquire the task queue: {why}")))
+        answer.map_err(|why| status::unavailable(format!("cannot acquire the task queue: {why}")))
     }
 }
 
@@ -69,7 +69,7 @@ async fn acquire(store: &dyn TaskQueueStore, wanted: &[Wanted]) -> Result<Acquir
     let acquired = tokio::time::timeout(PATIENCE, store.task_queue_acquire(&keys)).await;
     acquired.unwrap_or_else(|_| {
         Err(StoreError::Unknown(format!(
-            "no answer within {PATIENCE:?}"
+            "no response within {PATIENCE:?}"
         )))
     })
 }
@@ -77,7 +77,9 @@ async fn acquire(store: &dyn TaskQueueStore, wanted: &[Wanted]) -> Result<Acquir
 fn answer(wanted: Vec<Wanted>, mut acquired: Result<Acquired, StoreError>) {
     for (key, done) in wanted {
         let record = match &mut acquired {
-            Ok(all) => all.remove(&key).ok_or_else(|| "it has no row".to_owned()),
+            Ok(all) => all
+                .remove(&key)
+                .ok_or_else(|| "the store returned no row for it".to_owned()),
             Err(error) => Err(error.to_string()),
         };
         // A caller that left does not need to know.

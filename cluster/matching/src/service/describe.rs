@@ -114,7 +114,7 @@ impl MatchingService {
         let is_named = |build: &&String| build.as_str() != UNVERSIONED;
         if api_request.report_task_reachability && builds.iter().any(|build| is_named(&build)) {
             return Err(status::unimplemented(
-                "task reachability of build ids is not known to this server",
+                "task reachability of build IDs is not supported by this server",
             ));
         }
         let kinds = match api_request.task_queue_types.as_slice() {
