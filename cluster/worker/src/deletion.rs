@@ -40,7 +40,7 @@ pub(crate) async fn run(deps: WorkerDeps) {
             if let Some(deletion) = namespace.deletion {
                 let left = go_on(&deps, &namespace, deletion).await;
                 pause = pause.min(left.unwrap_or_else(|error| {
-                    tracing::warn!(namespace = %namespace.name, %error, "a namespace cannot be removed yet");
+                    tracing::warn!(namespace = %namespace.name, %error, "cannot remove a deleted namespace yet; retrying");
                     PERIOD
                 }));
             }
@@ -84,7 +84,7 @@ async fn go_on(
         "it was deleted, and nothing is left of it",
     );
     manager.remove(&namespace.id).await?;
-    tracing::info!(namespace = %namespace.name, id = %namespace.id, "a deleted namespace is gone");
+    tracing::info!(namespace = %namespace.name, id = %namespace.id, "finished removing a deleted namespace");
     Ok(IDLE)
 }
 

@@ -20,14 +20,14 @@ pub(crate) async fn run(deps: WorkerDeps) {
         for name in shared.iter().filter(|name| !reported.contains(*name)) {
             tracing::warn!(
                 endpoint = name,
-                "several Nexus endpoints have one name; rename or delete all but one"
+                "several Nexus endpoints have the same name; rename or delete all but one"
             );
         }
         reported = shared;
         if !endpoints.is_settled()
             && let Err(error) = deps.manager.settle_endpoints().await
         {
-            tracing::warn!(%error, "a Nexus endpoint is still in a namespace that it has left; it is tried again");
+            tracing::warn!(%error, "cannot remove a moved Nexus endpoint from its previous namespace; retrying");
             tokio::time::sleep(AGAIN_AFTER).await;
         } else if changed.changed().await.is_err() {
             return;

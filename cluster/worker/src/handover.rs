@@ -60,13 +60,13 @@ async fn undo(deps: &WorkerDeps, namespace: &Namespace) {
         .acting("UndoHandover", "it was not finished in time");
     match manager.update(&namespace.name, wanted).await {
         Ok(_) => {
-            tracing::warn!(namespace = %namespace.name, "a hand-over was not finished in time; writes resume here");
+            tracing::warn!(namespace = %namespace.name, "handover timed out; writes resume in this cluster");
         }
         Err(Refusal::Precondition(reason)) => {
             tracing::debug!(namespace = %namespace.name, reason, "the hand-over was ended by another");
         }
         Err(refusal) => {
-            tracing::warn!(namespace = %namespace.name, %refusal, "an overdue hand-over cannot be ended yet; it is tried again");
+            tracing::warn!(namespace = %namespace.name, %refusal, "cannot end an expired handover; retrying");
         }
     }
 }
