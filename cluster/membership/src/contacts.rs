@@ -67,7 +67,7 @@ impl Contacts for StoreContacts {
         let decode = |record: MemberRecord| {
             Member::decode(&record.data)
                 .map_err(
-                    |error| tracing::warn!(member = record.id, %error, "member row cannot be read"),
+                    |error| tracing::warn!(member = record.id, %error, "cannot decode a membership row"),
                 )
                 .ok()
         };

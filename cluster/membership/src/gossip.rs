@@ -146,7 +146,7 @@ impl Door {
         tracing::warn!(
             %from,
             reason,
-            "gossip is dropped; the metric meridian_gossip_dropped_total tells how much"
+            "dropped a gossip message; the metric meridian_gossip_dropped_total has the count"
         );
     }
 }
@@ -208,7 +208,7 @@ impl Gossip {
                     // A port that nobody listens on any more is told this way on some systems.
                     Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => {}
                     Err(error) => {
-                        tracing::warn!(%error, "gossip could not be received");
+                        tracing::warn!(%error, "cannot receive gossip");
                         tokio::time::sleep(Duration::from_millis(50)).await;
                     }
                 },
@@ -330,7 +330,7 @@ impl Gossip {
             OwnedNotification::Rejoin(node) => {
                 tracing::warn!(
                     incarnation = node.incarnation,
-                    "the others thought this member dead; it is back"
+                    "other members had declared this member dead; rejoining"
                 );
                 true
             }

@@ -60,7 +60,7 @@ pub struct Join {
 
 /// The members waited for did not come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("waited {waited:?} for {wanted} {role} members and saw {seen}")]
+#[error("timed out after {waited:?} waiting for {wanted} {role} members; found {seen}")]
 pub struct TooFew {
     /// The role.
     pub role: Role,
@@ -104,7 +104,7 @@ impl Membership {
             timing,
         } = join;
         if member.id.is_empty() || member.id.len() > ID_BYTES_MAX {
-            let problem = format!("a member's id must have 1 to {ID_BYTES_MAX} bytes");
+            let problem = format!("a member ID must be 1 to {ID_BYTES_MAX} bytes long");
             return Err(io::Error::new(io::ErrorKind::InvalidInput, problem));
         }
         let port = env.network.datagrams(bind).await?;
@@ -191,19 +191,21 @@ impl Membership {
             }
         };
         if tokio::time::timeout(LEAVE_WITHIN, leaving).await.is_err() {
-            tracing::warn!("leaving took too long; the others will notice by themselves");
+            tracing::warn!(
+                "timed out leaving the cluster; the other members will detect the departure"
+            );
         }
     }
 
     /// Announces this process and greets whom it finds; tells whether there was anybody.
     async fn meet(&self, contacts: &dyn Contacts, asks: &mpsc::Sender<Ask>) -> bool {
         if let Err(error) = contacts.announce(&self.0.me).await {
-            tracing::warn!(%error, "this member could not be announced; others may not find it");
+            tracing::warn!(%error, "cannot register this member; other members may not find it");
         }
         let mut found = match contacts.recent().await {
             Ok(found) => found,
             Err(error) => {
-                tracing::warn!(%error, "members could not be looked up");
+                tracing::warn!(%error, "cannot read the member list");
                 return false;
             }
         };

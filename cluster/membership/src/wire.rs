@@ -15,13 +15,13 @@ pub(crate) const ID_BYTES_MAX: usize = 100;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WireError {
     /// The bytes end too early.
-    #[error("the bytes end too early")]
+    #[error("the message is truncated")]
     Short,
     /// A field has a value that it cannot have.
-    #[error("{0} has an impossible value")]
+    #[error("{0} has an invalid value")]
     Value(&'static str),
     /// The value to be written does not fit.
-    #[error("no room")]
+    #[error("the buffer is full")]
     Full,
 }
 
