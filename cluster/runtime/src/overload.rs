@@ -436,7 +436,7 @@ impl Overload {
                 behind,
                 persistence,
                 ?delay,
-                "calls were refused: the process has more to do than it can"
+                "rejected calls: the process is overloaded"
             );
         }
     }

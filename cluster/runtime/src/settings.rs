@@ -257,7 +257,7 @@ impl Settings {
         T::read(&scoped.value).unwrap_or_else(|| {
             if snapshot.refused.lock().insert(key.name) {
                 tracing::warn!(setting = key.name, value = ?scoped.value,
-                    "setting has a value of the wrong type; its default counts");
+                    "setting has a value of the wrong type; using the default");
             }
             key.default.clone()
         })

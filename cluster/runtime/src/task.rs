@@ -369,7 +369,7 @@ impl Group {
         for running in self.running.lock().values() {
             let held = running.since.elapsed();
             tracing::warn!(group = self.path, task = %running.name, kind = %running.kind, age = ?held,
-                "task held on past the shutdown deadline and is aborted");
+                "aborting a task that is still running after the shutdown deadline");
         }
         for child in self.children() {
             child.tell_who_runs();
@@ -460,7 +460,7 @@ fn panic_text(panic: &(dyn Any + Send)) -> String {
         .downcast_ref::<&str>()
         .map(|s| (*s).to_owned())
         .or_else(|| panic.downcast_ref::<String>().cloned())
-        .unwrap_or_else(|| "a panic without text".to_owned())
+        .unwrap_or_else(|| "panic without a message".to_owned())
 }
 
 #[cfg(test)]

@@ -40,10 +40,10 @@ pub enum LogFormat {
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
     /// The filter text cannot be read.
-    #[error("read the log filter {0:?}")]
+    #[error("invalid log filter {0:?}")]
     Filter(String, #[source] tracing_subscriber::filter::ParseError),
     /// Something in this process has set up logs before.
-    #[error("logs are set up already")]
+    #[error("logging is already initialized")]
     Twice,
 }
 
@@ -150,7 +150,7 @@ macro_rules! family {
                 return known.clone();
             }
             let made = <$vec>::new(Self::$opts(name, help), labels).unwrap_or_else(|error| {
-                tracing::error!(metric = name, %error, "metric has an unusable name or label");
+                tracing::error!(metric = name, %error, "metric has an invalid name or label");
                 <$vec>::new(Self::$opts("meridian_unusable", help), &[]).expect("a constant name is usable")
             });
             self.add(&mut families, name, labels, Family::$variant(made.clone()), made.clone());
@@ -168,8 +168,8 @@ impl Known {
     /// Why another one of this name cannot be told.
     fn conflict(&self, labels: &[&str], family: &Family) -> String {
         format!(
-            "a {} of this name has the labels [{}] already, and a {} with [{}] is asked for: one of them needs another name; \
-             what the second one counts is not described",
+            "a {} with this name already has the labels [{}], but a {} with [{}] was requested: rename one of \
+             them; the second is not exported",
             self.family.kind(),
             self.labels.join(", "),
             family.kind(),
@@ -199,7 +199,7 @@ impl Metrics {
     pub fn of_cluster(cluster: &str) -> Self {
         let labels = HashMap::from([("cluster".to_owned(), cluster.to_owned())]);
         let registry = Registry::new_custom(None, Some(labels)).unwrap_or_else(|error| {
-            tracing::error!(%error, "metrics cannot carry the cluster's name");
+            tracing::error!(%error, "cannot add the cluster name label to metrics");
             Registry::new()
         });
         let metrics = Self(Arc::new(MetricsInner {
@@ -261,7 +261,7 @@ impl Metrics {
         let opts = HistogramOpts::new(name, help).buckets(bounds.to_vec());
         let Ok(made) = HistogramVec::new(opts, labels) else {
             drop(families);
-            tracing::error!(metric = name, "histogram has unusable bounds");
+            tracing::error!(metric = name, "histogram has invalid buckets");
             return self.latencies(name, help, labels);
         };
         let family = Family::Histogram(made.clone());
@@ -322,7 +322,7 @@ impl Metrics {
 
     fn register(&self, name: &str, collector: impl Collector + 'static) {
         if let Err(error) = self.0.registry.register(Box::new(collector)) {
-            tracing::error!(metric = name, %error, "metric could not be registered and will not be told");
+            tracing::error!(metric = name, %error, "cannot register a metric; it will not be exported");
         }
     }
 }
@@ -377,7 +377,7 @@ mod tests {
         let described =
             families["calls_total"].conflict(&["operation", "namespace"], &Family::Counter(second));
         for words in [
-            "a counter of this name has the labels [operation]",
+            "a counter with this name already has the labels [operation]",
             "[operation, namespace]",
         ] {
             assert!(described.contains(words), "{described}");

@@ -61,7 +61,7 @@ impl Tasks {
                 }
                 let pause = pauses.next_pause();
                 tracing::error!(group = group.0.path, task = %task, %kind, ?pause,
-                    reason = panic_text(&*panic), "task panicked and is started again");
+                    reason = panic_text(&*panic), "task panicked; restarting it");
                 tokio::select! {
                     biased;
                     () = stop.cancelled() => return,
