@@ -274,7 +274,7 @@ where
     let read = Limited::new(body, BODY_BYTES_MAX).collect().await;
     let read = read.map_err(|error| {
         Status::invalid_argument(format!(
-            "the body cannot be read; {BODY_BYTES_MAX} bytes are the most: {error}"
+            "cannot read the request body (limit {BODY_BYTES_MAX} bytes): {error}"
         ))
     });
     Ok(read?.to_bytes())

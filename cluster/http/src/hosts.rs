@@ -39,7 +39,7 @@ impl Hosts {
         let origin = origin.split_once("://").map_or("", |(_, host)| host);
         let is_same = |host: &str| !host.is_empty() && host.eq_ignore_ascii_case(origin);
         let is_own = is_same(host) || text("x-forwarded-host").is_some_and(is_same);
-        (!is_own).then_some("Origin not allowed: a web page may call the host that it came from")
+        (!is_own).then_some("Origin not allowed: a web page may call only the host that served it")
     }
 
     fn allow(&self, host: &str) -> bool {

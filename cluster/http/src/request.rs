@@ -24,7 +24,7 @@ pub(crate) fn read(
     let mut message = match body {
         Some(body) if !body.trim_ascii().is_empty() => {
             let json: Json = serde_json::from_slice(body).map_err(|error| {
-                Status::invalid_argument(format!("the body is no JSON: {error}"))
+                Status::invalid_argument(format!("the request body is not valid JSON: {error}"))
             })?;
             json::to_message(json, descriptor, is_short).map_err(Status::invalid_argument)?
         }
@@ -71,7 +71,7 @@ fn set(message: &mut DynamicMessage, path: &str, text: &str) -> Result<(), Statu
 }
 
 fn wrong(path: &str, text: &str) -> Status {
-    Status::invalid_argument(format!("{text:?} is no value for {path}"))
+    Status::invalid_argument(format!("{text:?} is not a valid value for {path}"))
 }
 
 /// Reads one value as JSON would have it: texts without quotes, everything else as it is.
