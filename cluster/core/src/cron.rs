@@ -77,8 +77,8 @@ fn parse(text: &str) -> Result<Schedule, String> {
     {
         let (name, fields) = rest
             .split_once(char::is_whitespace)
-            .ok_or("a zone is followed by nothing")?;
-        zone = TimeZone::get(name).map_err(|_| format!("zone {name} is not known"))?;
+            .ok_or("the time zone is not followed by a schedule")?;
+        zone = TimeZone::get(name).map_err(|_| format!("unknown time zone {name}"))?;
         text = fields.trim_start();
     }
     if let Some(every) = text.strip_prefix("@every ") {
@@ -94,12 +94,12 @@ fn parse(text: &str) -> Result<Schedule, String> {
         "@weekly" => "0 0 * * 0",
         "@daily" | "@midnight" => "0 0 * * *",
         "@hourly" => "0 * * * *",
-        _ if text.starts_with('@') => return Err(format!("descriptor {text} is not known")),
+        _ if text.starts_with('@') => return Err(format!("unknown descriptor {text}")),
         _ => text,
     };
     let fields: Vec<&str> = expanded.split_whitespace().collect();
     let [minute, hour, day, month, weekday] = fields.as_slice() else {
-        return Err(format!("{} fields were given, not 5", fields.len()));
+        return Err(format!("expected 5 fields, got {}", fields.len()));
     };
     let any = |field: &str| {
         field
@@ -142,13 +142,15 @@ fn parse_field(field: &str, low: u32, high: u32, names: &[&str]) -> Result<u64, 
     for part in field.split(',') {
         let (range, step) = match part.split_once('/') {
             Some((range, step)) => {
-                let step: u32 = step.parse().map_err(|_| format!("{step:?} is no step"))?;
+                let step: u32 = step
+                    .parse()
+                    .map_err(|_| format!("{step:?} is not a valid step"))?;
                 (range, Some(step))
             }
             None => (part, None),
         };
         if step == Some(0) {
-            return Err("a step of 0 never ends".into());
+            return Err("the step must be greater than 0".into());
         }
         let (from, to) = match (range, range.split_once('-')) {
             ("*" | "?", _) => (low, high),

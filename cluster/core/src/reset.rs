@@ -57,7 +57,7 @@ impl MutableState {
             .filter(|_| ms.is_running())
         else {
             return Err(Refusal::Invalid(
-                "the reset point must lie right after a workflow task was scheduled or started"
+                "the reset point must directly follow a workflow task scheduled or started event"
                     .into(),
             ));
         };

@@ -43,7 +43,7 @@ impl MutableState {
         }
         if ctx.version < self.last_version() {
             return Err(Refusal::NotReady(
-                "the run was written under a later version".into(),
+                "the run was written with a higher failover version".into(),
             ));
         }
         if !self.was_taken_over(ctx) {

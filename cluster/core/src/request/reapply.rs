@@ -54,7 +54,7 @@ impl Decide for Reapply {
             .any(|event| update::is_being_asked(decision.ms, event))
         {
             return Err(Refusal::NotReady(
-                "a worker is being asked for the same update".into(),
+                "the same update is in flight to a worker".into(),
             ));
         }
         let mut applied = false;

@@ -77,7 +77,7 @@ impl ToldActivity {
         let versions = versions.map(|last| FailoverVersion::new(last.namespace_failover_version));
         let (first_version, version) = (versions.clone().min())
             .zip(versions.max())
-            .ok_or("the activity has no transitions")?;
+            .ok_or("the activity has no transition history")?;
         let needed = [tree::ROOT, tree::ATTEMPT, tree::REQUEST, tree::OUTCOME];
         if let Some(path) = needed.iter().find(|path| !nodes.contains_key(**path)) {
             return Err(format!("the activity has no node {path:?}"));
@@ -375,7 +375,7 @@ impl ToldActivity {
 fn data<M: Message + Default>(nodes: &HashMap<String, ChasmNode>, path: &str) -> Result<M, String> {
     let blob = nodes.get(path).and_then(|node| node.data.clone());
     M::decode(blob.unwrap_or_default().data)
-        .map_err(|error| format!("the activity's node {path:?} cannot be read: {error}"))
+        .map_err(|error| format!("cannot decode the activity's node {path:?}: {error}"))
 }
 
 fn moment(time: Option<prost_types::Timestamp>) -> Timestamp {

@@ -19,7 +19,7 @@ impl Decide for Request {
             return attach(decision, &self);
         }
         if !ms.has_worker() {
-            let text = "this workflow has no worker that could take an update";
+            let text = "this workflow has no worker that can process an update";
             return Err(Refusal::Invalid(text.into()));
         }
         let info = &ms.execution_info;
