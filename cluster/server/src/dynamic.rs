@@ -75,12 +75,12 @@ async fn keep_reading(
         seen = now;
         match read(&config.path) {
             Ok(found) => {
-                tracing::info!(path = %config.path.display(), "dynamic configuration was read again");
+                tracing::info!(path = %config.path.display(), "reloaded the dynamic configuration");
                 name_unknown(&config.path, &found.unknown);
                 settings.publish(found.values);
             }
             Err(error) => {
-                tracing::warn!(path = %config.path.display(), error = format!("{error:#}"), "dynamic configuration cannot be used; the values of before stay");
+                tracing::warn!(path = %config.path.display(), error = format!("{error:#}"), "invalid dynamic configuration; keeping the previous values");
             }
         }
     }
@@ -120,14 +120,14 @@ fn remarks(unknown: &[String]) -> Vec<String> {
             .filter(|(far, _)| *far <= SLIP);
         match close {
             Some((_, meant)) => {
-                lines.push(format!("no setting is named {key}; did you mean {meant}?"));
+                lines.push(format!("unknown setting {key}; did you mean {meant}?"));
             }
             None => rest.push(key.as_str()),
         }
     }
     if !rest.is_empty() {
         lines.push(format!(
-            "these settings have no meaning here and are ignored: {}",
+            "ignoring settings that do not apply to Meridian: {}",
             rest.join(", ")
         ));
     }
@@ -142,7 +142,7 @@ fn modified(path: &Path) -> Option<(SystemTime, u64)> {
 fn read(path: &Path) -> anyhow::Result<Read> {
     let text = std::fs::read_to_string(path).with_context(|| {
         format!(
-            "read {}, which dynamicConfigClient.filepath names",
+            "cannot read {} (dynamicConfigClient.filepath)",
             path.display()
         )
     })?;
@@ -175,13 +175,13 @@ fn scoped(setting: &dyn AnyKey, entry: DynamicEntry) -> anyhow::Result<Scoped> {
     let mut scope = Scope::default();
     for (name, constraint) in entry.constraints.unwrap_or_default() {
         let text = constraint.as_str().map(str::to_owned);
-        let text = text.with_context(|| format!("the constraint {name} has to be text"))?;
+        let text = text.with_context(|| format!("constraint {name} must be a string"))?;
         match name.to_lowercase().as_str() {
             "namespace" => scope.namespace = Some(text),
             "taskqueuename" => scope.task_queue = Some(text),
-            _ => anyhow::bail!(
-                "the constraint {name} is not supported; namespace and taskQueueName are"
-            ),
+            _ => {
+                anyhow::bail!("constraint {name} is not supported; use namespace or taskQueueName")
+            }
         }
     }
     let shown = entry.value.to_string();
@@ -200,7 +200,7 @@ fn value(json: serde_json::Value) -> anyhow::Result<Value> {
         serde_json::Value::Bool(b) => Value::Bool(b),
         serde_json::Value::Number(n) => match n.as_i64() {
             Some(i) => Value::Int(i),
-            None => Value::Float(n.as_f64().context("a number out of range")?),
+            None => Value::Float(n.as_f64().context("the number is out of range")?),
         },
         serde_json::Value::String(s) => match parse_duration(&s) {
             Some(d) => Value::Duration(d),
@@ -258,8 +258,8 @@ history.enableChasm: [{ value: true, constraints: { namespaceID: x } }]
         assert_eq!(
             remarks,
             [
-                "no setting is named frontend.rsp; did you mean frontend.rps?",
-                "these settings have no meaning here and are ignored: component.callbacks.allowedAddresses, history.enableChasm",
+                "unknown setting frontend.rsp; did you mean frontend.rps?",
+                "ignoring settings that do not apply to Meridian: component.callbacks.allowedAddresses, history.enableChasm",
             ]
         );
         assert!(

@@ -43,7 +43,9 @@ impl Endpoint {
         };
         let listener = Listener::bind(network, at, tls, options)
             .await
-            .with_context(|| format!("listen on {at} for metrics; is the port taken?"))?
+            .with_context(|| {
+                format!("cannot listen on {at} for metrics; check whether the port is in use")
+            })?
             .counted(&self.metrics)
             .follows(settings)
             // Health is asked for, and counted, to the end.
@@ -86,7 +88,7 @@ impl Endpoint {
                 if status == StatusCode::OK {
                     lines.push("ready".into());
                 } else if !state.is_live {
-                    lines.push("the ports are not served".into());
+                    lines.push("the service ports are not open".into());
                 }
                 // No reason to send calls elsewhere: the others have the same files, or clients that need none.
                 lines.extend(self.certificates.ending());

@@ -76,7 +76,7 @@ impl Node {
     ) -> anyhow::Result<Self> {
         anyhow::ensure!(
             !roles.is_empty(),
-            "no service to run; name some of frontend, history, matching, worker"
+            "no service to run; specify at least one of frontend, history, matching, worker"
         );
         let tasks = Tasks::new(config.cluster.name.clone());
         match Self::start_in(env, store, &config, roles, &tasks).await {
@@ -86,7 +86,7 @@ impl Node {
                     roles = roles.iter().map(|r| r.as_str()).collect::<Vec<_>>().join(","),
                     member = %node.membership.me().id,
                     frontend = node.address(Role::Frontend).map(tracing::field::display),
-                    "node serves"
+                    "node started"
                 );
                 Ok(node)
             }
@@ -228,7 +228,7 @@ impl Node {
 
     /// Stops in order; an error says what held on.
     pub async fn stop(self) -> anyhow::Result<()> {
-        tracing::info!(cluster = %self.name, "node stops");
+        tracing::info!(cluster = %self.name, "node stopping");
         self.health.set_live(false);
         self.readiness.set(false);
         tokio::time::sleep(UNREADY_FIRST).await;
@@ -236,17 +236,17 @@ impl Node {
         if let Some(shards) = &self.shards {
             let drained = tokio::time::timeout(STOP_WITHIN / 2, shards.drain()).await;
             if drained.is_err() {
-                tracing::warn!(cluster = %self.name, "shards were not handed over in time; their next owner rebuilds from the store");
+                tracing::warn!(cluster = %self.name, "timed out releasing shards; their next owner will recover them from the store");
             }
         }
         let ended = self.tasks.shutdown(STOP_WITHIN).await;
         for database in &self.databases {
             if let Err(error) = schema_sql::checkpoint(database).await {
                 // Nothing is lost: the log is part of the database, and the next start reads it.
-                tracing::warn!(cluster = %self.name, error = format!("{error:#}"), "the database's log stays beside it; a copy of the database needs both files");
+                tracing::warn!(cluster = %self.name, error = format!("{error:#}"), "cannot checkpoint the write-ahead log; a copy of the database must include the -wal file");
             }
         }
-        anyhow::ensure!(ended, "tasks had to be aborted; the log names them");
+        anyhow::ensure!(ended, "tasks were aborted at shutdown; the log lists them");
         Ok(())
     }
 }
@@ -257,8 +257,8 @@ async fn wait_for_others(config: &NodeConfig, membership: &Membership) {
     let waits = [Role::History, Role::Matching]
         .map(|role| membership.wait_for(role, 1, config.membership.join_within));
     for waited in futures::future::join_all(waits).await {
-        if let Err(missing) = waited.context("join the cluster") {
-            tracing::warn!(cluster = %config.cluster.name, error = format!("{missing:#}"), "not all services are there yet");
+        if let Err(missing) = waited.context("cannot join the cluster") {
+            tracing::warn!(cluster = %config.cluster.name, error = format!("{missing:#}"), "some services are not available yet");
         }
     }
 }

@@ -146,13 +146,14 @@ impl Certificates {
                     host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
                 if !is_near {
                     tracing::warn!(remote_cluster = %remote.name, address = remote.address,
-                        "this cluster is called in plaintext; name it in global.tls.remoteClusters to use TLS");
+                        "calls to the remote cluster use plaintext; add it to global.tls.remoteClusters to use TLS");
                 }
                 continue;
             }
             anyhow::ensure!(
                 host_named,
-                "global.tls.remoteClusters names {}, but the connected cluster {} is at {}: add an entry for `{host}`, or `*` for all",
+                "global.tls.remoteClusters lists {}, but the connected cluster {} is at {}; add an entry for \
+                 `{host}`, or `*` for all hosts",
                 self.remotes.keys().cloned().collect::<Vec<_>>().join(", "),
                 remote.name,
                 remote.address
@@ -178,8 +179,7 @@ impl Certificates {
             None if hosts.is_empty() => Security::Plain,
             // Some clusters are called with TLS: that another is called in plaintext has to be said.
             None => Security::Refused(
-                "it is not among global.tls.remoteClusters; add its host there, or `*` for all"
-                    .into(),
+                "the host is not in global.tls.remoteClusters; add it, or `*` for all hosts".into(),
             ),
         };
         let otherwise = Box::new(otherwise);
@@ -309,7 +309,7 @@ async fn tell_expiries(
                     file,
                     subject = expiry.subject,
                     ends,
-                    "a certificate in use ends: replace the file"
+                    "certificate has expired or is about to expire; replace the file"
                 );
                 said = Some(Instant::now());
             } else if is_due && within(expiration.warning, seconds) {
@@ -317,7 +317,7 @@ async fn tell_expiries(
                     file,
                     subject = expiry.subject,
                     ends,
-                    "a certificate in use ends soon"
+                    "certificate expires soon"
                 );
                 said = Some(Instant::now());
             }

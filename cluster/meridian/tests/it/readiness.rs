@@ -92,11 +92,16 @@ async fn a_frontend_without_owners_or_without_store_lives_and_is_not_ready() {
     let (set_up, _, errors) = run(&["schema", "setup", "--config", &frontend.config]).await;
     assert!(set_up, "{errors}");
     frontend.start();
-    tells(&frontend, &LIVE, "no history host is there to own shards").await;
+    tells(
+        &frontend,
+        &LIVE,
+        "no history host is available to own shards",
+    )
+    .await;
     history.start();
     tells(&frontend, &READY, "ready").await;
     drop(postgres);
-    tells(&frontend, &LIVE, "the store did not answer within 2 s").await;
+    tells(&frontend, &LIVE, "the store did not respond within 2 s").await;
     for node in [frontend, history] {
         node.process.expect("runs").kill().await;
     }

@@ -70,18 +70,18 @@ impl NodeContext {
         let own = own_cluster(config);
         let restored = namespaces::clusters::restored::settle_if_copy(&own, &store, &env.random)
             .await
-            .context("draw the conclusions from a database that was put back")?;
+            .context("cannot initialize the restored database")?;
         if let Some(restored) = restored {
             tell_restored(&own, &restored);
         }
         let directory = store.cluster.clone();
         let clusters = Clusters::start(&own, directory, settings.clone(), &env.random, tasks)
             .await
-            .context("read the cluster directory")?;
+            .context("cannot load the cluster metadata")?;
         certificates.check_remotes(&clusters)?;
         let registry = Registry::start(store.namespace.clone(), settings.clone(), tasks)
             .await
-            .context("read the namespaces")?;
+            .context("cannot load the namespaces")?;
         let options = ManagerOptions {
             master_cluster: config.cluster.master.as_str().into(),
         };
@@ -103,7 +103,7 @@ impl NodeContext {
         manager
             .ensure_system()
             .await
-            .context("create the system namespace")?;
+            .context("cannot create the system namespace")?;
         if roles.contains(&Role::Frontend) {
             audit_authorization(config, &audit);
         }
@@ -202,7 +202,7 @@ impl NodeContext {
             .next()
             .and_then(|role| config.roles.get(role))
             .map(|a| a.membership)
-            .context("no role has a membership port")?;
+            .context("no service has a membership port")?;
         let listening = listeners.addresses();
         // A role without a listener is called within this process only, never dialled; whoever asks where it is learns
         // where the process is.
@@ -234,7 +234,7 @@ impl NodeContext {
         };
         Membership::join(join, &self.env, tasks)
             .await
-            .with_context(|| format!("listen for gossip on {bind}; is the membership port taken?"))
+            .with_context(|| format!("cannot listen for gossip on {bind}; check whether the membership port is in use"))
     }
 }
 
@@ -254,12 +254,12 @@ fn audit_authorization(config: &NodeConfig, audit: &AuditLog) {
 /// Logs the consequences of a database that was put back.
 fn tell_restored(own: &OwnCluster, restored: &Restored) {
     tracing::warn!(cluster = %own.name, cluster_id = restored.cluster_id,
-        "the database is a copy that was put back: other clusters will know it as a store of its own");
+        "the database was restored from a backup; other clusters will treat it as a new database");
     for namespace in &restored.held {
         tracing::error!(%namespace,
-            "the namespace is held: it was active here, and what was written after the copy may be in other clusters. \
-             `meridian namespace failover --namespace {namespace} --to CLUSTER`, asked of another cluster of the \
-             namespace, makes that one active");
+            "namespace is blocked: it was active in this cluster, and other clusters may have writes newer \
+             than the backup. Run `meridian namespace failover --namespace {namespace} --to CLUSTER` against \
+             another cluster of the namespace to make that cluster active");
     }
 }
 
@@ -307,7 +307,7 @@ async fn open_store(
     anyhow::ensure!(
         roles.len() == Role::ALL.len()
             || !(config.datastore.is_of_one_process() || config.visibility.is_of_one_process()),
-        "an SQLite file, or memory, belongs to one process: run all four services in it, or use PostgreSQL"
+        "an SQLite or in-memory store supports only one process; run all four services in one process, or use PostgreSQL"
     );
     let (options, name) = store_options(&config.datastore);
     let stats = options.stats.clone();
@@ -315,20 +315,24 @@ async fn open_store(
     let counters = match config.metrics {
         Some(_) => {
             let counters = WalCounters::new(&options);
-            Some(counters.with_context(|| format!("read the counters of the {name} store"))?)
+            Some(
+                counters
+                    .with_context(|| format!("cannot read the counters of the {name} store"))?,
+            )
         }
         None => None,
     };
     let mut store = schema_sql::open(options)
         .await
-        .with_context(|| format!("open the {name} store"))?;
+        .with_context(|| format!("cannot open the {name} store"))?;
     let visibility_name = match &config.visibility {
         VisibilityConfig::Default => name,
         VisibilityConfig::Sql(datastore) => {
             let (mut options, name) = store_options(datastore);
             options.stats = stats.clone();
             let opened = schema_sql::open(options).await;
-            let opened = opened.with_context(|| format!("open the {name} store of visibility"))?;
+            let opened =
+                opened.with_context(|| format!("cannot open the {name} visibility store"))?;
             store.visibility = opened.visibility;
             name
         }

@@ -1,5 +1,5 @@
 //! Whether the process lives, and whether it can serve. It lives from the moment its ports are served until it
-//! stops; it can serve while the database answers and some history host is there to own shards. The gRPC health
+//! stops; it can serve while the database answers and some history host is available to own shards. The gRPC health
 //! service tells the first as the service without a name, the second for each service; over HTTP they are
 //! `/health/live` and `/health/ready` on the metrics port.
 
@@ -91,12 +91,12 @@ impl Health {
             Ok(Ok(_) | Err(StoreError::Conflict(_))) => {}
             Ok(Err(error)) => faults.push(error.to_string()),
             Err(_) => faults.push(format!(
-                "the store did not answer within {} s",
+                "the store did not respond within {} s",
                 ANSWER_WITHIN.as_secs()
             )),
         }
         if membership.ring(Role::History).is_empty() {
-            faults.push("no history host is there to own shards".into());
+            faults.push("no history host is available to own shards".into());
         }
         self.0.send_if_modified(|state| {
             let differs = state.faults != faults;
@@ -187,7 +187,7 @@ mod tests {
         health.look(&database, &alone(Role::Frontend)).await;
         let state = health.state();
         assert!(state.is_live && !state.is_ready());
-        assert_eq!(state.faults, ["no history host is there to own shards"]);
+        assert_eq!(state.faults, ["no history host is available to own shards"]);
 
         health.look(&database, &alone(Role::History)).await;
         health.set_live(false);

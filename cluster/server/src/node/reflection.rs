@@ -36,7 +36,7 @@ impl Service<http::Request<Body>> for Reflection {
         Box::pin(async move {
             match built {
                 Some(service) => service.oneshot(request).await,
-                None => Ok(Status::unimplemented("reflection is not served").into_http()),
+                None => Ok(Status::unimplemented("gRPC reflection is unavailable").into_http()),
             }
         })
     }
@@ -47,7 +47,7 @@ fn build() -> Option<Built> {
     tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(proto_messages::DESCRIPTORS)
         .build_v1()
-        .map_err(|error| tracing::error!(%error, "reflection is not served"))
+        .map_err(|error| tracing::error!(%error, "cannot serve gRPC reflection"))
         .map(|service| service.accept_compressed(Gzip).send_compressed(Gzip))
         .map(BoxCloneSyncService::new)
         .ok()

@@ -82,8 +82,9 @@ impl Listeners {
                     let callers = callers_of(at.grpc, config.tls.frontend.as_ref(), authorized);
                     if callers == Callers::Anybody {
                         tracing::warn!(address = %at.grpc,
-                            "whoever reaches this port may do everything that applications may: set global.authorization, \
-                             or requireClientAuth in global.tls.frontend.server (docs/security.md)");
+                            "the frontend port is unauthenticated: any client that reaches it has full \
+                             application access; set global.authorization, or requireClientAuth in \
+                             global.tls.frontend.server (docs/guides/security.md)");
                     }
                     callers
                 }
@@ -209,15 +210,15 @@ fn callers_of(at: SocketAddr, tls: Option<&TlsGroup>, are_authorized: bool) -> C
 fn internal_callers(role: Role, at: SocketAddr, tls: Option<&TlsGroup>) -> Callers {
     if callers_of(at, tls, false) == Callers::Anybody {
         tracing::warn!(address = %at, service = %role,
-            "this port is for the services of the cluster and can be called by anybody who reaches it; set \
-             global.tls.internode with requireClientAuth, or keep it from other machines");
+            "an internal service port is unauthenticated: any client that reaches it can call it; set \
+             global.tls.internode with requireClientAuth, or block access from other machines");
     }
     Callers::Known
 }
 
 fn taken(cluster: &str, role: Role, at: SocketAddr) -> String {
     format!(
-        "cluster {cluster} cannot listen on {at} for {role}; is the port taken by another server?"
+        "cluster {cluster} cannot listen on {at} for {role}; check whether another server uses the port"
     )
 }
 

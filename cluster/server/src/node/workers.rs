@@ -46,8 +46,8 @@ async fn keep_calling(
         });
         let found: BTreeSet<_> = join_all(calls).await.into_iter().flatten().collect();
         for member in found.difference(&known.borrow()) {
-            tracing::warn!(%member, "a worker host refuses connections, so its replication streams are taken over; \
-                if it lives, let the other worker hosts reach its gRPC port");
+            tracing::warn!(%member, "a worker host refuses connections; taking over its replication streams. \
+                If the host is running, allow the other worker hosts to reach its gRPC port");
         }
         if *known.borrow() != found {
             known.send_replace(found);

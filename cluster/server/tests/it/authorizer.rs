@@ -317,7 +317,10 @@ async fn clusters_replicate_by_tokens_instead_of_certificates() {
     };
     // There is no token yet.
     let refused = connect(&west, &east).await.unwrap_err();
-    assert!(refused.message().contains("no token"), "{refused}");
+    assert!(
+        refused.message().contains("a token is required"),
+        "{refused}"
+    );
     for name in ["west", "east"] {
         let token = issuer
             .with(&[&format!("{name}:replicate")])

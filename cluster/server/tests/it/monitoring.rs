@@ -104,7 +104,7 @@ async fn monitoring_needs_its_certificate_and_is_told_of_those_that_end() {
     };
     let warning = warned().await.unwrap();
     assert!(
-        warning.contains(&file) && warning.contains(" ends 20"),
+        warning.contains(&file) && warning.contains(" expires 20"),
         "{warning}"
     );
 
