@@ -25,36 +25,37 @@ const OTHERS_WITHIN: Duration = Duration::from_secs(10);
 /// Commands on the audit log.
 #[derive(Clone, Debug, Subcommand)]
 pub enum AuditCommand {
-    /// What was done in all clusters, newest last.
+    /// List audited actions from all clusters, newest last.
     List(ListArgs),
-    /// Check that no entry was changed or removed.
+    /// Verify that no entry was modified or removed.
     Verify(VerifyArgs),
-    /// Write the entries as they are kept, one JSON document a line: verify takes them as a file.
+    /// Print the stored entries as JSON lines. `meridian audit verify --file` accepts the output.
     Export(ExportArgs),
 }
 
 /// Chooses entries.
 #[derive(Clone, Debug, Args)]
 pub struct ListArgs {
-    /// Not before this moment, such as 2026-12-21 or 2026-12-21T08:00 (UTC).
+    /// Show only entries at or after this UTC time, such as 2026-12-21 or 2026-12-21T08:00.
     #[arg(long, default_value = "")]
     pub since: String,
-    /// Before this moment.
+    /// Show only entries before this UTC time.
     #[arg(long, default_value = "")]
     pub until: String,
-    /// Done by somebody with this in the name.
+    /// Show only entries whose identity contains this text.
     #[arg(long, default_value = "")]
     pub who: String,
-    /// With this in the name of the action or in its target.
+    /// Show only entries whose action or target contains this text.
     #[arg(long, default_value = "")]
     pub what: String,
-    /// The newest so many.
+    /// Maximum number of entries to show. The newest are shown.
     #[arg(long, default_value_t = 50)]
     pub limit: usize,
-    /// Only what the asked cluster has in its log.
+    /// Read only the log of the cluster at --address.
     #[arg(long)]
     pub here: bool,
-    /// The frontend of another cluster, host:port, where it has another address from here than from the other clusters.
+    /// Address of another cluster's frontend, as HOST:PORT. Use it when the address that the
+    /// clusters use for each other is not reachable from this machine. Can be repeated.
     #[arg(long, conflicts_with = "here")]
     pub also: Vec<String>,
     /// Where and how.
@@ -65,10 +66,10 @@ pub struct ListArgs {
 /// What is checked.
 #[derive(Clone, Debug, Args)]
 pub struct VerifyArgs {
-    /// An exported log instead of the server's.
+    /// Verify this exported file instead of the server's log.
     #[arg(long)]
     pub file: Option<PathBuf>,
-    /// What an earlier check printed, as NUMBER:HASH; that entry has to be there as it was.
+    /// NUMBER:HASH printed by an earlier verification. That entry must still exist, unmodified.
     #[arg(long, value_parser = mark)]
     pub known: Option<Mark>,
     /// Where and how.
@@ -79,13 +80,13 @@ pub struct VerifyArgs {
 /// Which entries are written.
 #[derive(Clone, Debug, Args)]
 pub struct ExportArgs {
-    /// Those after this number, for a copy that is continued.
+    /// Export only entries after this number, to continue an earlier export.
     #[arg(long, default_value_t = 0)]
     pub after: i64,
-    /// The copy that the asked cluster has of the log of this other one.
+    /// Export the replicated copy of this other cluster's log.
     #[arg(long, value_name = "CLUSTER", conflicts_with = "after")]
     pub copy_of: Option<String>,
-    /// How each line is written.
+    /// Format of each line.
     #[arg(long, value_enum, default_value = "entries")]
     pub format: Format,
     /// Where and how.
@@ -96,9 +97,9 @@ pub struct ExportArgs {
 /// The form of exported lines.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub enum Format {
-    /// As they are kept.
+    /// Entries as stored.
     Entries,
-    /// OpenTelemetry logs in JSON, as the collector's `otlpjsonfile` receiver reads them.
+    /// OpenTelemetry logs in JSON, for the collector's `otlpjsonfile` receiver.
     Otlp,
 }
 
@@ -162,10 +163,14 @@ async fn read(
             ..Default::default()
         };
         let page = server.audit().list_audit_entries(request).await;
-        let page = page.context("read the audit log")?.into_inner();
+        let page = page
+            .context(server.cannot("read the audit log"))?
+            .into_inner();
         for line in &page.entries {
             take(line)?;
-            after_id = Entry::parse(line).context("read an entry")?.id;
+            after_id = Entry::parse(line)
+                .context("cannot parse an audit entry")?
+                .id;
         }
         if page.entries.is_empty() || after_id >= page.last_id {
             return Ok(());
@@ -187,7 +192,7 @@ async fn read_copy(
     loop {
         let page = server.audit().list_audit_entries(request.clone()).await;
         let page = page
-            .with_context(|| format!("read the copy of the audit log of {cluster}"))?
+            .with_context(|| server.cannot(&format!("read the copy of {cluster}'s audit log")))?
             .into_inner();
         if page.entries.is_empty() {
             return Ok(());
@@ -227,7 +232,7 @@ async fn actions(server: &Server) -> anyhow::Result<Vec<Shown>> {
 
 /// Adds an action, or its end.
 fn add(shown: &mut Vec<Shown>, line: &str) -> anyhow::Result<()> {
-    let entry = Entry::parse(line).context("read an entry")?;
+    let entry = Entry::parse(line).context("cannot parse an audit entry")?;
     if entry.ends == 0 {
         shown.push(entry.into());
     } else if let Some(begun) = shown.iter_mut().rfind(|s| s.id == entry.ends) {
@@ -249,7 +254,7 @@ async fn others(server: &Server, args: &ListArgs) -> anyhow::Result<Vec<Vec<Show
     for address in &args.also {
         let (name, log) = other(args, address)
             .await
-            .with_context(|| format!("ask {address}"))?;
+            .with_context(|| format!("cannot read the audit log at {address} (--also)"))?;
         known.remove(&name);
         if name != here {
             logs.push(log);
@@ -263,8 +268,10 @@ async fn others(server: &Server, args: &ListArgs) -> anyhow::Result<Vec<Vec<Show
             Ok((_, log)) => logs.push(log),
             Err(error) => {
                 tell!(
-                    "of {name} this is the copy that {here} has, without namespaces that {here} lacks: asked at {address}, {}. \
-                     Name the frontend that you reach it by: --also HOST:PORT",
+                    "warning: showing the copy of {name}'s audit log stored in {here}, which \
+                     omits namespaces that {here} does not have. To read the original, pass a \
+                     reachable frontend with --also HOST:PORT. The request to {address} failed: \
+                     {}",
                     output::explain(&error)
                 );
                 let mut copy = Vec::new();
@@ -288,7 +295,7 @@ async fn other(args: &ListArgs, address: &str) -> anyhow::Result<(String, Vec<Sh
     };
     match tokio::time::timeout(OTHERS_WITHIN, asked).await {
         Ok(told) => told,
-        Err(_) => bail!("no answer within {} s", OTHERS_WITHIN.as_secs()),
+        Err(_) => bail!("no response within {} s", OTHERS_WITHIN.as_secs()),
     }
 }
 
@@ -313,7 +320,7 @@ async fn verify(args: VerifyArgs) -> anyhow::Result<()> {
         {
             ensure!(
                 *known == Mark::of(entry.id, line.as_bytes()),
-                "entry {} is not what it was",
+                "audit entry {} was modified: its hash does not match --known",
                 entry.id
             );
             is_known = true;
@@ -323,9 +330,9 @@ async fn verify(args: VerifyArgs) -> anyhow::Result<()> {
     match &args.file {
         Some(path) => {
             let file = std::fs::File::open(path);
-            let file = file.with_context(|| format!("open {}", path.display()))?;
+            let file = file.with_context(|| format!("cannot open {}", path.display()))?;
             for line in std::io::BufReader::new(file).lines() {
-                take(&line.with_context(|| format!("read {}", path.display()))?)?;
+                take(&line.with_context(|| format!("cannot read {}", path.display()))?)?;
             }
         }
         None => {
@@ -335,22 +342,22 @@ async fn verify(args: VerifyArgs) -> anyhow::Result<()> {
     }
     let newest = chain.end()?;
     if let (Some(known), false) = (&args.known, is_known) {
-        bail!("entry {} is not there any more", known.id);
+        bail!("audit entry {} (--known) is missing from the log", known.id);
     }
     args.global
         .output
         .print(&Verified { entries, newest }, |v| {
             format!(
-                "{} entries, none changed, none lacking; the newest is {}:{}",
+                "{} entries, none modified, none missing; the newest is {}:{}",
                 v.entries, v.newest.id, v.newest.hash
             )
         })
 }
 
 fn mark(text: &str) -> Result<Mark, String> {
-    let (id, hash) = text.split_once(':').ok_or("has to be NUMBER:HASH")?;
+    let (id, hash) = text.split_once(':').ok_or("expected NUMBER:HASH")?;
     Ok(Mark {
-        id: id.parse().map_err(|_| format!("{id} is no number"))?,
+        id: id.parse().map_err(|_| format!("{id} is not a number"))?,
         hash: hash.to_owned(),
     })
 }

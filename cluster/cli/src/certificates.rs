@@ -23,28 +23,31 @@ const LOG: &str = "audit.jsonl";
 /// Commands on certificates.
 #[derive(Clone, Debug, Subcommand)]
 pub enum CertsCommand {
-    /// Make a development CA, a certificate for each cluster, and one for operators and clients; existing valid ones are kept.
+    /// Create a development CA, a certificate for each cluster, and one for operators and clients.
+    /// Existing valid certificates are kept.
     Issue {
-        /// The folder.
+        /// Directory for the CA and the certificates.
         #[arg(long, default_value = "certs")]
         dir: PathBuf,
-        /// Clusters, separated by commas.
+        /// Comma-separated cluster names.
         #[arg(long, value_delimiter = ',', required = true)]
         clusters: Vec<String>,
-        /// Replace the certificates (not the CA) even when they are valid.
+        /// Replace the certificates (but not the CA) even if they are still valid.
         #[arg(long)]
         renew: bool,
         /// Who does it, and why.
         #[command(flatten)]
         by: Operator,
     },
-    /// Revoke the certificate of a cluster whose key may be in other hands. Servers whose `crlFiles` name the list refuse it
-    /// from the next connection on.
+    /// Revoke a cluster's certificate, for example after its key was exposed.
+    ///
+    /// Servers that have the revocation list in `crlFiles` reject the certificate on new
+    /// connections.
     Revoke {
-        /// The folder.
+        /// Directory for the CA and the certificates.
         #[arg(long, default_value = "certs")]
         dir: PathBuf,
-        /// The cluster.
+        /// Cluster whose certificate to revoke.
         #[arg(long)]
         cluster: String,
         /// Who does it, and why.
@@ -56,10 +59,10 @@ pub enum CertsCommand {
 /// For the audit log in the folder.
 #[derive(Clone, Debug, Args)]
 pub struct Operator {
-    /// Why, for audit.jsonl in the folder.
+    /// Reason to record in audit.jsonl in the certificate directory.
     #[arg(long, default_value = "")]
     reason: String,
-    /// Who you are; user@host by default.
+    /// Identity to record in audit.jsonl. Defaults to USER@HOST.
     #[arg(long)]
     identity: Option<String>,
 }
@@ -76,7 +79,7 @@ pub(crate) fn run(command: CertsCommand) -> anyhow::Result<ExitCode> {
                 let leaf = Leaf::new(holder);
                 let leaf = if renew { leaf.renewed() } else { leaf };
                 let issued = certs::issue::issue(&dir, &leaf)
-                    .with_context(|| format!("issue a certificate for {holder}"))?;
+                    .with_context(|| format!("cannot issue a certificate for {holder}"))?;
                 let what = if issued.is_new { "issued" } else { "kept" };
                 say!(
                     "{what}  {}  {}  (CA {})",
@@ -91,9 +94,10 @@ pub(crate) fn run(command: CertsCommand) -> anyhow::Result<ExitCode> {
         }
         CertsCommand::Revoke { dir, cluster, by } => {
             let list = certs::revoke::revoke(&dir, &cluster);
-            let list = list.with_context(|| format!("revoke the certificate of {cluster}"))?;
+            let list =
+                list.with_context(|| format!("cannot revoke the certificate of {cluster}"))?;
             say!("revoked  {cluster}  (list {})", list.display());
-            say!("a new one: meridian certs issue --renew --clusters {cluster}");
+            say!("to issue a replacement: meridian certs issue --renew --clusters {cluster}");
             by.did(&dir, "RevokeCertificate", &cluster)?;
         }
     }
@@ -112,7 +116,8 @@ impl Operator {
             ..Default::default()
         };
         let path = dir.join(LOG);
-        append(&path, entry).with_context(|| format!("note it in {}", path.display()))
+        append(&path, entry)
+            .with_context(|| format!("cannot append to the audit log {}", path.display()))
     }
 }
 

@@ -18,23 +18,25 @@ use crate::{GlobalArgs, connect::Server, output};
 /// Commands on the cluster directory.
 #[derive(Clone, Debug, Subcommand)]
 pub enum ClusterCommand {
-    /// All known clusters.
+    /// List this cluster and its remote clusters.
     List {
         /// Where and how.
         #[command(flatten)]
         global: GlobalArgs,
     },
-    /// The asked cluster itself.
+    /// Show the cluster at --address.
     Describe {
         /// Where and how.
         #[command(flatten)]
         global: GlobalArgs,
     },
-    /// Make a cluster known, or change how it is treated. Do it on both sides: each pulls from the other.
+    /// Add a remote cluster, or change its connection settings.
+    ///
+    /// Run this on both clusters, because each cluster pulls changes from the other.
     Upsert(UpsertArgs),
-    /// Forget a cluster.
+    /// Remove a remote cluster.
     Remove {
-        /// Its name.
+        /// Name of the cluster to remove.
         #[arg(long)]
         name: String,
         /// Where and how.
@@ -46,13 +48,13 @@ pub enum ClusterCommand {
 /// A remote cluster.
 #[derive(Clone, Debug, Args)]
 pub struct UpsertArgs {
-    /// Its frontend, host:port, as this cluster reaches it.
+    /// Address at which this cluster reaches the remote cluster's frontend, as HOST:PORT.
     #[arg(long)]
     pub frontend_address: String,
-    /// Do not talk to it for now.
+    /// Keep the remote cluster registered, but do not connect to it.
     #[arg(long)]
     pub disable_connection: bool,
-    /// Talk to it, but do not pull histories.
+    /// Connect to the remote cluster, but do not replicate workflow histories from it.
     #[arg(long)]
     pub disable_replication: bool,
     /// Where and how.
@@ -105,7 +107,11 @@ pub(crate) async fn run(command: ClusterCommand) -> anyhow::Result<ExitCode> {
                 .operator()
                 .add_or_update_remote_cluster(request)
                 .await;
-            upserted.with_context(|| format!("add the cluster at {}", args.frontend_address))?;
+            let action = format!(
+                "add or update the remote cluster at {}",
+                args.frontend_address
+            );
+            upserted.context(server.cannot(&action))?;
             tell!("{}", upserted_text(&args));
         }
         ClusterCommand::Remove { name, global } => {
@@ -114,9 +120,9 @@ pub(crate) async fn run(command: ClusterCommand) -> anyhow::Result<ExitCode> {
                 cluster_name: name.clone(),
             };
             let removed = server.operator().remove_remote_cluster(request).await;
-            removed.with_context(|| format!("remove cluster {name}"))?;
+            removed.with_context(|| server.cannot(&format!("remove cluster {name}")))?;
             tell!(
-                "removed {name}; its certificate counts as that of a client now, unless it is revoked"
+                "removed {name}; its certificate is now accepted as a client certificate unless you revoke it"
             );
         }
     }
@@ -130,7 +136,7 @@ pub(crate) async fn current_name(server: &Server) -> anyhow::Result<String> {
         .describe_cluster(DescribeClusterRequest::default())
         .await;
     Ok(described
-        .context("describe the cluster")?
+        .context(server.cannot("describe the cluster"))?
         .into_inner()
         .cluster_name)
 }
@@ -144,7 +150,7 @@ pub(crate) async fn all(server: &Server) -> anyhow::Result<Vec<ClusterMetadata>>
             .admin()
             .list_clusters(request.clone())
             .await
-            .context("list clusters")?
+            .context(server.cannot("list clusters"))?
             .into_inner();
         clusters.extend(page.clusters);
         if page.next_page_token.is_empty() {
@@ -159,13 +165,17 @@ fn upserted_text(args: &UpsertArgs) -> String {
     let at = &args.frontend_address;
     match (args.disable_connection, args.disable_replication) {
         (true, _) => format!(
-            "{at} is known and its connection is disabled: nothing crosses until it is enabled"
+            "{at} is registered with its connection disabled: nothing is replicated until you enable it"
         ),
         (false, true) => format!(
-            "{at} is known and replication with it is disabled: no histories cross until it is enabled"
+            "{at} is registered with replication disabled: no workflow histories are replicated \
+             until you enable it"
         ),
         (false, false) => {
-            format!("added {at}; run the same on the other side, so that it pulls from this one")
+            format!(
+                "added {at}; run `meridian cluster upsert` on that cluster too, so that it \
+                 replicates from this one"
+            )
         }
     }
 }
@@ -174,7 +184,7 @@ fn rows(all: &[Shown]) -> String {
     let header = [
         "cluster",
         "address",
-        "version",
+        "failover versions",
         "shards",
         "connection",
         "replication",
@@ -191,8 +201,10 @@ fn rows(all: &[Shown]) -> String {
                 },
                 c.address.clone(),
                 format!(
-                    "{} mod {}",
-                    c.initial_failover_version, c.failover_version_increment
+                    "{}, {}, ...",
+                    c.initial_failover_version,
+                    c.initial_failover_version
+                        .saturating_add(c.failover_version_increment)
                 ),
                 c.shards.to_string(),
                 if c.current {

@@ -8,7 +8,7 @@ use proto_messages::meridian::replication::v1::{
 use serde::Serialize;
 use tokio::time::Instant;
 
-use crate::{connect::Server, output};
+use crate::{connect::Server, grpc_error, output};
 
 /// Without a sign of progress for so long, the answer is that it is not known.
 const SILENCE_MAX: Duration = Duration::from_secs(12);
@@ -83,14 +83,14 @@ impl Found {
     /// In a cell of a table.
     pub(crate) fn brief(&self) -> String {
         if self.old_copy {
-            return "REFUSED: an old copy".to_owned();
+            return "REFUSED: stale database".to_owned();
         }
         if !self.known {
             return format!("unknown: {}", self.reason);
         }
         let buffered = match self.buffered_runs {
             0 => String::new(),
-            runs => format!("; {runs} with events that wait for the end of a workflow task"),
+            runs => format!("; {runs} with buffered events"),
         };
         let open = self.checked_runs - self.checked_closed_runs;
         match self.lacking_runs {
@@ -98,7 +98,7 @@ impl Found {
                 format!("complete ({} runs compared){buffered}", self.checked_runs)
             }
             lacking => format!(
-                "INCOMPLETE: holds {} of {} open and {} of {} closed runs{}{buffered}",
+                "INCOMPLETE: has {} of {} open and {} of {} closed runs{}{buffered}",
                 (open - (lacking - self.lacking_closed_runs)).max(0),
                 open,
                 self.checked_closed_runs - self.lacking_closed_runs,
@@ -120,7 +120,7 @@ impl Found {
             .max(0.0)
             / 1e2;
         Some(format!(
-            "holds {percent} %; {rate:.0} runs a second are being sent, about {} to go",
+            "backfill {percent} % complete; sending {rate:.0} runs per second, about {} remaining",
             output::span(rest)
         ))
     }
@@ -186,7 +186,7 @@ impl From<Completeness> for Found {
         });
         Self {
             known: found.unknown.is_empty(),
-            reason: found.unknown,
+            reason: grpc_error::reword(&found.unknown),
             old_copy: found.old_copy,
             checked_runs: found.checked_runs,
             lacking_runs: found.lacking_runs,
@@ -231,10 +231,17 @@ pub(crate) async fn ask(
                             return Ok(Found::from(result));
                         }
                     }
-                    None => return Ok(Found::unknown("the answer ended too early".into())),
+                    None => {
+                        return Ok(Found::unknown(
+                            "the server ended the comparison without a result".into(),
+                        ));
+                    }
                 },
                 Err(_) => {
-                    let text = format!("no answer for {}", output::span(SILENCE_MAX));
+                    let text = format!(
+                        "the comparison reported no progress for {}",
+                        output::span(SILENCE_MAX)
+                    );
                     return Ok(Found::unknown(text));
                 }
             }
@@ -250,7 +257,7 @@ pub(crate) async fn ask(
             .await
             .unwrap_or_else(|_| {
                 let within = output::span(within.unwrap_or_default());
-                Found::unknown(format!("the comparison did not end within {within}"))
+                Found::unknown(format!("the comparison did not finish within {within}"))
             }),
     }
 }
@@ -258,10 +265,9 @@ pub(crate) async fn ask(
 fn explain(status: &tonic::Status) -> String {
     match status.code() {
         tonic::Code::Unimplemented => {
-            "the active cluster does not offer to compare runs, as a Temporal Server does not"
-                .into()
+            "the active cluster does not support comparing runs (Temporal clusters do not)".into()
         }
-        code => format!("{} ({code})", status.message()),
+        _ => grpc_error::cause(status),
     }
 }
 
@@ -281,7 +287,7 @@ mod tests {
         };
         assert_eq!(
             found.brief(),
-            "INCOMPLETE: holds 99 of 100 open and 980 of 1000 closed runs"
+            "INCOMPLETE: has 99 of 100 open and 980 of 1000 closed runs"
         );
     }
 
@@ -298,7 +304,7 @@ mod tests {
         };
         assert_eq!(
             told(10, 500.0).unwrap(),
-            "holds 99.99 %; 500 runs a second are being sent, about 20 ms to go"
+            "backfill 99.99 % complete; sending 500 runs per second, about 20 ms remaining"
         );
         assert_eq!((told(0, 500.0), told(10, 0.0)), (None, None));
     }

@@ -29,28 +29,29 @@ use crate::{inside, reach::Unreachable};
 /// Which server, and how it is talked to. The environment variables are those of the `temporal` CLI.
 #[derive(Clone, Debug, Args)]
 pub struct ConnectArgs {
-    /// The frontend, host:port.
+    /// Address of the cluster's frontend, as HOST:PORT.
     #[arg(long, env = "TEMPORAL_ADDRESS", default_value = "127.0.0.1:7233")]
     pub address: String,
-    /// A token that says who you are, for servers that ask for one.
+    /// Bearer token, for servers that require authentication.
     #[arg(long, env = "TEMPORAL_API_KEY", hide_env_values = true)]
     pub api_key: Option<String>,
-    /// The header that shows it, for servers with another `authHeaderName`.
+    /// Header that carries the token. Must match the server's `authHeaderName`.
     #[arg(long, default_value = "authorization")]
     pub api_key_header: String,
-    /// Why, for the audit log.
+    /// Reason to record in the audit log.
     #[arg(long, default_value = "")]
     pub reason: String,
-    /// Who you are, for the audit log of a server that knows no better; user@host by default.
+    /// Identity to record in the audit log if the server does not authenticate callers. Defaults to
+    /// USER@HOST.
     #[arg(long, default_value = "")]
     pub identity: String,
-    /// CAs the server's certificate must come from (PEM); turns TLS on.
+    /// PEM file with the CAs that verify the server's certificate. Enables TLS.
     #[arg(long, env = "TEMPORAL_TLS_SERVER_CA_CERT_PATH")]
     pub tls_ca_path: Option<PathBuf>,
-    /// Client certificate (PEM); turns TLS on.
+    /// PEM file with the client certificate. Enables TLS.
     #[arg(long, env = "TEMPORAL_TLS_CLIENT_CERT_PATH")]
     pub tls_cert_path: Option<PathBuf>,
-    /// Its key (PEM).
+    /// PEM file with the private key of the client certificate.
     #[arg(long, env = "TEMPORAL_TLS_CLIENT_KEY_PATH")]
     pub tls_key_path: Option<PathBuf>,
     /// Name expected in the server's certificate.
@@ -65,6 +66,8 @@ const ANSWER_BYTES_MAX: usize = 128 << 20;
 #[derive(Clone)]
 pub(crate) struct Server {
     channel: Channel,
+    /// For error messages.
+    address: String,
     /// Says who calls.
     metadata: MetadataMap,
 }
@@ -74,18 +77,27 @@ impl ConnectArgs {
     pub(crate) async fn connect(&self) -> anyhow::Result<Server> {
         if let Some(channel) = inside::channel(&self.address) {
             let metadata = self.metadata()?;
-            return Ok(Server { channel, metadata });
+            return Ok(Server {
+                channel,
+                address: self.address.clone(),
+                metadata,
+            });
         }
         let tls = self.tls_ca_path.is_some() || self.tls_cert_path.is_some();
         let scheme = if tls { "https" } else { "http" };
         let mut endpoint = Endpoint::from_shared(format!("{scheme}://{}", self.address))
-            .with_context(|| format!("{} is not an address like 127.0.0.1:7233", self.address))?
+            .with_context(|| {
+                format!(
+                    "invalid address {}: expected HOST:PORT, such as 127.0.0.1:7233",
+                    self.address
+                )
+            })?
             .connect_timeout(Duration::from_secs(5))
             .tcp_nodelay(true);
         if tls {
-            endpoint = endpoint
-                .tls_config(self.tls()?)
-                .context("use the TLS files")?;
+            endpoint = endpoint.tls_config(self.tls()?).context(
+                "cannot load the files given by --tls-ca-path, --tls-cert-path and --tls-key-path",
+            )?;
         }
         let unreachable = |error: &(dyn std::error::Error + 'static)| {
             Unreachable::new(&self.address, tls, self.tls_cert_path.is_some(), error)
@@ -93,6 +105,7 @@ impl ConnectArgs {
         let channel = endpoint.connect().await.map_err(|e| unreachable(&e))?;
         let server = Server {
             channel,
+            address: self.address.clone(),
             metadata: self.metadata()?,
         };
         // A connection that opened may still be refused, by TLS in its last step or by a port that expects TLS, and is
@@ -119,11 +132,15 @@ impl ConnectArgs {
         let mut metadata = MetadataMap::new();
         if let Some(key) = &self.api_key {
             let token = format!("Bearer {key}").parse();
-            let mut token: AsciiMetadataValue = token.context("use the API key")?;
+            let mut token: AsciiMetadataValue =
+                token.context("--api-key contains characters that are not allowed in a header")?;
             token.set_sensitive(true);
             let header = self.api_key_header.to_ascii_lowercase();
             let header = header.parse::<AsciiMetadataKey>();
-            metadata.insert(header.context("use --api-key-header")?, token);
+            metadata.insert(
+                header.context("--api-key-header is not a valid header name")?,
+                token,
+            );
         }
         let identity = match self.identity.is_empty() {
             true => inside::user(),
@@ -135,7 +152,8 @@ impl ConnectArgs {
         ] {
             if !text.is_empty() {
                 let text = AsciiMetadataValue::try_from(text.as_bytes());
-                let text = text.with_context(|| format!("--{flag} has to be one line of text"))?;
+                let text =
+                    text.with_context(|| format!("--{flag} must be a single line of text"))?;
                 metadata.insert(header, text);
             }
         }
@@ -144,7 +162,7 @@ impl ConnectArgs {
 
     fn tls(&self) -> anyhow::Result<ClientTlsConfig> {
         let read = |path: &PathBuf| {
-            std::fs::read(path).with_context(|| format!("read {}", path.display()))
+            std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))
         };
         let mut tls = ClientTlsConfig::new();
         if let Some(ca) = &self.tls_ca_path {
@@ -155,7 +173,7 @@ impl ConnectArgs {
                 tls = tls.identity(Identity::from_pem(read(cert)?, read(key)?))
             }
             (None, None) => {}
-            _ => anyhow::bail!("--tls-cert-path and --tls-key-path go together"),
+            _ => anyhow::bail!("--tls-cert-path and --tls-key-path must be given together"),
         }
         if let Some(name) = &self.tls_server_name {
             tls = tls.domain_name(name);
@@ -165,6 +183,11 @@ impl ConnectArgs {
 }
 
 impl Server {
+    /// Error context that names the failed action and this server's address.
+    pub(crate) fn cannot(&self, action: &str) -> String {
+        format!("cannot {action} (server {})", self.address)
+    }
+
     pub(crate) fn workflow(&self) -> WorkflowServiceClient {
         WorkflowServiceClient::new(self.channel.clone())
             .metadata(self.metadata.clone())

@@ -22,49 +22,50 @@ use crate::{GlobalArgs, REFUSED, connect::Server, output};
 /// Entries per call.
 const PAGE: i32 = 100;
 
-/// Which dead letters.
+/// Kind of dead-letter queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Kind {
-    /// Changes of workflows that came from another cluster and could not be applied.
+    /// Workflow changes from another cluster that could not be applied.
     #[value(alias = "history")]
     Replication,
-    /// Changes of namespaces that came from another cluster.
+    /// Namespace changes from another cluster that could not be applied.
     Namespace,
-    /// This cluster's own tasks that are due at once.
+    /// Transfer tasks of this cluster.
     Transfer,
-    /// This cluster's own timers.
+    /// Timer tasks of this cluster.
     Timer,
-    /// Rows of lists that could not be written.
+    /// Visibility records that could not be written.
     Visibility,
 }
 
 /// Commands on dead letters.
 #[derive(Clone, Debug, Subcommand)]
 pub enum DlqCommand {
-    /// Which queues hold anything.
+    /// List the dead-letter queues that contain messages.
     List {
         /// Where and how.
         #[command(flatten)]
         global: GlobalArgs,
     },
-    /// Lists the entries of a queue with their causes, and when each is tried next.
+    /// Show the messages in a queue, with the cause of each failure and the next retry.
     Read(QueueArgs),
-    /// Try again, and remove what was taken.
+    /// Retry the messages in a queue, and remove those that succeed.
     Replay(QueueArgs),
-    /// Throw away for good. Says how many without --yes, and removes nothing.
+    /// Permanently delete the messages in a queue. Without --yes, only prints how many would be
+    /// deleted.
     Purge(PurgeArgs),
 }
 
 /// Names a queue and how much of it.
 #[derive(Clone, Debug, Args)]
 pub struct QueueArgs {
-    /// Which dead letters.
+    /// Kind of dead-letter queue.
     #[arg(long, value_enum, default_value_t = Kind::Replication)]
     pub kind: Kind,
-    /// The cluster they came from. Needed for those of replication.
+    /// Cluster that the tasks came from. Required for --kind replication.
     #[arg(long, default_value = "")]
     pub source_cluster: String,
-    /// Up to and including this message; all by default.
+    /// Include only messages up to and including this ID. Defaults to all messages.
     #[arg(long, default_value_t = i64::MAX)]
     pub last_message_id: i64,
     /// Where and how.
@@ -78,7 +79,7 @@ pub struct PurgeArgs {
     /// Which queue, and how much of it.
     #[command(flatten)]
     pub queue: QueueArgs,
-    /// Really.
+    /// Confirm the deletion.
     #[arg(long)]
     pub yes: bool,
 }
@@ -115,10 +116,13 @@ impl QueueArgs {
             Kind::Timer => 2,
             Kind::Replication => 3,
             Kind::Visibility => 4,
-            Kind::Namespace => bail!("letters of namespaces have no task category"),
+            Kind::Namespace => bail!("the namespace dead-letter queue has no task category"),
         };
         if self.kind == Kind::Replication && self.source_cluster.is_empty() {
-            bail!("say which cluster they came from: --source-cluster NAME");
+            bail!(
+                "--source-cluster is required for --kind replication; `meridian dlq list` shows \
+                 the flags for each queue"
+            );
         }
         Ok(HistoryDlqKey {
             task_category,
@@ -149,7 +153,8 @@ pub(crate) async fn run(command: DlqCommand) -> anyhow::Result<ExitCode> {
 }
 
 async fn list(global: GlobalArgs) -> anyhow::Result<ExitCode> {
-    let mut admin = global.connect.connect().await?.admin();
+    let server = global.connect.connect().await?;
+    let mut admin = server.admin();
     let mut queues = Vec::new();
     let mut request = ListQueuesRequest {
         page_size: PAGE,
@@ -159,7 +164,7 @@ async fn list(global: GlobalArgs) -> anyhow::Result<ExitCode> {
         let page = admin
             .list_queues(request.clone())
             .await
-            .context("list queues")?
+            .context(server.cannot("list the dead-letter queues"))?
             .into_inner();
         queues.extend(page.queues.into_iter().map(|q| Queue {
             flags: flags(&q.queue_name),
@@ -184,7 +189,7 @@ async fn list(global: GlobalArgs) -> anyhow::Result<ExitCode> {
                 q.last_message_id.to_string(),
             ]
         });
-        output::table(&["queue", "read it with", "messages", "last id"], rows)
+        output::table(&["queue", "flags", "messages", "last id"], rows)
     })?;
     Ok(ExitCode::SUCCESS)
 }
@@ -230,7 +235,10 @@ async fn task_entries(server: &Server, args: &QueueArgs) -> anyhow::Result<Vec<E
         ..Default::default()
     };
     loop {
-        let page = admin.get_dlq_tasks(request.clone()).await.context("read")?;
+        let page = admin
+            .get_dlq_tasks(request.clone())
+            .await
+            .context(server.cannot("read the dead-letter queue"))?;
         let page = page.into_inner();
         let metadata = page.dlq_tasks.into_iter().filter_map(|task| task.metadata);
         entries.extend(metadata.map(|m| Entry {
@@ -267,7 +275,7 @@ async fn namespace_entries(server: &Server, args: &QueueArgs) -> anyhow::Result<
         let page = admin
             .get_dlq_messages(request.clone())
             .await
-            .context("read")?
+            .context(server.cannot("read the dead-letter queue"))?
             .into_inner();
         entries.extend(page.replication_tasks.into_iter().map(|task| {
             Entry {
@@ -306,8 +314,11 @@ async fn replay(args: QueueArgs) -> anyhow::Result<ExitCode> {
             maximum_page_size: PAGE,
             ..Default::default()
         };
-        admin.merge_dlq_messages(request).await.context("replay")?;
-        tell!("replayed; `meridian dlq list` shows what is left");
+        admin
+            .merge_dlq_messages(request)
+            .await
+            .context(server.cannot("replay the dead-letter queue"))?;
+        tell!("replayed; run `meridian dlq list` to see the remaining messages");
         return Ok(ExitCode::SUCCESS);
     }
     let request = MergeDlqTasksRequest {
@@ -315,11 +326,16 @@ async fn replay(args: QueueArgs) -> anyhow::Result<ExitCode> {
         inclusive_max_task_metadata: Some(args.through()),
         batch_size: PAGE,
     };
-    let merged = admin.merge_dlq_tasks(request).await.context("replay")?;
+    let merged = admin
+        .merge_dlq_tasks(request)
+        .await
+        .context(server.cannot("replay the dead-letter queue"))?;
     let job = job(&server, merged.into_inner().job_token).await?;
-    tell!("replayed {}", job.messages_processed);
+    tell!("replayed {} messages", job.messages_processed);
     if job.operation_state() == DlqOperationState::Failed {
-        tell!("some were refused again and stay; `meridian dlq read` shows them");
+        tell!(
+            "some messages failed again and remain in the queue; run `meridian dlq read` to see why"
+        );
         return Ok(ExitCode::from(REFUSED));
     }
     Ok(ExitCode::SUCCESS)
@@ -329,7 +345,7 @@ async fn purge(args: PurgeArgs) -> anyhow::Result<ExitCode> {
     let queue = &args.queue;
     let found = entries(queue).await?.len();
     if !args.yes {
-        tell!("{found} would be removed for good; add --yes to do it");
+        tell!("{found} messages would be deleted permanently; add --yes to delete them");
         return Ok(ExitCode::from(REFUSED));
     }
     let server = queue.global.connect.connect().await?;
@@ -341,18 +357,24 @@ async fn purge(args: PurgeArgs) -> anyhow::Result<ExitCode> {
             inclusive_end_message_id: queue.last_message_id,
             ..Default::default()
         };
-        admin.purge_dlq_messages(request).await.context("purge")?;
+        admin
+            .purge_dlq_messages(request)
+            .await
+            .context(server.cannot("purge the dead-letter queue"))?;
         i64::try_from(found).unwrap_or(i64::MAX)
     } else {
         let request = PurgeDlqTasksRequest {
             dlq_key: Some(queue.key()?),
             inclusive_max_task_metadata: Some(queue.through()),
         };
-        let purged = admin.purge_dlq_tasks(request).await.context("purge")?;
+        let purged = admin
+            .purge_dlq_tasks(request)
+            .await
+            .context(server.cannot("purge the dead-letter queue"))?;
         let job = job(&server, purged.into_inner().job_token).await?;
         job.messages_processed
     };
-    tell!("purged {purged}");
+    tell!("purged {purged} messages");
     Ok(ExitCode::SUCCESS)
 }
 
@@ -360,12 +382,14 @@ async fn purge(args: PurgeArgs) -> anyhow::Result<ExitCode> {
 async fn job(server: &Server, job_token: bytes::Bytes) -> anyhow::Result<DescribeDlqJobResponse> {
     let request = DescribeDlqJobRequest { job_token };
     let job = server.admin().describe_dlq_job(request).await;
-    Ok(job.context("see how it ended")?.into_inner())
+    Ok(job
+        .context(server.cannot("read the result of the dead-letter job"))?
+        .into_inner())
 }
 
 fn table(entries: &[Entry]) -> String {
     if entries.is_empty() {
-        return "nothing".into();
+        return "no messages".into();
     }
     let rows = entries.iter().map(|e| {
         vec![
@@ -377,14 +401,22 @@ fn table(entries: &[Entry]) -> String {
             e.payload_bytes.to_string(),
             e.attempts.to_string(),
             match e.tried_every_seconds {
-                0 => "by replay".to_owned(),
+                0 => "manual replay".to_owned(),
                 every => format!("within {}", output::span(Duration::from_secs(every))),
             },
             e.cause.clone(),
         ]
     });
     let header = [
-        "message", "time", "kind", "workflow", "run", "bytes", "attempts", "next try", "cause",
+        "message",
+        "time",
+        "kind",
+        "workflow",
+        "run",
+        "bytes",
+        "attempts",
+        "next retry",
+        "cause",
     ];
     output::table(&header, rows)
 }

@@ -21,6 +21,8 @@ mod clusters;
 mod completeness;
 mod connect;
 mod dead_letters;
+mod grpc_error;
+mod help;
 mod inside;
 mod namespaces;
 mod output;
@@ -43,7 +45,7 @@ pub struct GlobalArgs {
     /// Which server.
     #[command(flatten)]
     pub connect: ConnectArgs,
-    /// How answers are printed.
+    /// Output format.
     #[arg(long, short, value_enum, default_value_t = Format::Text)]
     pub output: Format,
 }
@@ -51,22 +53,22 @@ pub struct GlobalArgs {
 /// The commands.
 #[derive(Clone, Debug, Subcommand)]
 pub enum Command {
-    /// Namespaces: list, describe, register, and move their active cluster.
+    /// List, describe, register and update namespaces, and change their active cluster.
     #[command(subcommand)]
     Namespace(namespaces::NamespaceCommand),
-    /// The clusters this one knows.
+    /// Manage connections to remote clusters.
     #[command(subcommand)]
     Cluster(clusters::ClusterCommand),
-    /// Replication: how far the other clusters are.
+    /// Show replication status and repair missing runs.
     #[command(subcommand)]
     Replication(status::ReplicationCommand),
-    /// Replication tasks that could not be applied: list, read, replay, purge.
-    #[command(subcommand)]
+    /// List, read, replay and purge tasks in the dead-letter queues (DLQ).
+    #[command(subcommand, after_help = help::DLQ)]
     Dlq(dead_letters::DlqCommand),
-    /// The audit log: who changed what.
+    /// List, verify and export the audit log.
     #[command(subcommand)]
     Audit(audit::AuditCommand),
-    /// Development certificates.
+    /// Issue and revoke development certificates.
     #[command(subcommand)]
     Certs(certificates::CertsCommand),
 }

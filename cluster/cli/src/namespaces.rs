@@ -25,30 +25,55 @@ use crate::{Format, GlobalArgs, connect::Server, output};
 /// Commands on namespaces.
 #[derive(Clone, Debug, Subcommand)]
 pub enum NamespaceCommand {
-    /// All namespaces.
+    /// List all namespaces.
     List {
         /// Where and how.
         #[command(flatten)]
         global: GlobalArgs,
     },
-    /// One namespace.
+    /// Show a namespace's active cluster, clusters, failover version and state.
     Describe(OneArgs),
-    /// Make a namespace; with several clusters it is replicated.
+    /// Register a namespace. A namespace with several clusters is global (replicated).
     Register(RegisterArgs),
-    /// Say in which clusters a namespace lives. One that is added gets what was there before, too.
+    /// Set the clusters that a namespace is replicated to.
+    ///
+    /// A cluster that is added also receives the existing workflows (backfill). Point --address at
+    /// the namespace's active cluster.
     Update(update::UpdateArgs),
-    /// Planned: nothing is lost, and the write pause is promised beforehand.
+    /// Move a namespace to another cluster without data loss (planned failover).
+    ///
+    /// Both clusters must be running. The active cluster verifies that the target has every run,
+    /// pauses writes, waits for replication to drain, and makes the target active. If the target
+    /// does not catch up within --max-pause, writes resume on the original cluster.
+    ///
+    /// --address can be any cluster of the namespace; the request is forwarded to the active
+    /// cluster. If the active cluster is down, use `meridian namespace failover`.
+    #[command(after_help = crate::help::SWITCHOVER)]
     Switchover(switchover::SwitchoverArgs),
-    /// Forced: says what it would cost, then makes the target active at once.
+    /// Force another cluster to become active (forced failover). Can lose recent writes.
+    ///
+    /// Use this when the active cluster is down or unreachable. The command prints the expected
+    /// loss and then makes the target active, without asking for confirmation and without waiting
+    /// for replication. Use --dry-run to see the expected loss first, or --accept-loss to limit it.
+    ///
+    /// Point --address at the target cluster, or at any other cluster of the namespace that is
+    /// still running. Do not point it at the failed cluster.
+    #[command(after_help = crate::help::FAILOVER)]
     Failover(failover::FailoverArgs),
-    /// After a forced failover, before the clusters reach each other again: what will become of what the losing side wrote.
+    /// Preview conflict resolution after a forced failover, before the clusters reconnect.
+    ///
+    /// Shows which events of the losing cluster will be kept, which will be reapplied to the
+    /// winning history, and which will remain only on a side branch. Changes nothing.
+    ///
+    /// The command reads both clusters directly: point --address at one and --also at the other.
+    #[command(after_help = crate::help::REJOIN)]
     Rejoin(rejoin::RejoinArgs),
 }
 
 /// Names one namespace.
 #[derive(Clone, Debug, Args)]
 pub struct OneArgs {
-    /// The namespace.
+    /// Namespace name.
     #[arg(long, short, env = "TEMPORAL_NAMESPACE", default_value = "default")]
     pub namespace: String,
     /// Where and how.
@@ -59,19 +84,20 @@ pub struct OneArgs {
 /// A new namespace.
 #[derive(Clone, Debug, Args)]
 pub struct RegisterArgs {
-    /// The namespace.
+    /// Namespace name.
     #[arg(long, short)]
     pub namespace: String,
-    /// Clusters it lives in, separated by commas; one or none makes it local.
+    /// Comma-separated clusters to replicate the namespace to. With one cluster or none, the
+    /// namespace is local.
     #[arg(long, value_delimiter = ',')]
     pub clusters: Vec<String>,
-    /// The cluster that may write; the server's own by default.
+    /// Cluster that accepts writes. Defaults to the cluster at --address.
     #[arg(long, default_value = "")]
     pub active_cluster: String,
-    /// Days that closed workflows are kept.
+    /// Number of days to retain closed workflows.
     #[arg(long, default_value_t = 3)]
     pub retention_days: i64,
-    /// Its description.
+    /// Description of the namespace.
     #[arg(long, default_value = "")]
     pub description: String,
     /// Where and how.
@@ -110,14 +136,16 @@ pub(crate) async fn run(command: NamespaceCommand) -> anyhow::Result<ExitCode> {
 }
 
 async fn list(global: GlobalArgs) -> anyhow::Result<ExitCode> {
-    let mut api = global.connect.connect().await?.workflow();
+    let server = global.connect.connect().await?;
+    let mut api = server.workflow();
     let mut all = Vec::new();
     let mut request = ListNamespacesRequest {
         page_size: 100,
         ..Default::default()
     };
     loop {
-        let page = api.list_namespaces(request.clone()).await?.into_inner();
+        let page = api.list_namespaces(request.clone()).await;
+        let page = page.context(server.cannot("list namespaces"))?.into_inner();
         all.extend(page.namespaces.into_iter().map(Shown::from));
         if page.next_page_token.is_empty() {
             break;
@@ -146,7 +174,7 @@ async fn register(args: RegisterArgs) -> anyhow::Result<ExitCode> {
         .workflow()
         .register_namespace(request)
         .await
-        .context("register the namespace")?;
+        .context(server.cannot(&format!("register namespace {}", args.namespace)))?;
     show(&server, &args.namespace, args.global.output).await
 }
 
@@ -169,7 +197,7 @@ async fn described(server: &Server, namespace: &str) -> anyhow::Result<DescribeN
     };
     let described = server.workflow().describe_namespace(request).await;
     Ok(described
-        .with_context(|| format!("describe namespace {namespace}"))?
+        .with_context(|| server.cannot(&format!("describe namespace {namespace}")))?
         .into_inner())
 }
 
@@ -185,7 +213,7 @@ fn rows(all: &[Shown]) -> String {
         "namespace",
         "active",
         "clusters",
-        "version",
+        "failover version",
         "replication",
         "retention",
         "state",

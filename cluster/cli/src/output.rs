@@ -9,12 +9,12 @@ use clap::ValueEnum;
 use comfy_table::{ContentArrangement, Table, presets};
 use serde::Serialize;
 
-use crate::inside;
+use crate::{grpc_error, inside};
 
 /// How answers are printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Format {
-    /// Tables and sentences.
+    /// Human-readable text and tables.
     Text,
     /// One JSON document.
     Json,
@@ -52,9 +52,14 @@ pub(crate) fn table(header: &[&str], rows: impl IntoIterator<Item = Vec<String>>
 pub(crate) fn explain(error: &anyhow::Error) -> String {
     let mut parts: Vec<String> = Vec::new();
     for cause in error.chain() {
-        let part = match cause.downcast_ref::<tonic::Status>() {
-            Some(status) => format!("{} ({})", status.message(), status.code()),
-            None => cause.to_string(),
+        if let Some(status) = cause.downcast_ref::<tonic::Status>() {
+            // The description includes the root cause, so the rest of the chain adds nothing.
+            parts.push(grpc_error::describe(status));
+            break;
+        }
+        let part = match cause.is::<tonic::transport::Error>() {
+            true => grpc_error::reword(&cause.to_string()),
+            false => cause.to_string(),
         };
         if parts.last() != Some(&part) {
             parts.push(part);

@@ -98,49 +98,55 @@ impl fmt::Display for Unreachable {
             ),
             Cause::Unresolved => write!(
                 f,
-                "the host of {at} is unknown: --address takes HOST:PORT, such as 127.0.0.1:7233"
+                "cannot resolve the host of {at}: --address takes HOST:PORT, such as 127.0.0.1:7233"
             ),
             Cause::TimedOut => write!(
                 f,
-                "{at} does not answer: check the address and what lies between, a firewall mostly"
+                "connection to {at} timed out: check the address, the server and any firewall in between"
             ),
             Cause::NotTls => write!(
                 f,
-                "{at} does not speak TLS: leave out the --tls options, or name the port that does"
+                "{at} does not use TLS: omit the --tls options, or use the server's TLS port"
             ),
             Cause::Untrusted => write!(
                 f,
-                "the certificate of {at} does not come from a CA in --tls-ca-path: name the file that issued it"
+                "the certificate of {at} was not issued by a CA in --tls-ca-path: pass the CA that issued it"
             ),
             Cause::WrongName => write!(
                 f,
-                "the certificate of {at} is for another name: give one that it holds with --tls-server-name"
+                "the certificate of {at} is not valid for this host name: pass one of its names \
+                 with --tls-server-name"
             ),
             Cause::BadCertificate(why) => write!(
                 f,
-                "the certificate of {at} cannot be used ({why}): it has to be replaced there"
+                "the certificate of {at} is invalid ({why}): replace it on the server"
             ),
             Cause::Refusal(alert) => write!(
                 f,
-                "{at} refuses the certificate of this command ({alert}): --tls-cert-path and --tls-key-path need a \
-                 valid one from a CA that the server trusts; its log says what is wrong"
+                "{at} rejected the client certificate ({alert}): --tls-cert-path and \
+                 --tls-key-path must name a valid certificate from a CA that the server trusts. \
+                 The server's log has the details"
             ),
             Cause::Ended { tls: false, .. } => write!(
                 f,
-                "{at} ended the connection without an answer, as a port with TLS does: give --tls-ca-path, and \
-                 --tls-cert-path with --tls-key-path where the server asks for a certificate"
+                "{at} closed the connection without a response. If the address is a proxy or \
+                 load balancer, check that the server behind it is running. If the port requires \
+                 TLS, pass --tls-ca-path (and --tls-cert-path with --tls-key-path for mutual \
+                 TLS)"
             ),
             Cause::Ended {
                 certificate: false, ..
             } => write!(
                 f,
-                "{at} ended the connection without an answer, as a server does that asks for a client certificate: give \
-                 --tls-cert-path and --tls-key-path"
+                "{at} closed the connection without a response. Check that the server is \
+                 running. If it requires a client certificate, pass --tls-cert-path and \
+                 --tls-key-path"
             ),
             Cause::Ended { .. } => write!(
                 f,
-                "{at} ended the connection without an answer, as a server does that refuses the client's certificate: \
-                 has the one in --tls-cert-path expired, and does it come from a CA that the server trusts? Its log says"
+                "{at} closed the connection without a response. Check that the server is \
+                 running, and that the certificate in --tls-cert-path has not expired and comes \
+                 from a CA that the server trusts. The server's log has the details"
             ),
         }
     }
@@ -169,18 +175,18 @@ mod tests {
                 io::Error::from(io::ErrorKind::ConnectionRefused),
                 "nothing listens on",
             ),
-            (io::Error::from(io::ErrorKind::TimedOut), "does not answer"),
+            (io::Error::from(io::ErrorKind::TimedOut), "timed out"),
             (
                 tls(rustls::Error::InvalidMessage(
                     InvalidMessage::InvalidContentType,
                 )),
-                "does not speak TLS: leave out the --tls options",
+                "does not use TLS: omit the --tls options",
             ),
             (
                 tls(rustls::Error::InvalidCertificate(
                     CertificateError::UnknownIssuer,
                 )),
-                "does not come from a CA in --tls-ca-path",
+                "was not issued by a CA in --tls-ca-path",
             ),
             (
                 tls(rustls::Error::InvalidCertificate(
@@ -196,7 +202,7 @@ mod tests {
             ),
             (
                 io::Error::from(io::ErrorKind::BrokenPipe),
-                "as a server does that asks for a client certificate",
+                "If it requires a client certificate",
             ),
         ];
         for (error, expected) in cases {
@@ -206,7 +212,7 @@ mod tests {
         }
         let plain = described(io::Error::from(io::ErrorKind::BrokenPipe), false);
         assert!(
-            plain.contains("as a port with TLS does: give --tls-ca-path"),
+            plain.contains("If the port requires TLS, pass --tls-ca-path"),
             "{plain}"
         );
     }

@@ -33,16 +33,29 @@ pub use repair::RepairArgs;
 /// Commands on replication.
 #[derive(Clone, Debug, Subcommand)]
 pub enum ReplicationCommand {
-    /// How far each remote cluster is, and what it lacks of each namespace that is active here, or partial there.
+    /// Show replication lag and missing runs for each remote cluster.
+    ///
+    /// The first table covers outgoing replication only, from the cluster at --address to each
+    /// remote cluster. To see what a standby has received, point --address at the active cluster.
+    ///
+    /// The second table compares runs. It covers each namespace that is active in this cluster, and
+    /// each namespace whose active cluster is a partial replica.
+    #[command(after_help = crate::help::STATUS)]
     Status {
-        /// Only how far streams are; does not compare what the clusters hold.
+        /// Show only the replication streams. Skips the comparison of runs, which is slow with many
+        /// runs.
         #[arg(long)]
         streams_only: bool,
         /// Where and how.
         #[command(flatten)]
         global: GlobalArgs,
     },
-    /// Send again what a cluster lacks of a namespace.
+    /// Resend runs that another cluster is missing.
+    ///
+    /// With --to, the clusters are compared and only missing runs are resent; --address can be any
+    /// cluster of the namespace. With --workflow-id or --query, the cluster at --address resends
+    /// the selected runs to all other clusters without comparing.
+    #[command(after_help = crate::help::REPAIR)]
     Repair(RepairArgs),
 }
 
@@ -99,7 +112,7 @@ pub(crate) async fn run(command: ReplicationCommand) -> anyhow::Result<ExitCode>
         ..Default::default()
     };
     let status = server.replication().get_replication_status(request).await;
-    let status = status.context("ask for the replication status")?;
+    let status = status.context(server.cannot("read the replication status"))?;
     let warnings = status.metadata().get_all(WARNING_HEADER).iter();
     let warnings = warnings.filter_map(|line| Some(line.to_str().ok()?.to_owned()));
     let warnings = warnings.collect();
@@ -160,7 +173,7 @@ async fn held(server: &Server, here: &str) -> anyhow::Result<Vec<Held>> {
     let (mut found, mut silent) = (Vec::new(), BTreeSet::new());
     loop {
         let page = server.workflow().list_namespaces(request.clone()).await;
-        let page = page.context("list the namespaces")?.into_inner();
+        let page = page.context(server.cannot("list namespaces"))?.into_inner();
         for namespace in page.namespaces {
             let replication = namespace.replication_config.unwrap_or_default();
             if !namespace.is_global_namespace {
@@ -190,22 +203,24 @@ impl Remote {
         let mut lines = Vec::new();
         if self.needs_resync_shards > 0 {
             lines.push(format!(
-                "needs a resync ({} of {} shards), since it lost its disk or was away for too long; it is sent what it lacks",
+                "needs a resync ({} of {} shards) because it lost its database or was \
+                 disconnected for too long; the missing runs are resent automatically",
                 self.needs_resync_shards, self.shards
             ));
         }
         if self.never_connected_shards > 0 {
             lines.push(format!(
-                "{} of {} shards never connected",
+                "{} of {} shards never connected; check that `meridian cluster upsert` was run \
+                 on that cluster",
                 self.never_connected_shards, self.shards
             ));
         }
         match self.set_aside_tasks {
             Some(0) => {}
             Some(tasks) => lines.push(format!(
-                "{tasks} tasks could not be sent and are set aside, see `meridian dlq`"
+                "{tasks} tasks could not be sent and are in the dead-letter queue; run `meridian dlq list`"
             )),
-            None => lines.push("it is unknown how many tasks could not be sent".to_owned()),
+            None => lines.push("it is unknown how many tasks could not be sent; run `meridian dlq list`".to_owned()),
         }
         lines
     }
@@ -213,9 +228,9 @@ impl Remote {
 
 fn text(status: &Status) -> String {
     let mut text = match status.remotes.is_empty() {
-        true => "no other cluster reads from this one; `meridian cluster list` shows those that are disabled".into(),
+        true => "no other cluster replicates from this one; run `meridian cluster list` to check for disabled connections".into(),
         false => {
-            let header = ["remote", "streams", "caught up", "lag", "pending"];
+            let header = ["replicating to", "streams", "caught up", "lag", "pending"];
             output::table(
                 &header,
                 status.remotes.iter().map(|r| {
@@ -250,7 +265,7 @@ fn text(status: &Status) -> String {
     if status.namespaces.is_empty() {
         return text;
     }
-    let header = ["namespace", "cluster", "has"];
+    let header = ["namespace", "cluster", "completeness"];
     let rows = status.namespaces.iter().map(|h| {
         vec![
             h.namespace.clone(),

@@ -88,18 +88,19 @@ impl Hands<'_> {
         };
         let (ended, followed) = tokio::join!(tokio::time::timeout(COMMAND_MAX, end), followed);
         followed?;
-        let code = ended.with_context(|| format!("switch over within {COMMAND_MAX:?}"))??;
+        let code = ended
+            .with_context(|| format!("the switchover did not finish within {COMMAND_MAX:?}"))??;
         let said = self.noted(ask, &words, code, &printed);
         let (is_other_good, other) = match (planned.meanwhile, happened) {
             (Some((at, _)), None) => (
                 false,
-                format!("\nthe switchover never told of its {}", at.as_str()),
+                format!("\nthe switchover never reported phase {}", at.as_str()),
             ),
             (_, Some(Done::Expected(held, text))) => (held, format!("\nmeanwhile: {text}")),
             _ => (true, String::new()),
         };
         // Who waited in vain has held writes back, and has to say for how long.
-        let hides_pause = ends == Ends::RolledBack && said.text.contains("held back for 0 ms");
+        let hides_pause = ends == Ends::RolledBack && said.text.contains("paused for 0 ms");
         Ok(Done::Expected(
             ends.is(said.code) && is_other_good && !hides_pause,
             said.text + &other,

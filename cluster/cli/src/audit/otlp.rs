@@ -7,8 +7,11 @@ use serde_json::{Value, json};
 
 /// A `LogsData` with the one record of a line. The line itself is the attribute `details`, so the chain can still be checked.
 pub(super) fn logs(line: &str) -> anyhow::Result<Value> {
-    let entry = Entry::parse(line).context("read an entry")?;
-    let at: jiff::Timestamp = entry.at.parse().context("read the time of an entry")?;
+    let entry = Entry::parse(line).context("cannot parse an audit entry")?;
+    let at: jiff::Timestamp = entry
+        .at
+        .parse()
+        .context("cannot parse the time of an audit entry")?;
     let phase = match entry.ends {
         0 => &entry.what,
         _ => "ended",

@@ -17,7 +17,7 @@ use crate::{
     Format, GlobalArgs, REFUSED, UNCONFIRMED, UNKNOWN,
     completeness::{self, Found},
     connect::Server,
-    output,
+    grpc_error, output,
 };
 
 mod tail;
@@ -39,22 +39,31 @@ const TAIL_SHOWN: usize = 10;
 /// A forced failover.
 #[derive(Clone, Debug, Args)]
 pub struct FailoverArgs {
-    /// The namespace.
+    /// Namespace name.
     #[arg(long, short, env = "TEMPORAL_NAMESPACE", default_value = "default")]
     pub namespace: String,
-    /// The cluster that becomes active.
+    /// Cluster to make active.
     #[arg(long)]
     pub to: String,
-    /// Only say what it would cost.
+    /// Print the expected loss and change nothing.
     #[arg(long)]
     pub dry_run: bool,
-    /// Refuse when more workflows than this would be left with changes the target does not have.
+    /// Refuse if more than this many workflows have changes that the target is missing. Without
+    /// this option there is no limit.
     #[arg(long)]
     pub accept_loss: Option<usize>,
-    /// With `--accept-loss`: go on also when nobody can tell what the target lacks.
+    /// Fail over even if the loss cannot be measured.
+    ///
+    /// The loss is unknown when the active cluster is down, and --accept-loss then refuses with
+    /// exit code 3 unless you pass this flag. A loss that is known to exceed the limit is still
+    /// refused.
+    ///
+    /// The flag is also required to end a handover (write pause) by making the current active
+    /// cluster active again.
     #[arg(long)]
     pub accept_unknown: bool,
-    /// Go on although the target was added later, and may lack any number of workflows from before.
+    /// Fail over even if the target is a partial replica: it was added to the namespace later and
+    /// may be missing any number of older workflows.
     #[arg(long)]
     pub accept_partial: bool,
     /// Where and how. Name a frontend of the target, or of any cluster that still answers.
@@ -89,14 +98,15 @@ pub(super) async fn run(args: FailoverArgs) -> anyhow::Result<ExitCode> {
     let from = replication.active_cluster_name.clone();
     anyhow::ensure!(
         described.is_global_namespace,
-        "{} is local to its cluster; promote it and add clusters before it can fail over",
+        "namespace {} is local and cannot fail over; add clusters first with `meridian namespace \
+         update --clusters`",
         args.namespace
     );
     let clusters = replication.clusters.into_iter().map(|c| c.cluster_name);
     let clusters: Vec<_> = clusters.collect();
     anyhow::ensure!(
         clusters.contains(&args.to),
-        "{} does not live in {}; its clusters are {}",
+        "namespace {} is not replicated to {}; its clusters are {}",
         args.namespace,
         args.to,
         clusters.join(", ")
@@ -152,12 +162,15 @@ async fn look(
     clusters: &[String],
 ) -> Report {
     let question = completeness::question(&args.namespace, None, &args.to);
-    let (tail, lacking, target, living) = tokio::join!(
+    let (tail, mut lacking, target, living) = tokio::join!(
         tail::of(args, server, &from, namespace_id),
         completeness::ask(server, question, Some(COMPARE_WITHIN)),
         view::soon(server, &args.namespace, &args.to),
         third::living(args, server, clusters),
     );
+    if !lacking.known && !lacking.old_copy {
+        lacking.reason = format!("cannot compare {from} with {}: {}", args.to, lacking.reason);
+    }
     let thirds = match lacking.known {
         true => Vec::new(),
         false => third::compare(args, server, &from, living).await,
@@ -181,9 +194,11 @@ async fn look(
 async fn release(args: &FailoverArgs, server: &Server) -> anyhow::Result<ExitCode> {
     if !args.accept_unknown || args.dry_run {
         tell!(
-            "refused: writes of {} are held back in {}. If the database of {} was put back from a copy, another cluster may \
-             have what it lacks: make that one active (--to), and this one again by a switchover. --accept-unknown makes \
-             {} active with a higher version all the same; what others have of the lower one loses",
+            "refused: writes to {} are paused in {} (handover). If the database of {} was \
+             restored from a backup, another cluster may have newer data: fail over to that \
+             cluster with --to, then switch back with a switchover. To make {} active anyway \
+             with a higher failover version, pass --accept-unknown; conflicting writes in other \
+             clusters then lose. See docs/runbooks/restored-database.md",
             args.namespace,
             args.to,
             args.to,
@@ -210,11 +225,12 @@ async fn make_active(args: &FailoverArgs, server: &Server) -> anyhow::Result<i64
         }),
         ..Default::default()
     };
+    let action = format!("make {} active for namespace {}", args.to, args.namespace);
     let updated = server
         .workflow()
         .update_namespace(request)
         .await
-        .context("make the target active")?;
+        .context(server.cannot(&action))?;
     Ok(updated.into_inner().failover_version)
 }
 
@@ -225,8 +241,9 @@ fn refusal(args: &FailoverArgs, report: &Report) -> Option<(u8, String)> {
     }
     if report.partial == Some(true) && !args.accept_partial {
         let text = format!(
-            "{} is a partial replica. Workflows that it lacks stand still until a cluster that has them is reached, and their ids \
-             can be started anew meanwhile; --accept-partial goes on all the same",
+            "{} is a partial replica. The workflows it is missing make no progress until it \
+             reaches a cluster that has them, and their workflow IDs can be reused meanwhile. \
+             Pass --accept-partial to fail over anyway",
             args.to
         );
         return Some((REFUSED, text));
@@ -246,22 +263,24 @@ fn refusal(args: &FailoverArgs, report: &Report) -> Option<(u8, String)> {
     };
     if lost > limit {
         let text = format!(
-            "{lost} workflows have changes that {} does not have, and --accept-loss is {limit}",
+            "{lost} workflows have changes that {} is missing, and --accept-loss is {limit}. \
+             Wait for replication, use a switchover, or raise --accept-loss",
             args.to
         );
         return Some((REFUSED, text));
     }
     if !known && !args.accept_unknown {
         let text = format!(
-            "it is unknown how many workflows have changes that {} does not have ({}), and --accept-loss is {limit}; \
-             --accept-unknown goes on all the same",
+            "cannot determine how many workflows have changes that {} is missing ({}), and \
+             --accept-loss is {limit}. Pass --accept-unknown to fail over anyway",
             args.to, report.lacking.reason
         );
         return Some((UNKNOWN, text));
     }
     if known && report.lacking.dead_letters > 0 && limit == 0 {
         let text = format!(
-            "{} changes are dead letters in {}, and --accept-loss is 0",
+            "{} replication tasks are in the dead-letter queue of {}, and --accept-loss is 0. \
+             Replay them with `meridian dlq replay`, or raise --accept-loss",
             report.lacking.dead_letters, args.to
         );
         return Some((REFUSED, text));
@@ -281,12 +300,12 @@ async fn confirm(server: &Server, args: &FailoverArgs, version: i64) -> Result<(
                     return Ok(());
                 }
                 format!(
-                    "it still says that {} is active (version {})",
+                    "it still reports {} as active (version {})",
                     view.active_cluster, view.failover_version
                 )
             }
-            Ok(Err(status)) => format!("it cannot be asked: {}", status.message()),
-            Err(_) => "it does not answer".to_owned(),
+            Ok(Err(status)) => format!("the request failed: {}", grpc_error::cause(&status)),
+            Err(_) => "it did not respond".to_owned(),
         };
         if tokio::time::Instant::now() + LOOK_EVERY >= until {
             return Err(why);
@@ -297,8 +316,9 @@ async fn confirm(server: &Server, args: &FailoverArgs, version: i64) -> Result<(
 
 fn open(report: &Report, why: &str) -> String {
     format!(
-        "OPEN  version {} belongs to {}, but {} has not confirmed it within {}: {why}; it hears of it as soon as the \
-         clusters reach each other, or name its own frontend with --address and run this again",
+        "OPEN  failover version {} makes {} active, but {} did not confirm it within {}: {why}. \
+         The change takes effect there when the clusters reconnect. To apply it now, run this \
+         command again with --address set to the target's own frontend",
         report.failover_version.unwrap_or_default(),
         report.to,
         report.to,
@@ -313,7 +333,8 @@ fn forecast(report: &Report) -> String {
     )];
     if report.partial == Some(true) {
         lines.push(format!(
-            "  partial   {} got the namespace later, and has not been found to have all that was there before",
+            "  partial   {} was added to the namespace later, and its backfill has not been \
+             verified as complete",
             report.to
         ));
     }
@@ -322,7 +343,7 @@ fn forecast(report: &Report) -> String {
     if lacking.known {
         let Some(loss) = lacking.loss() else {
             lines.push(format!(
-                "  lacking   nothing: {} has everything {} acknowledged ({} runs compared)",
+                "  lacking   nothing as of now: {} has every write that {} acknowledged ({} runs compared)",
                 report.to, report.from, lacking.checked_runs
             ));
             return lines.join("\n");
@@ -333,12 +354,19 @@ fn forecast(report: &Report) -> String {
     }
     lines.push(format!("  lacking   unknown: {}", lacking.reason));
     lines.push(format!(
-        "            writes that {} acknowledged and {} has not yet received stay in {} and are settled when it returns",
+        "            writes that {} acknowledged but did not replicate to {} stay in {} and are \
+         settled when it returns,\n            by conflict resolution. If its database is lost, \
+         these writes are lost",
         report.from, report.to, report.from
     ));
-    if tail.known {
+    if tail.known && tail.workflows == 0 {
         lines.push(format!(
-            "            at least {} workflows, {} events that {} has not acknowledged",
+            "            {} reports no events that {} has not acknowledged, but this does not rule out a loss",
+            report.from, report.to
+        ));
+    } else if tail.known {
+        lines.push(format!(
+            "            at least {} workflows have {} events that {} has not acknowledged",
             tail.workflows, tail.events, report.to
         ));
         for run in tail.runs.iter().take(TAIL_SHOWN) {

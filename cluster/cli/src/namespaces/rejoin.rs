@@ -23,13 +23,13 @@ const SHOWN: usize = 20;
 /// Two clusters that were apart.
 #[derive(Clone, Debug, Args)]
 pub struct RejoinArgs {
-    /// The namespace.
+    /// Namespace name.
     #[arg(long, short, env = "TEMPORAL_NAMESPACE", default_value = "default")]
     pub namespace: String,
-    /// Only say what will happen. Clusters rejoin by themselves as soon as they reach each other.
+    /// Print the plan. Required, because clusters rejoin automatically as soon as they reconnect.
     #[arg(long, required = true)]
     pub plan: bool,
-    /// The frontend of the other one of the two clusters, host:port.
+    /// Address of the other cluster's frontend, as HOST:PORT.
     #[arg(long)]
     pub also: String,
     /// Where and how. Name a frontend of either cluster.
@@ -100,12 +100,13 @@ pub(super) async fn run(args: RejoinArgs) -> anyhow::Result<ExitCode> {
 fn ranked(one: Side, other: Side) -> anyhow::Result<(Side, Side)> {
     anyhow::ensure!(
         one.cluster != other.cluster,
-        "--address and --also are both frontends of {}",
+        "--address and --also are both frontends of cluster {}; point --also at the other cluster",
         one.cluster
     );
     anyhow::ensure!(
         one.namespace_id == other.namespace_id,
-        "{} and {} have different namespaces of this name",
+        "the namespace has different IDs in {} and {}, so it is not replicated between them; \
+         check --namespace, --address and --also",
         one.cluster,
         other.cluster
     );
@@ -121,7 +122,7 @@ fn ranked(one: Side, other: Side) -> anyhow::Result<(Side, Side)> {
     };
     anyhow::ensure!(
         winner.view.active_cluster == winner.cluster,
-        "{} says that {} is active (version {}); name a frontend of that cluster instead",
+        "cluster {} reports {} as active (version {}); point --address or --also at the active cluster",
         winner.cluster,
         winner.view.active_cluster,
         winner.view.failover_version
@@ -202,33 +203,33 @@ fn text(plan: &Plan) -> String {
             totals.behind, totals.diverged, totals.started_on_both, totals.closed_on_one_side
         ),
         format!(
-            "  events    {} kept as they are, {} delivered again, {} on a side branch only",
+            "  events    {} kept unchanged, {} reapplied (delivered again), {} on a side branch only",
             totals.kept, totals.delivered_again, totals.side_branch_only
         ),
     ];
     for (count, what) in [
         (
             totals.perhaps_delivered_again,
-            "events are delivered again only if they arrive once a signal has reopened their workflow",
+            "events are reapplied only if they arrive after a signal has reopened their workflow",
         ),
         (
             totals.buffered,
-            "events wait for the end of a workflow task, and are not in the plan yet",
+            "events are buffered until a workflow task completes, and are not in the plan yet",
         ),
         (
             plan.deleted_runs,
-            "runs were deleted on the losing side, and are not in the plan",
+            "runs were deleted in the losing cluster, and are not in the plan",
         ),
     ] {
         if count > 0 {
-            lines.push(format!("  beside    {count} {what}"));
+            lines.push(format!("  note      {count} {what}"));
         }
     }
     if plan.partial {
-        lines.push(format!("  partial   {winner} is also sent what was there before it had the namespace; that is not in the plan"));
+        lines.push(format!("  partial   {winner} is a partial replica and will also receive a backfill, which is not in the plan"));
     }
     if !plan.runs.is_empty() {
-        let header = ["workflow", "run", "class", "wins", "events"];
+        let header = ["workflow", "run", "class", "winner", "events"];
         let rows = plan.runs.iter().take(SHOWN).map(Planned::row);
         lines.push(format!("\n{}", output::table(&header, rows)));
     }

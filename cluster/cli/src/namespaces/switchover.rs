@@ -10,24 +10,32 @@ use proto_messages::meridian::replication::v1::{
 };
 use serde::Serialize;
 
-use crate::{Format, GlobalArgs, REFUSED, ROLLED_BACK, UNKNOWN, completeness::Found, output};
+use crate::{
+    Format, GlobalArgs, REFUSED, ROLLED_BACK, UNKNOWN, completeness::Found, grpc_error, output,
+};
 
 /// A planned failover.
 #[derive(Clone, Debug, Args)]
 pub struct SwitchoverArgs {
-    /// The namespace.
+    /// Namespace name.
     #[arg(long, short, env = "TEMPORAL_NAMESPACE", default_value = "default")]
     pub namespace: String,
-    /// The cluster that becomes active.
+    /// Cluster to make active.
     #[arg(long)]
     pub to: String,
-    /// Longest time writes may be held back; when the target cannot catch up in it, all stays as it was.
+    /// Maximum write pause. If the target does not catch up in this time, the switchover is rolled
+    /// back.
     #[arg(long, default_value = "5s", value_parser = proto_ids::duration_argument)]
     pub max_pause: Duration,
-    /// Only say what it would do and cost.
+    /// Run the checks, print the expected write pause, and change nothing.
     #[arg(long)]
     pub dry_run: bool,
-    /// Go on although nobody can tell what the target lacks (a Temporal Server cannot say).
+    /// Switch over even if the target cannot be verified.
+    ///
+    /// The switchover normally compares every run with the target, and refuses with exit code 3 if
+    /// that is not possible, as with a Temporal cluster. With this flag it still drains
+    /// replication, but reports the loss as unknown. A target that is known to be missing runs is
+    /// still refused.
     #[arg(long)]
     pub accept_unknown: bool,
     /// Where and how. Any cluster of the namespace can be asked.
@@ -73,19 +81,24 @@ pub(super) async fn run(args: SwitchoverArgs) -> anyhow::Result<ExitCode> {
         reason: args.global.connect.reason.clone(),
         accept_unknown: args.accept_unknown,
     };
+    let action = format!("switch namespace {} over to {}", args.namespace, args.to);
     let mut progress = server
         .replication()
         .switchover(request)
         .await
-        .context("ask for the switchover")?
+        .context(server.cannot(&action))?
         .into_inner();
     let mut steps = Vec::new();
     let mut result: Option<SwitchoverResult> = None;
-    while let Some(message) = progress.message().await.context("follow the switchover")? {
+    let interrupted = || {
+        let failure = server.cannot("follow the switchover");
+        format!("{failure}; run `meridian namespace describe` to see which cluster is active")
+    };
+    while let Some(message) = progress.message().await.with_context(interrupted)? {
         let shown = StepShown {
             time: output::moment(message.time.as_ref()),
             step: step_name(message.step()),
-            detail: message.detail,
+            detail: grpc_error::reword(&message.detail),
         };
         if args.global.output == Format::Text {
             let clock = output::clock(message.time.as_ref());
@@ -94,7 +107,10 @@ pub(super) async fn run(args: SwitchoverArgs) -> anyhow::Result<ExitCode> {
         steps.push(shown);
         result = message.result.or(result);
     }
-    let result = result.context("the server ended the switchover without a result; ask `meridian namespace describe` where the namespace is")?;
+    let result = result.context(
+        "the server ended the switchover without a result; run `meridian namespace describe` to \
+         see which cluster is active",
+    )?;
     let report = Report {
         namespace: args.namespace,
         to: args.to,
@@ -102,7 +118,7 @@ pub(super) async fn run(args: SwitchoverArgs) -> anyhow::Result<ExitCode> {
         pause_ms: output::wire_span(result.pause.as_ref()).as_millis(),
         drained_tasks: result.drained_tasks,
         failover_version: result.failover_version,
-        reason: result.reason,
+        reason: grpc_error::reword(&result.reason),
         unknown: result.unknown,
         accepted_unknown: result.switched && result.completeness.is_none(),
         rolled_back: steps
@@ -128,7 +144,7 @@ pub(super) async fn run(args: SwitchoverArgs) -> anyhow::Result<ExitCode> {
 fn conclusion(report: &Report, dry_run: bool) -> String {
     if report.switched {
         format!(
-            "DONE  {} is active in {} (version {})   pause {} ms   loss {}   drained {} runs",
+            "DONE  {} is active in {} (version {})   pause {} ms   loss {}   waited for {} runs",
             report.namespace,
             report.to,
             report.failover_version,
@@ -141,7 +157,7 @@ fn conclusion(report: &Report, dry_run: bool) -> String {
             report.drained_tasks
         )
     } else if dry_run && report.reason.is_empty() {
-        "GO    nothing was changed; run it again without --dry-run".into()
+        "GO    all checks passed and nothing was changed; run the command without --dry-run to switch over".into()
     } else if dry_run || !report.rolled_back {
         let mut lines = vec![match dry_run {
             true => format!("NO-GO {}", report.reason),
@@ -156,7 +172,7 @@ fn conclusion(report: &Report, dry_run: bool) -> String {
         lines.join("\n")
     } else {
         format!(
-            "ROLLED BACK  {}; writes were held back for {} ms and go on where they were",
+            "ROLLED BACK  {}; writes were paused for {} ms and the switchover did not take effect",
             report.reason, report.pause_ms
         )
     }

@@ -14,10 +14,11 @@ use crate::GlobalArgs;
 /// The clusters of a namespace from now on.
 #[derive(Clone, Debug, Args)]
 pub struct UpdateArgs {
-    /// The namespace.
+    /// Namespace name.
     #[arg(long, short, env = "TEMPORAL_NAMESPACE", default_value = "default")]
     pub namespace: String,
-    /// All clusters it lives in, separated by commas. With several a local namespace becomes a global one, for good.
+    /// Complete, comma-separated list of the namespace's clusters. Listing several clusters
+    /// promotes a local namespace to a global one, which cannot be undone.
     #[arg(long, value_delimiter = ',', required = true)]
     pub clusters: Vec<String>,
     /// Where and how. Name a frontend of the cluster where it is active.
@@ -37,6 +38,7 @@ pub(super) async fn run(args: UpdateArgs) -> anyhow::Result<ExitCode> {
         ..Default::default()
     };
     let updated = server.workflow().update_namespace(request).await;
-    updated.context("change the clusters of the namespace")?;
+    let action = format!("update the clusters of namespace {}", args.namespace);
+    updated.context(server.cannot(&action))?;
     super::show(&server, &args.namespace, args.global.output).await
 }

@@ -16,22 +16,23 @@ use crate::{GlobalArgs, completeness, connect::Server};
 #[derive(Clone, Debug, clap::Args)]
 #[command(group = clap::ArgGroup::new("what").required(true))]
 pub struct RepairArgs {
-    /// The namespace.
+    /// Namespace name.
     #[arg(long, short, env = "TEMPORAL_NAMESPACE", default_value = "default")]
     pub namespace: String,
-    /// The cluster that lacks something.
+    /// Cluster that is missing runs.
     #[arg(long, group = "what")]
     pub to: Option<String>,
-    /// The cluster that has it; by default the active one.
+    /// Cluster to send the runs from. Defaults to the active cluster.
     #[arg(long, requires = "to", conflicts_with_all = ["workflow_id", "query"])]
     pub from: Option<String>,
-    /// Instead, send this workflow as the asked cluster has it to all others, without comparing.
+    /// Resend this workflow to all other clusters, without comparing.
     #[arg(long, short, group = "what")]
     pub workflow_id: Option<String>,
-    /// Which of its runs; by default the current one.
+    /// Run of --workflow-id to resend. Defaults to the current run.
     #[arg(long, short, requires = "workflow_id")]
     pub run_id: Option<String>,
-    /// The same with all runs that this list filter finds.
+    /// Resend every run that matches this visibility query to all other clusters, without
+    /// comparing.
     #[arg(long, short, group = "what")]
     pub query: Option<String>,
     /// Where and how. With `--to` any cluster of the namespace can be asked.
@@ -56,12 +57,12 @@ pub(super) async fn run(args: RepairArgs) -> anyhow::Result<ExitCode> {
             };
             send(&server, &args.namespace, Some(run))
                 .await
-                .context("send the run again")?;
+                .context(server.cannot("resend the run"))?;
             1
         }
     };
     args.global.output.print(&Sent { sent_again }, |sent| {
-        format!("runs that are sent again: {}", sent.sent_again)
+        format!("runs queued for resending: {}", sent.sent_again)
     })?;
     Ok(ExitCode::SUCCESS)
 }
@@ -78,21 +79,24 @@ async fn send_found(server: &Server, namespace: &str, query: &str) -> anyhow::Re
             .workflow()
             .list_workflow_executions(request.clone())
             .await;
-        let page = page.context("list the runs")?.into_inner();
+        let page = page
+            .context(server.cannot("list the runs that match --query"))?
+            .into_inner();
         for run in page.executions {
             match send(server, namespace, run.execution).await {
                 Ok(()) => sent += 1,
                 // Deleted since it was listed.
                 Err(status) if status.code() == Code::NotFound => {}
                 Err(status) => {
-                    return Err(status).context(format!("send a run again, after {sent} others"));
+                    let action = format!("resend a run, after queueing {sent} others");
+                    return Err(status).context(server.cannot(&action));
                 }
             }
         }
         if page.next_page_token.is_empty() {
             return Ok(sent);
         }
-        eprintln!("{sent} runs so far");
+        eprintln!("{sent} runs queued so far");
         request.next_page_token = page.next_page_token;
     }
 }
@@ -131,12 +135,12 @@ async fn send_lacking(server: &Server, args: &RepairArgs, to: &str) -> anyhow::R
         }
         if found.sent_again > 0 {
             lines.push(format!(
-                "{} runs are sent again; `meridian replication status` tells when they have arrived",
+                "{} runs are being resent; run `meridian replication status` to see when they have arrived",
                 found.sent_again
             ));
         }
         if found.dead_letters > 0 {
-            let text = "dead letters are replayed in the cluster that has them with `meridian dlq replay`";
+            let text = "to replay dead letters, run `meridian dlq replay` on the cluster that has them";
             lines.push(text.to_owned());
         }
         lines.join("\n")

@@ -65,7 +65,7 @@ async fn what_operators_do_can_be_listed_exported_and_checked() {
     let (good, one, errors) = meridian(&["audit", "list", "--what", "shop"]).await;
     assert!(good && !one.contains("shop-east"), "{one}");
     assert!(
-        errors.contains("of east this is the copy that west has"),
+        errors.contains("the copy of east's audit log stored in west"),
         "{errors}"
     );
     let (good, _, errors) = meridian(&["audit", "list", "--here"]).await;

@@ -139,7 +139,10 @@ async fn a_restored_cluster_writes_nothing_until_a_failover_has_raised_the_versi
         &at_west,
     ];
     let (done, _, errors) = run(&refused).await;
-    assert!(!done && errors.contains("put back from a copy"), "{errors}");
+    assert!(
+        !done && errors.contains("restored from a backup"),
+        "{errors}"
+    );
 
     let at_east = format!("127.0.0.1:{east}");
     let over = [

@@ -58,7 +58,7 @@ pub(super) async fn of(
         },
         Ok(Err(error)) => unknown(output::explain(&error)),
         Err(_) => unknown(format!(
-            "{from} did not answer within {}",
+            "cluster {from} did not respond within {}",
             output::span(TAIL_WITHIN)
         )),
     }

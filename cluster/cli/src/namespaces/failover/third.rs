@@ -97,25 +97,31 @@ impl Third {
         let (cluster, found) = (&self.cluster, &self.target_lacks);
         if !found.known {
             return vec![format!(
-                "  third     {cluster} answers, and it is unknown what it has more than {to}: {}",
+                "  third     {cluster} is reachable, but cannot be compared with {to}: {}",
                 found.reason
             )];
         }
         if found.runs_left_behind() == 0 {
-            return vec![format!("  third     {cluster} has nothing that {to} lacks")];
+            return vec![format!(
+                "  third     {cluster} has nothing that {to} is missing"
+            )];
         }
         let back = match self.lacks.known {
-            true => format!("{to} has more of {}", self.lacks.runs_left_behind()),
-            false => format!("what {to} has more is unknown: {}", self.lacks.reason),
+            true => format!("{to} is ahead in {} runs", self.lacks.runs_left_behind()),
+            false => format!(
+                "cannot determine where {to} is ahead: {}",
+                self.lacks.reason
+            ),
         };
         let mut lines = vec![format!(
-            "  third     {cluster} has more than {to} of {} of its {} runs; {back}",
+            "  third     {cluster} has more than {to} in {} of its {} runs; {back}",
             found.runs_left_behind(),
             found.checked_runs
         )];
         lines.extend(found.lines().iter().map(|l| format!("            {l}")));
         lines.push(format!(
-            "            `meridian replication repair --namespace {namespace} --from {cluster} --to {to}` sends them"
+            "            to send them, run `meridian replication repair --namespace {namespace} \
+             --from {cluster} --to {to}`"
         ));
         lines
     }

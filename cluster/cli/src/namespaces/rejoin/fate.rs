@@ -376,7 +376,7 @@ impl Planned {
             ),
             (
                 self.count(Fate::PerhapsDeliveredAgain) as i64,
-                "perhaps".to_owned(),
+                "possibly reapplied".to_owned(),
             ),
             (self.side_branch_only, "on a side branch only".to_owned()),
         ];
@@ -384,10 +384,7 @@ impl Planned {
         let mut fates: Vec<_> = fates
             .map(|(count, fate)| format!("{count} {fate}"))
             .collect();
-        fates.extend(
-            self.reopens
-                .then(|| "the workflow goes on again".to_owned()),
-        );
+        fates.extend(self.reopens.then(|| "the workflow is reopened".to_owned()));
         vec![
             self.workflow_id.clone(),
             self.run_id.clone(),

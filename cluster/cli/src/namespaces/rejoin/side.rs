@@ -46,9 +46,13 @@ impl Side {
         };
         let view = match server.replication().get_namespace_view(request).await {
             Err(status) if status.code() == Code::Unimplemented => {
-                anyhow::bail!("{cluster} is no Meridian; what it would do cannot be told")
+                anyhow::bail!(
+                    "cluster {cluster} is not a Meridian cluster; a rejoin plan requires two Meridian clusters"
+                )
             }
-            view => view.with_context(|| format!("ask {cluster} where {namespace} is active"))?,
+            view => view.with_context(|| {
+                server.cannot(&format!("read namespace {namespace} in cluster {cluster}"))
+            })?,
         };
         let info = described(&server, namespace).await?.namespace_info;
         Ok(Self {
@@ -58,6 +62,12 @@ impl Side {
             cluster,
             view: view.into_inner(),
         })
+    }
+
+    /// Error context that names the failed action, this cluster and its address.
+    fn cannot(&self, action: &str) -> String {
+        self.server
+            .cannot(&format!("{action} in cluster {}", self.cluster))
     }
 
     /// The runs with changes that the other cluster has not acknowledged, by workflow id.
@@ -70,7 +80,7 @@ impl Side {
             remote_cluster: other.cluster.clone(),
             here: true,
         };
-        let what = || format!("list what {} has not sent", self.cluster);
+        let what = || self.cannot("list unreplicated runs");
         let pages = self.server.replication().list_unreplicated(request).await;
         let mut pages = pages.with_context(what)?.into_inner();
         let mut found: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
@@ -92,7 +102,9 @@ impl Side {
         match self.server.admin().describe_mutable_state(request).await {
             Ok(found) => Ok(found.into_inner().database_mutable_state.map(Run::from)),
             Err(status) if status.code() == Code::NotFound => Ok(None),
-            Err(status) => Err(status).context(format!("read {workflow_id} in {}", self.cluster)),
+            Err(status) => {
+                Err(status).context(self.cannot(&format!("read workflow {workflow_id}")))
+            }
         }
     }
 
@@ -113,12 +125,7 @@ impl Side {
             maximum_page_size: PAGE,
             ..Default::default()
         };
-        let what = || {
-            format!(
-                "read the history of {} in {}",
-                run.workflow_id, self.cluster
-            )
-        };
+        let what = || self.cannot(&format!("read the history of {}", run.workflow_id));
         let (mut admin, mut events) = (self.server.admin(), Vec::new());
         loop {
             let page = admin

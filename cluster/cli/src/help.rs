@@ -1,0 +1,115 @@
+//! Examples and exit codes that `--help` prints after the options.
+
+pub(crate) const SWITCHOVER: &str = "\
+Examples:
+  # Run the checks without changing anything
+  meridian namespace switchover --namespace orders --to east --dry-run
+
+  # Switch over, pausing writes for at most 2 seconds
+  meridian namespace switchover --namespace orders --to east --max-pause 2s
+
+Exit codes:
+  0  The target is active, or the dry run passed
+  1  A check or the request failed
+  2  Rolled back; retry with a longer --max-pause
+  3  The target could not be verified; see --accept-unknown
+  4  A server is unreachable
+
+Runbook: docs/runbooks/switchover.md";
+
+pub(crate) const FAILOVER: &str = "\
+Examples (west is down, so --address is a frontend of east):
+  # Print the expected loss without changing anything
+  meridian namespace failover --address east:7233 --namespace orders --to east --dry-run
+
+  # Fail over, whatever the loss
+  meridian namespace failover --address east:7233 --namespace orders --to east
+
+  # Refuse if more than 10 workflows are affected, or if the loss is unknown
+  meridian namespace failover --address east:7233 --namespace orders --to east --accept-loss 10
+
+Exit codes:
+  0  The target is active, or the dry run was not refused
+  1  A check or the request failed
+  3  Refused because the loss is unknown; see --accept-unknown
+  4  A server is unreachable
+  5  The change was made, but the target has not confirmed it
+
+Runbook: docs/runbooks/forced-failover.md";
+
+pub(crate) const REJOIN: &str = "\
+Example:
+  meridian namespace rejoin --plan --namespace orders --address east:7233 --also west:7233
+
+Runbook: docs/runbooks/rejoin.md";
+
+pub(crate) const STATUS: &str = "\
+Examples:
+  # Show lag and compare runs; west is the active cluster
+  meridian replication status --address west:7233
+
+  # Show lag only, as JSON
+  meridian replication status --address west:7233 --streams-only --output json
+
+Exit codes:
+  0  Every compared namespace is complete (lag does not affect the exit code)
+  1  A namespace is incomplete or could not be compared, or a cluster's database is stale
+  4  A server is unreachable
+
+Runbook: docs/runbooks/replication-lag.md";
+
+pub(crate) const REPAIR: &str = "\
+Examples:
+  # Resend every run that east is missing
+  meridian replication repair --namespace orders --to east
+
+  # Resend one workflow
+  meridian replication repair --namespace orders --workflow-id order-42
+
+  # Resend the runs that match a visibility query
+  meridian replication repair --namespace orders --query \"WorkflowType='Order'\"
+
+Runbook: docs/runbooks/replication-lag.md";
+
+pub(crate) const DLQ: &str = "\
+Examples (each cluster has its own queues; select the cluster with --address):
+  # List the queues, and the flags that select each one
+  meridian dlq list
+
+  # Show why tasks from west failed
+  meridian dlq read --source-cluster west
+
+  # Retry them after fixing the cause
+  meridian dlq replay --source-cluster west
+
+  # Delete timer tasks up to message 17
+  meridian dlq purge --kind timer --last-message-id 17 --yes
+
+Runbook: docs/runbooks/dead-letters.md";
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Debug, Parser)]
+    struct Line {
+        #[command(subcommand)]
+        command: crate::Command,
+    }
+
+    #[test]
+    fn every_example_parses() {
+        for help in [SWITCHOVER, FAILOVER, REJOIN, STATUS, REPAIR, DLQ] {
+            let lines = help.lines().filter(|line| line.starts_with("  meridian "));
+            let examples: Vec<&str> = lines.collect();
+            assert!(!examples.is_empty(), "{help}");
+            for example in examples {
+                let parsed = Line::try_parse_from(example.split_whitespace());
+                let parsed = parsed.map(|line| line.command);
+                assert!(parsed.is_ok(), "{example}: {parsed:?}");
+            }
+        }
+    }
+}
