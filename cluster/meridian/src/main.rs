@@ -9,7 +9,7 @@ use clap::{CommandFactory, Parser};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// A Temporal-compatible server whose centre is replication between clusters and failover.
+/// A Temporal-compatible server with multi-cluster replication and failover.
 #[derive(Debug, Parser)]
 #[command(name = "meridian", version, propagate_version = true)]
 struct Arguments {
@@ -19,28 +19,29 @@ struct Arguments {
 
 #[derive(Debug, clap::Subcommand)]
 enum Command {
-    /// Start complete clusters in this process, connected with one another.
+    /// Start connected development clusters on this machine.
     Up(cluster_server::UpArgs),
-    /// Run one node from a configuration file.
+    /// Run one server node from a configuration file.
     Server(cluster_server::ServerArgs),
-    /// The database's schema.
+    /// Set up, upgrade and maintain a cluster's database.
     #[command(subcommand)]
     Schema(cluster_server::SchemaCommand),
-    /// Copy an SQLite database while its server runs.
+    /// Back up an SQLite database while its server is running.
     Backup(cluster_server::BackupArgs),
     /// Run disaster-recovery drills.
     Drill(scenarios::DrillArgs),
-    /// Measure any Temporal-compatible frontend.
+    /// Benchmark a Temporal-compatible server.
     Bench(scenarios_load::bench::BenchArgs),
-    /// Print what a shell needs to complete this program's arguments, for example
-    /// `meridian completions bash > /etc/bash_completion.d/meridian`.
+    /// Print a shell completion script.
+    ///
+    /// Example: `meridian completions bash > /etc/bash_completion.d/meridian`
     Completions {
-        /// The shell.
+        /// Shell to generate the script for.
         shell: clap_complete::Shell,
     },
-    /// Write manual pages, one for each command.
+    /// Write a man page for each command.
     Man {
-        /// The folder, made if it is not there.
+        /// Output directory. Created if it does not exist.
         #[arg(long, default_value = "man")]
         dir: std::path::PathBuf,
     },
@@ -98,7 +99,9 @@ fn main() -> ExitCode {
         .install_default()
         .is_err()
     {
-        eprintln!("error: another TLS provider is installed already");
+        eprintln!(
+            "error: a different TLS provider is already installed; this is a bug in Meridian"
+        );
         return ExitCode::FAILURE;
     }
     let runtime = match tokio::runtime::Builder::new_multi_thread()
@@ -107,7 +110,7 @@ fn main() -> ExitCode {
     {
         Ok(runtime) => runtime,
         Err(error) => {
-            eprintln!("error: start the runtime: {error}");
+            eprintln!("error: cannot start the async runtime: {error}");
             return ExitCode::FAILURE;
         }
     };
@@ -128,13 +131,16 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Completions { shell } => {
             let mut lines = Vec::new();
             clap_complete::generate(shell, &mut Arguments::command(), "meridian", &mut lines);
-            std::io::stdout().write_all(&lines).context("print")?;
+            std::io::stdout()
+                .write_all(&lines)
+                .context("cannot write to standard output")?;
             Ok(ExitCode::SUCCESS)
         }
         Command::Man { dir } => {
-            std::fs::create_dir_all(&dir).with_context(|| format!("create {}", dir.display()))?;
+            std::fs::create_dir_all(&dir)
+                .with_context(|| format!("cannot create {}", dir.display()))?;
             clap_mangen::generate_to(Arguments::command(), &dir)
-                .with_context(|| format!("write manual pages into {}", dir.display()))?;
+                .with_context(|| format!("cannot write man pages to {}", dir.display()))?;
             Ok(ExitCode::SUCCESS)
         }
         Command::Operator(command) => cluster_cli::run(command).await,
