@@ -15,13 +15,14 @@ use crate::{config, node::sql_databases};
 /// The source and the destination of a backup.
 #[derive(Clone, Debug, Args)]
 pub struct BackupArgs {
-    /// The configuration file of a node whose datastore is SQLite.
+    /// Configuration file of a node that uses SQLite.
     #[arg(long, short, required_unless_present = "data", conflicts_with = "data")]
     pub config: Option<PathBuf>,
-    /// The data folder of `meridian up`: every cluster in it is copied.
+    /// Data directory of `meridian up`. Backs up every cluster in it.
     #[arg(long)]
     pub data: Option<PathBuf>,
-    /// A new folder for the copy. To restore, stop the server and start it on these files.
+    /// New directory for the backup. To restore, stop the server and start it on these files; see
+    /// docs/guides/backup.md.
     #[arg(long)]
     pub to: PathBuf,
 }
@@ -42,7 +43,7 @@ async fn run_backup(args: BackupArgs) -> anyhow::Result<ExitCode> {
     for source in sources {
         let copied = schema_sql::backup(&source, &args.to)
             .await
-            .with_context(|| format!("copy into {}", args.to.display()))?;
+            .with_context(|| format!("cannot write the backup to {}", args.to.display()))?;
         for file in copied {
             println!("{}  {} bytes", file.path.display(), file.bytes);
         }
@@ -53,11 +54,11 @@ async fn run_backup(args: BackupArgs) -> anyhow::Result<ExitCode> {
 /// The main files in a folder of `meridian up`, each with visibility beside it.
 fn databases(folder: &Path) -> anyhow::Result<Vec<Options>> {
     let entries =
-        std::fs::read_dir(folder).with_context(|| format!("list {}", folder.display()))?;
+        std::fs::read_dir(folder).with_context(|| format!("cannot list {}", folder.display()))?;
     let mut files = Vec::new();
     for entry in entries {
         let path = entry
-            .with_context(|| format!("list {}", folder.display()))?
+            .with_context(|| format!("cannot list {}", folder.display()))?
             .path();
         if path.extension().is_some_and(|e| e == "db") {
             files.push(path);
@@ -65,7 +66,7 @@ fn databases(folder: &Path) -> anyhow::Result<Vec<Options>> {
     }
     anyhow::ensure!(
         !files.is_empty(),
-        "{} holds no database of `meridian up` (NAME.db)",
+        "{} contains no database (NAME.db); --data must be the data directory of `meridian up`",
         folder.display()
     );
     files.sort();

@@ -31,13 +31,13 @@ const MEMBERS_LATELY: Duration = Duration::from_secs(60);
 /// One node.
 #[derive(Clone, Debug, Args)]
 pub struct ServerArgs {
-    /// The configuration file (YAML, with Temporal's keys).
+    /// Configuration file (YAML, with Temporal's keys).
     #[arg(long, short)]
     pub config: PathBuf,
-    /// Services this process runs, separated by commas: frontend, history, matching, worker. All by default.
+    /// Comma-separated services to run: frontend, history, matching, worker. Defaults to all.
     #[arg(long, value_delimiter = ',')]
     pub services: Vec<Role>,
-    /// Only check the configuration.
+    /// Validate the configuration and exit.
     #[arg(long)]
     pub check: bool,
 }
@@ -47,26 +47,32 @@ pub struct ServerArgs {
 pub enum SchemaCommand {
     /// Create the schema in an empty database.
     Setup(SchemaArgs),
-    /// Bring the schema to the newest version.
+    /// Upgrade the schema to the latest version.
     Upgrade(SchemaArgs),
-    /// Tell the schema's version.
+    /// Print the current and the latest schema version.
     Status(SchemaArgs),
-    /// Give the database to the cluster that the configuration names, after a start under a wrong name. Stop every
-    /// process of the cluster first.
+    /// Assign the database to the cluster named in the configuration.
+    ///
+    /// Use this after the cluster was started under a wrong name. Stop every process of the cluster
+    /// first.
     Adopt(AuditedArgs),
-    /// Say that the database is a copy that was put back: the cluster gets a new id, and holds its namespaces that
-    /// other clusters have, too. An SQLite file that was put back without its mark says so itself. Stop every process
-    /// of the cluster first.
+    /// Mark the database as restored from a backup.
+    ///
+    /// The cluster gets a new ID and pauses writes to its replicated namespaces until a failover.
+    /// An SQLite file that was restored without its .mark file is detected automatically. Stop
+    /// every process of the cluster first. See docs/runbooks/restored-database.md.
     Restored(AuditedArgs),
-    /// Give the processes of the cluster a new key for what they tell each other, while they run. It takes about a minute;
-    /// stopped in the midst of it, it goes on when it is run again.
+    /// Rotate the gossip key of a running cluster.
+    ///
+    /// The processes of the cluster use this key for membership messages. The rotation takes about
+    /// a minute. If it is interrupted, run the command again to resume.
     ChangeKey(AuditedArgs),
 }
 
 /// Names the database by the configuration of its cluster.
 #[derive(Clone, Debug, Args)]
 pub struct SchemaArgs {
-    /// The configuration file.
+    /// Configuration file of the cluster.
     #[arg(long, short)]
     pub config: PathBuf,
 }
@@ -77,10 +83,10 @@ pub struct AuditedArgs {
     /// The database.
     #[command(flatten)]
     pub database: SchemaArgs,
-    /// Why, for the audit log.
+    /// Reason to record in the audit log.
     #[arg(long, default_value = "")]
     pub reason: String,
-    /// Who you are, for the audit log.
+    /// Identity to record in the audit log.
     #[arg(long, env = "USER", hide_env_values = true, default_value = "")]
     pub identity: String,
 }
@@ -113,9 +119,9 @@ async fn run_server(args: ServerArgs) -> anyhow::Result<ExitCode> {
         () = stop_signal.came() => None,
         failure = node.failed() => Some(failure),
     };
-    node.stop().await.context("stop the node")?;
+    node.stop().await.context("cannot stop the node cleanly")?;
     match broken {
-        Some(failure) => Err(failure.context("the node cannot go on")),
+        Some(failure) => Err(failure.context("the node stopped after a fatal error")),
         None => Ok(ExitCode::SUCCESS),
     }
 }
@@ -132,7 +138,7 @@ async fn check(args: &ServerArgs, config: &NodeConfig) -> anyhow::Result<ExitCod
         for pem in all.chain(&postgres.tls.root_ca) {
             let Pem::File(file) = pem else { continue };
             std::fs::File::open(file)
-                .with_context(|| format!("read {} for TLS with the database", file.display()))?;
+                .with_context(|| format!("cannot read the database TLS file {}", file.display()))?;
         }
     }
     let mut notes = config.notices.clone();
@@ -169,13 +175,13 @@ async fn run_schema(command: SchemaCommand) -> anyhow::Result<ExitCode> {
     match command {
         SchemaCommand::Setup(_) => of_each(&config, schema_sql::schema_setup)
             .await
-            .context("set up the schema"),
+            .context("cannot set up the schema"),
         SchemaCommand::Upgrade(_) => of_each(&config, schema_sql::schema_upgrade)
             .await
-            .context("upgrade the schema"),
+            .context("cannot upgrade the schema"),
         SchemaCommand::Status(_) => of_each(&config, schema_sql::schema_status)
             .await
-            .context("look at the schema"),
+            .context("cannot read the schema version"),
         SchemaCommand::Adopt(args) => {
             let store = open_alone(&config).await?;
             audited(&config, &store, args, "AdoptDatabase", adopt).await
@@ -187,7 +193,7 @@ async fn run_schema(command: SchemaCommand) -> anyhow::Result<ExitCode> {
         SchemaCommand::ChangeKey(args) => {
             anyhow::ensure!(
                 !config.membership.alone,
-                "the cluster is one process, which tells nobody anything: it has no key to change"
+                "the cluster runs as a single process, so it has no gossip key to change"
             );
             audited(
                 &config,
@@ -229,7 +235,7 @@ async fn audited(
     let begun = log
         .begin(&actor, action)
         .await
-        .context("write to the audit log")?;
+        .context("cannot write to the audit log")?;
     let done = act(config, store).await;
     let failed = done.as_ref().err().map(|error| format!("{error:#}"));
     log.end(begun, failed.as_deref(), String::new()).await;
@@ -256,15 +262,16 @@ async fn restored(config: &NodeConfig, store: &Store) -> anyhow::Result<ExitCode
     let done =
         namespaces::clusters::restored::settle(&own_cluster(config), store, &Random::system())
             .await
-            .context("draw the conclusions from a database that was put back")?;
+            .context("cannot mark the database as restored")?;
     println!(
-        "cluster {} has the id {}",
+        "cluster {} now has ID {}",
         config.cluster.name, done.cluster_id
     );
     for namespace in done.held {
         println!(
-            "namespace {namespace} is held until a failover: `meridian namespace failover --namespace {namespace} \
-             --to CLUSTER`, asked of another cluster of the namespace"
+            "writes to namespace {namespace} are paused until a failover: run `meridian \
+             namespace failover --namespace {namespace} --to CLUSTER` with --address set to \
+             another cluster of the namespace"
         );
     }
     Ok(ExitCode::SUCCESS)
@@ -275,15 +282,16 @@ async fn change_key(config: &NodeConfig, store: &Store) -> anyhow::Result<ExitCo
     let own = own_cluster(config);
     loop {
         let step = key::change_key(&own, store.cluster.as_ref(), &Random::system()).await;
-        let said = match step.context("change the key")? {
-            KeyStep::Announced => "the next key is known beside the one in use",
-            KeyStep::Replaced => "the next key is in use, the previous one still counts",
-            KeyStep::Done => {
-                println!("the previous key counts no more");
-                return Ok(ExitCode::SUCCESS);
-            }
-        };
-        println!("{said}; waiting {known_within:?} until every process has read it");
+        let said =
+            match step.context("cannot rotate the gossip key; run the command again to resume")? {
+                KeyStep::Announced => "the new key is accepted; the old key is still in use",
+                KeyStep::Replaced => "the new key is in use; the old key is still accepted",
+                KeyStep::Done => {
+                    println!("key rotation complete: the old key is no longer accepted");
+                    return Ok(ExitCode::SUCCESS);
+                }
+            };
+        println!("{said}; waiting {known_within:?} for every process to load the change");
         tokio::time::sleep(known_within).await;
     }
 }
@@ -291,7 +299,7 @@ async fn change_key(config: &NodeConfig, store: &Store) -> anyhow::Result<ExitCo
 async fn open(config: &NodeConfig) -> anyhow::Result<Store> {
     let (options, name) = store_options(&config.datastore);
     let store = schema_sql::open(options).await;
-    store.with_context(|| format!("open the {name} store"))
+    store.with_context(|| format!("cannot open the {name} database"))
 }
 
 /// The store, which no process of the cluster uses.
@@ -303,10 +311,11 @@ async fn open_alone(config: &NodeConfig) -> anyhow::Result<Store> {
         .cluster
         .member_list(lately)
         .await
-        .context("read the members")?;
+        .context("cannot read the cluster membership")?;
     anyhow::ensure!(
         living.is_empty(),
-        "{} processes of the cluster were here within the last minute: stop them all, then try again",
+        "{} processes of the cluster were running within the last minute: stop them all, wait a \
+         minute, then retry",
         living.len()
     );
     Ok(store)
@@ -315,10 +324,10 @@ async fn open_alone(config: &NodeConfig) -> anyhow::Result<Store> {
 async fn adopt(config: &NodeConfig, store: &Store) -> anyhow::Result<ExitCode> {
     let done = namespaces::clusters::adopt::adopt(&own_cluster(config), store, &Random::system())
         .await
-        .context("give the database to the cluster")?;
+        .context("cannot assign the database to the cluster")?;
     match done.is_empty() {
         true => println!(
-            "the database belongs to cluster {} already",
+            "the database already belongs to cluster {}",
             config.cluster.name
         ),
         false => done.iter().for_each(|line| println!("{line}")),
@@ -335,7 +344,7 @@ fn logs(config: &NodeConfig) -> anyhow::Result<()> {
     } else {
         LogFormat::Pretty
     };
-    init_logs(format, filter.as_deref().unwrap_or("info")).context("set up logging")
+    init_logs(format, filter.as_deref().unwrap_or("info")).context("cannot set up logging")
 }
 
 /// Ctrl-C and SIGTERM, which are caught from the moment this is made. Whoever says that it serves has to have one by then:
@@ -347,7 +356,7 @@ pub(crate) struct StopSignal {
 
 impl StopSignal {
     pub(crate) fn catch() -> anyhow::Result<Self> {
-        let caught = |kind| signal(kind).context("catch the signals that stop this process");
+        let caught = |kind| signal(kind).context("cannot install the SIGINT and SIGTERM handlers");
         Ok(Self {
             interrupt: caught(SignalKind::interrupt())?,
             terminate: caught(SignalKind::terminate())?,

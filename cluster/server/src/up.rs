@@ -33,43 +33,46 @@ const DEFAULT_NAMESPACE: &str = "default";
 /// Complete clusters on this machine.
 #[derive(Clone, Debug, Args)]
 pub struct UpArgs {
-    /// How many; 1 is a plain development server.
+    /// Number of clusters. 1 starts a development server without replication.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..=5))]
     pub clusters: u8,
-    /// Where everything is kept.
+    /// Directory for databases and certificates.
     #[arg(long, default_value = "data")]
     pub data: PathBuf,
-    /// The first cluster's frontend port; the next cluster's is 100 higher.
+    /// Frontend port of the first cluster. Each further cluster's port is 100 higher.
     #[arg(long, default_value_t = 7233)]
     pub port_base: u16,
-    /// Address that the frontends listen on. What is not loopback can be reached by others, without TLS.
+    /// IP address that the frontends listen on. A non-loopback address exposes them to other
+    /// machines without TLS.
     #[arg(long, default_value_t = IpAddr::V4(Ipv4Addr::LOCALHOST))]
     pub bind: IpAddr,
-    /// Run each cluster in a process of its own, so that one can be killed and started again.
+    /// Run each cluster in its own process, so that you can kill and restart one.
     #[arg(long)]
     pub processes: bool,
-    /// Run only this one of the clusters: one that was killed, with the other arguments as before.
+    /// Run only this cluster, to restart it after it was killed. Pass the same other options as
+    /// before.
     #[arg(long, value_parser = world::NAMES, conflicts_with = "processes")]
     pub only: Option<String>,
-    /// Stop when standard input ends: the parent of `--processes` holds it open.
+    /// Stop when standard input is closed. Used by the parent process of `--processes`.
     #[arg(long, hide = true)]
     pub until_input_ends: bool,
     /// Connect the clusters without TLS.
     #[arg(long)]
     pub no_tls: bool,
-    /// Keep nothing: all is in memory and gone at the end.
+    /// Keep all data in memory and discard it on exit.
     #[arg(long)]
     pub ephemeral: bool,
-    /// History shards of each cluster; fixed at the first start.
+    /// Number of history shards per cluster. Cannot be changed after the first start.
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(i32).range(1..=512))]
     pub shards: i32,
-    /// Serve Prometheus metrics, the first cluster on this port, the next ones above it.
+    /// Serve Prometheus metrics on this port for the first cluster, and on the following ports for
+    /// the others.
     #[arg(long)]
     pub metrics_port: Option<u16>,
-    /// A file of live settings for all clusters, in the form of Temporal's dynamic configuration.
+    /// Dynamic configuration file for all clusters, in Temporal's format.
     #[arg(long, value_name = "FILE")]
     pub settings: Option<PathBuf>,
-    /// Log filter, such as `info` or `debug`; warnings only by default.
+    /// Log filter, such as `info` or `debug`.
     #[arg(long, env = "RUST_LOG", default_value = "warn")]
     pub log: String,
 }
@@ -82,7 +85,7 @@ pub fn up(args: UpArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>> {
 }
 
 async fn run_up(args: UpArgs) -> anyhow::Result<ExitCode> {
-    init_logs(LogFormat::Pretty, &args.log).context("set up logging")?;
+    init_logs(LogFormat::Pretty, &args.log).context("cannot set up logging")?;
     world::check_data(&args)?;
     let configs = world::configs(&args)?;
     if let Some(name) = &args.only {
@@ -111,7 +114,8 @@ async fn only(args: &UpArgs, name: &str, configs: Vec<NodeConfig>) -> anyhow::Re
     let config = configs.into_iter().find(|c| c.cluster.name == name);
     let config = config.with_context(|| {
         format!(
-            "--only {name}: there are {} clusters, see --clusters",
+            "--only {name} is not one of the first {} clusters; pass the same --clusters as in \
+             the original command",
             args.clusters
         )
     })?;
@@ -137,11 +141,11 @@ async fn start(config: NodeConfig) -> anyhow::Result<Node> {
     let name = config.cluster.name.clone();
     let roles: BTreeSet<Role> = Role::ALL.into_iter().collect();
     let node = Node::start(Env::system(), NodeStore::Configured, config, &roles).await;
-    node.with_context(|| format!("start cluster {name}"))
+    node.with_context(|| format!("cannot start cluster {name}"))
 }
 
 async fn stop(nodes: Vec<Node>, broken: Option<anyhow::Error>) -> anyhow::Result<ExitCode> {
-    eprintln!("stopping: calls drain, state is stored");
+    eprintln!("stopping: draining requests and saving state");
     for stopped in futures::future::join_all(nodes.into_iter().map(Node::stop)).await {
         stopped?;
     }

@@ -49,7 +49,7 @@ struct Cluster<'a> {
 /// Where the cluster's clients reach it.
 pub(super) fn address(config: &NodeConfig) -> anyhow::Result<SocketAddr> {
     let frontend = config.roles.get(&Role::Frontend);
-    let at = frontend.context("a cluster of `up` has a frontend")?.grpc;
+    let at = frontend.context("the cluster has no frontend")?.grpc;
     Ok(reached(at))
 }
 
@@ -67,12 +67,12 @@ pub(super) async fn join(args: &UpArgs, configs: &[NodeConfig]) -> anyhow::Resul
         clusters.push(Cluster {
             config,
             address,
-            channel: channel.with_context(|| format!("connect to {address}"))?,
+            channel: channel.with_context(|| format!("cannot connect to {address}"))?,
         });
     }
     let ready = futures::future::try_join_all(clusters.iter().map(Cluster::ready));
     let waited = tokio::time::timeout(AGREE_WITHIN, ready).await;
-    waited.context("a cluster does not serve; run with --log info to see why")??;
+    waited.context("a cluster did not become ready in time; run with --log info to see why")??;
     refuse_other_worlds(args, &clusters).await?;
     for here in &clusters {
         for other in clusters.iter().filter(|o| o.address != here.address) {
@@ -85,7 +85,7 @@ pub(super) async fn join(args: &UpArgs, configs: &[NodeConfig]) -> anyhow::Resul
     let agreed = futures::future::try_join_all(agreed);
     let waited = tokio::time::timeout(AGREE_WITHIN, agreed).await;
     waited.context(
-        "the clusters do not hear of each other's namespaces; run with --log info to see why",
+        "the default namespace did not replicate to every cluster in time; run with --log info to see why",
     )?
 }
 
@@ -100,8 +100,8 @@ async fn refuse_other_worlds(args: &UpArgs, clusters: &[Cluster<'_>]) -> anyhow:
     };
     anyhow::ensure!(
         known.is_global_namespace,
-        "{0} holds what `meridian up --clusters 1` began: namespace {DEFAULT_NAMESPACE} lives in {1} alone. Start it with \
-         --clusters 1, or name a new folder with --data",
+        "{0} was created by `meridian up --clusters 1`: namespace {DEFAULT_NAMESPACE} is local \
+         to {1}. Start it with --clusters 1, or name a new folder with --data",
         args.data.display(),
         first.config.cluster.name
     );
@@ -150,7 +150,7 @@ async fn register(clusters: &[Cluster<'_>]) -> anyhow::Result<()> {
     match registered {
         Ok(_) => Ok(()),
         Err(status) if status.code() == Code::AlreadyExists => Ok(()),
-        Err(status) => Err(status).context("register the default namespace"),
+        Err(status) => Err(status).context("cannot register the default namespace"),
     }
 }
 
@@ -184,7 +184,7 @@ impl Cluster<'_> {
         let address = self.config.cluster.rpc_address.as_str();
         channels
             .get(address)
-            .with_context(|| format!("connect to {address}"))
+            .with_context(|| format!("cannot connect to {address}"))
     }
 
     /// Makes the other cluster known here.
@@ -199,7 +199,7 @@ impl Cluster<'_> {
         let learned = operator.add_or_update_remote_cluster(request).await;
         learned.with_context(|| {
             format!(
-                "make {} known in {}",
+                "cannot add {} as a remote cluster of {}",
                 other.config.cluster.name, self.config.cluster.name
             )
         })?;
@@ -214,8 +214,12 @@ impl Cluster<'_> {
         match self.workflows().describe_namespace(request).await {
             Ok(found) => Ok(Some(found.into_inner())),
             Err(status) if status.code() == Code::NotFound => Ok(None),
-            Err(status) => Err(status)
-                .with_context(|| format!("ask {} at {}", self.config.cluster.name, self.address)),
+            Err(status) => Err(status).with_context(|| {
+                format!(
+                    "cannot describe the default namespace in cluster {} at {}",
+                    self.config.cluster.name, self.address
+                )
+            }),
         }
     }
 
@@ -224,8 +228,8 @@ impl Cluster<'_> {
         let name = &self.config.cluster.name;
         if !lives_in.is_empty() && !lives_in.contains(name) {
             eprintln!(
-                "note: the namespace {DEFAULT_NAMESPACE} does not live in {name}, which is new here; workflows of before \
-                 would be missing there"
+                "note: namespace {DEFAULT_NAMESPACE} is not replicated to the new cluster \
+                 {name}; add it with `meridian namespace update --clusters`"
             );
             return Ok(Joined {
                 name: name.clone(),

@@ -49,7 +49,7 @@ pub(super) async fn up(args: &UpArgs, configs: &[NodeConfig]) -> anyhow::Result<
         biased;
         () = stop_signal.came() => {}
         () = follow(args, &mut processes) => {
-            anyhow::bail!("every cluster ended");
+            anyhow::bail!("all cluster processes have exited");
         }
     }
     stop(processes).await
@@ -106,8 +106,8 @@ async fn stop(mut processes: Vec<Process>) -> anyhow::Result<ExitCode> {
 fn how(ended: Result<io::Result<ExitStatus>, oneshot::error::RecvError>) -> String {
     match ended {
         Ok(Ok(status)) => status.to_string(),
-        Ok(Err(error)) => format!("its end cannot be told: {error}"),
-        Err(_) => "its end cannot be told".to_owned(),
+        Ok(Err(error)) => format!("exit status unknown: {error}"),
+        Err(_) => "exit status unknown".to_owned(),
     }
 }
 
@@ -152,14 +152,14 @@ fn arguments(args: &UpArgs, name: &str) -> Vec<OsString> {
 
 impl Process {
     fn start(args: &UpArgs, name: &str) -> anyhow::Result<Self> {
-        let program = std::env::current_exe().context("find this program")?;
+        let program = std::env::current_exe().context("cannot locate the meridian executable")?;
         let mut child = Command::new(program)
             .args(arguments(args, name))
             .arg("--until-input-ends")
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .spawn()
-            .with_context(|| format!("start the process of {name}"))?;
+            .with_context(|| format!("cannot start the process of cluster {name}"))?;
         let (id, input) = (child.id(), child.stdin.take());
         let (ending, ended) = oneshot::channel();
         // Ends with the child, which ends when its input does.
@@ -183,10 +183,10 @@ impl Process {
         tokio::select! {
             biased;
             ended = &mut self.ended => {
-                anyhow::bail!("{} ended before it served ({}); the lines above say why", self.name, how(ended))
+                anyhow::bail!("cluster {} exited during startup ({}); see the errors above", self.name, how(ended))
             }
             waited = tokio::time::timeout(SERVE_WITHIN, listens) => waited
-                .with_context(|| format!("{} does not serve within {SERVE_WITHIN:?}", self.name)),
+                .with_context(|| format!("cluster {} did not open its port within {SERVE_WITHIN:?}; run with --log info to see why", self.name)),
         }
     }
 }

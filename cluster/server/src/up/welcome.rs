@@ -48,8 +48,8 @@ Web UI       docker run --rm --network host -e TEMPORAL_ADDRESS={first} {image} 
         ));
     }
     let kept = match args.ephemeral {
-        true => "kept in memory only".into(),
-        false => format!("kept in {}", args.data.display()),
+        true => "data is kept in memory only".into(),
+        false => format!("data is kept in {}", args.data.display()),
     };
     lines.push(format!("\n{kept}; Ctrl-C drains and stops"));
     lines.join("\n")

@@ -38,7 +38,7 @@ pub(super) fn configs(args: &UpArgs) -> anyhow::Result<Vec<NodeConfig>> {
         + u32::from(PEER_OFFSET.max(HTTP_OFFSET));
     anyhow::ensure!(
         last <= u32::from(u16::MAX),
-        "--port-base {} leaves no room for {count} clusters",
+        "--port-base {} is too high for {count} clusters: their ports would exceed 65535",
         args.port_base
     );
     let several = count > 1;
@@ -165,7 +165,7 @@ fn tls(args: &UpArgs, name: &str, several: bool) -> anyhow::Result<TlsConfig> {
 
 fn issue(dir: &Path, name: &str) -> anyhow::Result<Issued> {
     certs::issue::issue(dir, &Leaf::new(name))
-        .with_context(|| format!("issue development certificates into {}", dir.display()))
+        .with_context(|| format!("cannot write development certificates to {}", dir.display()))
 }
 
 /// Whether the data is of more clusters than are asked for: the others would be missed for ever.
@@ -182,8 +182,8 @@ pub(super) fn check_data(args: &UpArgs) -> anyhow::Result<()> {
             .map_or(0, |n| n + 1);
         anyhow::ensure!(
             there <= count,
-            "{} holds {there} clusters (up to {last}.db), and {count} are asked for: run `meridian up --clusters {there}`, \
-             or give another folder with --data",
+            "{} contains {there} clusters (up to {last}.db), but --clusters is {count}: run \
+             `meridian up --clusters {there}`, or choose another directory with --data",
             args.data.display()
         );
     }
