@@ -81,19 +81,20 @@ async fn measured(
         let standby = args
             .standby_address
             .clone()
-            .context("workload R1 needs --standby-address, a frontend of the other cluster")?;
+            .context("workload R1 requires --standby-address, a frontend of the standby cluster")?;
         let standby = Connections::open(target(args, &[standby]))?;
         let observed = Client::new(standby, &args.namespace, queue);
         let described = observed
             .namespace_required()
             .await
-            .context("ask the standby cluster")?;
+            .context("cannot query the cluster at --standby-address")?;
         let active = described.replication_config.unwrap_or_default();
         let answers = observed.cluster_name().await?;
         // The active side has its own writes at once, which is no lag.
         anyhow::ensure!(
             answers != active.active_cluster_name,
-            "namespace {} is active in {answers}, which --standby-address names: name a cluster that it is replicated to",
+            "--standby-address points at {answers}, where namespace {} is active; point it at a \
+             standby cluster",
             args.namespace
         );
         replication::drive(args, window, client, observed).await
@@ -139,7 +140,7 @@ impl Window {
         let server = match &self.metrics_url {
             Some(url) => metrics::scrape(url).await.unwrap_or_else(|error| {
                 self.progress
-                    .suspend(|| eprintln!("metrics not read: {error:#}"));
+                    .suspend(|| eprintln!("cannot read metrics: {error:#}"));
                 metrics::Counters::default()
             }),
             None => metrics::Counters::default(),

@@ -103,8 +103,10 @@ impl Client {
                 self.namespace,
                 self.connections.addresses(),
             ),
-            Err(status) => Err(anyhow::Error::new(status)
-                .context(format!("no answer from {}", self.connections.addresses()))),
+            Err(status) => Err(anyhow::Error::new(status).context(format!(
+                "request to {} failed",
+                self.connections.addresses()
+            ))),
         }
     }
 
@@ -113,8 +115,12 @@ impl Client {
         let mut api = self.connections.api();
         let asked = timed(GetClusterInfoRequest {}, CALL_TIMEOUT);
         let answer = api.get_cluster_info(asked).await;
-        let answer = answer
-            .with_context(|| format!("ask {} for its cluster", self.connections.addresses()))?;
+        let answer = answer.with_context(|| {
+            format!(
+                "cannot read the cluster name from {}",
+                self.connections.addresses()
+            )
+        })?;
         Ok(answer.into_inner().cluster_name)
     }
 
@@ -251,7 +257,7 @@ impl Client {
             }
             if answer.1.is_empty() {
                 return Err(Status::internal(
-                    "long poll on an open run answered neither an event nor a token",
+                    "a long poll on an open run returned neither an event nor a page token",
                 ));
             }
             token = answer.1;
@@ -327,11 +333,11 @@ impl Client {
         let events = self
             .history(workflow_id, run_id, Whose::Any)
             .await
-            .context("read history")?;
+            .context("cannot read the history")?;
         for (event, expected) in events.iter().zip(1..) {
             anyhow::ensure!(
                 event.event_id == expected,
-                "{workflow_id}: event {} where {expected} was due",
+                "{workflow_id}: found event {}, expected event {expected}",
                 event.event_id
             );
         }

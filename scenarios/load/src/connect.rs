@@ -68,7 +68,7 @@ impl Target {
     fn endpoint(&self, address: &str) -> anyhow::Result<Endpoint> {
         let scheme = if self.tls.is_some() { "https" } else { "http" };
         let endpoint = Endpoint::from_shared(format!("{scheme}://{address}"))
-            .with_context(|| format!("read address {address}"))?
+            .with_context(|| format!("invalid address {address}: expected HOST:PORT"))?
             .tcp_nodelay(true)
             .connect_timeout(Duration::from_secs(5))
             .http2_keep_alive_interval(Duration::from_secs(10))
@@ -94,7 +94,9 @@ impl Tls {
                 config = config.identity(Identity::from_pem(read(cert)?, read(key)?));
             }
             (None, None) => {}
-            _ => anyhow::bail!("a client certificate needs both its certificate and its key file"),
+            _ => anyhow::bail!(
+                "a client certificate requires both a certificate file and a key file"
+            ),
         }
         if let Some(name) = &self.server_name {
             config = config.domain_name(name.clone());
@@ -104,7 +106,7 @@ impl Tls {
 }
 
 fn read(path: &Path) -> anyhow::Result<Vec<u8>> {
-    std::fs::read(path).with_context(|| format!("read {}", path.display()))
+    std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))
 }
 
 /// A cheap handle on the open channels; calls take them in turn.

@@ -9,13 +9,13 @@ use crate::script::{Script, Step};
 /// Measures a Temporal-compatible server through its public API.
 #[derive(Args, Clone, Debug)]
 pub struct BenchArgs {
-    /// Frontend to drive, host:port; repeat for several frontends of one cluster.
+    /// Frontend to send load to, as HOST:PORT. Repeat for several frontends of one cluster.
     #[arg(long, default_value = "127.0.0.1:7233", env = "TEMPORAL_ADDRESS")]
     pub address: Vec<String>,
-    /// Namespace to work in; it must exist.
+    /// Namespace to use. It must already exist.
     #[arg(long, short, default_value = "default", env = "TEMPORAL_NAMESPACE")]
     pub namespace: String,
-    /// The benchmarks to run, one after the other.
+    /// Comma-separated workloads to run, in order.
     #[arg(
         long,
         short,
@@ -25,35 +25,35 @@ pub struct BenchArgs {
         ignore_case = true
     )]
     pub workload: Vec<Workload>,
-    /// Closed loop: this many workflows at once.
+    /// Closed loop: number of concurrent workflows.
     #[arg(long, default_value_t = 64)]
     pub in_flight: usize,
-    /// Open loop: start this many workflows per second on a fixed schedule; latency counts from the
-    /// intended start.
+    /// Open loop: workflows to start per second, on a fixed schedule. Latency is measured from the
+    /// scheduled start time.
     #[arg(long, conflicts_with = "in_flight")]
     pub rate: Option<f64>,
-    /// Length of the measured part.
+    /// Duration of the measurement.
     #[arg(long, default_value = "20s", value_parser = proto_ids::duration_argument)]
     pub duration: Duration,
-    /// Length of the part before it that is not measured.
+    /// Duration of the warm-up, which is not measured.
     #[arg(long, default_value = "5s", value_parser = proto_ids::duration_argument)]
     pub warmup: Duration,
-    /// Ends the measured part early once this many workflows ended.
+    /// Stop measuring early once this many workflows have finished.
     #[arg(long)]
     pub workflows: Option<u64>,
     /// HTTP/2 connections to open.
     #[arg(long, default_value_t = 4)]
     pub connections: usize,
-    /// Polling loops for workflow tasks, half of them on the sticky queue.
+    /// Number of workflow task pollers. Half of them poll the sticky queue.
     #[arg(long, default_value_t = 32)]
     pub workflow_pollers: usize,
-    /// Polling loops for activity tasks.
+    /// Number of activity task pollers.
     #[arg(long, default_value_t = 16)]
     pub activity_pollers: usize,
-    /// Lets the server send full histories instead of keeping runs on a sticky queue.
+    /// Disable sticky queues, so that the server sends the full history with every workflow task.
     #[arg(long)]
     pub no_sticky: bool,
-    /// Asks for activities to come back with the workflow task's answer.
+    /// Request eager activity execution.
     #[arg(long)]
     pub eager: bool,
     /// Size of each workflow's input in bytes.
@@ -62,43 +62,48 @@ pub struct BenchArgs {
     /// Size of each workflow's result in bytes.
     #[arg(long, default_value_t = 64)]
     pub result_bytes: usize,
-    /// W3: activities one after the other in each workflow.
+    /// W3: sequential activities per workflow.
     #[arg(long, default_value_t = 10)]
     pub activities: u32,
     /// W5: signals sent to each workflow.
     #[arg(long, default_value_t = 20)]
     pub signals: u32,
-    /// W6: updates sent to each workflow, one after the other.
+    /// W6: sequential updates per workflow.
     #[arg(long, default_value_t = 20)]
     pub updates: u32,
-    /// W6: queries sent to each workflow, one after the other.
+    /// W6: sequential queries per workflow.
     #[arg(long, default_value_t = 20)]
     pub queries: u32,
-    /// W7: timers in each workflow, their lengths spread evenly over --timer-range.
+    /// W7: timers per workflow, with durations spread evenly over --timer-range.
     #[arg(long, default_value_t = 10)]
     pub timers: u32,
     /// W7: shortest and longest timer in milliseconds.
     #[arg(long, num_args = 2, value_names = ["MIN", "MAX"], default_values_t = [10, 100])]
     pub timer_range: Vec<u64>,
-    /// W8: runs of each chain. Servers allow one a second unless history.workflowIdReuseMinimalInterval is 0.
+    /// W8: runs per chain. Servers allow one run per second unless
+    /// history.workflowIdReuseMinimalInterval is 0.
     #[arg(long, default_value_t = 1_000)]
     pub runs: usize,
-    /// W8: schedules. Servers allow 30 starts a second unless worker.schedulerNamespaceStartWorkflowRPS is raised.
+    /// W8: number of schedules. Servers allow 30 starts per second unless
+    /// worker.schedulerNamespaceStartWorkflowRPS is raised.
     #[arg(long, default_value_t = 1_000)]
     pub schedules: u32,
     /// W8: how often each schedule starts a workflow.
     #[arg(long, default_value = "1s", value_parser = proto_ids::duration_argument)]
     pub every: Duration,
-    /// W11: namespaces. They are registered, as NAMESPACE-0 and so on, and stay.
+    /// W11: number of namespaces. They are registered as NAMESPACE-0, NAMESPACE-1 and so on, and
+    /// are not deleted afterwards.
     #[arg(long, default_value_t = 1_000)]
     pub namespaces: usize,
-    /// W11: task queues in all, each with one poll for workflow tasks and one for activities.
+    /// W11: total number of task queues, each with one workflow task poller and one activity
+    /// poller.
     #[arg(long, default_value_t = 10_000)]
     pub queues: usize,
-    /// Lists workflows by this filter beside the load; repeat for filters that take turns.
+    /// List workflows with this visibility query during the load. Repeat to alternate between
+    /// queries.
     #[arg(long, value_name = "FILTER")]
     pub list: Vec<String>,
-    /// Lists a second.
+    /// List requests per second.
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub list_rate: u32,
     /// R1: a frontend of the cluster that writes are replicated to.
@@ -107,28 +112,28 @@ pub struct BenchArgs {
     /// Check the history of one in this many workflows; 0 for none.
     #[arg(long, default_value_t = 200)]
     pub verify_every: u64,
-    /// Process whose CPU and memory to report, with its children; repeat for several.
+    /// Report CPU and memory use of this process and its children. Can be repeated.
     #[arg(long, value_delimiter = ',')]
     pub pid: Vec<u32>,
     /// The server's Prometheus endpoint, such as http://127.0.0.1:9090/metrics.
     #[arg(long)]
     pub metrics_url: Option<String>,
-    /// Use TLS; implied by the options below.
+    /// Use TLS. Implied by the other --tls options.
     #[arg(long)]
     pub tls: bool,
-    /// Authorities to trust, a PEM file.
+    /// PEM file with the CAs that verify the server's certificate.
     #[arg(long, env = "TEMPORAL_TLS_SERVER_CA_CERT_PATH")]
     pub tls_ca_path: Option<PathBuf>,
-    /// Client certificate, a PEM file.
+    /// PEM file with the client certificate.
     #[arg(long, env = "TEMPORAL_TLS_CLIENT_CERT_PATH")]
     pub tls_cert_path: Option<PathBuf>,
-    /// Key of the client certificate, a PEM file.
+    /// PEM file with the private key of the client certificate.
     #[arg(long, env = "TEMPORAL_TLS_CLIENT_KEY_PATH")]
     pub tls_key_path: Option<PathBuf>,
     /// Name expected in the server's certificate.
     #[arg(long, env = "TEMPORAL_TLS_SERVER_NAME")]
     pub tls_server_name: Option<String>,
-    /// How to print the result.
+    /// Output format.
     #[arg(long, short, value_enum, default_value = "table")]
     pub output: Output,
 }
@@ -136,7 +141,7 @@ pub struct BenchArgs {
 /// How results are printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Output {
-    /// Tables as wide as the terminal.
+    /// Human-readable tables.
     Table,
     /// One JSON document.
     Json,
@@ -151,7 +156,7 @@ pub enum Workload {
     /// W2: one activity.
     #[value(name = "w2", alias = "activity")]
     OneActivity,
-    /// W3: activities one after the other.
+    /// W3: sequential activities.
     #[value(name = "w3", alias = "sequence")]
     Sequence,
     /// W5: signals to a waiting workflow.
@@ -160,22 +165,22 @@ pub enum Workload {
     /// W6: updates, each accepted and completed.
     #[value(name = "w6", alias = "updates")]
     Updates,
-    /// W6: queries of a run that its worker holds.
+    /// W6: queries of a run that is cached in its worker.
     #[value(name = "w6-queries", alias = "queries")]
     Queries,
     /// W7: timers.
     #[value(name = "w7", alias = "timers")]
     Timers,
-    /// W8: chains of runs that continue as new; each run counts.
+    /// W8: continue-as-new chains; each run counts as one workflow.
     #[value(name = "w8", alias = "chain")]
     Chain,
-    /// W8: workflows that schedules start.
+    /// W8: workflows started by schedules.
     #[value(name = "w8-schedules", alias = "schedules")]
     Schedules,
     /// W11: one activity, in many namespaces and task queues; compare with W2 and --no-sticky.
     #[value(name = "w11", alias = "breadth")]
     Breadth,
-    /// R1: how long until a write shows on the standby cluster.
+    /// R1: time until a write is visible on the standby cluster.
     #[value(name = "r1", alias = "replication")]
     ReplicationLag,
 }
@@ -227,17 +232,20 @@ impl BenchArgs {
         anyhow::ensure!(self.in_flight > 0, "--in-flight must be at least 1");
         anyhow::ensure!(
             self.rate.is_none_or(|r| r.is_finite() && r > 0.0),
-            "--rate must be above 0"
+            "--rate must be greater than 0"
         );
         anyhow::ensure!(
             self.timer_range[0] <= self.timer_range[1],
-            "--timer-range needs the shorter length first"
+            "--timer-range takes MIN MAX, and MIN must not exceed MAX"
         );
         anyhow::ensure!(
             self.namespaces > 0 && self.queues > 0,
             "--namespaces and --queues must be at least 1"
         );
-        anyhow::ensure!(!self.duration.is_zero(), "--duration must be above 0");
+        anyhow::ensure!(
+            !self.duration.is_zero(),
+            "--duration must be greater than 0"
+        );
         Ok(())
     }
 

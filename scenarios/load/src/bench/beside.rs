@@ -28,7 +28,7 @@ pub(super) async fn breadth(args: &BenchArgs, like: &Client) -> anyhow::Result<V
     let clients: Vec<_> = (0..args.queues).map(client).collect();
     for client in clients.iter().take(args.namespaces) {
         let registered = client.register_namespace().await;
-        registered.with_context(|| format!("register the namespace {}", client.namespace()))?;
+        registered.with_context(|| format!("cannot register namespace {}", client.namespace()))?;
     }
     Ok(clients)
 }
@@ -49,7 +49,7 @@ pub(super) async fn create_schedules(
     all.buffer_unordered(AT_ONCE)
         .try_collect()
         .await
-        .context("create a schedule")
+        .context("cannot create a schedule")
 }
 
 /// Deletes those of them that there are, as they would go on for ever.
@@ -62,7 +62,7 @@ pub(super) async fn delete_schedules(args: &BenchArgs, client: &Client) -> anyho
     let deleted = all.buffer_unordered(AT_ONCE).try_collect().await;
     deleted.with_context(|| {
         format!(
-            "delete the schedules whose ids begin with {}",
+            "cannot delete the schedules whose IDs begin with {}",
             client.queue()
         )
     })

@@ -26,7 +26,7 @@ pub(super) struct Counters {
 pub(super) async fn scrape(url: &str) -> anyhow::Result<Counters> {
     let text = tokio::time::timeout(Duration::from_secs(5), fetch(url))
         .await
-        .context("fetch metrics in time")??;
+        .context("the request to --metrics-url timed out")??;
     Ok(read(&text))
 }
 
@@ -37,7 +37,7 @@ async fn fetch(url: &str) -> anyhow::Result<String> {
     let (host, path) = rest.split_once('/').unwrap_or((rest, "metrics"));
     let mut stream = TcpStream::connect(host)
         .await
-        .with_context(|| format!("connect to {host}"))?;
+        .with_context(|| format!("cannot connect to {host}"))?;
     let request = format!("GET /{path} HTTP/1.0\r\nHost: {host}\r\nConnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).await?;
     let mut answer = Vec::new();
@@ -45,9 +45,9 @@ async fn fetch(url: &str) -> anyhow::Result<String> {
     let answer = String::from_utf8_lossy(&answer);
     let (head, body) = answer
         .split_once("\r\n\r\n")
-        .context("read an HTTP answer")?;
+        .context("invalid HTTP response from --metrics-url")?;
     let status = head.split_whitespace().nth(1);
-    anyhow::ensure!(status == Some("200"), "{url} answered {status:?}");
+    anyhow::ensure!(status == Some("200"), "{url} returned {status:?}");
     Ok(body.to_owned())
 }
 

@@ -76,7 +76,7 @@ pub(super) async fn drive(
     let (before, after) = window.watch(args.workflows).await;
     lag.stop.cancel();
     while let Some(ended) = loops.join_next().await {
-        if let Err(error) = ended.context("run a writer")? {
+        if let Err(error) = ended.context("a writer task failed")? {
             window.progress.suspend(|| eprintln!("{error:#}"));
         }
     }

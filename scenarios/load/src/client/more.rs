@@ -61,7 +61,7 @@ impl Client {
         let told = told.payloads.first().map(|p| p.data.clone());
         let text = String::from_utf8(told.unwrap_or_default().to_vec()).unwrap_or_default();
         text.parse()
-            .map_err(|_| Status::data_loss(format!("{text:?} is no number of signals")))
+            .map_err(|_| Status::data_loss(format!("{text:?} is not a valid signal count")))
     }
 
     /// Lists the first hundred runs that a filter finds; how many came.

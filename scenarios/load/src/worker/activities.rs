@@ -71,7 +71,7 @@ pub(super) async fn answer(context: &Context, task: PollActivityTaskQueueRespons
         let told = api.respond_activity_task_failed(timed(request, CALL_TIMEOUT));
         if let Err(status) = told.await {
             // It times out then, and the next attempt comes.
-            tracing::debug!(%status, "a failure was not told");
+            tracing::debug!(%status, "cannot report an activity failure");
         }
         return;
     }

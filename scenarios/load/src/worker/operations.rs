@@ -44,7 +44,7 @@ pub(super) async fn poll_forever(context: Arc<Context>) {
             Ok(task) => {
                 if let Err(status) = answer(&context, task.into_inner()).await {
                     // Its caller comes again.
-                    tracing::debug!(%status, "a Nexus task was not answered");
+                    tracing::debug!(%status, "cannot respond to a Nexus task");
                 }
             }
             Err(status) => {

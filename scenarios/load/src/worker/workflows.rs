@@ -83,7 +83,7 @@ pub(super) async fn poll_forever(context: Arc<Context>, sticky: bool) {
                     continue;
                 }
                 if let Err(status) = answer_all(&context, task).await {
-                    tracing::debug!(%status, "a workflow task was not answered");
+                    tracing::debug!(%status, "cannot respond to a workflow task");
                 }
             }
             Err(status) => {
