@@ -77,9 +77,9 @@ pub fn at_rest(clusters: &[Audited<'_>], namespace: &str, now: Timestamp) -> Vec
 /// Copies of memory stores never make anybody wait, so a look is one moment for all clusters.
 fn at_once(look: impl Future<Output = anyhow::Result<Vec<String>>>) -> Vec<String> {
     let looked = look.now_or_never();
-    match looked.context("a copy of a store has to answer at once") {
+    match looked.context("a store snapshot must respond without waiting") {
         Ok(Ok(faults)) => faults,
-        Ok(Err(error)) | Err(error) => vec![format!("what is stored cannot be read: {error:#}")],
+        Ok(Err(error)) | Err(error) => vec![format!("cannot read the persisted state: {error:#}")],
     }
 }
 
@@ -166,7 +166,7 @@ impl<'a> Stored<'a> {
         let mut faults = Vec::new();
         for task in run.pending_tasks(&Limits::default()) {
             if !self.is_to_be_found(part, run, &task) {
-                faults.push(format!("nobody will find {:?}", task.kind));
+                faults.push(format!("no persisted task will trigger {:?}", task.kind));
             }
         }
         let RunKey {
@@ -179,10 +179,14 @@ impl<'a> Stored<'a> {
             match (run.execution_info.zombie, current) {
                 (false, Some(current)) if current == *run_id => {}
                 (false, _) => {
-                    faults.push("it is open and not the current run of its workflow".to_owned());
+                    faults.push(
+                        "the run is open but is not the current run of its workflow".to_owned(),
+                    );
                 }
                 (true, Some(winner)) if winner != *run_id => {}
-                (true, _) => faults.push("it is a zombie, and no other run has won".to_owned()),
+                (true, _) => {
+                    faults.push("the run is a zombie, but no other run is current".to_owned())
+                }
             }
         }
         let row = self.store.visibility.visibility_get(namespace_id, run_id);
@@ -203,7 +207,7 @@ impl<'a> Stored<'a> {
             && !tasks.any(|t| t.task.kind.category() == Category::Visibility)
         {
             faults.push(format!(
-                "nobody will write its visibility row, which is {row:?} and should be {wanted:?}"
+                "no task will update the run's visibility record, which is {row:?} and should be {wanted:?}"
             ));
         }
         Ok(faults)
@@ -319,7 +323,7 @@ impl<'a> Stored<'a> {
             let name = reader.cluster.name;
             (!has_it && !is_kept() && !is_deleted()).then(|| {
                 format!(
-                    "{}: {}: {name} lacks event {} of version {}, and nobody keeps it",
+                    "{}: {}: {name} is missing event {} of version {}, and no replication task will send it",
                     self.cluster.name, run.key, last.event_id, last.version
                 )
             })

@@ -122,9 +122,9 @@ impl Server {
         match self.running.as_ref().map(|running| running.node.lock()) {
             Some(state) => match &*state {
                 State::Ended(why) => why.clone(),
-                _ => "it runs".to_owned(),
+                _ => "the server is running".to_owned(),
             },
-            None => "it does not run".to_owned(),
+            None => "the server is not running".to_owned(),
         }
     }
 
@@ -149,7 +149,7 @@ impl Server {
         let stopped = match state {
             State::Serving(node) => {
                 let stopped = tokio::time::timeout(within, node.stop()).await;
-                stopped.context("stop the node in time").flatten()
+                stopped.context("the node did not stop in time").flatten()
             }
             _ => Ok(()),
         };

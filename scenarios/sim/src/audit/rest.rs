@@ -49,12 +49,12 @@ impl Stored<'_> {
     async fn left_over(&self, now: Timestamp) -> anyhow::Result<Vec<String>> {
         let mut faults = Vec::new();
         if self.namespace.handover {
-            faults.push("writes are still held back".to_owned());
+            faults.push("writes are still paused".to_owned());
         }
         for queue in self.store.queue.queue_list("").await? {
             if is_dead_letters(&queue.name) && queue.len > 0 {
                 faults.push(format!(
-                    "{} dead letters are left in {}",
+                    "{} dead letters remain in {}",
                     queue.len, queue.name
                 ));
             }
@@ -73,9 +73,7 @@ impl Stored<'_> {
                 let task = task.max_by_key(|task| task.task_id);
                 let task = task.map(|task| format!(": {:?} of {}", task.task.kind, task.run));
                 let task = task.unwrap_or_default();
-                faults.push(format!(
-                    "shard {shard} does not get past {queue} row {id}{task}"
-                ));
+                faults.push(format!("shard {shard} is stuck at {queue} row {id}{task}"));
             }
         }
         Ok(faults)

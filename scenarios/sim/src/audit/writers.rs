@@ -18,7 +18,7 @@ pub(super) fn one_per_version(all: &[Stored<'_>]) -> Vec<String> {
             && owner.cluster.name != namespace.active_cluster.as_str()
         {
             faults.push(format!(
-                "{here}: {} is active with version {}, which belongs to {}",
+                "{here}: {} is active with failover version {}, which is reserved for {}",
                 namespace.active_cluster, namespace.failover_version, owner.cluster.name
             ));
         }
@@ -32,7 +32,7 @@ pub(super) fn one_per_version(all: &[Stored<'_>]) -> Vec<String> {
                     && !owner.has(&run.key, item.event_id, item.version)
                 {
                     faults.push(format!(
-                        "{here}: {}: event {} has version {}, and {} did not write it",
+                        "{here}: {}: event {} has version {}, but {} did not write it",
                         run.key, item.event_id, item.version, owner.cluster.name
                     ));
                 }
