@@ -33,31 +33,32 @@ impl DrillArgs {
 
 #[derive(Subcommand, Clone, Debug)]
 enum Verb {
-    /// Run drills, one after the other. Exit code 0: all passed, 1: one failed, 2: one could not run.
+    /// Run drills in order. Exits with 0 if all passed, 1 if one failed, and 2 if one could not
+    /// run.
     Run {
         /// Drill files.
         #[arg(required = true)]
         files: Vec<PathBuf>,
-        /// The short form: shorter and with less load, the same steps and judgements.
+        /// Run the short form: the same steps and checks, with less time and less load.
         #[arg(long)]
         short: bool,
-        /// Folder for reports, logs and recorded calls; each drill gets a folder in it.
+        /// Directory for reports, logs and recorded calls. Each drill gets a subdirectory.
         #[arg(long, default_value = "drill-reports")]
         out: PathBuf,
-        /// How to print results; progress goes to standard error.
+        /// Output format. Progress goes to standard error.
         #[arg(long, value_enum, default_value = "table")]
         output: Output,
-        /// Run simulated processes in simulated time, in the short form: seconds instead of minutes, and what is left to
-        /// chance comes from a seed.
+        /// Run the short form in a deterministic simulation. It takes seconds instead of minutes,
+        /// and a seed determines every random choice.
         #[arg(long)]
         simulate: bool,
-        /// With `--simulate`: how many seeds to run, from `--seed` on.
+        /// With `--simulate`: number of consecutive seeds to run, starting at `--seed`.
         #[arg(long, requires = "simulate", default_value_t = 1)]
         seeds: u64,
-        /// With `--simulate`: the seed to run. The same seed does the same again.
+        /// With `--simulate`: seed to run. The same seed reproduces the same run.
         #[arg(long, requires = "simulate", default_value_t = 1)]
         seed: u64,
-        /// With `--seed`: troubles of the seed that are left out, by their numbers.
+        /// With `--seed`: comma-separated numbers of injected faults to skip.
         #[arg(
             long,
             requires = "seed",
@@ -65,44 +66,46 @@ enum Verb {
             value_delimiter = ','
         )]
         without: Vec<usize>,
-        /// With `--seed`: only this part of the load, such as 0.5.
+        /// With `--seed`: fraction of the load to apply, such as 0.5.
         #[arg(long, requires = "seed", conflicts_with = "seeds", default_value_t = 1.0, value_parser = part)]
         load: f64,
-        /// With `--seed`: only this part of the time of each `run` step, such as 0.5.
+        /// With `--seed`: fraction of each `run` step's duration to use, such as 0.5.
         #[arg(long, requires = "seed", conflicts_with = "seeds", default_value_t = 1.0, value_parser = part)]
         time: f64,
         /// Keep the clusters' data files.
         #[arg(long)]
         keep: bool,
-        /// A worker program to run on each side instead of the built-in worker.
+        /// Worker program to run for each cluster instead of the built-in worker.
         #[arg(long)]
         worker: Option<String>,
     },
-    /// Show that simulated drills catch deliberate defects of the server. Builds without debug assertions have none.
+    /// Verify that simulated drills detect deliberately injected server bugs (mutants). Debug
+    /// builds only.
     #[cfg(debug_assertions)]
     Mutants {
-        /// Drills to look for seeds with; none to check the file of known ones.
+        /// Drills to search for seeds that detect the mutants. Without any, verifies the seeds in
+        /// --known.
         drills: Vec<PathBuf>,
-        /// The file that says which drill and seed catch which defect.
+        /// File that lists the drill and seed that detect each mutant.
         #[arg(long, default_value = "scenarios/mutants.toml")]
         known: PathBuf,
-        /// Defects to look for seeds for; all if none is named.
+        /// Mutant to search seeds for. Can be repeated. Defaults to all mutants.
         #[arg(long = "mutant")]
         mutants: Vec<String>,
-        /// How many seeds to try for each.
+        /// Number of seeds to try for each mutant.
         #[arg(long, default_value_t = 500)]
         seeds: u64,
-        /// Folder for reports and logs.
+        /// Directory for reports and logs.
         #[arg(long, default_value = "drill-reports")]
         out: PathBuf,
     },
-    /// List the drills in a folder.
+    /// List the drills in a directory.
     List {
-        /// The folder.
+        /// Directory of drill files. The default exists only in the source tree.
         #[arg(default_value = "scenarios/drills")]
         folder: PathBuf,
     },
-    /// Read drill files and say whether they are right.
+    /// Validate drill files without running them.
     Check {
         /// Drill files.
         #[arg(required = true)]
@@ -112,15 +115,15 @@ enum Verb {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Output {
-    /// Text for people.
+    /// Human-readable text.
     Table,
-    /// One JSON document, a list of reports.
+    /// One JSON array of reports.
     Json,
 }
 
 fn part(text: &str) -> Result<f64, &'static str> {
     let part = text.parse().ok().filter(|part| (0.01..=1.0).contains(part));
-    part.ok_or("give a number from 0.01 to 1")
+    part.ok_or("expected a number from 0.01 to 1")
 }
 
 /// Does what the command line says.
@@ -170,7 +173,7 @@ async fn run_drills(args: DrillArgs) -> anyhow::Result<ExitCode> {
             tokio::select! {
                 code = all => code,
                 _ = tokio::signal::ctrl_c() => {
-                    eprintln!("interrupted; all processes of the drill are ended");
+                    eprintln!("interrupted; stopping all processes of the drill");
                     Ok(ExitCode::from(2))
                 }
             }
@@ -235,7 +238,7 @@ async fn run_all(files: &[PathBuf], options: &Options, output: Output) -> anyhow
     for drill in drills {
         if drill.is_simulated_only() {
             eprintln!(
-                "{}: runs simulated, as no real machine does this",
+                "{}: running in simulation, because the drill has steps that cannot run on real processes",
                 drill.name
             );
             let report = simulate::first_seed(&drill, options);
@@ -277,8 +280,13 @@ async fn run_all(files: &[PathBuf], options: &Options, output: Output) -> anyhow
 }
 
 fn drill_files(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
-    let entries = std::fs::read_dir(folder)
-        .with_context(|| format!("list the folder {}", folder.display()))?;
+    let entries = std::fs::read_dir(folder).with_context(|| {
+        format!(
+            "cannot list drills in {}; pass a directory of drill files, such as scenarios/drills \
+             in the source tree",
+            folder.display()
+        )
+    })?;
     let mut files: Vec<PathBuf> = entries
         .filter_map(|e| Some(e.ok()?.path()))
         .filter(|p| p.extension().is_some_and(|e| e == "toml"))

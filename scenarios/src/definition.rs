@@ -297,8 +297,8 @@ impl Drill {
     /// Reads and checks a file.
     pub fn read(path: &Path) -> anyhow::Result<Self> {
         let text = std::fs::read_to_string(path)
-            .with_context(|| format!("read drill file {}", path.display()))?;
-        Self::parse(&text).with_context(|| format!("drill file {}", path.display()))
+            .with_context(|| format!("cannot read drill file {}", path.display()))?;
+        Self::parse(&text).with_context(|| format!("invalid drill file {}", path.display()))
     }
 
     /// Reads and checks a drill's text.
@@ -372,19 +372,19 @@ impl Drill {
             |n: &String| !n.is_empty() && n.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
         anyhow::ensure!(
             plain(&self.name) && self.world.clusters.iter().all(plain),
-            "names of drills and clusters are made of letters, digits and dashes"
+            "drill and cluster names may contain only letters, digits and dashes"
         );
         anyhow::ensure!(
             self.world.store == Store::Postgres || self.world.processes.len() == 1,
-            "several processes of a cluster need one store they can share: store = \"postgres\""
+            "a cluster with several processes needs a shared database: set store = \"postgres\""
         );
         anyhow::ensure!(
             self.workload.orders_per_second > 0.0 && self.workload.orders_per_second.is_finite(),
-            "workload.orders_per_second must be above 0"
+            "workload.orders_per_second must be greater than 0"
         );
         anyhow::ensure!(
             self.world.tls || !self.world.tokens,
-            "tokens are not sent in plaintext: world.tokens needs tls = true"
+            "world.tokens requires tls = true, because tokens are not sent in plaintext"
         );
         let named = [
             &self.workload.clients,
@@ -399,16 +399,17 @@ impl Drill {
             let needs_server = matches!(step.action, Action::StopStore {} | Action::StartStore {});
             anyhow::ensure!(
                 self.world.store == Store::Postgres || !needs_server,
-                "a store that can be stopped is a server of its own: store = \"postgres\""
+                "stopping the database requires a separate database server: set store = \"postgres\""
             );
             anyhow::ensure!(
                 self.world.store == Store::Sqlite || !step.action.spoils_rows(),
-                "rows are spoilt in files of the clusters' own: store = \"sqlite\""
+                "corrupting rows requires SQLite files: set store = \"sqlite\""
             );
             if let Action::Switchover { meanwhile, at, .. } = &step.action {
                 anyhow::ensure!(
                     meanwhile.is_some() == at.is_some(),
-                    "`meanwhile` needs `at`, the step of the switchover at which it begins, and the other way round"
+                    "`meanwhile` and `at` must be given together; `at` is the switchover phase \
+                     in which `meanwhile` starts"
                 );
             }
             for name in step.action.clusters() {

@@ -96,7 +96,7 @@ impl Hands<'_> {
             } => return self.operate(cluster, line, *ends, says, *within).await,
             Action::OneOf { actions } => {
                 let nth = self.chance.number() as usize % actions.len().max(1);
-                let chosen = actions.get(nth).context("there is no action to choose")?;
+                let chosen = actions.get(nth).context("`actions` must not be empty")?;
                 let what = chosen.describe();
                 self.timeline.mark(Kind::Note, None, what);
                 return Box::pin(self.act(chosen)).await;
@@ -240,7 +240,7 @@ impl Hands<'_> {
             } => {
                 let connections = self.world.cluster(cluster)?.connections();
                 let changed = world::update_namespace(&connections, clusters, *promote, *retention);
-                changed.await.context("change the namespace")?;
+                changed.await.context("cannot update the namespace")?;
             }
             Action::RotateCertificates { cluster, with } => self.rotate(cluster, *with).await?,
             Action::RotateTokens {} => return self.rotate_tokens().await,
@@ -329,8 +329,8 @@ impl Hands<'_> {
                         let replication = described.replication_config.unwrap_or_default();
                         let is_held = replication.state() == ReplicationState::Handover;
                         let active = replication.active_cluster_name;
-                        let held = if is_held { ", held back" } else { "" };
-                        let text = format!("{} says {active}{held}", cluster.name);
+                        let held = if is_held { ", writes paused" } else { "" };
+                        let text = format!("{} reports {active}{held}", cluster.name);
                         ((!is_held).then_some(active), text)
                     }
                     Err(status) => (None, format!("{}: {}", cluster.name, status.message())),
@@ -389,12 +389,12 @@ impl Hands<'_> {
             let kept = reading::runs_of(&self.oracle.calls());
             pending.retain(|key| kept.contains(key));
             if pending.is_empty() {
-                return Done::Expected(true, format!("{all} runs are on all sides"));
+                return Done::Expected(true, format!("all {all} runs are in every cluster"));
             }
             if begun.elapsed() > within {
                 let some: Vec<&str> = pending.iter().take(5).map(|k| k.0.as_str()).collect();
                 let text = format!(
-                    "{} of {all} runs are not on all sides, among them {}",
+                    "{} of {all} runs are missing from a cluster, including {}",
                     pending.len(),
                     some.join(", ")
                 );
@@ -423,7 +423,7 @@ impl Hands<'_> {
             .client
             .start(&id, &id, &input)
             .await
-            .with_context(|| format!("write on {from}"))?;
+            .with_context(|| format!("cannot write to {from}"))?;
         self.oracle
             .record(from, Op::Start, &id, &run, begun.elapsed(), Ok(()));
         let marker = format!("arrived-{id}");
@@ -448,11 +448,11 @@ impl Hands<'_> {
         let seen = markers.seen(&marker);
         let text = match seen {
             Some(at) => format!(
-                "a write on {from} was on {to} after {} ms",
+                "a write on {from} reached {to} after {} ms",
                 at.saturating_duration_since(sent).as_millis()
             ),
             None => format!(
-                "a write on {from} was not on {to} after {} s",
+                "a write on {from} did not reach {to} within {} s",
                 within.as_secs()
             ),
         };

@@ -77,7 +77,8 @@ impl Giant {
         match beginnings.any(|events| events.iter().filter(is_scheduled).count() == pending) {
             true => Ok(()),
             false => Err(format!(
-                "describes the run with {length} events and {pending} pending activities, which it never had"
+                "describes the run with {length} events and {pending} pending activities, a \
+                 state that never existed"
             )),
         }
     }
@@ -86,13 +87,13 @@ impl Giant {
         let now = place(history);
         if !self.beginnings(now.1).any(|events| events == history) {
             return Err(format!(
-                "shows a history of {} events that the run never had",
+                "returns a history of {} events that never existed",
                 now.1
             ));
         }
         match self.shown.insert(cluster.to_owned(), now) {
             Some(before) if now < before => Err(format!(
-                "went back from event {} of version {} to event {} of version {}",
+                "regressed from event {} of version {} to event {} of version {}",
                 before.1, before.0, now.1, now.0
             )),
             _ => Ok(()),

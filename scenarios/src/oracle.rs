@@ -177,7 +177,7 @@ impl Call {
     pub fn describe(&self) -> String {
         let detail = match &self.op {
             Op::Start | Op::Delete => String::new(),
-            Op::Query { signals } => format!(" told of {signals} signals"),
+            Op::Query { signals } => format!(" reporting {signals} signals"),
             Op::Schedule { change } => format!(" ({})", change.name()),
             Op::Signal { name } => format!(" {name:?}"),
             Op::Cancel { reason } | Op::Terminate { reason } => format!(" {reason:?}"),
@@ -189,7 +189,7 @@ impl Call {
             } => format!(" started by event {started_event_id}"),
             Op::Activity { activity_id } => format!(" {activity_id}"),
             Op::Heartbeat { number } => format!(" {number}"),
-            Op::Attempt { found } => format!(" told of heartbeat {found}"),
+            Op::Attempt { found } => format!(" with heartbeat {found}"),
         };
         format!(
             "{}{detail} of {} run {} acknowledged by {} at {:.3} s",
@@ -221,7 +221,8 @@ struct Kept {
 impl Oracle {
     /// An empty record that is also written to `file`.
     pub fn new(clock: RunClock, file: &Path) -> anyhow::Result<Self> {
-        let created = File::create(file).with_context(|| format!("create {}", file.display()))?;
+        let created =
+            File::create(file).with_context(|| format!("cannot create {}", file.display()))?;
         Ok(Self {
             clock,
             kept: Arc::new(Mutex::new(Kept {
@@ -256,7 +257,7 @@ impl Oracle {
         if let Some(file) = &mut kept.file {
             let line = serde_json::to_string(&call).unwrap_or_default();
             if let Err(error) = writeln!(file, "{line}") {
-                tracing::warn!(%error, "the record of calls is no longer written");
+                tracing::warn!(%error, "cannot write the call log; recording stopped");
                 kept.file = None;
             }
         }
@@ -278,7 +279,7 @@ impl Oracle {
     /// Writes out what is buffered.
     pub fn flush(&self) -> anyhow::Result<()> {
         if let Some(file) = &mut self.kept.lock().file {
-            file.flush().context("write the record of calls")?;
+            file.flush().context("cannot write the call log")?;
         }
         Ok(())
     }

@@ -228,7 +228,7 @@ async fn losing_branches_of(side: &Side, run: &RunKey) -> Result<Vec<LosingBranc
         let events = raw_events(&mut admin, request).await?;
         if events.last().map(|e| (e.event_id, e.version)) != Some((last.event_id, last.version)) {
             return Err(Status::data_loss(
-                "the branch does not end where its items say",
+                "the branch does not end at the last item of its version history",
             ));
         }
         branches.push(LosingBranch {
@@ -253,7 +253,7 @@ async fn raw_events(
             .into_inner();
         for batch in page.history_batches {
             let decoded = History::from_wire(batch.data)
-                .map_err(|e| Status::data_loss(format!("a batch cannot be read: {e}")))?;
+                .map_err(|e| Status::data_loss(format!("cannot decode an event batch: {e}")))?;
             events.extend(decoded.events);
         }
         request.next_page_token = page.next_page_token;

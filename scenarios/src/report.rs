@@ -154,12 +154,13 @@ impl Report {
     pub(crate) fn write(&self, dir: &Path) -> anyhow::Result<()> {
         let json = dir.join("report.json");
         std::fs::write(&json, serde_json::to_vec_pretty(self)?)
-            .with_context(|| format!("write {}", json.display()))?;
+            .with_context(|| format!("cannot write {}", json.display()))?;
         let svg = dir.join("timeline.svg");
         std::fs::write(&svg, plot::svg(self))
-            .with_context(|| format!("write {}", svg.display()))?;
+            .with_context(|| format!("cannot write {}", svg.display()))?;
         let html = dir.join("report.html");
-        std::fs::write(&html, html::page(self)).with_context(|| format!("write {}", html.display()))
+        std::fs::write(&html, html::page(self))
+            .with_context(|| format!("cannot write {}", html.display()))
     }
 
     /// The measured values with names and units, dashes where there is none.
@@ -179,10 +180,10 @@ impl Report {
             ("recovery point (RPO)", rpo),
             ("recovery time (RTO)", seconds(m.rto_ms)),
             ("longest write pause", seconds(m.write_pause_ms)),
-            ("latest timer", seconds(m.timer_lateness_ms)),
+            ("maximum timer delay", seconds(m.timer_lateness_ms)),
             ("replication lag, median", seconds(m.lag_p50_ms)),
             ("replication lag, 99th percentile", seconds(m.lag_p99_ms)),
-            ("both sides equal after", seconds(m.converge_ms)),
+            ("time to converge", seconds(m.converge_ms)),
         ]
     }
 

@@ -103,7 +103,8 @@ pub(crate) async fn run(
     course.judge_branches(&world);
     let open = check::open_runs(&case);
     if !open.is_empty() {
-        std::fs::write(dir.join("open-runs.txt"), open).context("write what is still open")?;
+        std::fs::write(dir.join("open-runs.txt"), open)
+            .context("cannot write the list of open runs")?;
     }
     let report = course.report(case, options.short);
     world.stop().await;
@@ -154,16 +155,19 @@ impl Course<'_> {
         self.faults.load_until_ms = self.timeline.clock().now_ms();
         if self.troubles.is_empty() {
             self.judgements.extend(within(
-                "other namespaces notice nothing",
+                "other namespaces are unaffected",
                 Some(millis(workload.neighbours_pause())),
                 self.drill.limits.neighbours_pause,
             ));
         }
-        self.progress.say("letting everything finish");
+        self.progress.say("waiting for workflows to finish");
         world.links(world::Mode::Pass);
         if !workload.wind_down(WIND_DOWN).await {
-            let text = format!("clients still repeat calls after {} s", WIND_DOWN.as_secs());
-            self.judge_step("clients finish what they began", false, text);
+            let text = format!(
+                "clients are still retrying calls after {} s",
+                WIND_DOWN.as_secs()
+            );
+            self.judge_step("clients finish their calls", false, text);
         }
         let ended = self.settle(world).await?;
         workload.stop_workers().await;
@@ -225,7 +229,7 @@ impl Course<'_> {
             .with_context(|| format!("there is no cluster {to:?}"))?;
         let old = match world::describe(side.client.connections()).await {
             Ok(d) => d.replication_config.unwrap_or_default().active_cluster_name,
-            Err(status) => anyhow::bail!("{to} does not answer before the failover: {status}"),
+            Err(status) => anyhow::bail!("{to} is not responding before the failover: {status}"),
         };
         let rpo = self.drill.limits.rpo.unwrap_or(RPO_DEFAULT);
         let now = self.timeline.clock().now_ms();
@@ -247,7 +251,7 @@ impl Course<'_> {
         const SAYS: &str = "another branch of a run's history wins";
         let found = world.logged(SAYS);
         self.judgements.push(Judgement {
-            rule: "no branch of a history was thrown away".to_owned(),
+            rule: "no history branch was discarded".to_owned(),
             passed: found.is_empty(),
             finding: format!("{} times", found.len()),
             evidence: found.into_iter().take(10).collect(),
@@ -291,7 +295,7 @@ impl Course<'_> {
                 limits.write_pause,
             ),
             (
-                "timers not later than the limit",
+                "timer delay within the limit",
                 measured.timer_lateness_ms,
                 limits.timer_lateness,
             ),
@@ -331,9 +335,9 @@ fn folder(out: &Path, name: &str) -> anyhow::Result<PathBuf> {
     let out = std::path::absolute(out)?;
     let dir = out.join(name);
     if dir.exists() {
-        std::fs::remove_dir_all(&dir).with_context(|| format!("empty {}", dir.display()))?;
+        std::fs::remove_dir_all(&dir).with_context(|| format!("cannot empty {}", dir.display()))?;
     }
-    std::fs::create_dir_all(&dir).with_context(|| format!("create {}", dir.display()))?;
+    std::fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
     Ok(dir)
 }
 

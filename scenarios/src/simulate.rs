@@ -229,7 +229,7 @@ fn one(drill: &Drill, options: &Options, seed: u64, less: Reduction) -> Ended {
     if let Some(first) = panics.first() {
         report.verdict = Verdict::Fail;
         report.judgements.push(Judgement {
-            rule: "nothing panics".to_owned(),
+            rule: "no panics".to_owned(),
             passed: false,
             finding: first.replace('\n', " "),
             evidence: panics,
@@ -281,7 +281,7 @@ fn summary(file: &Path, drill: &Drill, ended: &[Ended]) -> String {
         .filter(|run| run.report.verdict != Verdict::Pass)
         .collect();
     let mut text = format!(
-        "{}: {} of {} seeds passed, {:.0} simulated seconds in {:.1} s of a processor",
+        "{}: {} of {} seeds passed, {:.0} simulated seconds in {:.1} s of CPU time",
         drill.name,
         ended.len() - bad.len(),
         ended.len(),

@@ -169,7 +169,7 @@ impl World {
             }
             return Ok(());
         }
-        let missing = "this step needs a store of its own process: store = \"postgres\"";
+        let missing = "this step requires a separate database server: set store = \"postgres\"";
         let postgres = self.postgres.as_mut().context(missing)?;
         match is_stopped {
             true => postgres.end().await,

@@ -13,7 +13,7 @@ use crate::{
     oracle::{Call, Op},
 };
 
-pub(super) const RULE: &str = "no acknowledged write is lost unaccounted";
+pub(super) const RULE: &str = "every acknowledged write is accounted for";
 
 /// The histories, indexed for looking calls up.
 #[derive(Default)]
@@ -155,7 +155,7 @@ pub(crate) fn runs_of_lost(
 pub(super) fn judge(case: &Case) -> Judgement {
     let Some(surviving) = case.surviving() else {
         let nothing = vec![format!("no histories of {} were read", case.active)];
-        return Judgement::of(RULE, nothing, String::new(), "nothing to judge by");
+        return Judgement::of(RULE, nothing, String::new(), "no histories to check");
     };
     let held = Holdings::of(surviving);
     let acknowledged = case.calls.iter().filter(|c| c.acknowledged()).count();
@@ -177,7 +177,8 @@ pub(super) fn judge(case: &Case) -> Judgement {
         )
     } else {
         format!(
-            "{} of {acknowledged} acknowledged writes did not survive, each is in a losing branch that is kept",
+            "{} of {acknowledged} acknowledged writes are not in the winning history; each is \
+             preserved in a losing branch",
             accounted.len()
         )
     };
@@ -190,7 +191,7 @@ pub(super) fn judge(case: &Case) -> Judgement {
         RULE,
         against,
         good,
-        "acknowledged writes are in no branch that is kept, or should have been applied again",
+        "acknowledged writes are in no preserved branch, or should have been reapplied",
     );
     let room = EVIDENCE_MAX - judgement.evidence.len();
     judgement.evidence.extend(

@@ -18,7 +18,7 @@ pub(super) fn judge(case: &Case) -> Judgement {
     let Some((first, others)) = case.clusters.split_first() else {
         against.push("no histories were read".to_owned());
         return Judgement::of(
-            "both sides hold equal histories",
+            "all clusters have identical histories",
             against,
             String::new(),
             "no data",
@@ -34,7 +34,7 @@ pub(super) fn judge(case: &Case) -> Judgement {
         case.clusters.len()
     );
     Judgement::of(
-        "all clusters hold equal histories",
+        "all clusters have identical histories",
         against,
         good,
         "runs differ or cannot be read",
@@ -89,13 +89,13 @@ pub(crate) fn difference(a: &[HistoryEvent], b: &[HistoryEvent]) -> Option<Strin
                 )
             };
             return Some(if show(x) == show(y) {
-                format!("event {} differs inside", show(x))
+                format!("event {} has different contents", show(x))
             } else {
-                format!("event {} against {}", show(x), show(y))
+                format!("event {} versus {}", show(x), show(y))
             });
         }
     }
-    (a.len() != b.len()).then(|| format!("{} events against {}", a.len(), b.len()))
+    (a.len() != b.len()).then(|| format!("{} events versus {}", a.len(), b.len()))
 }
 
 #[cfg(test)]

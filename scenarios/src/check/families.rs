@@ -35,14 +35,14 @@ pub(super) fn judge(case: &Case) -> Option<Judgement> {
             let has_vanished = case.may_vanish && named.is_none();
             if !has_vanished && named != Some(key.1.as_str()) {
                 against.push(format!(
-                    "{}: event {} names run {} of {}, which {}",
+                    "{}: event {} refers to run {} of {}, which {}",
                     run_name(key),
                     event.event_id,
                     next.run_id,
                     next.workflow_id,
                     match named {
-                        Some(other) => format!("comes from {other:?}"),
-                        None => "is not there".to_owned(),
+                        Some(other) => format!("was started by {other:?}"),
+                        None => "does not exist".to_owned(),
                     }
                 ));
             }
@@ -60,7 +60,7 @@ pub(super) fn judge(case: &Case) -> Option<Judgement> {
             if !knows && !has_vanished {
                 let id = &parent.workflow_id;
                 against.push(format!(
-                    "{}: its parent {id} does not know it",
+                    "{}: its parent {id} has no record of it",
                     run_name(key)
                 ));
             }
@@ -68,10 +68,10 @@ pub(super) fn judge(case: &Case) -> Option<Judgement> {
     }
     (relations > 0).then(|| {
         Judgement::of(
-            "parents, children and successors know each other",
+            "parent, child and successor runs refer to each other",
             against,
-            format!("{relations} relations"),
-            "runs have nobody they come from or lead to",
+            format!("{relations} references"),
+            "runs have a missing parent, child or successor",
         )
     })
 }

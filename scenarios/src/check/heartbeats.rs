@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::{Case, Judgement};
 use crate::{definition::Loss, oracle::Op};
 
-const RULE: &str = "the next attempt is told of every acknowledged heartbeat";
+const RULE: &str = "the next activity attempt receives the last acknowledged heartbeat";
 
 /// Judges every attempt by the heartbeats before it. Where acknowledged writes may be lost, so may these.
 pub(super) fn judge(case: &Case) -> Option<Judgement> {
@@ -28,7 +28,7 @@ pub(super) fn judge(case: &Case) -> Option<Judgement> {
                 attempts += 1;
                 if found < last {
                     against.push(format!(
-                        "{}: heartbeat {last} was acknowledged before",
+                        "{}: heartbeat {last} had already been acknowledged",
                         call.describe()
                     ));
                 }
@@ -40,7 +40,12 @@ pub(super) fn judge(case: &Case) -> Option<Judgement> {
         return None;
     }
     let good = format!("{attempts} attempts");
-    Some(Judgement::of(RULE, against, good, "attempts were not told"))
+    Some(Judgement::of(
+        RULE,
+        against,
+        good,
+        "attempts received a stale heartbeat",
+    ))
 }
 
 #[cfg(test)]

@@ -54,12 +54,9 @@ pub fn within(rule: &str, measured_ms: Option<u64>, limit: Option<Span>) -> Opti
     let (passed, finding) = match measured_ms {
         Some(ms) => (
             u128::from(ms) <= limit_ms,
-            format!("{:.3} s of at most {limit}", ms as f64 / 1000.0),
+            format!("{:.3} s (limit {limit})", ms as f64 / 1000.0),
         ),
-        None => (
-            false,
-            format!("could not be measured; at most {limit} is allowed"),
-        ),
+        None => (false, format!("could not be measured (limit {limit})")),
     };
     Some(Judgement {
         rule: rule.to_owned(),

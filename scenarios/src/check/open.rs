@@ -44,7 +44,7 @@ pub(super) fn nothing_stuck(case: &Case) -> Judgement {
     let rule = "no workflow is stuck";
     let Some(surviving) = case.surviving() else {
         let nothing = vec![format!("no histories of {} were read", case.active)];
-        return Judgement::of(rule, nothing, String::new(), "nothing to judge by");
+        return Judgement::of(rule, nothing, String::new(), "no histories to check");
     };
     let against = surviving
         .runs

@@ -53,10 +53,10 @@ pub(super) fn judge(case: &Case) -> Option<Judgement> {
     }
     (0 < seen).then(|| {
         Judgement::of(
-            "Nexus operations end once",
+            "each Nexus operation completes exactly once",
             against,
             format!("{seen} operations"),
-            "operations are wrong",
+            "operations did not complete exactly once",
         )
     })
 }

@@ -29,17 +29,17 @@ pub(super) fn judge(case: &Case) -> Option<Judgement> {
         if told < before.len() as u64 {
             let known = before.len();
             against.push(format!(
-                "{}; {known} were acknowledged before",
+                "{}; {known} had already been acknowledged",
                 call.describe()
             ));
         }
     }
     (answers > 0 && case.loss == Loss::None).then(|| {
         Judgement::of(
-            "queries tell what was acknowledged before them",
+            "queries reflect every write acknowledged before them",
             against,
-            format!("{answers} answers"),
-            "answers are older",
+            format!("{answers} responses"),
+            "responses are stale",
         )
     })
 }

@@ -59,10 +59,10 @@ pub(super) fn judge(case: &Case) -> Option<Judgement> {
         );
     }
     Some(Judgement::of(
-        "schedules start one workflow for each moment",
+        "schedules start one workflow per scheduled time",
         against,
-        format!("{moments} moments"),
-        "moments are wrong",
+        format!("{moments} scheduled times"),
+        "scheduled times have missing or unexpected runs",
     ))
 }
 
@@ -91,7 +91,10 @@ impl Judged<'_> {
                 faults.push(format!("{runs} runs for {}", shown(*moment)));
             }
             if is_whole && self.is_surely_paused(*moment) {
-                faults.push(format!("{} although it was paused", shown(*moment)));
+                faults.push(format!(
+                    "a run for {} although the schedule was paused",
+                    shown(*moment)
+                ));
             }
         }
         // After a forced failover a pause may come back, later than it was made.
@@ -99,14 +102,14 @@ impl Judged<'_> {
         let is_steady = is_whole || !self.changes.iter().any(is_pause);
         for pair in of_now.windows(2).filter(|_| is_steady) {
             let missing = (pair[0] + 1..pair[1]).filter(|moment| !self.may_be_paused(*moment));
-            faults.extend(missing.map(|moment| format!("nothing for {}", shown(moment))));
+            faults.extend(missing.map(|moment| format!("no run for {}", shown(moment))));
         }
         if let Some(deleted) = self.acknowledged(&ScheduleOp::Delete) {
             let until = self.unix_s(deleted.at_ms - deleted.took_ms.min(deleted.at_ms));
             match of_now.last() {
                 Some(last) if last + LATE_S >= until => {}
-                Some(last) => faults.push(format!("nothing after {}", shown(*last))),
-                None => faults.push("it never started anything".to_owned()),
+                Some(last) => faults.push(format!("no run after {}", shown(*last))),
+                None => faults.push("the schedule never started a workflow".to_owned()),
             }
         }
         for call in self
@@ -119,7 +122,7 @@ impl Judged<'_> {
             } = call.op
             {
                 let missing = (first..=last).filter(|moment| !self.started.contains_key(moment));
-                faults.extend(missing.map(|m| format!("{} was not made up for", shown(m))));
+                faults.extend(missing.map(|m| format!("{} was not backfilled", shown(m))));
             }
         }
         faults

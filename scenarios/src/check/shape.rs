@@ -34,10 +34,10 @@ pub(super) fn judge(case: &Case) -> Judgement {
         }
     }
     Judgement::of(
-        "histories are well formed, signals applied once",
+        "histories are well formed and signals are applied once",
         against,
         format!("{events_seen} events"),
-        "faults in histories",
+        "errors in histories",
     )
 }
 
@@ -97,7 +97,7 @@ fn faults(events: &[HistoryEvent], may_repeat: impl Fn(&str) -> bool) -> Vec<Str
     for (event, expected) in events.iter().zip(1..) {
         let id = event.event_id;
         if id != expected {
-            found.push(format!("event {id} where {expected} was due"));
+            found.push(format!("found event {id}, expected event {expected}"));
             break;
         }
         if event.version < version {
@@ -111,25 +111,30 @@ fn faults(events: &[HistoryEvent], may_repeat: impl Fn(&str) -> bool) -> Vec<Str
             Some(Attributes::WorkflowExecutionSignaledEventAttributes(a))
                 if !signals.insert(&a.signal_name) && !may_repeat(&a.signal_name) =>
             {
-                found.push(format!("signal {:?} again at event {id}", a.signal_name));
+                found.push(format!(
+                    "duplicate signal {:?} at event {id}",
+                    a.signal_name
+                ));
             }
             Some(Attributes::ActivityTaskCompletedEventAttributes(a))
                 if !completions.insert(a.scheduled_event_id) =>
             {
                 let activity = a.scheduled_event_id;
-                found.push(format!("activity of event {activity} completed again"));
+                found.push(format!(
+                    "the activity scheduled by event {activity} completed twice"
+                ));
             }
             Some(Attributes::WorkflowExecutionUpdateAcceptedEventAttributes(a))
                 if !accepted.insert(&a.protocol_instance_id) =>
             {
                 let update = &a.protocol_instance_id;
-                found.push(format!("update {update} accepted again at event {id}"));
+                found.push(format!("update {update} accepted twice, at event {id}"));
             }
             Some(Attributes::WorkflowExecutionUpdateCompletedEventAttributes(a)) => {
                 let update = a.meta.as_ref().map_or("", |m| m.update_id.as_str());
                 if !completed.insert(update) || !accepted.iter().any(|id| *id == update) {
                     found.push(format!(
-                        "update {update} completed again, or never accepted, at event {id}"
+                        "update {update} completed twice or without being accepted, at event {id}"
                     ));
                 }
             }
@@ -139,7 +144,10 @@ fn faults(events: &[HistoryEvent], may_repeat: impl Fn(&str) -> bool) -> Vec<Str
     if let Some(end) = events.iter().position(closes)
         && end + 1 != events.len()
     {
-        found.push(format!("{} events after the end", events.len() - end - 1));
+        found.push(format!(
+            "{} events after the run closed",
+            events.len() - end - 1
+        ));
     }
     found
 }

@@ -73,7 +73,7 @@ pub(super) fn judge(case: &Case) -> Judgement {
         }
     }
     Judgement::of(
-        "every timer fires, once and not early",
+        "every timer fires exactly once and not early",
         against,
         format!("{count} timers fired"),
         "timers fired early, twice or never",

@@ -457,7 +457,7 @@ impl<'de> Deserialize<'de> for Step {
         let mut table = toml::Table::deserialize(deserializer)?;
         let say = match table.remove("say") {
             Some(toml::Value::String(text)) => Some(text),
-            Some(_) => return Err(D::Error::custom("`say` must be a text")),
+            Some(_) => return Err(D::Error::custom("`say` must be a string")),
             None => None,
         };
         let action = Action::deserialize(toml::Value::Table(table)).map_err(D::Error::custom)?;

@@ -50,7 +50,7 @@ impl Hands<'_> {
             let run_id = client.start(&id, &id, &input).await;
             target_executions.push(Execution {
                 r#type: ExecutionType::Workflow.into(),
-                run_id: run_id.with_context(|| format!("start {id}"))?,
+                run_id: run_id.with_context(|| format!("cannot start workflow {id}"))?,
                 business_id: id,
             });
         }
@@ -69,7 +69,7 @@ impl Hands<'_> {
         };
         let mut api = client.connections().api();
         let started = api.start_batch_operation(timed(request, CALL_TIMEOUT));
-        started.await.context("start a batch job")?;
+        started.await.context("cannot start a batch job")?;
         Ok(())
     }
 
@@ -100,7 +100,8 @@ impl Hands<'_> {
         let mut once = 0;
         for (id, run) in &runs {
             let history = client.history(id, run, Whose::Own).await;
-            let history = history.with_context(|| format!("read {id} on {cluster}"))?;
+            let history =
+                history.with_context(|| format!("cannot read workflow {id} on {cluster}"))?;
             let signals = history.iter().filter(|event| {
                 matches!(&event.attributes, Some(Attributes::WorkflowExecutionSignaledEventAttributes(a))
                     if a.signal_name == JOB)
@@ -127,5 +128,8 @@ async fn describe(client: &Client) -> anyhow::Result<DescribeBatchOperationRespo
     };
     let mut api = client.connections().api();
     let told = api.describe_batch_operation(timed(request, CALL_TIMEOUT));
-    Ok(told.await.context("describe a batch job")?.into_inner())
+    Ok(told
+        .await
+        .context("cannot describe the batch job")?
+        .into_inner())
 }

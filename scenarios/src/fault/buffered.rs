@@ -71,7 +71,7 @@ impl Hands<'_> {
         let target = Client::new(target, NAMESPACE, QUEUE);
         for (id, run) in &runs {
             let history = target.history(id, run, Whose::Own).await;
-            let history = history.with_context(|| format!("read {id} on {to}"))?;
+            let history = history.with_context(|| format!("cannot read workflow {id} on {to}"))?;
             for event in history {
                 if let Some(Attributes::WorkflowExecutionSignaledEventAttributes(a)) =
                     event.attributes
@@ -84,7 +84,7 @@ impl Hands<'_> {
         let all = workflows * signals;
         let text = match acknowledged.len() {
             0 => format!("{to} has all {all} signals that {kill} had acknowledged and buffered"),
-            missing => format!("{to} lacks {missing} of {all} acknowledged signals"),
+            missing => format!("{to} is missing {missing} of {all} acknowledged signals"),
         };
         Ok(Done::Expected(
             acknowledged.is_empty(),
@@ -103,7 +103,7 @@ impl Hands<'_> {
         for n in 0..workflows {
             let id = format!("held-{}-{n}", self.timeline.clock().now_ms());
             let run = client.start(&id, &id, &input).await;
-            let run = run.with_context(|| format!("start {id}"))?;
+            let run = run.with_context(|| format!("cannot start workflow {id}"))?;
             runs.push((id, run));
         }
         for _ in 0..workflows {
@@ -118,8 +118,13 @@ impl Hands<'_> {
             };
             let mut api = client.connections().api();
             let polled = api.poll_workflow_task_queue(timed(poll, POLL_MAX)).await;
-            let task = polled.context("poll a workflow task")?.into_inner();
-            anyhow::ensure!(!task.task_token.is_empty(), "no workflow task came");
+            let task = polled
+                .context("cannot poll for a workflow task")?
+                .into_inner();
+            anyhow::ensure!(
+                !task.task_token.is_empty(),
+                "the poll returned no workflow task"
+            );
         }
         Ok(runs)
     }
@@ -136,7 +141,9 @@ pub(super) async fn end(client: &Client, runs: &[Run]) -> anyhow::Result<()> {
         };
         let mut api = client.connections().api();
         let ended = api.terminate_workflow_execution(timed(request, CALL_TIMEOUT));
-        ended.await.with_context(|| format!("terminate {id}"))?;
+        ended
+            .await
+            .with_context(|| format!("cannot terminate workflow {id}"))?;
     }
     Ok(())
 }

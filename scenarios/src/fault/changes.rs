@@ -36,7 +36,7 @@ impl Hands<'_> {
         let by = nanos(ahead) - nanos(behind);
         for process in &self.world.cluster(cluster)?.processes {
             let server = process.simulated();
-            let server = server.ok_or_else(|| only_simulated("a wall clock that is wrong"))?;
+            let server = server.ok_or_else(|| only_simulated("clock skew"))?;
             server.clock().set_ahead(by);
         }
         Ok(())
@@ -53,7 +53,7 @@ impl Hands<'_> {
         let world = self.world.cluster_mut(cluster)?;
         world.is_hurt = fails > 0.0 || slow.is_some();
         let disk = world.disk();
-        let disk = disk.ok_or_else(|| only_simulated("a store that fails now and then"))?;
+        let disk = disk.ok_or_else(|| only_simulated("injecting store failures"))?;
         let faults = StoreFaults {
             refused: fails / 2.0,
             lost_after: fails / 4.0,
@@ -87,7 +87,9 @@ impl Hands<'_> {
     pub(super) async fn restore_untold(&mut self, cluster: &str) -> anyhow::Result<()> {
         let world = self.world.cluster_mut(cluster)?;
         if world.disk().is_none() {
-            return Err(only_simulated("a copy that is not told from the original"));
+            return Err(only_simulated(
+                "restoring a stale database without marking it",
+            ));
         }
         world.kill(None, None).await;
         world.restore()?;
@@ -116,7 +118,7 @@ impl Hands<'_> {
         world.start()?;
         world.wait_ready().await?;
         Ok(match renamed.map_err(|error| format!("{error:#}")) {
-            Ok(()) => Done::Expected(false, format!("{cluster} has started as {to}")),
+            Ok(()) => Done::Expected(false, format!("{cluster} unexpectedly started as {to}")),
             Err(said) => {
                 let names_owner = said.contains(&format!("belongs to cluster `{cluster}`"));
                 Done::Expected(names_owner, said)

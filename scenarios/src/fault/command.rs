@@ -49,7 +49,8 @@ impl Typed {
     /// Waits for its end; its exit code, and what it printed.
     pub(super) async fn ended(mut self, what: &str) -> anyhow::Result<(u8, Vec<String>)> {
         let ended = tokio::time::timeout(COMMAND_MAX, self.end).await;
-        let code = ended.with_context(|| format!("run {what} within {COMMAND_MAX:?}"))??;
+        let code =
+            ended.with_context(|| format!("`{what}` did not finish within {COMMAND_MAX:?}"))??;
         Ok((
             code,
             std::iter::from_fn(|| self.lines.try_recv().ok()).collect(),
@@ -216,7 +217,7 @@ impl Hands<'_> {
             let held = ends.is(said.code) && missing.is_empty();
             if held || within.is_none_or(|within| begun.elapsed() > within.get()) {
                 let why = match missing.first() {
-                    Some(text) => format!("{}\nit does not say {text:?}", said.text),
+                    Some(text) => format!("{}\nthe output does not contain {text:?}", said.text),
                     None => said.text,
                 };
                 return Ok(Done::Expected(held, why));
@@ -239,10 +240,13 @@ async fn run_program(mut command: Command, said: UnboundedSender<String>) -> any
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
-        .context("run an operator's command")?;
+        .context("cannot start the operator command")?;
     let (out, err) = (child.stdout.take(), child.stderr.take());
     tokio::join!(hand_on(out, &said), hand_on(err, &said));
-    let ended = child.wait().await.context("wait for the command")?;
+    let ended = child
+        .wait()
+        .await
+        .context("cannot wait for the operator command")?;
     // No code means that a signal ended it.
     Ok(ended
         .code()

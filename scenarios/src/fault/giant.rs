@@ -51,21 +51,23 @@ impl Hands<'_> {
         if giant.histories.is_empty() {
             let input = Script::default().input(0);
             let started = client.start(GIANT, GIANT, &input).await;
-            giant.run_id = started.context("start the giant")?;
+            giant.run_id = started.context("cannot start the large workflow")?;
         } else {
             let name = format!("grow-{}", giant.histories.len());
             let signaled = client.signal(GIANT, &name, &name).await;
-            signaled.context("wake the giant")?;
+            signaled.context("cannot signal the large workflow")?;
         }
         complete_tasks(&client, giant.histories.len(), tasks).await?;
         let history = client.history(GIANT, &giant.run_id, Whose::Own).await;
-        let history = history.context("read the giant")?;
+        let history = history.context("cannot read the large workflow")?;
         let text = format!("the run has {} events in {cluster}", history.len());
         // It may go on from what a cluster had of it, but from nothing else.
         if let Some(&(_, shown)) = giant.shown.get(cluster) {
             let mut before = giant.histories.iter();
             if !before.any(|h| h.get(..shown) == history.get(..shown)) {
-                let text = format!("{text}, and does not go on from the {shown} that it showed");
+                let text = format!(
+                    "{text}, and does not continue from the {shown} that it returned earlier"
+                );
                 return Ok(Done::Expected(false, text));
             }
         }
@@ -84,7 +86,10 @@ impl Hands<'_> {
         let clients = living.map(|c| Ok((c.name.clone(), self.giants_client(&c.name)?)));
         let clients = clients.collect::<anyhow::Result<Vec<_>>>()?;
         let giant = &mut self.world.giant;
-        let newest = giant.histories.last().context("no giant has grown")?;
+        let newest = giant
+            .histories
+            .last()
+            .context("no earlier step has grown a large history")?;
         let whole = place(newest);
         let before = giant.shown.get(cluster).copied().unwrap_or_default();
         let begun = Instant::now();
@@ -100,7 +105,7 @@ impl Hands<'_> {
                 Share::All => shown == whole,
             };
             if holds || shown == whole || begun.elapsed() > within {
-                let text = format!("{cluster} shows {} of {} events", shown.1, whole.1);
+                let text = format!("{cluster} returns {} of {} events", shown.1, whole.1);
                 return Ok(Done::Expected(holds, text));
             }
             tokio::time::sleep(LOOK_EVERY).await;
@@ -117,15 +122,21 @@ impl Hands<'_> {
             ..Default::default()
         };
         let polled = api.poll_activity_task_queue(timed(poll, POLL_MAX)).await;
-        let task_token = polled.context("poll an activity")?.into_inner().task_token;
-        anyhow::ensure!(!task_token.is_empty(), "no activity of the giant came");
+        let task_token = polled
+            .context("cannot poll for an activity task")?
+            .into_inner()
+            .task_token;
+        anyhow::ensure!(
+            !task_token.is_empty(),
+            "the poll returned no activity task of the large workflow"
+        );
         let answer = RespondActivityTaskCompletedRequest {
             namespace: NAMESPACE.to_owned(),
             task_token,
             ..Default::default()
         };
         let completed = api.respond_activity_task_completed(timed(answer, CALL_TIMEOUT));
-        completed.await.context("complete an activity")?;
+        completed.await.context("cannot complete an activity")?;
         let run = (GIANT.to_owned(), self.world.giant.run_id.clone());
         end(&client, &[run]).await
     }
@@ -152,9 +163,14 @@ async fn complete_tasks(client: &Client, round: usize, tasks: u32) -> anyhow::Re
         ..Default::default()
     };
     let polled = api.poll_workflow_task_queue(timed(poll, POLL_MAX)).await;
-    let mut task = polled.context("poll a workflow task")?.into_inner();
+    let mut task = polled
+        .context("cannot poll for a workflow task")?
+        .into_inner();
     for nth in 1..=tasks {
-        anyhow::ensure!(!task.task_token.is_empty(), "no workflow task came");
+        anyhow::ensure!(
+            !task.task_token.is_empty(),
+            "the poll returned no workflow task"
+        );
         let answer = RespondWorkflowTaskCompletedRequest {
             namespace: NAMESPACE.to_owned(),
             task_token: task.task_token,
@@ -169,7 +185,7 @@ async fn complete_tasks(client: &Client, round: usize, tasks: u32) -> anyhow::Re
             ..Default::default()
         };
         let completed = api.respond_workflow_task_completed(timed(answer, CALL_TIMEOUT));
-        let completed = completed.await.context("complete a workflow task")?;
+        let completed = completed.await.context("cannot complete a workflow task")?;
         task = completed.into_inner().workflow_task.unwrap_or_default();
     }
     Ok(())

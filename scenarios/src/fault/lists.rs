@@ -47,7 +47,7 @@ impl Hands<'_> {
             let run = loop {
                 match start_as(client, request.clone()).await {
                     Err(_) if begun.elapsed() < PATIENCE => tokio::time::sleep(AGAIN_AFTER).await,
-                    ended => break ended.with_context(|| format!("start {id}"))?,
+                    ended => break ended.with_context(|| format!("cannot start workflow {id}"))?,
                 }
             };
             self.oracle
@@ -61,7 +61,10 @@ impl Hands<'_> {
         let mut wanted = reading::runs_of(&self.oracle.calls());
         wanted.retain(|(id, _)| id.starts_with(&prefix(name)));
         if wanted.is_empty() {
-            return Done::Expected(false, format!("no step has added {name}"));
+            return Done::Expected(
+                false,
+                format!("no earlier step has added search attribute {name}"),
+            );
         }
         let filter = format!("{name} = {VALUE}");
         let begun = Instant::now();
@@ -84,7 +87,7 @@ impl Hands<'_> {
     pub(super) async fn lose_lists(&mut self, cluster: &str) -> anyhow::Result<()> {
         let world = self.world.cluster_mut(cluster)?;
         let disk = world.disk().cloned();
-        let disk = disk.ok_or_else(|| only_simulated("an index that is lost"))?;
+        let disk = disk.ok_or_else(|| only_simulated("losing the visibility index"))?;
         world.kill(None, None).await;
         disk.lose_lists();
         world.start()?;
@@ -102,7 +105,7 @@ async fn finds(side: &Side, filter: &str, wanted: &BTreeSet<RunKey>) -> Result<(
     match listed == *wanted && usize::try_from(counted) == Ok(wanted.len()) {
         true => Ok(()),
         false => Err(Status::not_found(format!(
-            "{filter} counts {counted} and lists {listed:?}, not {wanted:?}"
+            "{filter} counts {counted} and lists {listed:?}, expected {wanted:?}"
         ))),
     }
 }

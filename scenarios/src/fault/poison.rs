@@ -165,7 +165,7 @@ impl Hands<'_> {
         }
         self.world.links(Mode::Pass);
         try_join_all(copies.iter().map(|id| self.signal_copy(&client, from, id))).await?;
-        let text = format!("rows of {} workflows were spoilt", 5 + crowd.len());
+        let text = format!("corrupted rows of {} workflows", 5 + crowd.len());
         self.timeline.mark(Kind::Note, Some(from), text);
         self.world.poisoned = Some(Poisoned {
             tasks: task_rows,
@@ -254,7 +254,7 @@ impl Hands<'_> {
     ) -> anyhow::Result<String> {
         let begun = Instant::now();
         let run = client.start(id, id, input).await;
-        let run = run.with_context(|| format!("start {id}"))?;
+        let run = run.with_context(|| format!("cannot start workflow {id}"))?;
         self.oracle
             .record(cluster, Op::Start, id, &run, begun.elapsed(), Ok(()));
         Ok(run)
@@ -264,7 +264,10 @@ impl Hands<'_> {
         let side = self.side(to)?;
         let begun = Instant::now();
         while side.client.history(id, run, Whose::Own).await.is_err() {
-            anyhow::ensure!(begun.elapsed() < PATIENCE, "{id} did not come to {to}");
+            anyhow::ensure!(
+                begun.elapsed() < PATIENCE,
+                "workflow {id} did not replicate to {to}"
+            );
             tokio::time::sleep(LOOK_EVERY).await;
         }
         Ok(())
@@ -299,7 +302,9 @@ impl Hands<'_> {
                     return Ok(());
                 }
                 Err(_) if begun.elapsed() < PATIENCE => tokio::time::sleep(LOOK_EVERY).await,
-                Err(status) => return Err(status).with_context(|| format!("signal {id}")),
+                Err(status) => {
+                    return Err(status).with_context(|| format!("cannot signal workflow {id}"));
+                }
             }
         }
     }
@@ -358,7 +363,11 @@ impl Hands<'_> {
             self.counted_letters(from).await?,
             self.counted_letters(to).await?,
         );
-        let poisoned = self.world.poisoned.as_ref().context("nothing was spoilt")?;
+        let poisoned = self
+            .world
+            .poisoned
+            .as_ref()
+            .context("no earlier step has corrupted rows")?;
         let found: Vec<Letter> = self
             .read_json(to, "read", &["--source-cluster", from])
             .await?;
@@ -399,13 +408,18 @@ impl Hands<'_> {
         let (code, printed) = self.type_in(at, &words)?.ended("dlq").await?;
         let said = printed.join("\n");
         anyhow::ensure!(code == 0, "dlq {verb} at {at}: {said}");
-        serde_json::from_str(&said).with_context(|| format!("what dlq {verb} says: {said}"))
+        serde_json::from_str(&said)
+            .with_context(|| format!("cannot parse the output of dlq {verb}: {said}"))
     }
 
     /// Repairs what is damaged, has all letters replayed and sent what was lost with the cut row, until nothing is
     /// lacking and no letter is left.
     pub(super) async fn mend(&mut self, from: &str, to: &str) -> anyhow::Result<Done> {
-        let poisoned = self.world.poisoned.take().context("nothing was spoilt")?;
+        let poisoned = self
+            .world
+            .poisoned
+            .take()
+            .context("no earlier step has corrupted rows")?;
         let mut lists = self.world.cluster(from)?.tables(true).await?;
         lists.refuse_lists(None).await?;
         for (cluster, rows) in [(from, &poisoned.source_runs), (to, &poisoned.target_runs)] {
@@ -437,7 +451,7 @@ impl Hands<'_> {
             if is_mended || begun.elapsed() > PATIENCE {
                 said.push(rehearsed.text);
                 said.push(format!(
-                    "{left} dead letters are left, {LIST} is {}",
+                    "{left} dead letters remain, {LIST} is {}",
                     if is_listed { "listed" } else { "not listed" }
                 ));
                 break is_mended;
@@ -459,7 +473,9 @@ impl Hands<'_> {
             };
             let mut api = self.world.cluster(at)?.connections().api();
             let ended = api.terminate_workflow_execution(timed(request, CALL_TIMEOUT));
-            ended.await.with_context(|| format!("terminate {id}"))?;
+            ended
+                .await
+                .with_context(|| format!("cannot terminate workflow {id}"))?;
         }
         Ok(())
     }

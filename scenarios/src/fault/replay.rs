@@ -53,20 +53,25 @@ impl Hands<'_> {
         let last = before.last().map_or(0, |letter| letter.message_id);
         let mut old = after.iter().filter(|letter| letter.message_id <= last);
         if let Some(changed) = old.find(|letter| !before.contains(letter)) {
-            return Ok(Done::Expected(false, format!("{changed:?} was not there")));
+            return Ok(Done::Expected(
+                false,
+                format!("{changed:?} was not in the DLQ before the replay"),
+            ));
         }
         let begun = Instant::now();
         for (run, events) in &at_source.runs {
             while !self.is_kept((at, from), run, events.len()).await? {
                 if begun.elapsed() > PATIENCE {
-                    let text = format!("{at} has neither all of {run:?} nor a letter of it");
+                    let text = format!(
+                        "{at} has neither the complete run {run:?} nor a dead letter for it"
+                    );
                     return Ok(Done::Expected(false, text));
                 }
                 tokio::time::sleep(LOOK_EVERY).await;
             }
         }
         let (all, left) = (before.len(), before.intersection(&after).count());
-        let text = format!("{left} of {all} letters are left, the others have had their effect");
+        let text = format!("{left} of {all} dead letters remain; the others were applied");
         self.end_all(from, &made).await?;
         // Otherwise the crash was not in the middle.
         Ok(Done::Expected(0 < left && left < all, text))

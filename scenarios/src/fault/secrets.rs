@@ -19,13 +19,13 @@ impl Hands<'_> {
         with: definition::Certificates,
     ) -> anyhow::Result<()> {
         if self.world.machine.simulation().is_some() {
-            return Err(world::not_simulated("a replacement of certificates"));
+            return Err(world::not_simulated("certificate rotation"));
         }
         let certificates = self
             .world
             .certificates
             .as_mut()
-            .context("this drill runs without TLS: it has no certificates to replace")?;
+            .context("rotating certificates requires world.tls = true")?;
         certificates.rotate(cluster, with)?;
         // Servers look at their files once a second. The drill's own clients follow at once: they
         // trust both authorities, and connections they have stay as they are.
@@ -42,7 +42,7 @@ impl Hands<'_> {
             .world
             .certificates
             .as_ref()
-            .context("this drill runs without TLS: nobody would be refused")?;
+            .context("checking that a certificate is rejected requires world.tls = true")?;
         let frontend = self.world.cluster(cluster)?.frontend();
         let connections = Connections::open(Target {
             addresses: vec![frontend.to_string()],
@@ -63,7 +63,7 @@ impl Hands<'_> {
         if let Err(status) = trusted.api().get_system_info(request).await {
             return Ok(Done::Expected(
                 false,
-                format!("{cluster} refuses good certificates, too: {status}"),
+                format!("{cluster} also rejects valid certificates: {status}"),
             ));
         }
         Ok(match asked {
@@ -73,20 +73,20 @@ impl Hands<'_> {
             ),
             Err(_) => Done::Expected(
                 true,
-                format!("{cluster} refused a client certificate: {what:?}"),
+                format!("{cluster} rejected a client certificate: {what:?}"),
             ),
         })
     }
 
     pub(super) async fn rotate_tokens(&mut self) -> anyhow::Result<Done> {
         if self.world.machine.simulation().is_some() {
-            return Err(world::not_simulated("a replacement of tokens"));
+            return Err(world::not_simulated("token rotation"));
         }
         let tokens = self
             .world
             .tokens
             .as_mut()
-            .context("this step needs world.tokens = true")?;
+            .context("this step requires world.tokens = true")?;
         let old = tokens.sign("drill", "temporal-system:read");
         tokens.rotate().await?;
         let new = tokens.sign("drill", "temporal-system:read");
@@ -103,7 +103,7 @@ impl Hands<'_> {
         }
         Ok(Done::Expected(
             true,
-            "every cluster takes the new key and refuses the old one".to_owned(),
+            "every cluster accepts the new key and rejects the old one".to_owned(),
         ))
     }
 }

@@ -48,7 +48,7 @@ pub(super) async fn start_timers(
             let id = format!("timer-{n}");
             let asked = Instant::now();
             let run = start_patiently(side, &id, &script).await;
-            let run = run.with_context(|| format!("start {id}"))?;
+            let run = run.with_context(|| format!("cannot start workflow {id}"))?;
             oracle.record(&side.cluster, Op::Start, &id, &run, asked.elapsed(), Ok(()));
             anyhow::Ok(())
         });
@@ -56,7 +56,7 @@ pub(super) async fn start_timers(
     started.try_collect::<Vec<()>>().await?;
     Ok(Done::Expected(
         true,
-        format!("{count} workflows wait for a timer each"),
+        format!("{count} workflows are each waiting for a timer"),
     ))
 }
 

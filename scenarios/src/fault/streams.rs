@@ -66,7 +66,7 @@ impl Hands<'_> {
         let arrivals = (0..WORKFLOWS).map(|nth| async move {
             let id = format!("stream-{now}-{nth}");
             let run = writer.start(&id, &id, input).await;
-            let run = run.with_context(|| format!("start {id}"))?;
+            let run = run.with_context(|| format!("cannot start workflow {id}"))?;
             self.oracle
                 .record(from, Op::Start, &id, &run, begun.elapsed(), Ok(()));
             while reader.history(&id, &run, Whose::Own).await.is_err() && begun.elapsed() <= within
@@ -79,8 +79,10 @@ impl Hands<'_> {
         let late = took.iter().filter(|took| **took > within).count();
         let last = took.iter().max().map_or(0, Duration::as_millis);
         let text = match late {
-            0 => format!("{WORKFLOWS} writes on {from} were all on {to} after {last} ms"),
-            _ => format!("{late} of {WORKFLOWS} writes on {from} were not on {to} after {last} ms"),
+            0 => format!("all {WORKFLOWS} writes on {from} reached {to} within {last} ms"),
+            _ => format!(
+                "{late} of {WORKFLOWS} writes on {from} did not reach {to} within {last} ms"
+            ),
         };
         Ok(Done::Expected(late == 0, text))
     }

@@ -33,7 +33,7 @@ impl Hands<'_> {
                     runs.map_or("an unknown number of".to_owned(), |runs| runs.to_string())
                 };
                 let text = format!(
-                    "the command tells of {} runs, the histories of {} runs",
+                    "the failover forecast reports {} runs; the histories show {} runs",
                     number(told),
                     number(read)
                 );
@@ -52,8 +52,8 @@ impl Hands<'_> {
         if code != 0 {
             return Ok(None);
         }
-        let report: Value =
-            serde_json::from_str(&printed.join("\n")).context("read the forecast")?;
+        let report: Value = serde_json::from_str(&printed.join("\n"))
+            .context("cannot parse the failover forecast")?;
         let mut thirds = report["thirds"].as_array().into_iter().flatten();
         let found = thirds
             .find(|one| one["cluster"] == third)

@@ -240,7 +240,7 @@ impl Hands<'_> {
             return Ok(());
         }
         if begins {
-            let what = format!("trouble {}: {:?}", trouble.number, trouble.what);
+            let what = format!("injected fault {}: {:?}", trouble.number, trouble.what);
             self.timeline.mark(Kind::Fault, Some(&cluster.name), what);
         }
         let processes = cluster.processes.len();

@@ -66,7 +66,7 @@ fn begun(report: &Report) -> String {
 }
 
 fn measured(html: &mut String, report: &Report) {
-    html.push_str("<h2>Measured</h2><table>");
+    html.push_str("<h2>Measurements</h2><table>");
     for (name, value) in report.values() {
         let _ = write!(
             html,
@@ -78,9 +78,7 @@ fn measured(html: &mut String, report: &Report) {
 }
 
 fn judgements(html: &mut String, report: &Report) {
-    html.push_str(
-        "<h2>Judgements</h2><table><tr><th>Rule</th><th>Verdict</th><th>Finding</th></tr>",
-    );
+    html.push_str("<h2>Checks</h2><table><tr><th>Check</th><th>Result</th><th>Finding</th></tr>");
     for j in &report.judgements {
         let (class, word) = if j.passed {
             ("pass", "ok")
@@ -105,7 +103,7 @@ fn judgements(html: &mut String, report: &Report) {
     }
     html.push_str("</table>");
     if !report.losing_branches.is_empty() {
-        html.push_str("<h2>Losing branches that are kept</h2><ul>");
+        html.push_str("<h2>Preserved losing branches</h2><ul>");
         for branch in &report.losing_branches {
             let _ = write!(html, "<li>{}</li>", escape(branch));
         }
@@ -122,7 +120,7 @@ fn calls(html: &mut String, report: &Report) {
             escape(name)
         );
     }
-    html.push_str("<tr><th>Failed, and repeated by the caller</th><th></th></tr>");
+    html.push_str("<tr><th>Failed and retried by the caller</th><th></th></tr>");
     for (name, count) in &report.failed {
         let _ = write!(
             html,
@@ -134,13 +132,11 @@ fn calls(html: &mut String, report: &Report) {
 }
 
 fn happened(html: &mut String, report: &Report) {
-    html.push_str(
-        "<h2>What happened</h2><table><tr><th>Time</th><th>Cluster</th><th>What</th></tr>",
-    );
+    html.push_str("<h2>Events</h2><table><tr><th>Time</th><th>Cluster</th><th>Event</th></tr>");
     for e in &report.timeline {
         let mark = match e.kind {
             Kind::Fault => "fault: ",
-            Kind::Role => "says: ",
+            Kind::Role => "reports: ",
             Kind::Action | Kind::Note => "",
         };
         let mut lines = e.what.splitn(2, '\n');

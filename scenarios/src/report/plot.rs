@@ -150,7 +150,7 @@ fn draw_calls(svg: &mut String, axis: &Axis, report: &Report, top: f64) {
     polyline(svg, &line(failed), BAD, " stroke-dasharray=\"4 3\"");
     let _ = write!(
         svg,
-        "<text x=\"{:.1}\" y=\"{:.1}\" text-anchor=\"end\" fill=\"{BAD}\">failed (dashed, cut off at the top)</text>",
+        "<text x=\"{:.1}\" y=\"{:.1}\" text-anchor=\"end\" fill=\"{BAD}\">failed (dashed, clipped at the top)</text>",
         WIDTH - RIGHT,
         top - 5.0
     );
@@ -193,8 +193,8 @@ fn draw_lag(svg: &mut String, axis: &Axis, report: &Report, top: f64) {
     }
     let _ = write!(
         svg,
-        "<text x=\"{:.1}\" y=\"{:.1}\" fill=\"{QUIET}\">until a write shows on the other side, \
-         logarithmic; red: not there yet</text>",
+        "<text x=\"{:.1}\" y=\"{:.1}\" fill=\"{QUIET}\">time until a write is visible on the other cluster \
+         (log scale); red: not yet replicated</text>",
         LEFT + 6.0,
         top - 5.0
     );
@@ -244,7 +244,7 @@ fn draw_roles(svg: &mut String, axis: &Axis, report: &Report, top: f64) {
     }
     let _ = write!(
         svg,
-        "<text x=\"{:.1}\" y=\"{:.1}\" fill=\"{QUIET}\">who each cluster believes to be active</text>",
+        "<text x=\"{:.1}\" y=\"{:.1}\" fill=\"{QUIET}\">active cluster, as reported by each cluster</text>",
         LEFT + 6.0,
         top - 5.0
     );

@@ -105,20 +105,20 @@ impl Inspection {
         }
         let found = self.disks.found.lock().take();
         let (finding, evidence) = match found {
-            None => ("whenever it was looked at".to_owned(), Vec::new()),
+            None => ("true at every inspection".to_owned(), Vec::new()),
             Some((at_ms, faults)) => {
                 let count = faults.len();
                 let evidence: Vec<_> = faults.into_iter().take(EVIDENCE_MAX).collect();
                 let first = evidence.first().cloned().unwrap_or_default();
                 let at = at_ms as f64 / 1_000.0;
                 (
-                    format!("{count} faults at {at:.3} s, the first: {first}"),
+                    format!("{count} violations at {at:.3} s, the first: {first}"),
                     evidence,
                 )
             }
         };
         Judgement {
-            rule: "what is stored is all that is to be done".to_owned(),
+            rule: "persisted state is sufficient to recover".to_owned(),
             passed: evidence.is_empty(),
             finding,
             evidence,
@@ -152,7 +152,12 @@ impl Disks {
             let mut left = scenarios_sim::at_rest(&meant, NAMESPACE, now);
             let processes = world.clusters.iter().flat_map(|cluster| &cluster.processes);
             let frozen = processes.filter(|p| p.simulated().is_some_and(|s| s.is_frozen()));
-            left.extend(frozen.map(|p| format!("{}: a barrier outlives its hold", p.name)));
+            left.extend(frozen.map(|p| {
+                format!(
+                    "{}: a write barrier remains after its handover ended",
+                    p.name
+                )
+            }));
             if left.is_empty() || Instant::now() > until {
                 return left;
             }

@@ -54,7 +54,7 @@ pub(super) async fn judge(sides: &[Side], case: &Case) -> Judgement {
         if against.is_empty() || Instant::now() > until {
             let good = format!("{} filters in {} clusters", filters.len(), sides.len());
             return Judgement::of(
-                "lists and counts equal the runs",
+                "visibility lists and counts match the runs",
                 against,
                 good,
                 "differences",
@@ -84,8 +84,12 @@ async fn differences(
     let lacking = wanted.difference(&listed).filter(|run| !may_be_gone(run));
     let lacking = lacking.map(|(id, run)| format!("{id} run {run} is not listed"));
     let surplus = listed.difference(&wanted);
-    let surplus = surplus.map(|(id, run)| format!("{id} run {run} is listed"));
-    let count = (usize::try_from(counted) != Ok(listed.len()))
-        .then(|| format!("{counted} are counted and {} listed", listed.len()));
+    let surplus = surplus.map(|(id, run)| format!("{id} run {run} is listed unexpectedly"));
+    let count = (usize::try_from(counted) != Ok(listed.len())).then(|| {
+        format!(
+            "the count is {counted}, but {} runs are listed",
+            listed.len()
+        )
+    });
     Ok(lacking.chain(surplus).chain(count).collect())
 }

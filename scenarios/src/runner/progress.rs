@@ -73,7 +73,7 @@ async fn tick(bar: ProgressBar, oracle: Oracle) {
         every.tick().await;
         let (good, bad) = oracle.counts();
         bar.set_message(format!(
-            "{} acknowledged/s, {good} in all, {bad} failed",
+            "{} acknowledged/s, {good} total, {bad} failed",
             good - last
         ));
         bar.tick();

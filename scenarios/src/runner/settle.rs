@@ -24,7 +24,7 @@ const GENERATIONS_MAX: usize = 10;
 impl Course<'_> {
     /// Gives open workflows what they wait for, waits until all have ended and both sides are equal.
     pub(super) async fn settle(&mut self, world: &World) -> anyhow::Result<Case> {
-        self.progress.say("waiting until both sides hold the same");
+        self.progress.say("waiting for the clusters to converge");
         let active = self.active_side(world).await?;
         let mut read = reading::converge(&self.sides, &self.oracle.calls(), self.drill).await;
         let first_took = read.took;
@@ -40,7 +40,7 @@ impl Course<'_> {
             }
         }
         self.judgements.extend(within(
-            "both sides become equal in time",
+            "the clusters converge in time",
             first_took
                 .and(read.took)
                 .map(|_| millis(first_took.unwrap_or_default())),
@@ -48,7 +48,7 @@ impl Course<'_> {
         ));
         if read.took.is_none() {
             self.progress
-                .say(&format!("{} runs are still not equal", read.unequal));
+                .say(&format!("{} runs still differ", read.unequal));
         }
         self.faults.converge_ms = first_took.map(millis);
         let mut case = Case {
@@ -95,8 +95,8 @@ impl Course<'_> {
                 Err(status) if status.code() == tonic::Code::NotFound => continue,
                 described => described,
             };
-            let described =
-                described.with_context(|| format!("ask {} who is active", cluster.name))?;
+            let described = described
+                .with_context(|| format!("cannot read the active cluster from {}", cluster.name))?;
             let named = described
                 .replication_config
                 .unwrap_or_default()
@@ -108,7 +108,7 @@ impl Course<'_> {
             };
             newest = newest.max(Some((described.failover_version, named)));
         }
-        let (_, active) = newest.context("a drill has a namespace")?;
+        let (_, active) = newest.context("the drill has no namespace")?;
         let described = world::describe(&world.cluster(&active)?.connections()).await?;
         let homes = described.replication_config.unwrap_or_default().clusters;
         self.sides.retain(|side| {
@@ -156,7 +156,8 @@ impl Course<'_> {
         let ended = ended_within(WIND_DOWN).await;
         let stuck = ended.iter().filter(|end| !closed(end)).count();
         if stuck > 0 {
-            self.progress.say(&format!("{stuck} workflows do not end"));
+            self.progress
+                .say(&format!("{stuck} workflows did not finish"));
         }
         (open.len(), stuck)
     }

@@ -332,7 +332,7 @@ async fn attempt(client: &Client, id: &str, op: &Op) -> Result<(), Status> {
         | Op::Activity { .. }
         | Op::Heartbeat { .. }
         | Op::Attempt { .. } => Err(Status::invalid_argument(format!(
-            "a {} is not repeated this way",
+            "a {} cannot be retried this way",
             op.name()
         ))),
     }

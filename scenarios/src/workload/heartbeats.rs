@@ -81,7 +81,7 @@ pub(super) async fn run(traffic: Arc<Traffic>, n: usize, home: usize) {
     tokio::select! {
         biased;
         () = all => {}
-        () = given_up => tracing::warn!(n, "a workflow with heartbeats does not end"),
+        () = given_up => tracing::warn!(n, "a heartbeating workflow did not finish"),
     }
 }
 

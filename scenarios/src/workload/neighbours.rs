@@ -72,7 +72,7 @@ impl Neighbours {
             while let Err(status) = client.start(&name, &name, &input).await {
                 anyhow::ensure!(
                     begun.elapsed() < CALL,
-                    "start a workflow in {name}: {status}"
+                    "cannot start a workflow in {name}: {status}"
                 );
                 tokio::time::sleep(AGAIN).await;
             }
@@ -90,7 +90,7 @@ impl Neighbours {
             }
             let (begun, name) = (Instant::now(), format!("hello-{nth}"));
             while let Err(status) = client.signal(client.namespace(), &name, &name).await {
-                tracing::debug!(%status, "a neighbour's signal is repeated");
+                tracing::debug!(%status, "retrying a signal in a neighbouring namespace");
                 tokio::time::sleep(AGAIN).await;
             }
             let mut longest = self.longest.lock();

@@ -69,10 +69,10 @@ pub(super) async fn watch_role(
                     "{} active, version {}{}",
                     config.active_cluster_name,
                     description.failover_version,
-                    if handover { ", hand-over" } else { "" }
+                    if handover { ", handover" } else { "" }
                 )
             }
-            Err(_) => "does not answer".to_owned(),
+            Err(_) => "not responding".to_owned(),
         };
         if now != last {
             timeline.mark(Kind::Role, Some(&side.cluster), now.clone());
@@ -161,7 +161,7 @@ impl Lag {
         .input(0);
         let begun = Instant::now();
         let Ok(run) = self.sides[0].client.start(PROBE, PROBE, &input).await else {
-            tracing::warn!("lag is not measured: its workflow could not be started");
+            tracing::warn!("cannot measure replication lag: the probe workflow did not start");
             return;
         };
         let first = &self.sides[0].cluster;
@@ -198,7 +198,7 @@ impl Lag {
             let call = side.client.signal(PROBE, name, name);
             let outcome = tokio::time::timeout(Duration::from_secs(1), call)
                 .await
-                .unwrap_or_else(|_| Err(Status::deadline_exceeded("given up after 1 s")));
+                .unwrap_or_else(|_| Err(Status::deadline_exceeded("timed out after 1 s")));
             let op = Op::Signal {
                 name: name.to_owned(),
             };

@@ -34,7 +34,7 @@ impl Workers {
             if let Some((program, arguments)) = drill.workload.worker_command.split_first() {
                 let child = program_command(program, arguments, cluster, world)
                     .spawn()
-                    .with_context(|| format!("start the worker program {program}"))?;
+                    .with_context(|| format!("cannot start the worker program {program}"))?;
                 workers.programs.push(child);
             } else {
                 let observer = Observer {

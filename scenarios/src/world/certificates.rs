@@ -173,7 +173,7 @@ impl Certificates {
         let mut trust = *self
             .clusters
             .get(cluster)
-            .with_context(|| format!("there are no certificates of {cluster:?}"))?;
+            .with_context(|| format!("cluster {cluster:?} has no certificates"))?;
         let mut life = LIFE;
         match with {
             With::Fresh => {}
@@ -252,11 +252,13 @@ fn as_tls(files: Files) -> Tls {
 
 /// Replaces a file as a whole, as careful operators do.
 pub(super) fn place(path: &Path, text: &str) -> anyhow::Result<()> {
-    let dir = path.parent().context("find the folder of a certificate")?;
-    std::fs::create_dir_all(dir).with_context(|| format!("create {}", dir.display()))?;
+    let dir = path
+        .parent()
+        .context("the certificate path has no parent directory")?;
+    std::fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
     let fresh = path.with_extension("new");
-    std::fs::write(&fresh, text).with_context(|| format!("write {}", fresh.display()))?;
-    std::fs::rename(&fresh, path).with_context(|| format!("replace {}", path.display()))
+    std::fs::write(&fresh, text).with_context(|| format!("cannot write {}", fresh.display()))?;
+    std::fs::rename(&fresh, path).with_context(|| format!("cannot replace {}", path.display()))
 }
 
 #[cfg(test)]

@@ -78,7 +78,7 @@ impl Cluster {
     /// Chooses ports and writes the files; nothing runs yet.
     pub(super) fn prepare(plan: Plan<'_>) -> anyhow::Result<Self> {
         std::fs::create_dir_all(&plan.dir)
-            .with_context(|| format!("create {}", plan.dir.display()))?;
+            .with_context(|| format!("cannot create {}", plan.dir.display()))?;
         let store = plan.database.clone().unwrap_or_else(
             || json!({ "pluginName": "sqlite", "databaseName": plan.dir.join(DATABASE) }),
         );
@@ -133,7 +133,8 @@ impl Cluster {
                 metrics: told_at,
                 live_settings: live_settings.as_deref(),
             });
-            std::fs::write(&path, text).with_context(|| format!("write {}", path.display()))?;
+            std::fs::write(&path, text)
+                .with_context(|| format!("cannot write {}", path.display()))?;
             let services = if whole {
                 Vec::new()
             } else {
@@ -165,7 +166,7 @@ impl Cluster {
             metrics: metrics
                 .first()
                 .copied()
-                .context("a cluster has a process")?,
+                .context("the cluster has no process")?,
             connections,
             disk,
         })
@@ -183,13 +184,19 @@ impl Cluster {
 
     /// Creates the schema in a database several processes share; an embedded one does it by itself.
     pub(super) async fn set_up_schema(&self) -> anyhow::Result<()> {
-        let first = self.processes.first().context("a cluster has a process")?;
+        let first = self
+            .processes
+            .first()
+            .context("the cluster has no process")?;
         first.set_up_schema().await
     }
 
     /// Changes the key of its processes while they run.
     pub(crate) async fn change_gossip_key(&self) -> anyhow::Result<()> {
-        let first = self.processes.first().context("a cluster has a process")?;
+        let first = self
+            .processes
+            .first()
+            .context("the cluster has no process")?;
         first.change_gossip_key().await
     }
 
@@ -213,7 +220,7 @@ impl Cluster {
                 (!running).then_some(&*p)
             }) {
                 anyhow::bail!(
-                    "process {} ended while starting; {}",
+                    "process {} exited during startup; {}",
                     dead.name,
                     dead.last_words()
                 );
@@ -230,7 +237,7 @@ impl Cluster {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
         anyhow::bail!(
-            "cluster {} did not answer within {READY:?}: {last:?}; {}",
+            "cluster {} did not respond within {READY:?}: {last:?}; {}",
             self.name,
             self.processes[0].last_words()
         )
@@ -273,14 +280,14 @@ impl Cluster {
             disk.wipe();
             return Ok(());
         }
-        let entries =
-            std::fs::read_dir(&self.dir).with_context(|| format!("list {}", self.dir.display()))?;
+        let entries = std::fs::read_dir(&self.dir)
+            .with_context(|| format!("cannot list {}", self.dir.display()))?;
         for entry in entries {
             let path = entry?.path();
             let name = path.file_name().unwrap_or_default().to_string_lossy();
             if name.starts_with(DATABASE) {
                 std::fs::remove_file(&path)
-                    .with_context(|| format!("delete {}", path.display()))?;
+                    .with_context(|| format!("cannot delete {}", path.display()))?;
             }
         }
         Ok(())
@@ -308,7 +315,7 @@ impl Cluster {
         if let Some(server) = self.processes.first().and_then(Process::simulated) {
             return server
                 .metrics()
-                .with_context(|| format!("{} does not serve", self.name));
+                .with_context(|| format!("{} is not running", self.name));
         }
         let asked = async {
             let mut stream = TcpStream::connect(self.metrics).await?;
@@ -320,8 +327,8 @@ impl Cluster {
         };
         let answer = tokio::time::timeout(METRICS_WITHIN, asked).await;
         answer
-            .context("wait for metrics")?
-            .with_context(|| format!("read the metrics of {}", self.name))
+            .context("the metrics request timed out")?
+            .with_context(|| format!("cannot read the metrics of {}", self.name))
     }
 
     /// The lines of all its processes' logs that hold a text.
@@ -361,7 +368,10 @@ impl Cluster {
             disk.back_up();
             return Ok(());
         }
-        let first = self.processes.first().context("a cluster has a process")?;
+        let first = self
+            .processes
+            .first()
+            .context("the cluster has no process")?;
         let folder = self.dir.join(BACKUP);
         if folder.exists() {
             std::fs::remove_dir_all(&folder)?;
@@ -374,17 +384,17 @@ impl Cluster {
         if let Some(disk) = &self.disk {
             return match disk.restore() {
                 true => Ok(()),
-                false => anyhow::bail!("{} was not backed up", self.name),
+                false => anyhow::bail!("no earlier step has backed up {}", self.name),
             };
         }
         self.delete_data()?;
         let folder = self.dir.join(BACKUP);
         let entries = std::fs::read_dir(&folder);
-        for entry in entries.with_context(|| format!("list {}", folder.display()))? {
+        for entry in entries.with_context(|| format!("cannot list {}", folder.display()))? {
             let path = entry?.path();
             let name = path.file_name().unwrap_or_default();
             std::fs::copy(&path, self.dir.join(name))
-                .with_context(|| format!("restore {}", path.display()))?;
+                .with_context(|| format!("cannot restore {}", path.display()))?;
         }
         Ok(())
     }
@@ -394,7 +404,10 @@ impl Cluster {
         if let Some(disk) = &self.disk {
             return disk.declare_restored(&self.name).await;
         }
-        let first = self.processes.first().context("a cluster has a process")?;
+        let first = self
+            .processes
+            .first()
+            .context("the cluster has no process")?;
         first.run_tool(&["schema", "restored"]).await
     }
 
@@ -404,10 +417,10 @@ impl Cluster {
         by: &BTreeMap<String, toml::Value>,
     ) -> anyhow::Result<()> {
         let path = self.dir.join(LIVE_SETTINGS);
-        anyhow::ensure!(path.exists(), "this step needs some world.settings");
+        anyhow::ensure!(path.exists(), "this step requires world.settings");
         let new = path.with_extension("new");
         std::fs::write(&new, config::live_settings(by))?;
-        std::fs::rename(&new, &path).context("replace the live settings")
+        std::fs::rename(&new, &path).context("cannot replace the dynamic configuration")
     }
 
     /// Replaces the cluster's name in the configuration of its processes.

@@ -33,7 +33,7 @@ impl Machine {
     pub(crate) fn real() -> anyhow::Result<Self> {
         let binary = match std::env::var_os("MERIDIAN_BIN") {
             Some(path) => PathBuf::from(path),
-            None => std::env::current_exe().context("find this program's file")?,
+            None => std::env::current_exe().context("cannot locate the meridian executable")?,
         };
         Ok(Self::Real { binary })
     }
@@ -66,7 +66,7 @@ impl Machine {
     pub(crate) fn binary(&self) -> anyhow::Result<&PathBuf> {
         match self {
             Self::Real { binary } => Ok(binary),
-            Self::Simulated { .. } => Err(not_simulated("a command of its own process")),
+            Self::Simulated { .. } => Err(not_simulated("running a command in a separate process")),
         }
     }
 }
@@ -74,7 +74,7 @@ impl Machine {
 /// The error of a step that only simulated processes can do.
 pub(crate) fn only_simulated(what: &str) -> anyhow::Error {
     Skipped(format!(
-        "{what} is simulated only; run the drill with --simulate"
+        "{what} is available only in simulation; run the drill with --simulate"
     ))
     .into()
 }
@@ -82,7 +82,7 @@ pub(crate) fn only_simulated(what: &str) -> anyhow::Error {
 /// The error of a step that simulated processes cannot do.
 pub(crate) fn not_simulated(what: &str) -> anyhow::Error {
     Skipped(format!(
-        "{what} is not simulated; run the drill without --simulate"
+        "{what} is not available in simulation; run the drill without --simulate"
     ))
     .into()
 }

@@ -54,6 +54,6 @@ impl Ports {
                 return Ok(port);
             }
         }
-        None.context("find a free port")
+        None.context("cannot find a free port")
     }
 }

@@ -42,11 +42,12 @@ impl Postgres {
         // Beside the report's folder: another user must be able to reach it.
         let dir =
             std::env::temp_dir().join(format!("meridian-drill-{}-{port}", std::process::id()));
-        std::fs::create_dir_all(&dir).with_context(|| format!("create {}", dir.display()))?;
+        std::fs::create_dir_all(&dir)
+            .with_context(|| format!("cannot create {}", dir.display()))?;
         std::fs::set_permissions(&dir, std::fs::Permissions::from_mode(0o700))?;
         if let Some((uid, gid)) = programs.user {
             chown(&dir, Some(uid), Some(gid))
-                .with_context(|| format!("give {} away", dir.display()))?;
+                .with_context(|| format!("cannot change the owner of {}", dir.display()))?;
         }
         let data = dir.join("data");
         let made = programs
@@ -64,7 +65,7 @@ impl Postgres {
             .arg(&data)
             .output()
             .await
-            .context("run initdb")?;
+            .context("cannot run initdb")?;
         succeeded("initdb", &made)?;
         let mut server = Self {
             programs,
@@ -83,7 +84,7 @@ impl Postgres {
             .create(true)
             .append(true)
             .open(&self.log)
-            .with_context(|| format!("open {}", self.log.display()))?;
+            .with_context(|| format!("cannot open {}", self.log.display()))?;
         let child = self
             .programs
             .command("postgres")
@@ -101,19 +102,22 @@ impl Postgres {
             .stderr(log)
             .kill_on_drop(true)
             .spawn()
-            .context("start postgres")?;
+            .context("cannot start postgres")?;
         self.child = Some(child);
         self.wait_ready().await
     }
 
     /// Ends the server at once, as a crash would; what it promised is on disk.
     pub(crate) async fn end(&mut self) -> anyhow::Result<()> {
-        let mut child = self.child.take().context("the database server runs")?;
+        let mut child = self
+            .child
+            .take()
+            .context("the database server is not running")?;
         super::process::signal(&child, "QUIT").await;
         let ended = tokio::time::timeout(Duration::from_secs(30), child.wait()).await;
         ended
-            .context("end postgres within 30 s")?
-            .context("wait for postgres")?;
+            .context("postgres did not stop within 30 s")?
+            .context("cannot wait for postgres")?;
         Ok(())
     }
 
@@ -125,7 +129,7 @@ impl Postgres {
             .arg(&name)
             .output()
             .await
-            .context("run createdb")?;
+            .context("cannot run createdb")?;
         succeeded("createdb", &made)?;
         Ok(json!({
             "pluginName": "postgres12",
@@ -143,13 +147,13 @@ impl Postgres {
                 .client("pg_isready")
                 .output()
                 .await
-                .context("run pg_isready")?;
+                .context("cannot run pg_isready")?;
             if asked.status.success() {
                 return Ok(());
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
-        anyhow::bail!("postgres did not answer within 30 s; see postgres.log")
+        anyhow::bail!("postgres did not respond within 30 s; see postgres.log")
     }
 
     fn client(&self, program: &str) -> Command {
@@ -167,7 +171,7 @@ impl Drop for Postgres {
             let _ = child.start_kill();
         }
         if let Err(error) = std::fs::remove_dir_all(&self.dir) {
-            tracing::debug!(%error, "the database's folder was not removed");
+            tracing::debug!(%error, "cannot remove the database directory");
         }
     }
 }
@@ -187,7 +191,8 @@ impl Programs {
         let user = if root {
             let ids = user_ids(USER).ok_or_else(|| {
                 Skipped(format!(
-                    "PostgreSQL does not run as root and there is no user {USER}"
+                    "PostgreSQL cannot run as root, and user {USER} does not exist; run the \
+                     drill as another user"
                 ))
             })?;
             Some(ids)

@@ -108,7 +108,7 @@ impl Process {
                 .create(true)
                 .append(true)
                 .open(&self.log)
-                .with_context(|| format!("open {}", self.log.display()))
+                .with_context(|| format!("cannot open {}", self.log.display()))
         };
         let mut command = Command::new(&*binary);
         command
@@ -123,8 +123,8 @@ impl Process {
             command.arg("--services").arg(self.services.join(","));
         }
         let started = command.spawn();
-        let started =
-            started.with_context(|| format!("start {} as {}", binary.display(), self.name))?;
+        let started = started
+            .with_context(|| format!("cannot start {} as {}", binary.display(), self.name))?;
         *child = Some(started);
         Ok(())
     }
@@ -138,7 +138,7 @@ impl Process {
     pub(super) async fn change_gossip_key(&self) -> anyhow::Result<()> {
         match &self.body {
             Body::Program { .. } => self.run_tool(&["schema", "change-key"]).await,
-            Body::Simulated(_) => Err(super::not_simulated("a change of the gossip key")),
+            Body::Simulated(_) => Err(super::not_simulated("gossip key rotation")),
         }
     }
 
@@ -155,7 +155,7 @@ impl Process {
             .kill_on_drop(true)
             .output()
             .await
-            .with_context(|| format!("run {}", words.join(" ")))?;
+            .with_context(|| format!("cannot run {}", words.join(" ")))?;
         anyhow::ensure!(
             output.status.success(),
             "{} failed: {}",
@@ -191,7 +191,7 @@ impl Process {
                     tracing::warn!(
                         process = self.name,
                         error = format!("{error:#}"),
-                        "did not drain"
+                        "process did not drain"
                     );
                 }
                 return;
@@ -202,7 +202,10 @@ impl Process {
         };
         signal(&child, "TERM").await;
         if tokio::time::timeout(within, child.wait()).await.is_err() {
-            tracing::warn!(process = self.name, "did not drain in time and is killed");
+            tracing::warn!(
+                process = self.name,
+                "process did not drain in time; killing it"
+            );
             let _ = child.kill().await;
         }
     }
@@ -263,7 +266,11 @@ impl Process {
         let text = String::from_utf8_lossy(&text);
         let lines: Vec<&str> = text.lines().rev().take(15).collect();
         let lines: Vec<&str> = lines.into_iter().rev().collect();
-        format!("the end of {}:\n{}", self.log.display(), lines.join("\n"))
+        format!(
+            "last lines of {}:\n{}",
+            self.log.display(),
+            lines.join("\n")
+        )
     }
 }
 
@@ -278,6 +285,6 @@ pub(super) async fn signal(child: &Child, name: &str) {
         .status()
         .await;
     if let Err(error) = sent {
-        tracing::warn!(%error, pid, "a signal could not be sent");
+        tracing::warn!(%error, pid, "cannot send a signal to the process");
     }
 }

@@ -118,7 +118,7 @@ impl Link {
         }
         let listener = TcpListener::bind("127.0.0.1:0")
             .await
-            .context("open a link between clusters")?;
+            .context("cannot open a link between clusters")?;
         let address = listener.local_addr()?;
         let (state, seen) = watch::channel(State {
             modes: [Mode::Pass; 2],

@@ -52,7 +52,9 @@ impl World {
         {
             wait_until_whole(&cluster.connections(), &cluster.name)
                 .await
-                .with_context(|| format!("wait for the registration to reach {}", cluster.name))?;
+                .with_context(|| {
+                    format!("the namespace registration did not reach {}", cluster.name)
+                })?;
         }
         Ok(())
     }
@@ -84,7 +86,9 @@ impl World {
         for cluster in homes {
             wait_for_namespace(&cluster.connections())
                 .await
-                .with_context(|| format!("wait for the namespace on {}", cluster.name))?;
+                .with_context(|| {
+                    format!("the namespace did not become available on {}", cluster.name)
+                })?;
         }
         Ok(())
     }
@@ -107,13 +111,18 @@ impl World {
                 }
             })
             .await
-            .with_context(|| format!("make {} known to {}", link.to, link.from))?;
+            .with_context(|| {
+                format!(
+                    "cannot add {} as a remote cluster of {}",
+                    link.to, link.from
+                )
+            })?;
         }
         Ok(())
     }
 
     async fn register(&self, drill: &definition::World) -> anyhow::Result<()> {
-        let first = self.clusters.first().context("a drill has a cluster")?;
+        let first = self.clusters.first().context("the drill has no cluster")?;
         let request = RegisterNamespaceRequest {
             namespace: NAMESPACE.to_owned(),
             description: "made by a drill".to_owned(),
@@ -134,7 +143,7 @@ impl World {
             }
         })
         .await
-        .context("register the namespace")?;
+        .context("cannot register the namespace")?;
         add_keyword(&connections, SEARCH_ATTRIBUTE).await
     }
 }
@@ -152,7 +161,7 @@ pub(crate) async fn add_keyword(connections: &Connections, name: &str) -> anyhow
             .await
     })
     .await
-    .context("add the search attribute")
+    .context("cannot add the search attribute")
 }
 
 /// Makes the Nexus endpoint of scripts, which leads to a task queue of the namespace.
@@ -185,7 +194,7 @@ pub(crate) async fn add_endpoint(
         }
     })
     .await
-    .context("make the Nexus endpoint")
+    .context("cannot create the Nexus endpoint")
 }
 
 /// The namespace as the cluster itself describes it.
@@ -278,7 +287,7 @@ async fn wait_for_namespace(connections: &Connections) -> anyhow::Result<()> {
         match describe(connections).await {
             Ok(_) => return Ok(()),
             Err(status) if begun.elapsed() > SETUP => {
-                return Err(anyhow::Error::new(status).context("not there in time"));
+                return Err(anyhow::Error::new(status).context("timed out"));
             }
             Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
         }
@@ -295,7 +304,9 @@ async fn wait_until_whole(connections: &Connections, cluster: &str) -> anyhow::R
         let mut api = ReplicationExtensionServiceClient::new(connections.channel());
         let view = api.get_namespace_view(timed(request.clone(), CALL)).await?;
         match view.into_inner().is_partial {
-            true => Err(Status::unavailable("it is a partial replica")),
+            true => Err(Status::unavailable(
+                "the cluster is still a partial replica",
+            )),
             false => Ok(()),
         }
     })

@@ -103,7 +103,7 @@ impl Key {
     fn new() -> anyhow::Result<Self> {
         let pair = Ed25519KeyPair::from_seed_unchecked(&rand::random::<[u8; 32]>());
         pair.map(Self)
-            .map_err(|refused| anyhow!("make a key: {refused}"))
+            .map_err(|refused| anyhow!("cannot generate a key: {refused}"))
     }
 
     /// The public half, which is its id, too.

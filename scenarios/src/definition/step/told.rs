@@ -135,13 +135,17 @@ impl Action {
             } => {
                 let mut text = format!("switchover to {to}, pause up to {max_pause}");
                 if let (Some(action), Some(at)) = (meanwhile, at) {
-                    text.push_str(&format!("; at its {}: {}", at.as_str(), action.describe()));
+                    text.push_str(&format!(
+                        "; in phase {}: {}",
+                        at.as_str(),
+                        action.describe()
+                    ));
                 }
                 text
             }
             Self::OneOf { actions } => format!("one of {} actions", actions.len()),
             Self::Command { cluster, line, .. } => format!("{line} at {cluster}"),
-            Self::Restart { cluster } => format!("restart {cluster} process by process"),
+            Self::Restart { cluster } => format!("rolling restart of {cluster}"),
             Self::SetClock {
                 cluster,
                 ahead,
@@ -149,7 +153,7 @@ impl Action {
             } => match (ahead, behind) {
                 (Some(by), _) => format!("the clocks of {cluster} are {by} ahead"),
                 (None, Some(by)) => format!("the clocks of {cluster} are {by} behind"),
-                (None, None) => format!("the clocks of {cluster} are right"),
+                (None, None) => format!("the clocks of {cluster} are correct"),
             },
             Self::HurtStore {
                 cluster,
@@ -161,20 +165,26 @@ impl Action {
                 let percent = fails * 100.0;
                 let kinds = match calls.is_empty() {
                     true => String::new(),
-                    false => format!(" of the kinds {calls:?}"),
+                    false => format!(" of kinds {calls:?}"),
                 };
                 format!("the store of {cluster} fails {percent:.0} % of calls{kinds}{slow}")
             }
-            Self::MendStore { cluster } => format!("the store of {cluster} works again"),
-            Self::Settings { .. } => "change the live settings".to_owned(),
+            Self::MendStore { cluster } => format!("the store of {cluster} recovers"),
+            Self::Settings { .. } => "change the dynamic configuration".to_owned(),
             Self::Backup { cluster } => format!("back up {cluster}"),
             Self::Restore { cluster } => format!("restore {cluster} from its backup"),
-            Self::RestoreUntold { cluster } => format!("put an old copy in the place of {cluster}"),
-            Self::DeclareRestored { cluster } => format!("declare {cluster} as restored"),
-            Self::Rename { cluster, to } => format!("{cluster} does not start as {to}"),
-            Self::GrowGiant { cluster, .. } => format!("a history grows in {cluster}"),
-            Self::WatchGiant { cluster, .. } => format!("the long history arrives in {cluster}"),
-            Self::EndGiant { cluster } => format!("the long run goes on in {cluster}, and ends"),
+            Self::RestoreUntold { cluster } => {
+                format!("replace the database of {cluster} with a stale copy")
+            }
+            Self::DeclareRestored { cluster } => format!("mark {cluster} as restored"),
+            Self::Rename { cluster, to } => format!("{cluster} refuses to start as {to}"),
+            Self::GrowGiant { cluster, .. } => format!("grow a large history in {cluster}"),
+            Self::WatchGiant { cluster, .. } => {
+                format!("the large history replicates to {cluster}")
+            }
+            Self::EndGiant { cluster } => {
+                format!("the large run continues in {cluster} and completes")
+            }
             Self::ExpectStreams { from, to, within } => {
                 format!("all streams from {from} to {to} work within {within}")
             }
@@ -186,39 +196,41 @@ impl Action {
             } => {
                 let mut changes = Vec::new();
                 if *promote {
-                    changes.push("can be replicated".to_owned());
+                    changes.push("is global".to_owned());
                 }
                 if !clusters.is_empty() {
-                    changes.push(format!("lives in {}", clusters.join(" and ")));
+                    changes.push(format!("is replicated to {}", clusters.join(" and ")));
                 }
                 if let Some(retention) = retention {
-                    changes.push(format!("keeps closed workflows for {retention}"));
+                    changes.push(format!("retains closed workflows for {retention}"));
                 }
                 format!("the namespace {}", changes.join(", "))
             }
             Self::BufferedSignals { to, kill, .. } => {
                 format!("switchover to {to} with buffered signals; kill -9 {kill} when it is done")
             }
-            Self::StartBatch { workflows, .. } => format!("signal {workflows} workflows in batch"),
-            Self::ExpectBatch { .. } => "the batch job ends".to_owned(),
+            Self::StartBatch { workflows, .. } => {
+                format!("signal {workflows} workflows with a batch job")
+            }
+            Self::ExpectBatch { .. } => "the batch job completes".to_owned(),
             Self::Wipe { cluster } => format!("wipe the disk of {cluster}"),
             Self::AddAttribute { cluster, name } => format!("{cluster} adds and uses {name}"),
             Self::ExpectAttribute { name, .. } => format!("all clusters find runs by {name}"),
-            Self::LoseLists { cluster } => format!("{cluster} loses its lists"),
-            Self::CrashInReplay { cluster, .. } => format!("kill -9 {cluster} in a replay"),
+            Self::LoseLists { cluster } => format!("{cluster} loses its visibility index"),
+            Self::CrashInReplay { cluster, .. } => format!("kill -9 {cluster} during a DLQ replay"),
             Self::ExpectLogged { text } => format!("a server has logged {text:?}"),
-            Self::Poison { from, to, .. } => format!("spoil rows of {from} and {to}"),
+            Self::Poison { from, to, .. } => format!("corrupt rows in {from} and {to}"),
             Self::ExpectSetAside { from, .. } => {
-                format!("{from} sets aside what it cannot work with")
+                format!("{from} moves unprocessable tasks to the DLQ")
             }
-            Self::Mend { from, to } => format!("mend {from} and {to}"),
+            Self::Mend { from, to } => format!("repair {from} and {to}"),
             Self::ExpectActive { cluster, .. } => match cluster {
                 Some(cluster) => format!("{cluster} is active"),
                 None => "one cluster is active".to_owned(),
             },
             Self::Failover { to, .. } => format!("failover to {to}"),
             Self::ExpectThird { to, third, .. } => {
-                format!("a failover counts what {third} has more than {to}")
+                format!("the failover forecast counts the runs in which {third} is ahead of {to}")
             }
             Self::Kill {
                 cluster,
@@ -242,38 +254,38 @@ impl Action {
                 to,
                 both_ways,
             } => match (from, to) {
-                (Some(from), Some(to)) if *both_ways => format!("cut {from} and {to} apart"),
-                (Some(one), None) | (None, Some(one)) if *both_ways => format!("cut {one} off"),
-                (None, None) => "cut the links".to_owned(),
-                (Some(from), None) => format!("cut what {from} sends"),
-                (None, Some(to)) => format!("cut what is sent to {to}"),
-                (Some(from), Some(to)) => format!("cut what {from} sends to {to}"),
+                (Some(from), Some(to)) if *both_ways => format!("partition {from} from {to}"),
+                (Some(one), None) | (None, Some(one)) if *both_ways => format!("isolate {one}"),
+                (None, None) => "cut all links".to_owned(),
+                (Some(from), None) => format!("drop traffic from {from}"),
+                (None, Some(to)) => format!("drop traffic to {to}"),
+                (Some(from), Some(to)) => format!("drop traffic from {from} to {to}"),
             },
             Self::Delay { by, jitter, .. } => match jitter {
-                Some(more) => format!("delay the links by {by} and up to {more} more"),
+                Some(more) => format!("delay the links by {by} plus up to {more} of jitter"),
                 None => format!("delay the links by {by}"),
             },
-            Self::RotateTokens {} => "new tokens, signed by a new key".to_owned(),
+            Self::RotateTokens {} => "rotate the token signing key".to_owned(),
             Self::Heal {} => "heal the links".to_owned(),
             Self::Reconnect { times: 1, .. } => "break connections once".to_owned(),
             Self::Reconnect { times, .. } => format!("break connections {times} times"),
             Self::RotateCertificates { cluster, with } => {
                 format!("certificates of {cluster}: {with:?}")
             }
-            Self::ChangeGossipKey { cluster } => format!("a new gossip key for {cluster}"),
+            Self::ChangeGossipKey { cluster } => format!("rotate the gossip key of {cluster}"),
             Self::ExpectRefused {
                 cluster,
                 certificate,
             } => {
-                format!("{cluster} refuses a client certificate: {certificate:?}")
+                format!("{cluster} rejects a client certificate: {certificate:?}")
             }
             Self::Overload { cluster, times, .. } => {
-                format!("{times} times the peak of starts on {cluster}")
+                format!("start workflows on {cluster} at {times} times its peak rate")
             }
             Self::StartTimers { count, .. } => format!("start {count} timers"),
-            Self::StopStore {} => "the database server ends".to_owned(),
-            Self::StartStore {} => "the database server starts again".to_owned(),
-            Self::WaitConverged { .. } => "wait until both sides are equal".to_owned(),
+            Self::StopStore {} => "the database server crashes".to_owned(),
+            Self::StartStore {} => "the database server restarts".to_owned(),
+            Self::WaitConverged { .. } => "wait until the clusters converge".to_owned(),
             Self::ExpectReplication { from, to, flow, .. } => format!("{from} to {to}: {flow:?}"),
         }
     }

@@ -21,14 +21,14 @@ pub(super) fn judge(seen: &Seen) -> Done {
         let letter = seen.letters.get(n).and_then(Option::as_ref);
         let text = match letter {
             Some(letter) => format!("{workflow} at the {at:?}: {}", letter.cause),
-            None => format!("{workflow} is no dead letter at the {at:?}"),
+            None => format!("{workflow} is not in the DLQ at the {at:?}"),
         };
         rules.push((letter.is_some_and(|l| !l.cause.is_empty()), text));
     }
     let (told, crowd) = seen.crowd;
     rules.push((
         told == crowd,
-        format!("{told} of {crowd} more workflows are dead letters"),
+        format!("{told} of {crowd} further workflows are in the DLQ"),
     ));
     rules.push((
         seen.listed.0 >= 4 && seen.listed.1 >= 1 && seen.counted == seen.listed,
@@ -39,7 +39,7 @@ pub(super) fn judge(seen: &Seen) -> Done {
     ));
     rules.push((
         seen.passed,
-        "the queue goes on behind the cut row".to_owned(),
+        "the queue continues past the truncated row".to_owned(),
     ));
     // Of many, the first are named and the others counted.
     let lacking = crowd + 3;
@@ -53,7 +53,7 @@ pub(super) fn judge(seen: &Seen) -> Done {
     };
     rules.push((
         !seen.status.success && seen.status.text.contains("INCOMPLETE") && names(&seen.status.text),
-        "the status names what the target lacks".to_owned(),
+        "the status lists the runs that the target is missing".to_owned(),
     ));
     let switchover = &seen.switchover;
     rules.push((
@@ -61,7 +61,7 @@ pub(super) fn judge(seen: &Seen) -> Done {
             && switchover.text.contains("is incomplete")
             && !switchover.text.contains("writes are held back")
             && names(&switchover.text),
-        "the switchover is refused by name, before anything is held".to_owned(),
+        "the switchover is refused before writes are paused, and lists the missing runs".to_owned(),
     ));
     let failover = &seen.failover;
     rules.push((
@@ -69,7 +69,9 @@ pub(super) fn judge(seen: &Seen) -> Done {
         !failover.success
             && failover.text.contains("--accept-loss is 0")
             && (names(&failover.text) || failover.text.contains("unknown: ")),
-        "a failover that accepts no loss is refused, by name or as unknown".to_owned(),
+        "a failover with --accept-loss 0 is refused, and lists the missing runs or reports the \
+         loss as unknown"
+            .to_owned(),
     ));
     let held = rules.iter().all(|(held, _)| *held);
     let mut lines: Vec<String> = rules
@@ -82,8 +84,8 @@ pub(super) fn judge(seen: &Seen) -> Done {
         }
     }
     lines.push(match held {
-        true => "what cannot be worked with is set aside, and told".to_owned(),
-        false => "not all of what cannot be worked with is set aside and told".to_owned(),
+        true => "every unprocessable task is in the DLQ and is reported".to_owned(),
+        false => "some unprocessable tasks are not in the DLQ or are not reported".to_owned(),
     });
     Done::Expected(held, lines.join("\n"))
 }

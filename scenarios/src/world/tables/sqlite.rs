@@ -26,7 +26,7 @@ pub(super) async fn open(file: &Path) -> anyhow::Result<SqliteConnection> {
         .busy_timeout(BUSY_MAX)
         .disable_statement_logging();
     let opened = SqliteConnection::connect_with(&options).await;
-    opened.with_context(|| format!("open {}", file.display()))
+    opened.with_context(|| format!("cannot open {}", file.display()))
 }
 
 /// The table, what stands for the fields of [`Key`] in it, and the column of the value.
@@ -49,7 +49,7 @@ pub(super) async fn rows(
     let rows = query
         .fetch_all(file)
         .await
-        .with_context(|| format!("read {table}"))?;
+        .with_context(|| format!("cannot read {table}"))?;
     let rows = rows
         .into_iter()
         .map(|(shard, fire_at, task_id, run_id, bytes)| {
@@ -82,7 +82,11 @@ pub(super) async fn overwrite(
         .bind(&row.run_id)
         .bind(bytes)
         .execute(file);
-    Ok(changed.await.context("write over a row")?.rows_affected() == 1)
+    Ok(changed
+        .await
+        .context("cannot overwrite a row")?
+        .rows_affected()
+        == 1)
 }
 
 pub(super) async fn refuse_lists(
@@ -98,6 +102,7 @@ pub(super) async fn refuse_lists(
         None => "DROP TRIGGER spoilt".to_owned(),
     };
     let done = sqlx::raw_sql(sqlx::AssertSqlSafe(text)).execute(file);
-    done.await.context("change which rows lists refuse")?;
+    done.await
+        .context("cannot change the trigger that rejects visibility records")?;
     Ok(())
 }
