@@ -7,7 +7,10 @@ use anyhow::Context;
 use crate::tidy::collect;
 
 /// Pages with tables whose rows begin with a number and end with names of tests in back-ticks.
-const PAGES: [&str; 2] = ["docs/behaviours.md", "docs/replication-behaviours.md"];
+const PAGES: [&str; 2] = [
+    "docs/internals/behaviours.md",
+    "docs/internals/replication-behaviours.md",
+];
 
 /// Looks up every test that a checklist names; each finding is a sentence.
 pub fn check(root: &Path) -> anyhow::Result<Vec<String>> {

@@ -1,24 +1,23 @@
-//! The list of RPCs in `docs/compatibility.md` is the table. With `MERIDIAN_BLESS=1` it is written anew.
+//! Checks the RPC list in `docs/reference/compatibility.md` against the table. `MERIDIAN_BLESS=1` regenerates it.
 
 use std::{fmt::Write, fs, path::Path};
 
 use proto_rpcs::{Access, Forwarded, LongPoll, Rpc, SERVICES, Scope};
 
-const BEGIN: &str =
-    "<!-- The rest is made from the table of RPCs: MERIDIAN_BLESS=1 cargo test -p proto-rpcs -->\n";
+const BEGIN: &str = "<!-- The rest is generated from the table of RPCs: MERIDIAN_BLESS=1 cargo test -p proto-rpcs -->\n";
 
 fn list() -> String {
     let mut list = String::from(
-        "\n## Every RPC\n\nWhat is not there answers UNIMPLEMENTED with its name. *Passed on* names the redirection policies under \
-         which the active cluster\nanswers a call on a namespace that is active elsewhere. *Access* is what an authorizer asks \
-         for, as Temporal's API metadata has it.\n",
+        "\n## Every RPC\n\nAn RPC that is not served returns UNIMPLEMENTED. *Forwarded* lists the redirection policies under \
+         which a standby forwards the call\nto the active cluster. *Access* is the scope and role that authorization \
+         requires, as in Temporal.\n",
     );
     for service in SERVICES {
         let served = service.rpcs.iter().filter(|rpc| rpc.is_served).count();
         let (_, name) = service.name.rsplit_once('.').expect("a package");
         let _ = write!(
             list,
-            "\n### {name}: {served} of {}\n\n| RPC | there | kind | access | passed on | capability flag |\n\
+            "\n### {name}: {served} of {}\n\n| RPC | Served | Kind | Access | Forwarded | Capability flag |\n\
              | --- | --- | --- | --- | --- | --- |\n",
             service.rpcs.len()
         );
@@ -73,7 +72,7 @@ fn passed_on(rpc: &Rpc) -> &'static str {
 
 #[test]
 fn the_list_in_the_documentation_is_the_table() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/compatibility.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/compatibility.md");
     let there = fs::read_to_string(&path).expect("the page");
     let (written, listed) = there.split_once(BEGIN).expect("the mark of the list");
     let made = list();
@@ -83,6 +82,6 @@ fn the_list_in_the_documentation_is_the_table() {
     }
     assert!(
         listed == made,
-        "docs/compatibility.md does not list the RPCs of the table; MERIDIAN_BLESS=1 cargo test -p proto-rpcs writes them"
+        "the RPC list in docs/reference/compatibility.md is out of date; run MERIDIAN_BLESS=1 cargo test -p proto-rpcs"
     );
 }
