@@ -65,7 +65,7 @@ async fn until_has(port: u16, workflow: &str, run: &str) {
     }
 }
 
-/// As docs/operating.md says: the cluster's files and what lies beside them go, the copies take their place.
+/// Follows docs/guides/backup.md: empties the data directory, then copies the backup into it.
 fn put_back(data: &Path, backup: &Path) {
     for entry in std::fs::read_dir(data).expect("list") {
         let path = entry.expect("entry").path();
