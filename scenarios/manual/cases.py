@@ -1,0 +1,309 @@
+"""One scenario for each page: it creates the situation, runs the page's sections, and checks the outcome.
+
+Between sections, a scenario does only what the page's prose asks of the reader, such as starting a cluster.
+"""
+
+import contextlib
+import itertools
+import shutil
+import sqlite3
+import threading
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from http import HTTPStatus
+from pathlib import Path
+
+import processes
+from page import Page
+from pair import Cluster, Pair
+from processes import TIMEOUT, require, wait_for
+
+ROOT = Path(__file__).resolve().parents[2]
+SAMPLE = ROOT / "docs/samples/two-clusters"
+# Without the background resync, only the commands of the page can repair the standby.
+NO_RESYNC = {"worker.resyncRunsPerSecond": 0}
+
+
+def tutorial(page: Page, pair: Pair) -> None:
+    west, east = pair.west, pair.east
+    page.run("Start two clusters")
+    east.require_active("west")
+    page.run("Run a workflow")
+    west.require_replicated(runs=1)
+    require("order-1 shipped" in page.run("Switch over"), "order-1 has no result")
+    west.require_active("east")
+    page.run("Kill the active cluster")
+    wait_for("east is dead", lambda: not processes.is_listening(east.port))
+    require("order-2 shipped" in page.run("Force a failover"), "order-2 has no result")
+    page.run("Rejoin")
+    east.require_active("west")
+    require(east.namespace()["failover_version"] == 101, "the failover version is not 101")
+    west.require_replicated(runs=2)
+    page.run("Clean up")
+    processes.require_free([west.port, east.port])
+
+
+def connect_clusters(page: Page, pair: Pair) -> None:
+    shutil.copytree(SAMPLE, pair.folder, dirs_exist_ok=True)
+    page.run_all()
+    tls = {
+        "TEMPORAL_TLS_SERVER_CA_CERT_PATH": "certs/ca.pem",
+        "TEMPORAL_TLS_CLIENT_CERT_PATH": "certs/operator.pem",
+        "TEMPORAL_TLS_CLIENT_KEY_PATH": "certs/operator.key",
+    }
+    clusters = {c.name: replace(c, env={**c.env, **tls}) for c in (pair.west, pair.east)}
+    [active] = {cluster.namespace("orders")["active_cluster"] for cluster in clusters.values()}
+    clusters[active].require_replicated(runs=0)
+
+
+def switchover(page: Page, pair: Pair) -> None:
+    west, east = pair.west, pair.east
+    pair.up()
+    pair.worker(east)
+    west.start_order("open")
+    west.wait_until_replicated()
+    page.run("Check")
+    west.require_active("west")
+    page.run("Switch")
+    page.run("Verify")
+    west.require_active("east")
+    east.require_active("east")
+    west.pay("open")
+    east.wait_until_completed("open")
+    east.cli("namespace", "switchover", "--to", "east", exit_code=1)
+
+
+def forced_failover(page: Page, pair: Pair) -> None:
+    west, east = pair.west, pair.east
+    pair.up()
+    west.start_order("replicated")
+    west.wait_until_replicated()
+    pair.kill(east)
+    west.start_order("unreplicated")
+    pair.kill(west)
+    pair.restart(east)
+
+    page.run("Check")
+    east.require_active("west")
+    failover = ("namespace", "failover", "--to", "east")
+    west.cli(*failover, exit_code=4)
+    east.cli(*failover, "--accept-loss", "0", exit_code=3)
+    page.run("Fail over")
+    east.require_active("east")
+    east.cli(*failover, exit_code=1)
+    pair.worker(east)
+    east.pay("replicated")
+    east.wait_until_completed("replicated")
+    require(not east.has_order("unreplicated"), "east has a workflow that was never replicated")
+
+    page.run("If west never returns")
+    require(east.namespace()["clusters"] == ["east"], "west is still in the namespace")
+    require([c["name"] for c in east.cli("cluster", "list")] == ["east"], "west is still a known cluster")
+    east.start_order("afterwards")
+    east.pay("afterwards")
+    east.wait_until_completed("afterwards")
+
+
+def rejoin(page: Page, pair: Pair) -> None:
+    west, east = pair.west, pair.east
+    pair.up()
+    west.start_order("diverged")
+    west.wait_until_replicated()
+    west.set_link(east, "--disable-connection")
+    west.pay("diverged")
+    west.start_order("only-in-west")
+    pair.kill(west)
+    east.cli("namespace", "failover", "--to", "east")
+    east.call("default/workflows/diverged/signal/note", {})
+    pair.restart(west)
+    west.require_active("west")
+
+    page.run("Preview")
+    totals = west.cli("namespace", "rejoin", "--plan", "--also", east.address)["totals"]
+    expected = {"behind": 1, "diverged": 1, "delivered_again": 1}
+    require(expected.items() <= totals.items(), f"the plan has the totals {totals}")
+    west.set_link(east)
+    page.run("Reconnect")
+    west.require_active("east")
+    require(east.has_order("only-in-west"), "west's unreplicated workflow did not reach east")
+    page.run("Fail back")
+    east.require_active("west")
+    pair.worker(west)
+    west.pay("only-in-west")
+    # `diverged` completes only if the payment on the losing branch was reapplied.
+    west.wait_until_completed("diverged", "only-in-west")
+
+
+def replication_lag(page: Page, pair: Pair) -> None:
+    west, east = pair.west, pair.east
+    pair.up(NO_RESYNC)
+    pair.kill(east)
+    orders = [f"order-{n}" for n in range(20)]
+    for order in orders:
+        west.start_order(order)
+    [remote] = west.cli("replication", "status", "--streams-only")["remotes"]
+    require(remote["pending_tasks"] >= len(orders), f"there is no lag: {remote}")
+
+    page.run("Diagnose")
+    west.cli("replication", "repair", "--to", "east", exit_code=3)
+    pair.restart(east)
+    page.run("Repair")
+    west.require_replicated(runs=len(orders))
+    pair.kill(west)
+    east.cli("namespace", "failover", "--to", "east")
+    require(all(map(east.has_order, orders)), "east is missing workflows")
+
+
+def swap_run_state(database: Path, run_id: str, state: bytes) -> bytes:
+    """Overwrites the stored state of a run, and returns the previous state."""
+    with contextlib.closing(sqlite3.connect(database, timeout=TIMEOUT)) as connection, connection:
+        [(previous,)] = connection.execute("SELECT hot FROM run WHERE run_id = ?", [run_id]).fetchall()
+        connection.execute("UPDATE run SET hot = ? WHERE run_id = ?", [state, run_id])
+    return bytes(previous)
+
+
+def queued_workflows(cluster: Cluster) -> set[str]:
+    return {entry["workflow_id"] for entry in cluster.cli("dlq", "read", "--source-cluster", "west")}
+
+
+@contextlib.contextmanager
+def damaged_run(pair: Pair, order: str) -> Iterator[None]:
+    """Makes a run unreadable in east, so that its next signal becomes a dead letter. Fixes the run on exit."""
+    database = pair.folder / "data/east.db"
+    run_id = pair.west.start_order(order)
+    pair.west.wait_until_replicated()
+    pair.kill(pair.east)
+    intact = swap_run_state(database, run_id, b"\xff" * 9)
+    pair.restart(pair.east)
+    pair.west.pay(order)
+    wait_for("east has a dead letter", lambda: queued_workflows(pair.east) == {order})
+    yield
+    swap_run_state(database, run_id, intact)
+
+
+def dead_letters(page: Page, pair: Pair) -> None:
+    west, east = pair.west, pair.east
+    pair.up(NO_RESYNC)
+    with damaged_run(pair, "order-1"):
+        require("order-1" in page.run("Inspect"), "the output does not name the workflow")
+        east.cli("dlq", "replay", "--source-cluster", "west", exit_code=1)
+        west.cli("namespace", "switchover", "--to", "east", exit_code=1)
+    page.run("Replay")
+    require(all(queue["messages"] == 0 for queue in east.cli("dlq", "list")), "a queue is not empty after the replay")
+    west.require_replicated(runs=1)
+
+    with damaged_run(pair, "order-2"):
+        west.cli("replication", "status", exit_code=1)
+    page.run("Purge")
+    require(not queued_workflows(east), "the queue is not empty after the purge")
+    west.require_replicated(runs=2)
+    east.cli("dlq", "replay", "--kind", "transfer")
+    west.cli("namespace", "switchover", "--to", "east")
+    pair.worker(east)
+    east.wait_until_completed("order-1", "order-2")
+
+
+def restored_database(page: Page, pair: Pair) -> None:
+    west, east = pair.west, pair.east
+    pair.up(NO_RESYNC)
+    shutil.copy(SAMPLE / "west.yaml", pair.folder)
+    (pair.folder / "certs").symlink_to("data/certs")
+    west.start_order("before-backup")
+    pair.run("meridian", "backup", "--data", "data", "--to", "backup")
+    west.start_order("after-backup")
+    west.wait_until_replicated()
+    pair.kill(west)
+
+    page.run("Restore and declare")
+    declared = shutil.copytree(pair.folder / "data", pair.folder / "declared", ignore=shutil.ignore_patterns("east*"))
+    pair.restart(west)
+    require(west.namespace()["replication_state"] == "handover", "the restored cluster does not pause writes")
+    page.run("Recover from a peer")
+    east.require_replicated(runs=2)
+    east.cli("namespace", "switchover", "--to", "west")
+    require(west.has_order("after-backup"), "west did not recover the workflow that is newer than the backup")
+
+    # The same restore again, this time with east lost.
+    pair.kill(west)
+    pair.kill(east)
+    for file in pair.folder.glob("data/west.db*"):
+        file.unlink()
+    shutil.copytree(declared, pair.folder / "data", dirs_exist_ok=True)
+    pair.restart(west)
+    west.cli("namespace", "failover", "--to", "west", exit_code=3)
+    page.run("If no peer is left")
+    require(not west.has_order("after-backup"), "west has a workflow that is newer than the backup")
+    pair.worker(west)
+    west.pay("before-backup")
+    west.wait_until_completed("before-backup")
+
+
+def start_outcome(cluster: Cluster, order: str, namespace: str) -> str:
+    """Starts a workflow. Returns ADMITTED, or the cause of the rejection."""
+    status, response = cluster.try_start(order, namespace)
+    if status == HTTPStatus.OK:
+        return "ADMITTED"
+    require(status == HTTPStatus.TOO_MANY_REQUESTS, f"a start returned {status}: {response}")
+    return str(response["details"][0]["cause"]).removeprefix("RESOURCE_EXHAUSTED_CAUSE_")
+
+
+@contextlib.contextmanager
+def flood(cluster: Cluster, namespace: str, clients: int) -> Iterator[list[str]]:
+    """Starts workflows from concurrent clients. Yields the growing list of outcomes."""
+    outcomes: list[str] = []
+    numbers, done = itertools.count(), threading.Event()
+
+    def client() -> None:
+        while not done.is_set():
+            outcome = start_outcome(cluster, f"flood-{next(numbers)}", namespace)
+            outcomes.append(outcome)
+            if outcome != "ADMITTED":
+                done.wait(0.2)  # Backoff, as in an SDK.
+
+    with ThreadPoolExecutor(clients) as pool:
+        running = [pool.submit(client) for _ in range(clients)]
+        try:
+            yield outcomes
+        finally:
+            done.set()
+            for future in running:
+                future.result()
+
+
+def overload(page: Page, pair: Pair) -> None:
+    west = pair.west
+    # A small process, so that a few clients overload it on any machine.
+    pair.up({"system.maxInFlightRequests": 8})
+    west.cli("namespace", "register", "--namespace", "batch")
+    pair.worker(west)
+    with flood(west, "batch", clients=40) as outcomes:
+        wait_for("west is overloaded", lambda: min(map(outcomes.count, ("ADMITTED", "CONCURRENT_LIMIT"))) >= 30)
+        require('namespace="batch"' in page.run("Diagnose"), "the metrics do not name the flooding namespace")
+        require("RPS_LIMIT" not in outcomes, "a rate limit applies before the page sets one")
+        page.run("Limit the load")
+        wait_for("the rate limit applies", lambda: "RPS_LIMIT" in outcomes)
+        neighbour = [start_outcome(west, f"neighbour-{n}", "default") for n in range(30)]
+        require("RPS_LIMIT" not in neighbour, "the rate limit applies to another namespace")
+        require(neighbour.count("ADMITTED") > 15, f"the other namespace is still starved: {neighbour}")
+        for command in ("start", "pay"):
+            pair.run("python", "orders.py", west.address, command, "order-1")
+    west.wait_until_completed("order-1")
+
+
+Scenario = Callable[[Page, Pair], None]
+
+# These pages start their own servers, on the default ports.
+STANDALONE: dict[str, Scenario] = {
+    "docs/tutorial.md": tutorial,
+    "docs/guides/connect-clusters.md": connect_clusters,
+}
+RUNBOOKS: dict[str, Scenario] = {
+    "docs/runbooks/restored-database.md": restored_database,
+    "docs/runbooks/dead-letters.md": dead_letters,
+    "docs/runbooks/rejoin.md": rejoin,
+    "docs/runbooks/forced-failover.md": forced_failover,
+    "docs/runbooks/replication-lag.md": replication_lag,
+    "docs/runbooks/switchover.md": switchover,
+    "docs/runbooks/overload.md": overload,
+}

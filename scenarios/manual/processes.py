@@ -1,0 +1,88 @@
+"""Starts process groups, stops them by id, and waits for conditions."""
+
+import contextlib
+import os
+import signal
+import socket
+import subprocess
+import time
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from pathlib import Path
+
+# Seconds that one code block or one condition may take on a busy machine.
+TIMEOUT = 90
+POLL_INTERVAL = 0.1
+
+_groups: set[int] = set()
+
+
+class Failure(Exception):
+    """A page or the product did not behave as documented."""
+
+
+def require(condition: object, message: str) -> None:
+    if not condition:
+        raise Failure(message)
+
+
+def wait_for(description: str, condition: Callable[[], object]) -> None:
+    deadline = time.monotonic() + TIMEOUT
+    while not condition():
+        require(time.monotonic() < deadline, f"timed out after {TIMEOUT} s waiting until {description}")
+        time.sleep(POLL_INTERVAL)
+
+
+def is_listening(port: int) -> bool:
+    with socket.socket() as probe:
+        # Lingering connections of a stopped server do not count.
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            probe.bind(("127.0.0.1", port))
+        except OSError:
+            return True
+    return False
+
+
+def require_free(ports: Iterable[int]) -> None:
+    """Keeps the commands of a page away from servers that this run did not start."""
+    for port in ports:
+        require(not is_listening(port), f"port {port} is in use; stop the server that listens on it")
+
+
+def start(
+    command: Sequence[str], folder: Path, env: Mapping[str, str], log: str, pass_fds: Sequence[int] = ()
+) -> subprocess.Popen[bytes]:
+    """Starts a command in a new process group, which its children join."""
+    with (folder / log).open("ab") as output:
+        process = subprocess.Popen(
+            command,
+            cwd=folder,
+            env=env,
+            stdin=subprocess.PIPE,
+            stdout=output,
+            stderr=output,
+            pass_fds=pass_fds,
+            start_new_session=True,
+        )
+    _groups.add(process.pid)
+    return process
+
+
+def stop(process: subprocess.Popen[bytes]) -> None:
+    """Kills the group of a process that `start` returned."""
+    if process.pid in _groups:
+        _kill_group(process.pid)
+    process.wait()
+    if process.stdin:
+        process.stdin.close()
+
+
+def stop_all() -> None:
+    for group in list(_groups):
+        _kill_group(group)
+
+
+def _kill_group(group: int) -> None:
+    _groups.discard(group)
+    with contextlib.suppress(ProcessLookupError):
+        os.killpg(group, signal.SIGKILL)
