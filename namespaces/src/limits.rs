@@ -7,59 +7,63 @@ use cluster_runtime::{AnyKey, Key};
 pub static ID_LENGTH: Key<usize> = Key::new(
     "limit.maxIDLength",
     1_000,
-    "Bytes of an identifier, inclusive.",
+    "Maximum length in bytes of an identifier.",
 );
 
 /// Bytes of one payload-carrying field, encoded.
 pub static BLOB_SIZE: Key<usize> = Key::new(
     "limit.blobSize.error",
     2 << 20,
-    "Bytes of one payload-carrying field.",
+    "Maximum size in bytes of one field that carries payloads.",
 );
 
 /// Bytes of a memo, encoded.
-pub static MEMO_SIZE: Key<usize> = Key::new("limit.memoSize.error", 2 << 20, "Bytes of a memo.");
+pub static MEMO_SIZE: Key<usize> = Key::new(
+    "limit.memoSize.error",
+    2 << 20,
+    "Maximum size in bytes of a memo.",
+);
 
 /// Search attributes of one run, and of one request.
 pub static SEARCH_ATTRIBUTES: Key<usize> = Key::new(
     "frontend.searchAttributesNumberOfKeysLimit",
     100,
-    "Search attributes of one run.",
+    "Maximum number of search attributes per run.",
 );
 
 /// Bytes of one search attribute's value, encoded.
 pub static SEARCH_ATTRIBUTE_SIZE: Key<usize> = Key::new(
     "frontend.searchAttributesSizeOfValueLimit",
     2 << 10,
-    "Bytes of one search attribute's value.",
+    "Maximum size in bytes of one search attribute value.",
 );
 
 /// Bytes of all search attributes of one run, and of one request, encoded.
 pub static SEARCH_ATTRIBUTES_SIZE: Key<usize> = Key::new(
     "frontend.searchAttributesTotalSizeLimit",
     40 << 10,
-    "Bytes of all search attributes of one run.",
+    "Maximum total size in bytes of a run's search attributes.",
 );
 
 /// Completion callbacks of one run, and of one request.
 pub static CALLBACKS: Key<usize> = Key::new(
     "callback.maxPerExecution",
     2_000,
-    "Completion callbacks of one run.",
+    "Maximum number of completion callbacks per run.",
 );
 
 /// Workflow tasks that end badly before lists tell of the run; 0 never tells.
 pub static PROBLEMS_TO_REPORT: Key<usize> = Key::new(
     "system.numConsecutiveWorkflowTaskProblemsToTriggerSearchAttribute",
     5,
-    "Workflow tasks of one run that end badly in a row before the search attribute TemporalReportedProblems tells of it; 0 never tells.",
+    "Number of consecutive unsuccessful workflow tasks after which a run gets the search attribute TemporalReportedProblems. 0 disables it.",
 );
 
 /// Eager start.
 pub static EAGER_START: Key<bool> = Key::new(
     "system.enableEagerWorkflowStart",
     true,
-    "Whether a start may carry back the first workflow task.",
+    "Whether the response to a start may carry the first workflow task.",
 );
 
 /// Completions of workflow tasks in pages.
@@ -73,7 +77,7 @@ pub static COMPLETION_PAGES: Key<bool> = Key::new(
 pub static COMPLETION_SIZE: Key<usize> = Key::new(
     "history.workflowTaskCompletionBufferSizeLimit",
     40 << 20,
-    "Bytes of the pages of one workflow task's completion at which its run is terminated; 0 means no limit.",
+    "Total size in bytes of the pages of one workflow task completion at which the run is terminated. 0 means no limit.",
 );
 
 /// All of them.

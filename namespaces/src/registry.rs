@@ -20,7 +20,7 @@ use crate::{again::Again, namespace::Namespace, rules::Endpoints};
 pub static REFRESH_INTERVAL: Key<Duration> = Key::new(
     "system.namespaceCacheRefreshInterval",
     Duration::from_secs(2),
-    "How often each host looks whether namespaces have changed.",
+    "How often each host checks for namespace changes.",
 );
 
 /// Rows read at once.

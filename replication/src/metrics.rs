@@ -46,18 +46,18 @@ impl Sending {
         Self {
             refused_acks: m.counters(
                 "meridian_replication_refused_acknowledgements_total",
-                "Acknowledgements that could not be true: beyond what was sent, or of another store.",
+                "Invalid acknowledgements: beyond the last task sent, or for another database.",
                 &["remote_cluster"],
             ),
             skipped: m.counters(
                 "replication_task_send_skipped",
-                "Times a replication task could not be sent and was set aside.",
+                "Replication tasks that could not be sent and were moved to the dead-letter queue.",
                 &["remote_cluster"],
             ),
-            stuck: m.counters("replication_stream_stuck", "Streams that were ended since they made no progress while tasks waited.", &["remote_cluster"]),
+            stuck: m.counters("replication_stream_stuck", "Streams closed because they made no progress while tasks were pending.", &["remote_cluster"]),
 unsent_rows: m.gauges(
                 "meridian_replication_set_aside_tasks",
-                "Tasks that could not be sent to a remote cluster, which lacks them; -1 when not known.",
+                "Tasks that could not be sent to a remote cluster and are missing there. -1 means unknown.",
                 &["remote_cluster"],
             ),
         }
@@ -74,52 +74,52 @@ impl Received {
             ),
             applied: m.counters(
                 "replication_tasks_applied",
-                "Replication tasks whose effect is durable here.",
+                "Replication tasks applied durably in this cluster.",
                 FROM,
             ),
             duplicate: m.counters(
                 "replication_duplicated_task",
-                "Replication tasks whose effect was here already.",
+                "Replication tasks that had already been applied.",
                 FROM,
             ),
             skipped: m.counters(
                 "replication_tasks_skipped",
-                "Replication tasks that do not concern this cluster.",
+                "Replication tasks skipped because they do not apply to this cluster.",
                 FROM,
             ),
             dead: m.counters(
                 "replication_tasks_failed",
-                "Replication tasks that could not be applied and became dead letters.",
+                "Replication tasks that could not be applied and were moved to the dead-letter queue.",
                 FROM,
             ),
             latency: m.latencies(
                 "replication_latency",
-                "Seconds from a task's creation at its source until its effect was durable here, by both clocks.",
+                "Seconds from creating a task in the source cluster to applying it durably here. Includes clock skew between the clusters.",
                 FROM,
             ),
             streams: m.gauges(
                 "meridian_replication_streams_open",
-                "Streams from a remote cluster over which messages came.",
+                "Open streams from a remote cluster that have delivered a message.",
                 &["remote_cluster"],
             ),
             pending: m.gauges(
                 "meridian_replication_received_pending",
-                "Tasks received that are waiting or being applied.",
+                "Received tasks that are waiting or being applied.",
                 &["remote_cluster"],
             ),
             dead_letters_written: m.counters(
                 "dlq_writes",
-                "Replication tasks that became dead letters.",
+                "Replication tasks moved to the dead-letter queue.",
                 &["task_category", "source_cluster"],
             ),
             dead_letters: m.gauges(
                 "dlq_message_count",
-                "Dead letters in the store, by the clusters between which they are.",
+                "Messages in the dead-letter queues, by source and target cluster.",
                 &["task_category", "source_cluster", "target_cluster"],
             ),
             reconnects: m.counters(
                 "meridian_replication_reconnects_total",
-                "Streams from a remote cluster that were opened anew: the shard moved, the connection ended, or it was refused.",
+                "Streams from a remote cluster that were reopened because the shard moved, the connection closed or the stream was rejected.",
                 &["remote_cluster", "reason"],
             ),
         }
@@ -131,21 +131,21 @@ impl Sent {
         Self {
             lag: m.float_gauges(
                 "meridian_replication_lag_seconds",
-                "Age of the oldest task a remote cluster has not acknowledged, over this host's shards.",
+                "Age of the oldest task that a remote cluster has not acknowledged, across this host's shards.",
                 &["remote_cluster"],
             ),
             fill: m.float_gauge(
                 "meridian_replication_kept_ratio",
-                "What the fullest shard of this host keeps for other clusters, as a part of its limit; at 1 the oldest goes.",
+                "Replication tasks retained by this host's fullest shard, as a fraction of the limit. At 1, the oldest tasks are dropped.",
             ),
             needs_resync: m.gauges(
                 "meridian_replication_streams_needing_resync",
-                "Streams of this host's shards whose remote cluster lost its disk, or was away for longer than tasks are kept.",
+                "Streams of this host's shards whose remote cluster lost its database or was offline longer than tasks are retained.",
                 &["remote_cluster"],
             ),
             pending: m.gauges(
                 "meridian_replication_unacknowledged_tasks",
-                "Tasks a remote cluster has not acknowledged, over this host's shards.",
+                "Tasks that a remote cluster has not acknowledged, across this host's shards.",
                 &["remote_cluster"],
             ),
         }

@@ -51,35 +51,35 @@ const HELD_LONG: Duration = Duration::from_secs(10);
 pub static OUTSTANDING_MAX: Key<usize> = Key::new(
     "history.ReplicationReceiverMaxOutstandingTaskCount",
     500,
-    "Tasks of one replication stream that may wait or be applied before it is no longer read, or their lane is paused.",
+    "Maximum number of outstanding tasks per replication stream. At the limit, the receiver stops reading the stream or pauses the lane.",
 );
 
 /// Tasks of one stream that are applied side by side; those of one workflow id never are.
 pub static APPLY_AT_ONCE: Key<usize> = Key::new(
     "history.ReplicationProcessorSchedulerWorkerCount",
     64,
-    "Tasks of one replication stream that are applied side by side.",
+    "Number of tasks per replication stream that are applied concurrently.",
 );
 
 /// How long applying one task may take before it is tried again.
 pub static APPLY_TIMEOUT: Key<Duration> = Key::new(
     "history.ReplicationTaskApplyTimeout",
     Duration::from_secs(20),
-    "How long applying one replication task may take before it is tried again.",
+    "Timeout for applying one replication task, after which it is retried.",
 );
 
 /// Attempts to apply one task before it becomes a dead letter.
 pub static APPLY_ATTEMPTS_MAX: Key<u32> = Key::new(
     "history.ReplicationTaskProcessorErrorRetryMaxAttempts",
     80,
-    "Attempts to apply one replication task before it becomes a dead letter.",
+    "Number of attempts to apply a replication task before it moves to the dead-letter queue.",
 );
 
 /// How long a stream is kept open.
 pub static LIFETIME: Key<Duration> = Key::new(
     "history.ReplicationStreamMaxLifetime",
     Duration::ZERO,
-    "After how long a replication stream is ended in good order and opened anew, so that proxies can drain; 0 means never.",
+    "Age at which a replication stream is closed gracefully and reopened, so that proxies can drain. 0 means never.",
 );
 
 /// The dependencies of pullers.

@@ -29,7 +29,7 @@ use crate::tally::Tallies;
 pub static SEPARATE_FLAG: Key<bool> = Key::new(
     "history.enableSeparateReplicationEnableFlag",
     true,
-    "Whether replication with a connected cluster can be disabled by its own flag.",
+    "Whether replication with a cluster can be disabled separately from its connection.",
 );
 
 /// Header with the cluster id (UUID) of the client's store.

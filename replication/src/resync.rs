@@ -41,14 +41,14 @@ use meters::{Known, Meters};
 pub static RUNS_PER_SECOND: Key<u32> = Key::new(
     "worker.resyncRunsPerSecond",
     1_000,
-    "Workflow runs sent again each second to a cluster that lacks them; twice as many are compared. 0 sends nothing.",
+    "Missing runs per second that are resent to a cluster; twice as many are compared. 0 disables resending.",
 );
 
 /// How often a cluster that has everything is compared again.
 pub static EVERY: Key<Duration> = Key::new(
     "worker.resyncInterval",
     Duration::from_secs(3_600),
-    "How often a cluster that has all of a namespace is compared again; less often where a comparison takes long.",
+    "How often a complete replica of a namespace is compared again. The interval grows if a comparison takes long.",
 );
 
 /// How often wanted and actual comparisons are compared, and clusters asked for that lost their disk.

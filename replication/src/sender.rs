@@ -48,56 +48,56 @@ pub use source::{ReaderId, SourceError, TaskSource};
 pub static IDLE_MESSAGE_EVERY: Key<Duration> = Key::new(
     "history.ReplicationStreamSendEmptyTaskDuration",
     Duration::from_secs(60),
-    "How often an idle replication stream says that it is alive and where it stands.",
+    "How often an idle replication stream sends a keep-alive message with its watermark.",
 );
 
 /// How often clients acknowledge; a client silent for ten times as long is gone.
 pub static ACK_EVERY: Key<Duration> = Key::new(
     "history.ReplicationStreamSyncStatusDuration",
     Duration::from_secs(1),
-    "How often a replication stream is acknowledged at least while tasks wait; an idle one a quarter as often.",
+    "Maximum interval between acknowledgements on a replication stream with pending tasks. An idle stream uses four times this interval.",
 );
 
 /// Tasks per second that one replication stream sends; 0 means no limit.
 pub static TASKS_PER_SECOND: Key<f64> = Key::new(
     "history.ReplicationStreamSenderHighPriorityQPS",
     0.0,
-    "Tasks per second that one replication stream sends; 0 means no limit.",
+    "Tasks per second that one replication stream sends. 0 means no limit.",
 );
 
 /// The same for its lane of low priority.
 pub static LOW_TASKS_PER_SECOND: Key<f64> = Key::new(
     "history.ReplicationStreamSenderLowPriorityQPS",
     0.0,
-    "Tasks per second that the lane of low priority of one replication stream sends; 0 means no limit.",
+    "Tasks per second that the low-priority lane of one replication stream sends. 0 means no limit.",
 );
 
 /// Whether streams have two lanes.
 pub static TIERED: Key<bool> = Key::new(
     "history.EnableReplicationTaskTieredProcessing",
     false,
-    "Whether closed runs that are sent again go in a lane of low priority, and receivers can pause either lane.",
+    "Whether resent closed runs use a low-priority replication lane, and receivers may pause either lane.",
 );
 
 /// Whether rows of a run are sent together.
 pub static MULTIPLE_BATCHES: Key<bool> = Key::new(
     "history.ReplicationMultipleBatches",
     true,
-    "Whether event batches of a run that wait one behind the other go to another Meridian as one task, which is applied in one commit.",
+    "Whether consecutive event batches of a run are sent to a Meridian cluster as one task, which it applies in one commit.",
 );
 
 /// Whether state is sent.
 pub static BY_STATE: Key<bool> = Key::new(
     "history.enableTransitionHistory",
     false,
-    "Whether other clusters are sent the state of runs with their events, for a Temporal Server to take over. Both forms are always received.",
+    "Whether replication sends a run's state with its events, so that a Temporal cluster can take the run over. Both forms are always accepted.",
 );
 
 /// How long a stream may stand still. Longer than receivers try one task, or none would ever become a dead letter.
 pub static STUCK_AFTER: Key<Duration> = Key::new(
     "history.replicationStreamStuckAfter",
     Duration::from_secs(900),
-    "How long a replication stream may make no progress while tasks wait, before it is ended and opened anew; 0 means for ever.",
+    "How long a replication stream with pending tasks may make no progress before it is closed and reopened. 0 means no limit.",
 );
 
 /// Missed acknowledgements after which a client counts as gone.

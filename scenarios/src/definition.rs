@@ -21,21 +21,21 @@ pub use step::{
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Drill {
-    /// Its name, also of its report files.
+    /// Name of the drill and its report files: letters, digits and dashes.
     pub name: String,
-    /// One line for lists.
+    /// One-line description for lists.
     pub title: String,
-    /// Its purpose, for the report's reader.
+    /// Purpose of the drill, shown in the report.
     pub summary: String,
-    /// Its limits.
+    /// Limits that the drill must meet to pass.
     pub limits: Limits,
-    /// The clusters.
+    /// The clusters to start.
     #[serde(default)]
     pub world: World,
-    /// The load.
+    /// The load that runs during the steps.
     #[serde(default)]
     pub workload: Workload,
-    /// How the short form differs.
+    /// Scale factors for `--short` and `--simulate`.
     #[serde(default)]
     pub short: Short,
     /// The steps, in order.
@@ -46,27 +46,27 @@ pub struct Drill {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Limits {
-    /// Whether acknowledged writes may be lost at all, as after a forced failover; each lost one must
-    /// then be explained by the time and place of its acknowledgement.
+    /// Whether acknowledged writes may be lost, as after a forced failover.
     #[serde(default)]
     pub loss: Loss,
-    /// Most acknowledged time the new active side may lack at the moment of a forced failover.
+    /// Recovery point objective: the maximum span of acknowledged writes that the new active
+    /// cluster may be missing at a forced failover.
     pub rpo: Option<Span>,
-    /// Longest time from a fault until writes succeed again.
+    /// Recovery time objective: the maximum time from a fault until writes succeed again.
     pub rto: Option<Span>,
-    /// Longest time without one successful write, while clients keep trying.
+    /// Maximum time without a successful write while clients keep trying.
     pub write_pause: Option<Span>,
-    /// No start or signal may fail, not even one that is tried again.
+    /// Whether every start and signal must succeed on its first attempt.
     #[serde(default)]
     pub no_failed_calls: bool,
-    /// Longest time a signal in another namespace may take; see `workload.neighbours`.
+    /// Maximum latency of a signal in another namespace; see `workload.neighbours`.
     pub neighbours_pause: Option<Span>,
-    /// Longest time a timer may fire after it was due, outages included.
+    /// Maximum delay of a timer after its due time, including outages.
     pub timer_lateness: Option<Span>,
-    /// No branch of a run's history may lose: a planned switchover makes none.
+    /// Whether histories must have no losing branches. A switchover creates none.
     #[serde(default)]
     pub no_branches: bool,
-    /// Longest time both clusters may need to become equal at the end.
+    /// Maximum time for the clusters to converge after the last step.
     #[serde(default = "Limits::converge")]
     pub converge: Span,
 }
@@ -75,10 +75,11 @@ pub struct Limits {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Loss {
-    /// All of them survive.
+    /// Every acknowledged write must survive.
     #[default]
     None,
-    /// Those acknowledged by a side that lost its role may be lost, if each is accounted for.
+    /// A write may be lost if the time and cluster of its acknowledgement show that the cluster was
+    /// losing its active role.
     AccountedFor,
 }
 
@@ -92,25 +93,27 @@ impl Limits {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct World {
-    /// Cluster names; the first is the active one at the beginning.
+    /// Names of one to four clusters. The first starts as the active cluster.
     pub clusters: Vec<String>,
-    /// Shards of each cluster.
+    /// Number of history shards per cluster.
     pub shards: u32,
-    /// Shards of clusters that have another number.
+    /// Shard counts that differ from `shards`, by cluster.
     pub other_shards: BTreeMap<String, u32>,
-    /// The clusters in which the namespace lives at the beginning; all when empty.
+    /// Clusters to which the namespace is replicated at the start. Empty means all.
     pub namespace_in: Vec<String>,
-    /// How long the namespace keeps closed workflows.
+    /// Retention period of the namespace.
     pub retention: Span,
-    /// Where each cluster keeps its data.
+    /// Database of each cluster.
     pub store: Store,
-    /// Whether everything between processes is encrypted, with certificates on both sides.
+    /// Whether all connections between processes use mutual TLS.
     pub tls: bool,
-    /// Whether callers are authorized, and clusters show one another tokens beside their certificates. Needs `tls`.
+    /// Whether callers are authorized and clusters present tokens to each other in addition to
+    /// certificates. Requires `tls`.
     pub tokens: bool,
-    /// The processes of each cluster: the services of each, joined with `+`, or `all`.
+    /// Processes of each cluster. Each entry is `all`, or service names joined with `+`. More than
+    /// one process requires PostgreSQL.
     pub processes: Vec<String>,
-    /// Settings handed to the server's live settings, by name.
+    /// Live settings for all clusters, by name.
     pub settings: BTreeMap<String, toml::Value>,
 }
 
@@ -150,9 +153,9 @@ impl World {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Store {
-    /// A file per cluster; one process per cluster.
+    /// One file and one process per cluster.
     Sqlite,
-    /// A PostgreSQL server started for the drill.
+    /// A PostgreSQL server that the drill starts.
     Postgres,
 }
 
@@ -160,45 +163,49 @@ pub enum Store {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Workload {
-    /// Orders started per second over all clients: an activity, a timer, then a signal from the client.
+    /// Order workflows started per second across all clients. An order runs an activity and a
+    /// timer, then waits for a signal from the client.
     pub orders_per_second: f64,
-    /// The activities of an order.
+    /// Number of activities per order.
     pub order_activities: u32,
-    /// The timers of an order.
+    /// Durations of each order's timers.
     pub order_timers: Vec<Span>,
-    /// Long-lived workflows that every client keeps signalling.
+    /// Number of carts: long-lived workflows that every client keeps signalling.
     pub carts: u32,
-    /// Signals per second over all carts and clients.
+    /// Signals per second across all carts and clients.
     pub cart_signals_per_second: f64,
-    /// Updates per second over all carts and clients, completed at once or after up to 3 s.
+    /// Updates per second across all carts and clients. Each completes immediately or within 3 s.
     pub updates_per_second: f64,
-    /// Workflows per second and client that an operator cancels, terminates or resets.
+    /// Workflows per second and client that are canceled, terminated or reset.
     pub interventions_per_second: f64,
-    /// Other things that applications do, per second over all clients, one kind after the other.
+    /// Other operations per second across all clients, cycling through the kinds in `mix`.
     pub mix_per_second: f64,
-    /// Only these kinds of them; all when empty.
+    /// Kinds of other operations. Empty means all except `caller`.
     pub mix: Vec<Kind>,
-    /// Whether every client has activities that report their progress and are taken over by a next attempt.
+    /// Whether each client runs activities that heartbeat their progress and resume from it in the
+    /// next attempt.
     pub heartbeats: bool,
-    /// Schedules of every client, each of which starts a workflow every second; half of them are paused again and again.
+    /// Number of schedules per client. Each starts a workflow every second, and half of them are
+    /// paused repeatedly.
     pub schedules: u32,
-    /// Other namespaces, whose workflows get signals, too: 40 each second in all.
+    /// Number of other namespaces. Their workflows receive 40 signals per second in total.
     pub neighbours: u32,
-    /// One order in this many has the same workflow id on every side; 0 for none.
+    /// Every Nth order uses the same workflow ID in every cluster. 0 means none.
     pub shared_order_every: u32,
-    /// How those are begun, one way after the other; all plainly when empty.
+    /// How those shared orders are started, in rotation. Empty means `plain`.
     pub shared_starts: Vec<SharedStart>,
-    /// The clusters whose frontends clients call first; all when empty.
+    /// Clusters that clients call first. Empty means all.
     pub clients: Vec<String>,
-    /// Whether clients stay with their side when it fails, as users cut off from the other side do.
+    /// Whether clients keep calling their own cluster when it fails, like users behind a network
+    /// partition.
     pub clients_stay: bool,
-    /// The clusters workers poll; all when empty.
+    /// Clusters that workers poll. Empty means all.
     pub workers: Vec<String>,
-    /// Polls for workflow tasks that a built-in worker keeps open, half of them on its sticky queue.
+    /// Concurrent workflow task polls per built-in worker. Half of them poll its sticky queue.
     pub workflow_pollers: usize,
-    /// Polls for activity tasks that a built-in worker keeps open.
+    /// Concurrent activity task polls per built-in worker.
     pub activity_pollers: usize,
-    /// A worker program to run instead of the built-in one, with its arguments.
+    /// Program and arguments of a worker that replaces the built-in worker.
     pub worker_command: Vec<String>,
 }
 
@@ -234,27 +241,27 @@ impl Default for Workload {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
-    /// A workflow that ends at once.
+    /// A workflow that completes immediately.
     Echo,
     /// A workflow with three children.
     Parent,
     /// An activity that fails before it succeeds.
     Stubborn,
-    /// A workflow that goes on in new runs, and has a child that does.
+    /// A workflow and its child that both continue as new.
     Chain,
-    /// A signal that starts its workflow.
+    /// A signal-with-start.
     Approval,
     /// A workflow that signals another.
     Messenger,
-    /// A question to a workflow's worker.
+    /// A query.
     Query,
-    /// A workflow that ends and is deleted.
+    /// A workflow that completes and is deleted.
     Deletion,
-    /// A workflow that sets a search attribute.
+    /// A workflow that upserts a search attribute.
     Upsert,
-    /// A workflow that sleeps for seconds, and another one that asks it to cancel.
+    /// A workflow that sleeps for seconds, and another that cancels it.
     Sleeper,
-    /// A workflow that calls Nexus operations: one that ends at once, and two that workflows stand behind.
+    /// A workflow that calls one synchronous Nexus operation and two that are backed by workflows.
     Caller,
 }
 
@@ -278,9 +285,9 @@ impl Kind {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Short {
-    /// Factor on the time of `run` steps.
+    /// Factor for the duration of `run` steps.
     pub time: f64,
-    /// Factor on all rates.
+    /// Factor for all rates.
     pub rate: f64,
 }
 

@@ -34,17 +34,17 @@ use self::refusals::Refusals;
 static RETENTION: Key<Duration> = Key::new(
     "system.auditLogRetention",
     Duration::from_secs(365 * 86_400),
-    "How long entries of the audit log are kept.",
+    "How long audit log entries are kept.",
 );
 static ENTRIES_MAX: Key<i64> = Key::new(
     "system.auditLogMaxEntries",
     100_000,
-    "Most entries of the audit log; older ones go first.",
+    "Maximum number of audit log entries. The oldest entries are deleted first.",
 );
 static RETENTION_MIN: Key<Duration> = Key::new(
     "system.auditLogMinRetention",
     Duration::from_secs(30 * 86_400),
-    "How long entries of the audit log are kept however many follow, so that nobody can push one out.",
+    "How long audit log entries are kept regardless of their number, so that a flood of entries cannot evict them.",
 );
 
 /// All settings of this crate.

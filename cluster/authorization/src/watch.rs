@@ -55,7 +55,7 @@ impl Watch {
     pub(crate) fn new(metrics: &Metrics, audit: AuditLog) -> Self {
         let refused = metrics.counters(
             "service_errors_unauthorized",
-            "Calls that were refused for who made them, by what they are about, the access they need, and the reason.",
+            "Calls rejected by authorization, by scope, required access and reason.",
             &["scope", "access", "reason"],
         );
         Self { refused, audit }

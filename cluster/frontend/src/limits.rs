@@ -13,31 +13,37 @@ use crate::callback_address::CallbackAddress;
 pub(crate) static SUMMARY_SIZE: Key<usize> = Key::new(
     "limit.userMetadataSummarySize",
     400,
-    "Bytes of the summary in user metadata.",
+    "Maximum size in bytes of the summary in user metadata.",
 );
 pub(crate) static DETAILS_SIZE: Key<usize> = Key::new(
     "limit.userMetadataDetailsSize",
     20_000,
-    "Bytes of the details in user metadata.",
+    "Maximum size in bytes of the details in user metadata.",
 );
-pub(crate) static LINKS: Key<usize> =
-    Key::new("frontend.maxlinksPerRequest", 10, "Links of one request.");
-pub(crate) static LINK_SIZE: Key<usize> =
-    Key::new("frontend.linkMaxSize", 4_000, "Bytes of one link.");
+pub(crate) static LINKS: Key<usize> = Key::new(
+    "frontend.maxlinksPerRequest",
+    10,
+    "Maximum number of links per request.",
+);
+pub(crate) static LINK_SIZE: Key<usize> = Key::new(
+    "frontend.linkMaxSize",
+    4_000,
+    "Maximum size in bytes of one link.",
+);
 pub(crate) static CALLBACK_URL: Key<usize> = Key::new(
     "frontend.callbackURLMaxLength",
     1_000,
-    "Bytes of the address of a completion callback.",
+    "Maximum length in bytes of a completion callback's URL.",
 );
 pub(crate) static CALLBACK_HEADER: Key<usize> = Key::new(
     "frontend.callbackHeaderMaxLength",
     8 << 10,
-    "Bytes of the headers of a completion callback, names and values.",
+    "Maximum total size in bytes of a completion callback's header names and values.",
 );
 pub(crate) static CALLBACK_ADDRESSES: Key<Vec<CallbackAddress>> = Key::new(
     "callback.allowedAddresses",
     Vec::new(),
-    "Where completion callbacks may lead: a Pattern for host and port each, in which * stands for any text, and AllowInsecure where http will do.",
+    "Allowed targets of completion callbacks. Each entry has a `Pattern` for host and port (`*` matches any text) and `AllowInsecure` to permit plain HTTP.",
 );
 pub(crate) static UPDATE_CALLBACKS: Key<bool> = Key::new(
     "history.enableUpdateCallbacks",
@@ -47,47 +53,47 @@ pub(crate) static UPDATE_CALLBACKS: Key<bool> = Key::new(
 pub(crate) static VISIBILITY_PAGE: Key<usize> = Key::new(
     "frontend.visibilityMaxPageSize",
     1_000,
-    "Rows of a page of a list, and the default.",
+    "Maximum and default number of rows in a page of a list request.",
 );
 pub(crate) static HISTORY_PAGE: Key<usize> = Key::new(
     "frontend.historyMaxPageSize",
     256,
-    "Event batches of a page of a history, and the default.",
+    "Maximum and default number of event batches in a page of history.",
 );
 pub(crate) static OPEN_ERRORS: Key<bool> = Key::new(
     "frontend.exposeInternalErrors",
     false,
-    "Whether texts of internal errors reach clients unmasked.",
+    "Whether clients receive the unmasked text of internal errors.",
 );
 pub(crate) static CONTEXT_METADATA: Key<bool> = Key::new(
     "frontend.contextMetadataSetTrailer",
     false,
-    "Whether answers to calls that change or query a workflow have trailers with its type and task queue, and those of an activity.",
+    "Whether responses to calls that change or query a workflow carry trailers with the type and task queue of the workflow and of the activity.",
 );
 pub(crate) static WORKFLOW_PAUSE: Key<bool> = Key::new(
     "frontend.WorkflowPauseEnabled",
     false,
-    "Whether workflows may be paused. Those that are can be unpaused in any case.",
+    "Whether workflows may be paused. Paused workflows can always be unpaused.",
 );
 pub(crate) static STANDALONE: Key<bool> = Key::new(
     "activity.enableStandalone",
     true,
-    "Whether clients may start activities without a workflow, and ask about them.",
+    "Whether clients may start and query activities that have no workflow.",
 );
 pub(crate) static STANDALONE_OPERATED: Key<bool> = Key::new(
     "history.enableStandaloneActivityOperatorCommands",
     false,
-    "Whether standalone activities may be paused, reset and given other options, as those of workflows.",
+    "Whether standalone activities can be paused, reset and have their options updated, like workflow activities.",
 );
 pub(crate) static TIME_SKIPPING: Key<bool> = Key::new(
     "frontend.WorkflowTimeSkippingEnabled",
     false,
-    "Whether workflows may be told to skip the time in which they only wait. Those that were told go on with it.",
+    "Whether time skipping may be enabled for a workflow, so that it skips the time in which it only waits. Workflows that already have it keep it.",
 );
 pub(crate) static TIME_SKIPS: Key<usize> = Key::new(
     "frontend.WorkflowTimeSkippingMaxSkipPerSession",
     200,
-    "Skips after which a workflow stops skipping time, where the request names no number.",
+    "Number of skips after which a workflow stops skipping time, unless the request sets its own number.",
 );
 pub(crate) static RULES_API: Key<bool> = Key::new(
     "frontend.workflowRulesAPIsEnabled",
@@ -97,72 +103,72 @@ pub(crate) static RULES_API: Key<bool> = Key::new(
 pub(crate) static RULES: Key<usize> = Key::new(
     "frontend.maxWorkflowRulesPerNamespace",
     10,
-    "Workflow rules of one namespace.",
+    "Maximum number of workflow rules per namespace.",
 );
 pub(crate) static WORKER_HEARTBEATS: Key<bool> = Key::new(
     "frontend.WorkerHeartbeatsEnabled",
     true,
-    "Whether workers are asked to tell of themselves, and what they tell is kept.",
+    "Whether the server asks workers for heartbeats and keeps them.",
 );
 pub(crate) static SCHEDULES: Key<bool> = Key::new(
     "frontend.enableSchedules",
     true,
-    "Whether calls about schedules are served. Those that exist go on.",
+    "Whether the schedule APIs are served. Existing schedules keep running either way.",
 );
 pub(crate) static RAW_HISTORY: Key<bool> = Key::new(
     "frontend.sendRawWorkflowHistory",
     false,
-    "Whether GetWorkflowExecutionHistory answers with encoded events, which SDKs decode.",
+    "Whether GetWorkflowExecutionHistory returns encoded events for the SDK to decode.",
 );
 pub(crate) static NO_ORDER_BY: Key<bool> = Key::new(
     "system.visibilityDisableOrderByClause",
     true,
-    "Whether lists refuse ORDER BY, with which each page sorts all that the filter finds.",
+    "Whether list requests with ORDER BY are rejected. With ORDER BY, each page sorts all rows that match the filter.",
 );
 pub(crate) static BATCH_API: Key<bool> = Key::new(
     "frontend.enableBatcher",
     true,
-    "Whether batch jobs can be started, stopped, described and listed.",
+    "Whether batch operations can be started, stopped, described and listed.",
 );
 pub(crate) static BATCHES: Key<usize> = Key::new(
     "frontend.MaxConcurrentBatchOperationPerNamespace",
     1,
-    "Batch jobs of a namespace that run at a time.",
+    "Maximum number of concurrent batch operations per namespace.",
 );
 pub(crate) static ADMIN_BATCHES: Key<usize> = Key::new(
     "frontend.MaxConcurrentAdminBatchOperationPerNamespace",
     1,
-    "Batch jobs of the admin service that run at a time in a namespace.",
+    "Maximum number of concurrent admin batch operations per namespace.",
 );
 pub(crate) static FAIRNESS_WEIGHTS: Key<usize> = Key::new(
     "matching.maxFairnessKeyWeightOverrides",
     1_000,
-    "Fairness weights that the configuration of a task queue may have.",
+    "Maximum number of fairness weight overrides per task queue.",
 );
 pub(crate) static ENDPOINT_NAME: Key<usize> = Key::new(
     "limit.endpointNameMaxLength",
     200,
-    "Bytes of the name of a Nexus endpoint.",
+    "Maximum length in bytes of a Nexus endpoint's name.",
 );
 pub(crate) static ENDPOINT_URL: Key<usize> = Key::new(
     "limit.endpointExternalURLMaxLength",
     4 << 10,
-    "Bytes of the URL that a Nexus endpoint leads to.",
+    "Maximum length in bytes of a Nexus endpoint's target URL.",
 );
 pub(crate) static ENDPOINT_DESCRIPTION: Key<usize> = Key::new(
     "limit.endpointDescriptionMaxSize",
     20_000,
-    "Bytes of the description of a Nexus endpoint.",
+    "Maximum size in bytes of a Nexus endpoint's description.",
 );
 pub(crate) static ENDPOINT_PAGE: Key<usize> = Key::new(
     "limit.endpointListDefaultPageSize",
     100,
-    "Nexus endpoints of a page, where the request names no number.",
+    "Default number of Nexus endpoints in a page.",
 );
 pub(crate) static ENDPOINT_PAGE_MAX: Key<usize> = Key::new(
     "limit.endpointListMaxPageSize",
     1_000,
-    "Nexus endpoints that a request may ask for in one page.",
+    "Maximum number of Nexus endpoints that a request may ask for in a page.",
 );
 pub(crate) static PROTECTED_NAMESPACES: Key<Vec<String>> = Key::new(
     "worker.protectedNamespaces",
@@ -172,17 +178,17 @@ pub(crate) static PROTECTED_NAMESPACES: Key<Vec<String>> = Key::new(
 pub(crate) static NAMESPACE_DELETE_DELAY: Key<Duration> = Key::new(
     "frontend.deleteNamespaceNamespaceDeleteDelay",
     Duration::ZERO,
-    "How long the record of a deleted namespace stays when everything else has gone.",
+    "How long the record of a deleted namespace is kept after its data is deleted.",
 );
 pub(crate) static HOSTS_FAILED: Key<f64> = Key::new(
     "frontend.historyHostErrorPercentage",
     0.5,
-    "The share of history hosts that may fail or decline before DeepHealthCheck calls the cluster not serving.",
+    "Fraction of history hosts that may be failing or declining before DeepHealthCheck reports the cluster as not serving.",
 );
 pub(crate) static HOSTS_DECLINED: Key<f64> = Key::new(
     "frontend.historyHostSelfErrorProportion",
     0.05,
-    "The share of history hosts that may lack shards before DeepHealthCheck says that the cluster declines; two always may.",
+    "Fraction of history hosts that may be missing shards before DeepHealthCheck reports the cluster as declining. Two such hosts are always tolerated.",
 );
 /// All that are declared here.
 pub(crate) static KEYS: &[&dyn AnyKey] = &[

@@ -18,12 +18,12 @@ impl FrontendMetrics {
             service: ServiceMetrics::new("frontend", metrics),
             redirected: metrics.counters(
                 "client_redirection_requests",
-                "Calls passed on to another cluster.",
+                "Calls forwarded to another cluster.",
                 &["operation", "target_cluster"],
             ),
             redirected_errors: metrics.counters(
                 "client_redirection_errors",
-                "Calls passed on to another cluster that failed, by the kind of error.",
+                "Calls forwarded to another cluster that failed, by error type.",
                 &["operation", "target_cluster", "error_type"],
             ),
         }

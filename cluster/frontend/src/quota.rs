@@ -22,83 +22,82 @@ use tonic::Status;
 static HOST: Key<f64> = Key::new(
     "frontend.rps",
     0.0,
-    "Calls per second of one host; 0 means no limit.",
+    "Requests per second per frontend host. 0 means no limit.",
 );
 static HOST_GLOBAL: Key<f64> = Key::new(
     "frontend.globalRPS",
     0.0,
-    "Calls per second of all hosts, in equal parts; goes before frontend.rps when set.",
+    "Requests per second for the cluster, divided equally among the frontend hosts. Overrides `frontend.rps` when set.",
 );
 static NAMESPACE: Key<f64> = Key::new(
     "frontend.namespaceRPS",
     0.0,
-    "Calls per second of one namespace on one host; 0 means no limit.",
+    "Requests per second per namespace and frontend host. 0 means no limit.",
 );
 static NAMESPACE_GLOBAL: Key<f64> = Key::new(
     "frontend.globalNamespaceRPS",
     0.0,
-    "Calls per second of one namespace on all hosts, in equal parts; goes before frontend.namespaceRPS when set.",
+    "Requests per second per namespace, divided equally among the frontend hosts. Overrides `frontend.namespaceRPS` when set.",
 );
 static NAMESPACE_BURST: Key<f64> = Key::new(
     "frontend.namespaceBurstRatio",
     2.0,
-    "Seconds' worth of calls that a namespace may make at once.",
+    "Burst size of a namespace's requests, as a multiple of its rate per second.",
 );
 static VISIBILITY: Key<f64> = Key::new(
     "frontend.namespaceRPS.visibility",
     0.0,
-    "List and count calls per second of one namespace on one host; 0 means no limit.",
+    "List and count requests per second per namespace and frontend host. 0 means no limit.",
 );
 static VISIBILITY_GLOBAL: Key<f64> = Key::new(
     "frontend.globalNamespaceRPS.visibility",
     0.0,
-    "List and count calls per second of one namespace on all hosts, in equal parts; goes before \
-     frontend.namespaceRPS.visibility when set.",
+    "List and count requests per second per namespace, divided equally among the frontend hosts. Overrides `frontend.namespaceRPS.visibility` when set.",
 );
 static VISIBILITY_BURST: Key<f64> = Key::new(
     "frontend.namespaceBurstRatio.visibility",
     1.0,
-    "Seconds' worth of list and count calls that a namespace may make at once.",
+    "Burst size of a namespace's list and count requests, as a multiple of their rate per second.",
 );
 static CONCURRENT: Key<i64> = Key::new(
     "frontend.namespaceCount",
     1_200,
-    "Long calls of one kind that one namespace may have open on one host.",
+    "Maximum concurrent long-running calls of one kind per namespace and frontend host.",
 );
 static CONCURRENT_GLOBAL: Key<i64> = Key::new(
     "frontend.globalNamespaceCount",
     0,
-    "Long calls of one kind that one namespace may have open on all hosts, in equal parts; goes before frontend.namespaceCount when set.",
+    "Maximum concurrent long-running calls of one kind per namespace, divided equally among the frontend hosts. Overrides `frontend.namespaceCount` when set.",
 );
 static VISIBILITY_HOST: Key<f64> = Key::new(
     "system.visibilityPersistenceMaxReadQPS",
     0.0,
-    "List and count calls per second that one host passes to the visibility store; 0 means no limit.",
+    "List and count calls per second per host to the visibility store. 0 means no limit.",
 );
 static CHANGES_HOST: Key<f64> = Key::new(
     "frontend.rps.namespaceReplicationInducingAPIs",
     0.0,
-    "Changes of namespaces per second on one host; 0 means no limit.",
+    "Updates per second to all namespaces, per frontend host. 0 means no limit.",
 );
 static CHANGES: Key<f64> = Key::new(
     "frontend.namespaceRPS.namespaceReplicationInducingAPIs",
     0.0,
-    "Changes of one namespace per second on one host; 0 means no limit.",
+    "Updates per second to one namespace, per frontend host. 0 means no limit.",
 );
 static CHANGES_GLOBAL: Key<f64> = Key::new(
     "frontend.globalNamespaceRPS.namespaceReplicationInducingAPIs",
     0.0,
-    "Changes of one namespace per second on all hosts, in equal parts; goes before the limit of one host when set.",
+    "Updates per second to one namespace, divided equally among the frontend hosts. Overrides the per-host limit when set.",
 );
 static CHANGES_BURST: Key<f64> = Key::new(
     "frontend.namespaceBurstRatio.namespaceReplicationInducingAPIs",
     10.0,
-    "Seconds' worth of changes that a namespace may get at once.",
+    "Burst size of updates to a namespace, as a multiple of their rate per second.",
 );
 static OPERATOR_RATIO: Key<f64> = Key::new(
     "system.operatorRPSRatio",
     0.2,
-    "Calls per second about the cluster and the records of its namespaces, as a part of the host's rate and in addition to it.",
+    "Extra rate for requests about the cluster and its namespace records, as a fraction of the host's rate limit.",
 );
 
 /// All settings of this file.

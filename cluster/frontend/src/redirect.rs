@@ -19,12 +19,12 @@ const SOURCE_CELL: &str = "xdc-redirection-source-cell";
 static AUTO_FORWARDING: Key<bool> = Key::new(
     "system.enableNamespaceNotActiveAutoForwarding",
     true,
-    "Whether calls on a namespace that is active elsewhere are passed on.",
+    "Whether a standby cluster forwards calls to the namespace's active cluster.",
 );
 static FORCE_SELECTED: Key<bool> = Key::new(
     "system.forceNamespaceSelectedAPIAutoForwarding",
     false,
-    "Whether only the selected APIs of a namespace are passed on, whatever the policy.",
+    "Whether only the selected APIs of a namespace are forwarded, regardless of `dcRedirectionPolicy`.",
 );
 
 /// All settings of this file.

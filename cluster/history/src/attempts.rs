@@ -69,29 +69,37 @@ impl AttemptMeters {
             completed: metrics.counters("activity_success", "Activities that completed.", QUEUE),
             canceled: metrics.counters(
                 "activity_cancel",
-                "Activities that their workers cancelled.",
+                "Activities that a worker reported as canceled.",
                 QUEUE,
             ),
-            failed: metrics.counters("activity_fail", "Activities that failed for good.", QUEUE),
-            attempts_failed: metrics.counters("activity_task_fail", "Attempts that failed.", QUEUE),
+            failed: metrics.counters(
+                "activity_fail",
+                "Activities that failed with no retry left.",
+                QUEUE,
+            ),
+            attempts_failed: metrics.counters(
+                "activity_task_fail",
+                "Activity attempts that failed.",
+                QUEUE,
+            ),
             timed_out: metrics.counters(
                 "activity_timeout",
-                "Activities that timed out for good.",
+                "Activities that timed out with no retry left.",
                 TIMEOUT,
             ),
             attempts_timed_out: metrics.counters(
                 "activity_task_timeout",
-                "Attempts that timed out.",
+                "Activity attempts that timed out.",
                 TIMEOUT,
             ),
             start_to_close: metrics.latencies(
                 "activity_start_to_close_latency",
-                "Seconds from the start of an attempt until its worker answered.",
+                "Seconds from the start of an activity attempt to its worker's response.",
                 QUEUE,
             ),
             schedule_to_close: metrics.latencies(
                 "activity_schedule_to_close_latency",
-                "Seconds from an activity's scheduling until its last attempt ended.",
+                "Seconds from scheduling an activity to the end of its last attempt.",
                 QUEUE,
             ),
         }

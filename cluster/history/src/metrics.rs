@@ -27,7 +27,7 @@ impl Meters {
 pub fn outbound_requests(metrics: &Metrics) -> IntCounterVec {
     metrics.counters(
         "nexus_outbound_requests",
-        "Calls to start or cancel the Nexus operations of workflows, by endpoint and by how they ended.",
+        "Calls that start or cancel a workflow's Nexus operation, by endpoint and outcome.",
         &["namespace", "destination", "method", "outcome"],
     )
 }

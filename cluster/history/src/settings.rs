@@ -8,140 +8,140 @@ use cluster_runtime::{AnyKey, Key};
 pub static LONG_POLL: Key<Duration> = Key::new(
     "history.longPollExpirationInterval",
     Duration::from_secs(20),
-    "How long a reader that waits for new events is kept before it gets an empty page.",
+    "How long a long poll for new history events waits before it returns an empty page.",
 );
 
 /// Queries of one run that wait for its workflow task.
 pub static BUFFERED_QUERIES: Key<i64> = Key::new(
     "history.MaxBufferedQueryCount",
     1,
-    "Most queries of one run that wait for its workflow task at once.",
+    "Maximum number of queries per run that wait for its workflow task.",
 );
 
 /// A query whose caller set no deadline.
 pub static QUERY_TIMEOUT: Key<Duration> = Key::new(
     "history.queryTimeout",
     Duration::from_secs(30),
-    "How long a query waits for a worker when the caller sets no deadline.",
+    "How long a query waits for a worker if the caller sets no deadline.",
 );
 
 /// Memory for completions in pages.
 pub static PAGES_SIZE: Key<usize> = Key::new(
     "history.workflowTaskCompletionBufferTotalSizeLimit",
     1 << 30,
-    "Bytes of the pages of all unfinished completions of workflow tasks on a host; 0 means no limit.",
+    "Maximum total size in bytes of the pages of all unfinished workflow task completions on a host. 0 means no limit.",
 );
 
 /// One namespace's part of it.
 pub static PAGES_SHARE: Key<f64> = Key::new(
     "history.workflowTaskCompletionBufferNamespaceRatio",
     0.5,
-    "The part of history.workflowTaskCompletionBufferTotalSizeLimit that one namespace may take.",
+    "Fraction of `history.workflowTaskCompletionBufferTotalSizeLimit` that one namespace may use.",
 );
 
 /// Starts by schedules.
 pub static SCHEDULED_STARTS: Key<f64> = Key::new(
     "worker.schedulerNamespaceStartWorkflowRPS",
     30.0,
-    "Workflows that the schedules of a namespace start per second and host; more wait.",
+    "Workflows per second that a namespace's schedules start on each host. Further starts are delayed.",
 );
 
 /// The pace of batch jobs.
 pub static BATCH_RATE: Key<f64> = Key::new(
     "worker.batcherRPS",
     50.0,
-    "Workflows that a batch job acts on per second.",
+    "Workflows per second that a batch operation processes.",
 );
 
 /// How many workflows a batch job acts on at a time.
 pub static BATCH_CONCURRENCY: Key<usize> = Key::new(
     "worker.batcherConcurrency",
     5,
-    "Workflows that a batch job acts on at a time.",
+    "Number of workflows that a batch operation processes concurrently.",
 );
 
 /// The time for one attempt to invoke a completion callback.
 pub static CALLBACK_TIMEOUT: Key<Duration> = Key::new(
     "callback.request.timeout",
     Duration::from_secs(10),
-    "How long the target of a completion callback may take for one attempt.",
+    "Timeout of one attempt to invoke a completion callback.",
 );
 
 /// The first pause between attempts.
 pub static CALLBACK_RETRY_FIRST: Key<Duration> = Key::new(
     "callback.retryPolicy.initialInterval",
     Duration::from_secs(1),
-    "The pause after the first attempt to invoke a completion callback; it doubles from attempt to attempt.",
+    "Backoff after the first failed attempt to invoke a completion callback. It doubles with each attempt.",
 );
 
 /// The longest pause.
 pub static CALLBACK_RETRY_MAX: Key<Duration> = Key::new(
     "callback.retryPolicy.maxInterval",
     Duration::from_secs(3_600),
-    "The longest pause between attempts to invoke a completion callback.",
+    "Maximum backoff between attempts to invoke a completion callback.",
 );
 
 /// The time for one call to a Nexus handler.
 pub static NEXUS_TIMEOUT: Key<Duration> = Key::new(
     "component.nexusoperations.request.timeout",
     Duration::from_secs(10),
-    "How long a Nexus handler may take to answer one call.",
+    "Timeout of one call to a Nexus handler.",
 );
 
 /// The first pause between calls.
 pub static NEXUS_RETRY_FIRST: Key<Duration> = Key::new(
     "component.nexusoperations.retryPolicy.initialInterval",
     Duration::from_secs(1),
-    "The pause after the first call to a Nexus handler that failed; it doubles from call to call.",
+    "Backoff after the first failed call to a Nexus handler. It doubles with each attempt.",
 );
 
 /// The longest pause.
 pub static NEXUS_RETRY_MAX: Key<Duration> = Key::new(
     "component.nexusoperations.retryPolicy.maxInterval",
     Duration::from_secs(3_600),
-    "The longest pause between calls to a Nexus handler.",
+    "Maximum backoff between calls to a Nexus handler.",
 );
 
 /// The address at which handlers outside reach this server.
 pub static NEXUS_CALLBACK_TEMPLATE: Key<String> = Key::new(
     "component.nexusoperations.callback.endpoint.template",
     String::new(),
-    "Where the handler behind an endpoint with a URL tells of an operation's end, such as `https://host:7243/namespaces/{{.NamespaceName}}/nexus/callback`.",
+    "Callback URL to which the handler of an external Nexus endpoint reports completions, such as `https://host:7243/namespaces/{{.NamespaceName}}/nexus/callback`.",
 );
 
 /// Calls per second of one history host; 0 means no limit.
 pub static HOST_RATE: Key<f64> = Key::new(
     "history.rps",
     0.0,
-    "Calls per second of one history host; 0 means no limit.",
+    "Requests per second per history host. 0 means no limit.",
 );
 
 /// Calls per second of one namespace on one history host; 0 means no limit.
 pub static NAMESPACE_RATE: Key<f64> = Key::new(
     "history.namespaceRPS",
     0.0,
-    "Calls per second of one namespace on one history host; 0 means no limit.",
+    "Requests per second per namespace and history host. 0 means no limit.",
 );
 
 /// Commands that name another namespace.
 pub static CROSS_NAMESPACE: Key<bool> = Key::new(
     "system.enableCrossNamespaceCommands",
     false,
-    "Whether workflows may start children, signal and cancel in other namespaces, neither of which has another cluster.",
+    "Whether workflows may start children, signal and cancel in other namespaces. Neither namespace may be replicated to another cluster.",
 );
 
 /// A pause between the starts of one workflow id.
 pub static PACED_IDS: Key<bool> = Key::new(
     "history.enableWorkflowIdReuseStartTimeValidation",
     false,
-    "Whether a start is refused while the run that has its id is younger than history.workflowIdReuseMinimalInterval.",
+    "Whether a start is rejected while the current run of its workflow ID is younger than `history.workflowIdReuseMinimalInterval`.",
 );
 
 /// Signals among the request ids that a description tells.
 pub static SIGNAL_LINKS: Key<bool> = Key::new(
     "history.enableCHASMSignalBacklinks",
     false,
-    "Whether descriptions of workflows tell the event of each signal's request id. They read the history of a run that has signals for it.",
+    "Whether DescribeWorkflowExecution returns the event of each signal's request ID. It then reads the history of runs that have signals.",
 );
 
 /// All of them.

@@ -9,7 +9,7 @@ use http::{HeaderMap, Request, header, uri::Authority};
 static ALLOWED: Key<Vec<String>> = Key::new(
     "frontend.httpAllowedHosts",
     Vec::new(),
-    "Host headers that the HTTP API takes, `*` for any text. When empty, all; on a loopback address, its own names only.",
+    "Host headers that the HTTP API accepts; `*` matches any text. An empty list accepts every host, except that a loopback listener accepts only loopback names.",
 );
 
 /// The settings of the HTTP API.

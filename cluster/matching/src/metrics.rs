@@ -39,15 +39,15 @@ impl MatchingMetrics {
         Self {
             registry,
             labelled: Bounded::new(QUEUES_LABELLED),
-            polls: metrics.counters("poll_success", "Polls that got a task.", QUEUE),
+            polls: metrics.counters("poll_success", "Polls that received a task.", QUEUE),
             polls_sync: metrics.counters(
                 "poll_success_sync",
-                "Tasks that a waiting poller took without a write.",
+                "Tasks matched to a waiting poller without a database write.",
                 QUEUE,
             ),
             polls_empty: metrics.counters(
                 "poll_timeouts",
-                "Polls that ended without a task.",
+                "Polls that returned no task.",
                 QUEUE,
             ),
             spilled: metrics.counters(
@@ -57,17 +57,17 @@ impl MatchingMetrics {
             ),
             waited: metrics.latencies(
                 "task_schedule_to_start_latency",
-                "Seconds from a task's scheduling until a worker got it.",
+                "Seconds from scheduling a task until a worker received it.",
                 QUEUE,
             ),
             dispatch: metrics.latencies(
                 "task_dispatch_latency",
-                "Seconds until a worker got a task or a query, by whether it went through the backlog.",
+                "Seconds until a worker received a task or query, by whether it came from the backlog.",
                 &[QUEUE, &["source"]].concat(),
             ),
             backlog: metrics.gauges(
                 "approximate_backlog_count",
-                "Tasks that wait in a task queue.",
+                "Tasks waiting in a task queue.",
                 QUEUE,
             ),
         }

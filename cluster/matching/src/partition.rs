@@ -10,17 +10,17 @@ use cluster_runtime::{AnyKey, Key};
 pub(crate) static WRITTEN: Key<i64> = Key::new(
     "matching.numTaskqueueWritePartitions",
     4,
-    "Partitions that the tasks of a busy task queue go to, where there are several matching hosts.",
+    "Number of partitions that the tasks of a busy task queue use when there are several matching hosts.",
 );
 pub(crate) static READ: Key<i64> = Key::new(
     "matching.numTaskqueueReadPartitions",
     4,
-    "The same for its polls. Either number may be changed at any time: only the root partition stores tasks.",
+    "Number of partitions that the polls of a busy task queue use when there are several matching hosts. Both partition counts can change at any time, because only the root partition stores tasks.",
 );
 pub(crate) static BUSY: Key<f64> = Key::new(
     "matching.partitionsFromRate",
     100.0,
-    "Tasks a second at its root partition from which on a task queue is busy.",
+    "Tasks per second at the root partition from which a task queue is considered busy and uses partitions.",
 );
 
 /// The settings behind it.

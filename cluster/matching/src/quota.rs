@@ -10,12 +10,12 @@ use crate::MatchingDeps;
 static HOST: Key<f64> = Key::new(
     "matching.rps",
     0.0,
-    "Calls per second of one matching host; 0 means no limit.",
+    "Requests per second per matching host. 0 means no limit.",
 );
 static NAMESPACE: Key<f64> = Key::new(
     "matching.namespaceRPS",
     0.0,
-    "Calls per second of one namespace on one matching host; 0 means no limit.",
+    "Requests per second per namespace and matching host. 0 means no limit.",
 );
 
 pub(crate) static SETTINGS: &[&dyn AnyKey] = &[&HOST, &NAMESPACE];

@@ -12,7 +12,7 @@ const REMEMBERED: usize = 1_000;
 pub(crate) static ENABLED: Key<bool> = Key::new(
     "matching.enableFairness",
     false,
-    "The fairness keys of a priority take turns, by their weights. Task queues notice it when they are loaded.",
+    "Whether tasks of one priority are dispatched across fairness keys by weight. A task queue reads this setting when it is loaded.",
 );
 
 /// Each key gets its turns one stride apart, the shorter the more it weighs. A new key begins where the others are, so no backlog of

@@ -22,12 +22,12 @@ static KEPT: Key<Duration> = Key::new(
 static KEPT_AT_LEAST: Key<Duration> = Key::new(
     "matching.workerRegistryMinEvictAge",
     Duration::from_secs(60),
-    "How long a worker is listed after its last heartbeat even when there are too many.",
+    "How long a worker is listed after its last heartbeat even when the registry is full.",
 );
 static WORKERS_MAX: Key<usize> = Key::new(
     "matching.workerRegistryMaxEntries",
     1_000_000,
-    "Workers that a process remembers; of more, those go that were silent longest.",
+    "Maximum number of workers that a process tracks. Workers with the oldest heartbeats are evicted first.",
 );
 
 /// The settings of this file.

@@ -127,7 +127,7 @@ impl Membership {
         let seal = Seal::new(keys, &cluster, xxh3_64(me.id.as_bytes()) ^ me.incarnation);
         let dropped = metrics.counters(
             "meridian_gossip_dropped_total",
-            "Datagrams on the membership port that were not taken, by reason",
+            "Datagrams dropped on the membership port, by reason.",
             &["reason"],
         );
         let count: CountDropped =

@@ -115,7 +115,7 @@ impl OtherClusters {
             name_of: Box::new(name_of),
             refused: metrics.counters(
                 "meridian_cluster_calls_refused_total",
-                "Calls of other clusters, known by their certificates or tokens, that they had no right to.",
+                "Unauthorized calls from other clusters, which are identified by certificate or token.",
                 &["remote_cluster"],
             ),
             lines: Sampled::default(),

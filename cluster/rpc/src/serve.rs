@@ -246,7 +246,7 @@ impl Watched {
             open: open.with_label_values(&[listener]),
             ended: metrics.counters(
                 "meridian_connections_ended_total",
-                "Connections that ended, by listener and reason.",
+                "Closed connections, by listener and reason.",
                 &["listener", "reason"],
             ),
             listener,

@@ -56,30 +56,30 @@ impl ServiceMetrics {
         const TYPED: &[&str] = &["service_name", "operation", "namespace", "error_type"];
         Self {
             service,
-            requests: metrics.counters("service_requests", "Calls that ended.", LABELS),
+            requests: metrics.counters("service_requests", "Completed calls.", LABELS),
             errors: metrics.counters(
                 "service_errors",
-                "Calls that failed for a reason that is not the caller's.",
+                "Calls that failed because of a server error.",
                 LABELS,
             ),
             by_type: metrics.counters(
                 "service_error_with_type",
-                "Calls that failed, by the kind of error.",
+                "Failed calls, by error type.",
                 TYPED,
             ),
             exhausted: metrics.counters(
                 "service_errors_resource_exhausted",
-                "Calls refused because a limit was reached.",
+                "Calls rejected because a limit was reached.",
                 LABELS,
             ),
             latency: metrics.latencies(
                 "service_latency",
-                "Seconds that calls took, long polls included.",
+                "Duration of calls in seconds, including long polls.",
                 LABELS,
             ),
             pending: metrics.gauges(
                 "service_pending_requests",
-                "Calls that are being served.",
+                "Calls in flight.",
                 &["service_name", "operation"],
             ),
             operations: RwLock::default(),

@@ -46,12 +46,12 @@ use shares::{Shares, WHOLE};
 static DELAY_MAX: Key<Duration> = Key::new(
     "system.overloadDelay",
     Duration::from_secs(2),
-    "Standing delay of calls or commits above which calls are refused, new work first; 0 refuses none.",
+    "Sustained queueing delay of calls or commits above which the server rejects calls, new work first. 0 disables this.",
 );
 static IN_FLIGHT_MAX: Key<i64> = Key::new(
     "system.maxInFlightRequests",
     2_000,
-    "Calls, long polls apart, that one process serves at once; new work may take half of them.",
+    "Maximum number of concurrent calls per process, excluding long polls. New work may use half of them.",
 );
 
 /// The settings of admission control.
@@ -187,24 +187,24 @@ impl Overload {
         let watched = Watched {
             delay: metrics.float_gauge(
                 "meridian_overload_delay_seconds",
-                "Least time that calls and commits had to wait lately.",
+                "Minimum recent queueing delay of calls and commits.",
             ),
             busy: metrics.float_gauge(
                 "meridian_runtime_busy_share",
-                "Part of the last second or so in which the threads that serve calls were not idle.",
+                "Fraction of about the last second in which the threads that serve calls were busy.",
             ),
             share: metrics.float_gauges(
                 "meridian_admitted_share",
-                "Part of the calls that is let in, by class; below 1 the process is overloaded.",
+                "Fraction of calls that are admitted, by class. A value below 1 means that the process is overloaded.",
                 &["class"],
             ),
             in_flight: metrics.gauge(
                 "meridian_requests_in_flight",
-                "Calls being served, long polls apart.",
+                "Calls in flight, excluding long polls.",
             ),
             refused: metrics.counters(
                 "meridian_refused_total",
-                "Calls that admission control refused, by class and reason.",
+                "Calls rejected by admission control, by class and reason.",
                 &["class", "reason"],
             ),
         };

@@ -20,32 +20,32 @@ use schema_store::{
 static HISTORY: Key<f64> = Key::new(
     "history.persistenceMaxQPS",
     0.0,
-    "Calls per second of one history host to the store; a commit of many updates is one. 0 means no limit.",
+    "Database calls per second per history host. A batched commit counts as one call. 0 means no limit.",
 );
 static HISTORY_GLOBAL: Key<f64> = Key::new(
     "history.persistenceGlobalMaxQPS",
     0.0,
-    "Calls per second of all history hosts to the store, in equal parts; goes before history.persistenceMaxQPS when set.",
+    "Database calls per second, divided equally among the history hosts. Overrides `history.persistenceMaxQPS` when set.",
 );
 static MATCHING: Key<f64> = Key::new(
     "matching.persistenceMaxQPS",
     0.0,
-    "Calls per second of one matching host to the store; 0 means no limit.",
+    "Database calls per second per matching host. 0 means no limit.",
 );
 static MATCHING_GLOBAL: Key<f64> = Key::new(
     "matching.persistenceGlobalMaxQPS",
     0.0,
-    "Calls per second of all matching hosts to the store, in equal parts; goes before matching.persistenceMaxQPS when set.",
+    "Database calls per second, divided equally among the matching hosts. Overrides `matching.persistenceMaxQPS` when set.",
 );
 static VISIBILITY: Key<f64> = Key::new(
     "system.visibilityPersistenceMaxWriteQPS",
     0.0,
-    "Writes per second of one host to the visibility store, each of many rows; 0 means no limit.",
+    "Batched writes per second per host to the visibility store. 0 means no limit.",
 );
 static BURST: Key<f64> = Key::new(
     "system.persistenceQPSBurstRatio",
     1.0,
-    "Seconds' worth of calls that a store may get at once.",
+    "Burst size of database calls, as a multiple of their rate per second.",
 );
 
 pub(crate) static SETTINGS: &[&dyn AnyKey] = &[

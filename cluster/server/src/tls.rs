@@ -209,7 +209,7 @@ impl Watch<'_> {
         self.in_use.stores.lock().push(store.clone());
         let left = self.metrics.gauges(
             "meridian_certificate_seconds_left",
-            "Seconds until a certificate in use ends",
+            "Seconds until a certificate in use expires.",
             &["file"],
         );
         let (watched, every, expiration) = (store.clone(), self.every, self.expiration);

@@ -26,38 +26,38 @@ macro_rules! keys {
 pub static EXTERNAL_PAYLOADS: Key<bool> = Key::new(
     "history.externalPayloadsEnabled",
     true,
-    "Whether descriptions and lists of workflows tell number and bytes of the payloads that SDKs keep elsewhere.",
+    "Whether describe and list responses report the count and size of payloads that SDKs store externally.",
 );
 
 keys! {
-    COUNT_ERROR: i64 = "limit.historyCount.error", 51_200, "Events at which a run is terminated.";
-    COUNT_SUGGEST: i64 = "limit.historyCount.suggestContinueAsNew", 4_096, "Events at which continue-as-new is suggested.";
-    SIZE_ERROR: i64 = "limit.historySize.error", 50 << 20, "History bytes at which a run is terminated.";
-    SIZE_SUGGEST: i64 = "limit.historySize.suggestContinueAsNew", 4 << 20, "History bytes at which continue-as-new is suggested.";
-    STATE_SIZE: usize = "limit.mutableStateSize.error", 8 << 20, "Bytes of heartbeat details, buffered events and other state at which a run is terminated.";
-    ACTIVITIES: usize = "limit.numPendingActivities.error", 2_000, "Pending activities of one run.";
-    CHILDREN: usize = "limit.numPendingChildExecutions.error", 2_000, "Pending children of one run.";
-    SIGNALS_SENT: usize = "limit.numPendingSignals.error", 2_000, "Pending signals of one run to others.";
-    CANCELS: usize = "limit.numPendingCancelRequests.error", 2_000, "Pending requests of one run to cancel others.";
-    OPERATIONS: usize = "component.nexusoperations.limit.operation.concurrency", 30, "Pending Nexus operations of one run.";
-    FAILURE_SIZE: usize = "limit.mutableStateActivityFailureSize.error", 4 << 10, "Bytes of the failure that is kept while an activity is tried again.";
-    BUFFERED_SIZE: usize = "history.maximumBufferedEventsSizeInBytes", 2 << 20, "Bytes of the buffered events of one run.";
-    SIGNALS: i64 = "history.maximumSignalsPerExecution", 10_000, "Signals one run may receive.";
-    BUFFERED: usize = "history.maximumBufferedEventsBatch", 100, "Buffered events of one run.";
-    UPDATES: usize = "history.maxTotalUpdates", 2_000, "Updates of one run; continue-as-new is suggested at nine tenths of them.";
-    UPDATES_IN_FLIGHT: usize = "history.maxInFlightUpdates", 10, "Updates of one run that have no outcome yet.";
-    UPDATES_IN_FLIGHT_SIZE: usize = "history.maxInFlightUpdatePayloads", 20 << 20, "Bytes of the updates of one run that its worker has not accepted yet.";
-    UPDATE_CALLBACKS: usize = "system.maxCallbacksPerUpdateID", 32, "Completion callbacks of one update.";
-    TASK_TIMEOUT: Duration = "history.defaultWorkflowTaskTimeout", Duration::from_secs(10), "Workflow task timeout when none is asked for.";
-    TASK_HEARTBEAT: Duration = "history.workflowTaskHeartbeatTimeout", Duration::from_secs(1_800), "How long workflow tasks may only keep themselves alive.";
-    TASK_RETRY_MAX: Duration = "history.workflowTaskRetryMaxInterval", Duration::from_secs(600), "Longest pause before a failed workflow task is tried again.";
-    RESET_POINTS: usize = "history.historyMaxAutoResetPoints", 20, "Reset points kept per run.";
-    MIN_INTERVAL: Duration = "history.workflowIdReuseMinimalInterval", Duration::from_secs(1), "Shortest time between runs that keep continuing as new.";
-    TASKS_KEPT: usize = "history.replicationTasksKeptMax", 1_000_000, "Replication tasks that a shard keeps for clusters that do not take them; a cluster that is further behind is compared, and sent what it lacks.";
-    TASKS_KEPT_BYTES: usize = "history.replicationTasksKeptBytes", 512 << 20, "Estimated bytes of replication tasks that a shard keeps for clusters that do not take them.";
-    TASKS_KEPT_FOR: Duration = "history.replicationTasksKeptFor", Duration::ZERO, "How long a shard keeps replication tasks for clusters that do not take them; 0 means as long as there is room.";
-    YIELDS: bool = "history.backgroundWorkYields", true, "Whether a catch-up or a backfill slows down when the transactions of clients get slower than they usually are.";
-    EAGER: bool = "system.enableActivityEagerExecution", true, "Whether activities may be handed back with the completion that scheduled them.";
+    COUNT_ERROR: i64 = "limit.historyCount.error", 51_200, "Number of history events at which a run is terminated.";
+    COUNT_SUGGEST: i64 = "limit.historyCount.suggestContinueAsNew", 4_096, "Number of history events at which continue-as-new is suggested.";
+    SIZE_ERROR: i64 = "limit.historySize.error", 50 << 20, "History size in bytes at which a run is terminated.";
+    SIZE_SUGGEST: i64 = "limit.historySize.suggestContinueAsNew", 4 << 20, "History size in bytes at which continue-as-new is suggested.";
+    STATE_SIZE: usize = "limit.mutableStateSize.error", 8 << 20, "Size in bytes of heartbeat details, buffered events and other mutable state at which a run is terminated.";
+    ACTIVITIES: usize = "limit.numPendingActivities.error", 2_000, "Maximum number of pending activities per run.";
+    CHILDREN: usize = "limit.numPendingChildExecutions.error", 2_000, "Maximum number of pending child workflows per run.";
+    SIGNALS_SENT: usize = "limit.numPendingSignals.error", 2_000, "Maximum number of pending signals per run to other workflows.";
+    CANCELS: usize = "limit.numPendingCancelRequests.error", 2_000, "Maximum number of pending requests per run to cancel other workflows.";
+    OPERATIONS: usize = "component.nexusoperations.limit.operation.concurrency", 30, "Maximum number of pending Nexus operations per run.";
+    FAILURE_SIZE: usize = "limit.mutableStateActivityFailureSize.error", 4 << 10, "Maximum size in bytes of the failure that is stored while an activity is retried.";
+    BUFFERED_SIZE: usize = "history.maximumBufferedEventsSizeInBytes", 2 << 20, "Maximum total size in bytes of a run's buffered events.";
+    SIGNALS: i64 = "history.maximumSignalsPerExecution", 10_000, "Maximum number of signals per run.";
+    BUFFERED: usize = "history.maximumBufferedEventsBatch", 100, "Maximum number of buffered events per run.";
+    UPDATES: usize = "history.maxTotalUpdates", 2_000, "Maximum number of updates per run. Continue-as-new is suggested at 90% of it.";
+    UPDATES_IN_FLIGHT: usize = "history.maxInFlightUpdates", 10, "Maximum number of in-flight updates per run.";
+    UPDATES_IN_FLIGHT_SIZE: usize = "history.maxInFlightUpdatePayloads", 20 << 20, "Maximum total size in bytes of a run's updates that its worker has not accepted yet.";
+    UPDATE_CALLBACKS: usize = "system.maxCallbacksPerUpdateID", 32, "Maximum number of completion callbacks per update.";
+    TASK_TIMEOUT: Duration = "history.defaultWorkflowTaskTimeout", Duration::from_secs(10), "Workflow task timeout for requests that set none.";
+    TASK_HEARTBEAT: Duration = "history.workflowTaskHeartbeatTimeout", Duration::from_secs(1_800), "How long a workflow task may be extended by heartbeats alone.";
+    TASK_RETRY_MAX: Duration = "history.workflowTaskRetryMaxInterval", Duration::from_secs(600), "Maximum backoff before a failed workflow task is retried.";
+    RESET_POINTS: usize = "history.historyMaxAutoResetPoints", 20, "Maximum number of reset points kept per run.";
+    MIN_INTERVAL: Duration = "history.workflowIdReuseMinimalInterval", Duration::from_secs(1), "Minimum time between consecutive runs of a workflow that continues as new.";
+    TASKS_KEPT: usize = "history.replicationTasksKeptMax", 1_000_000, "Maximum number of unacknowledged replication tasks that a shard retains. A cluster that falls further behind is compared and sent the missing runs.";
+    TASKS_KEPT_BYTES: usize = "history.replicationTasksKeptBytes", 512 << 20, "Maximum estimated bytes of unacknowledged replication tasks that a shard retains.";
+    TASKS_KEPT_FOR: Duration = "history.replicationTasksKeptFor", Duration::ZERO, "How long a shard retains unacknowledged replication tasks. 0 means until a count or size limit is reached.";
+    YIELDS: bool = "history.backgroundWorkYields", true, "Whether a catch-up or backfill slows down when the latency of client transactions rises above its usual level.";
+    EAGER: bool = "system.enableActivityEagerExecution", true, "Whether activity tasks may be returned in the response to the workflow task completion that scheduled them.";
 }
 
 /// Whether background work waits for its turn.

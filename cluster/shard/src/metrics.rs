@@ -42,62 +42,62 @@ impl Meters {
         Self {
             batches: m.counters(
                 "meridian_commit_batches_total",
-                "Commit batches by how they ended.",
+                "Commit batches, by outcome.",
                 &["outcome"],
             ),
             updates: m.counter(
                 "meridian_commit_updates_total",
                 "Workflow transactions committed.",
             ),
-            commit_seconds: m.latency("meridian_commit_seconds", "Time of a commit in the store."),
+            commit_seconds: m.latency("meridian_commit_seconds", "Duration of a database commit."),
             batch_size: m
                 .histograms(
                     "meridian_commit_batch_updates",
-                    "Updates in a batch.",
+                    "Workflow transactions per commit batch.",
                     SIZES,
                     &[],
                 )
                 .with_label_values::<&str>(&[]),
             lane_waiting: m.gauges(
                 "meridian_commit_lane_waiting",
-                "Writes that wait for a lane.",
+                "Writes waiting for a commit lane.",
                 &["lane"],
             ),
-            shards_owned: m.gauge("numshards_gauge", "Shards this process owns."),
+            shards_owned: m.gauge("numshards_gauge", "Shards that this process owns."),
             queue_waiting: m.gauges(
                 "meridian_queue_waiting",
-                "Tasks that wait in memory.",
+                "History tasks waiting in memory, by queue.",
                 &["queue"],
             ),
-            task_requests: m.counters("task_requests", "Executions of tasks.", TASK),
+            task_requests: m.counters("task_requests", "Attempts to execute history tasks.", TASK),
             task_errors: m.counters(
                 "task_errors",
-                "Executions that failed and are tried again.",
+                "History task attempts that failed and will be retried.",
                 TASK,
             ),
             task_waits: m.counters(
                 "task_dependency_task_not_completed",
-                "Executions that found their cause not there yet: a standby's, mostly.",
+                "History task attempts that had to wait for an event, mostly on a standby cluster.",
                 TASK,
             ),
             task_failures: m.counters(
                 "task_terminal_failures",
-                "Tasks that can never be done; each is recorded and dropped.",
+                "History tasks that failed permanently. Each is recorded and dropped from its queue.",
                 TASK,
             ),
             task_seconds: m.latencies(
                 "task_latency_processing",
-                "Seconds of one execution of a task.",
+                "Seconds that one attempt to execute a history task took.",
                 TASK,
             ),
-            timer_lateness: m.latency("meridian_timer_lateness_seconds", "How late timers fire."),
-            cache_bytes: m.gauge("meridian_workflow_cache_bytes", "Cached workflow state."),
-            event_cache_bytes: m.gauge("meridian_history_tail_bytes", "Cached history tails."),
+            timer_lateness: m.latency("meridian_timer_lateness_seconds", "Delay between a timer's due time and its firing."),
+            cache_bytes: m.gauge("meridian_workflow_cache_bytes", "Size of the cached workflow state."),
+            event_cache_bytes: m.gauge("meridian_history_tail_bytes", "Size of the cached recent history events."),
             background_rate: m.gauge(
                 "meridian_background_runs_per_second_max",
-                "Runs a second that a catch-up or a backfill may send beside the clients of this host; 0 means no limit.",
+                "Current limit on the runs per second that a catch-up or backfill sends from this host. 0 means no limit.",
             ),
-            loads: m.counter("meridian_workflow_loads_total", "Runs read from the store."),
+            loads: m.counter("meridian_workflow_loads_total", "Runs loaded from the database."),
             visibility_writes: m.counter(
                 "meridian_visibility_writes_total",
                 "Visibility rows written.",
@@ -109,7 +109,7 @@ impl Meters {
             ),
             dlq_writes: m.counters(
                 "meridian_task_dlq_writes_total",
-                "Tasks that cannot be done and were set aside, by what they are.",
+                "History tasks moved to the dead-letter queue, by kind.",
                 &["kind"],
             ),
         }

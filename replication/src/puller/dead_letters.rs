@@ -15,7 +15,7 @@ use crate::remotes;
 pub static RETRY_EVERY: Key<Duration> = Key::new(
     "history.replicationDlqRetryInterval",
     Duration::from_secs(600),
-    "How often replication tasks that could not be applied are tried again; 0 leaves that to operators.",
+    "How often replication tasks in the dead-letter queue are retried. 0 disables automatic retries.",
 );
 
 /// How often the setting is looked at while it says never.

@@ -36,22 +36,22 @@ impl Meters {
         Self {
             sent: metrics.counters(
                 "meridian_resync_runs_sent_total",
-                "Runs that a remote cluster lacked and that were sent again.",
+                "Runs that were missing in a remote cluster and were resent.",
                 &["remote_cluster"],
             ),
             runs: metrics.gauges(
                 "meridian_resync_compared_runs",
-                "Open and closed runs that a remote cluster has to have, as far as this host has compared them.",
+                "Open and closed runs that this host has compared with a remote cluster so far.",
                 &["remote_cluster", "state"],
             ),
             lacking: metrics.gauges(
                 "meridian_resync_lacking_runs",
-                "Those of the compared runs that it was found to lack.",
+                "Compared runs that are missing or behind in a remote cluster.",
                 &["remote_cluster", "state"],
             ),
             incomplete: metrics.gauges(
                 "meridian_resync_incomplete_namespaces",
-                "Namespaces of which a remote cluster lacks runs, or that this host has not compared to their end yet.",
+                "Namespaces that have missing runs in a remote cluster, or that this host has not finished comparing.",
                 &["remote_cluster"],
             ),
         }

@@ -16,7 +16,7 @@ use super::ReplicationHost;
 pub(crate) static STORE_MILLIS_MAX: Key<f64> = Key::new(
     "history.healthPersistenceLatencyFailure",
     500.0,
-    "Milliseconds that a read and the waiting writes of a history host may take before DeepHealthCheck calls it not serving.",
+    "Milliseconds that a read and the queued writes of a history host may take before DeepHealthCheck reports it as not serving.",
 );
 
 /// How long the store is waited for.

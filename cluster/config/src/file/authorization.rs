@@ -10,29 +10,31 @@ use super::TlsClient;
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Authorization {
-    /// Where the keys of tokens come from.
+    /// Source of the keys that verify tokens.
     pub jwt_key_provider: JwtKeyProvider,
-    /// The claim of a token that lists permissions; `permissions` by default.
+    /// Token claim that lists permissions. Default: `permissions`.
     pub permissions_claim_name: Option<String>,
-    /// How a permission is written, a pattern with the groups `(?P<namespace>...)` and `(?P<role>...)`; `NAMESPACE:ROLE` by default.
+    /// Regular expression that parses a permission, with the groups `(?P<namespace>...)` and
+    /// `(?P<role>...)`. If unset, permissions are `NAMESPACE:ROLE`.
     pub permissions_regex: Option<String>,
-    /// `default` for Temporal's rules, `external` for a server with your own; nothing is checked when empty.
+    /// `default` for Temporal's rules, or `external` for your own authorization server. If unset,
+    /// calls are not checked.
     pub authorizer: Option<String>,
-    /// `default` for tokens and certificates.
+    /// `default` reads permissions from tokens and certificates.
     pub claim_mapper: Option<String>,
-    /// The header that has the token; `authorization` by default.
+    /// Header that carries the token. Default: `authorization`.
     pub auth_header_name: Option<String>,
-    /// Has no meaning for the default claim mapper.
+    /// The default claim mapper ignores this key.
     pub auth_extra_header_name: Option<String>,
-    /// Whom tokens must be meant for; anybody when empty.
+    /// Required audience of tokens. If unset, any audience is accepted.
     pub audience: Option<String>,
-    /// Who must have issued tokens (`iss`); whoever has one of the keys when empty.
+    /// Required issuer (`iss`) of tokens. If unset, any token signed with a known key is accepted.
     pub issuer: Option<String>,
-    /// Permissions of callers without a token, by the names in their certificates.
+    /// Permissions of callers that have no token, by the names in their certificates.
     pub certificates: Vec<CertificatePermissions>,
-    /// The server that `authorizer: external` asks (docs/security.md).
+    /// Server that `authorizer: external` calls.
     pub external: Option<ExternalAuthorizer>,
-    /// How this cluster proves to others who it is, beside a certificate.
+    /// Token that this cluster presents to other clusters, in addition to its certificate.
     pub remote_cluster_auth: RemoteClusterAuth,
 }
 
@@ -40,13 +42,13 @@ pub struct Authorization {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct ExternalAuthorizer {
-    /// Its address, `host:port`.
+    /// Address of the server, as `host:port`.
     pub address: String,
-    /// TLS towards it; plaintext without.
+    /// TLS for connections to the server. If unset, connections are plaintext.
     pub tls: Option<TlsClient>,
-    /// How long an answer may take; `1s` by default.
+    /// Timeout of one request. Default: `1s`.
     pub timeout: Option<String>,
-    /// How long an answer counts; `10s` by default.
+    /// How long a decision is cached. Default: `10s`.
     pub cache_time: Option<String>,
 }
 
@@ -54,9 +56,10 @@ pub struct ExternalAuthorizer {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct RemoteClusterAuth {
-    /// Call no other cluster without a token.
+    /// Whether calls to other clusters require a token.
     pub require: bool,
-    /// A file with the token, which is read again when it changes. Temporal takes a plugin instead.
+    /// File that contains the token. It is reloaded when it changes. Temporal uses a plugin
+    /// instead.
     pub token_file: PathBuf,
 }
 
@@ -64,9 +67,11 @@ pub struct RemoteClusterAuth {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct CertificatePermissions {
-    /// A pattern of the whole subject (`CN=shop, O=Example`), of its common name, of a DNS name or of a URI such as a SPIFFE id.
+    /// Pattern that matches the whole subject (`CN=shop, O=Example`), the common name, a DNS name,
+    /// or a URI such as a SPIFFE ID.
     pub name: String,
-    /// Permissions as in tokens: `NAMESPACE:ROLE`, with `temporal-system` for the whole cluster.
+    /// Permissions as in tokens: `NAMESPACE:ROLE`. The namespace `temporal-system` means the whole
+    /// cluster.
     pub permissions: Vec<String>,
 }
 
@@ -74,11 +79,12 @@ pub struct CertificatePermissions {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct JwtKeyProvider {
-    /// JSON Web Key Sets: `https://`, `http://` or `file:///`.
+    /// URIs of JSON Web Key Sets: `https://`, `http://` or `file:///`.
     #[serde(rename = "keySourceURIs")]
     pub key_source_uris: Vec<String>,
-    /// CAs that the certificates of `https://` sources must come from, PEM; those that this machine trusts when empty.
+    /// PEM files of the CAs that verify `https://` sources. If unset, the system's CAs.
     pub root_ca_files: Vec<PathBuf>,
-    /// How often they are read again, such as `1m`. Unknown keys have them read again in any case.
+    /// How often the keys are reloaded, such as `1m`. A token with an unknown key also triggers a
+    /// reload.
     pub refresh_interval: Option<String>,
 }

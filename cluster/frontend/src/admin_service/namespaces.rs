@@ -23,7 +23,7 @@ use crate::{edge::ServeHere, frontend::Host, refusal};
 pub(super) static TASK_QUEUES_TO_TEMPORAL: Key<bool> = Key::new(
     "frontend.sendTaskQueueConfigToTemporal",
     false,
-    "Whether a Temporal Server is also told the rate limits and fairness weights of task queues that it has never told of itself. It then forgets any versions of workers on those.",
+    "Whether rate limits and fairness weights are also sent to a Temporal cluster for task queues that it has never replicated to this cluster. Temporal then loses any worker versioning data of those queues.",
 );
 
 /// The namespace as stored now.

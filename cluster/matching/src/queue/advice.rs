@@ -12,22 +12,22 @@ use crate::task::Waiting;
 static IDLE: Key<Duration> = Key::new(
     "matching.pollerScalingWaitTime",
     Duration::from_secs(1),
-    "A poll that waited this long for a task is told that there may be one less.",
+    "How long a poll waits for a task before its worker is advised to remove a poller.",
 );
 static OLD: Key<Duration> = Key::new(
     "matching.pollerScalingMinimumBacklog",
     Duration::from_millis(200),
-    "Polls are told that there may be more when tasks wait longer than this.",
+    "Backlog age above which workers are advised to add pollers.",
 );
 static PER_SECOND: Key<f64> = Key::new(
     "matching.pollerScalingDecisionsPerSecond",
     10.0,
-    "How often a second a task queue looks whether it needs more polls, for each worker.",
+    "How many times per second and worker a task queue checks whether it needs more pollers.",
 );
 static RATIO: Key<f64> = Key::new(
     "matching.pollerScalingTaskAddToDispatchRatio",
     1.2,
-    "Polls are told that there may be more when this many times more tasks come than go.",
+    "Ratio of added to dispatched tasks above which workers are advised to add pollers.",
 );
 
 /// The settings behind it.

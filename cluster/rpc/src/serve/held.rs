@@ -47,7 +47,7 @@ impl Pool {
     pub(super) fn new(metrics: &Metrics, listener: &str) -> Arc<Self> {
         let gauge = metrics.gauges(
             "meridian_connection_held_bytes",
-            "Bytes of half-sent requests and of answers that clients have not read, by listener.",
+            "Bytes of partial requests and unread responses, by listener.",
             &["listener"],
         );
         Arc::new(Self {

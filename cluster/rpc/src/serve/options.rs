@@ -12,55 +12,53 @@ const NEVER: Duration = Duration::from_secs(365 * 86_400);
 static IDLE: Key<Duration> = Key::new(
     "frontend.keepAliveMaxConnectionIdle",
     Duration::from_secs(120),
-    "A connection without a call for this long is asked to go.",
+    "How long a connection may have no calls before the server asks the client to close it.",
 );
 static AGE: Key<Duration> = Key::new(
     "frontend.keepAliveMaxConnectionAge",
     Duration::from_secs(300),
-    "A connection of this age is asked to go, which spreads load anew.",
+    "Age at which the server asks a client to reconnect, which rebalances load.",
 );
 static AGE_GRACE: Key<Duration> = Key::new(
     "frontend.keepAliveMaxConnectionAgeGrace",
     // A full poll fits in.
     Duration::from_secs(70),
-    "How long calls may still take on a connection that was asked to go.",
+    "How long calls may continue on a connection after the server asked the client to reconnect.",
 );
 static PING_EVERY: Key<Duration> = Key::new(
     "frontend.keepAliveTime",
     Duration::from_secs(60),
-    "A connection on which nothing is heard for this long is pinged.",
+    "How long a connection may be silent before the server pings it.",
 );
 static PING_TIMEOUT: Key<Duration> = Key::new(
     "frontend.keepAliveTimeout",
     Duration::from_secs(10),
-    "A ping unanswered for this long ends the connection.",
+    "How long the server waits for the response to a ping before it closes the connection.",
 );
 static CONNECTIONS: Key<i64> = Key::new(
     "frontend.maxConnections",
     4_096,
-    "Connections of one listener; further ones are closed at once.",
+    "Maximum number of connections per listener. Further connections are closed immediately.",
 );
 static STREAMS: Key<i64> = Key::new(
     "frontend.maxConcurrentStreams",
     2_000,
-    "Calls at once on one connection; clients hold further ones back.",
+    "Maximum number of concurrent calls per connection. Clients queue further calls.",
 );
 static OF_ADDRESS: Key<i64> = Key::new(
     "frontend.maxConnectionsPerAddress",
     1_024,
-    "Connections of one client's address to one listener, of IPv6 a /64; further ones are closed at once. Raise it where clients \
-     come through one proxy.",
+    "Maximum number of connections per listener from one client address (for IPv6, one /64). Further connections are closed immediately. Raise it if clients share a proxy.",
 );
 static UNREAD: Key<Duration> = Key::new(
     "frontend.unreadAnswerTimeout",
     Duration::from_secs(60),
-    "A client that does not read an answer for this long is disconnected; 0 for never.",
+    "How long a client may leave a response unread before it is disconnected. 0 means no limit.",
 );
 static HELD: Key<i64> = Key::new(
     "frontend.maxHeldBytes",
     1 << 30,
-    "Bytes of half-sent requests and unread answers on one listener; beyond it, connections that hold more than their share are \
-     refused, and closed after a second; 0 for no limit.",
+    "Maximum bytes of partial requests and unread responses per listener. Above it, connections that hold more than their share are rejected, and closed after one second. 0 means no limit.",
 );
 
 /// The settings of listeners.

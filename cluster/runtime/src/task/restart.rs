@@ -20,7 +20,7 @@ impl Tasks {
     pub fn count_restarts(&self, metrics: &Metrics) {
         let restarts = metrics.counters(
             "meridian_task_restarts_total",
-            "Long-lived tasks that panicked and were started again.",
+            "Restarts of long-lived background tasks after a panic.",
             &["task"],
         );
         let _ = self.0.restarts.set(restarts);

@@ -36,13 +36,13 @@ pub(super) fn program(metrics: &Metrics) {
     metrics
         .gauges(
             "build_information",
-            "Always 1; the labels tell the program.",
+            "Always 1. The labels identify the build.",
             &labels,
         )
         .with_label_values(&[env!("CARGO_PKG_VERSION"), &platform])
         .set(1);
     metrics
-        .counter("restarts", "1 for each start of the process.")
+        .counter("restarts", "Incremented once at each process start.")
         .inc();
 }
 
@@ -72,20 +72,20 @@ impl PartMetrics {
     fn new(metrics: &Metrics, prefix: &str) -> Self {
         let name = |what: &str| format!("{prefix}_{what}");
         Self {
-            requests: metrics.counters(&name("requests"), "Calls of the store.", &["operation"]),
+            requests: metrics.counters(&name("requests"), "Database calls.", &["operation"]),
             errors: metrics.counters(
                 &name("errors"),
-                "Calls of the store that failed, and not because of what they asked.",
+                "Database calls that failed because of a database error.",
                 &["operation"],
             ),
             by_type: metrics.counters(
                 &name("error_with_type"),
-                "Calls of the store that failed, by the kind of error.",
+                "Failed database calls, by error type.",
                 &["operation", "error_type"],
             ),
             latency: metrics.latencies(
                 &name("latency"),
-                "Seconds that calls of the store took.",
+                "Duration of database calls in seconds.",
                 &["operation"],
             ),
         }
@@ -148,11 +148,11 @@ pub(super) fn log_counters(
 ) {
     let syncs = Followed::new(metrics.counter(
         "meridian_store_fsyncs_total",
-        "Syncs of the store's write-ahead log; for PostgreSQL of the whole server",
+        "Syncs of the database's write-ahead log. For PostgreSQL, it covers the whole server.",
     ));
     let bytes = Followed::new(metrics.counter(
         "meridian_store_wal_bytes_total",
-        "Bytes of write-ahead log, where the store tells",
+        "Bytes written to the write-ahead log, if the database reports them.",
     ));
     let followed = Arc::new((counters, stats, syncs, bytes));
     tasks.spawn_restarting(TaskKind::Background, "store-stats", move || {
@@ -175,7 +175,7 @@ pub(super) fn log_counters(
 pub(super) fn dead_letters(queues: Arc<dyn QueueStore>, metrics: &Metrics, tasks: &Tasks) {
     let waiting = metrics.gauges(
         "meridian_dead_letters",
-        "Messages in each dead letter queue of the store.",
+        "Messages in each dead-letter queue.",
         &["queue"],
     );
     let known = Arc::new(Mutex::new(HashSet::default()));
@@ -216,7 +216,7 @@ pub fn is_dead_letters(queue: &str) -> bool {
 pub(super) fn namespaces(registry: Registry, clusters: Clusters, metrics: &Metrics, tasks: &Tasks) {
     let active = metrics.gauges(
         "meridian_namespace_active",
-        "1 where this cluster is the active one of the namespace.",
+        "1 if the namespace is active in this cluster, otherwise 0.",
         &["namespace"],
     );
     let version = metrics.gauges(
@@ -226,12 +226,12 @@ pub(super) fn namespaces(registry: Registry, clusters: Clusters, metrics: &Metri
     );
     let held = metrics.gauges(
         "meridian_namespace_handover",
-        "1 while writes of the namespace are held back for a hand-over.",
+        "1 while writes to the namespace are paused for a handover, otherwise 0.",
         &["namespace"],
     );
     let holds = metrics.latencies(
         "meridian_namespace_handover_seconds",
-        "Seconds that writes of a namespace were held back, as this process saw it.",
+        "Duration of a namespace's write pauses, as this process observed them.",
         &["namespace"],
     );
     let published = Arc::new(NamespaceMetrics {

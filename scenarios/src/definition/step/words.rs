@@ -10,13 +10,13 @@ pub enum StoreCalls {
     Read,
     /// Writes of runs.
     Commit,
-    /// A shard gets an owner.
+    /// Shard acquisition.
     Acquire,
-    /// What matching keeps.
+    /// Task queue storage.
     TaskQueue,
-    /// Lists.
+    /// Visibility reads and writes.
     Visibility,
-    /// Namespaces, clusters, and the rest.
+    /// Namespaces, clusters and all other calls.
     Other,
 }
 
@@ -24,16 +24,16 @@ pub enum StoreCalls {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Ends {
-    /// It did what it was asked for.
+    /// The command succeeded (exit code 0).
     #[default]
     Done,
-    /// A check or the server refused it; nothing was changed.
+    /// A check or the server rejected the command, and nothing changed (exit code 1).
     Refused,
-    /// Writes were held back, and go on where they were.
+    /// The switchover rolled back, and writes resumed on the original cluster (exit code 2).
     RolledBack,
-    /// It is unknown what would be lost, so nothing was changed.
+    /// The possible loss is unknown, so nothing changed (exit code 3).
     Unknown,
-    /// One way or another.
+    /// Any exit code.
     Any,
 }
 
@@ -54,9 +54,9 @@ impl Ends {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Way {
-    /// By `UpdateNamespace`, as the tools of Temporal do.
+    /// With `UpdateNamespace`, as Temporal's tools do.
     Api,
-    /// By this binary's own command.
+    /// With `meridian namespace failover`.
     #[default]
     Command,
 }
@@ -65,13 +65,13 @@ pub enum Way {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum SwitchoverStep {
-    /// Writes are held back; the target does not have everything yet.
+    /// Writes are paused, and the target has not caught up yet.
     Hold,
-    /// The target has everything; the namespace still belongs to the old side, or has just changed hands.
+    /// The target has caught up. The active cluster is about to change or has just changed.
     Drain,
-    /// The namespace belongs to the target, which may not be notified of it yet.
+    /// The target is active, but may not have been notified yet.
     Flip,
-    /// The command says that it is done.
+    /// The command reports completion.
     Done,
 }
 
@@ -91,15 +91,15 @@ impl SwitchoverStep {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Certificates {
-    /// New ones of the same authority.
+    /// New certificates from the same CA.
     Fresh,
-    /// The file of trusted authorities gains the next authority; certificates stay.
+    /// Adds the next CA to the trusted CAs. Certificates are unchanged.
     TrustNextAuthority,
-    /// New ones of the next authority.
+    /// New certificates from the next CA.
     NextAuthority,
-    /// The file of trusted authorities holds the next authority only.
+    /// Leaves only the next CA in the trusted CAs.
     DropOldAuthority,
-    /// New ones of the authority in use that are over in a few seconds.
+    /// New certificates from the current CA that expire in a few seconds.
     ShortLived,
 }
 
@@ -107,11 +107,11 @@ pub enum Certificates {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Untrusted {
-    /// Of a trusted authority, but its time is over.
+    /// An expired certificate from a trusted CA.
     Expired,
-    /// Of an authority that is not trusted.
+    /// A certificate from an untrusted CA.
     Foreign,
-    /// None at all.
+    /// No certificate.
     Absent,
 }
 
@@ -119,9 +119,9 @@ pub enum Untrusted {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Flow {
-    /// The write arrives.
+    /// The write must arrive.
     Arrives,
-    /// It does not.
+    /// The write must not arrive.
     Blocked,
 }
 
@@ -129,9 +129,9 @@ pub enum Flow {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Share {
-    /// More than when it was looked at last, and not all.
+    /// More than at the previous check, but not all.
     More,
-    /// All.
+    /// The whole run.
     All,
 }
 
@@ -139,10 +139,10 @@ pub enum Share {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum SharedStart {
-    /// By a start that is refused while the workflow runs.
+    /// A start that is rejected while the workflow is running.
     Plain,
-    /// By such a start, and a second later by one that terminates what runs.
+    /// A plain start, then one second later a start that terminates the running workflow.
     TerminateRunning,
-    /// By a signal that starts the workflow unless it runs.
+    /// A signal-with-start.
     WithSignal,
 }
