@@ -3,4 +3,4 @@ stage core 5 'the commands of the tutorial and the runbooks, as printed'
 needs postgres debug python
 overlaps_builds
 
-run() { MERIDIAN_BIN=$DEBUG_BIN "$PYTHON" scenarios/manual/run.py; }
+run() { "$PYTHON" -m unittest discover -s scenarios/manual && MERIDIAN_BIN=$DEBUG_BIN "$PYTHON" scenarios/manual/run.py; }
