@@ -6,7 +6,7 @@ use std::{collections::HashMap, fmt, sync::Arc, time::Duration};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use cluster_runtime::{Key, Random, Settings, TaskKind, Tasks};
-use proto_ids::{ClusterName, FailoverVersion};
+use proto_ids::{ClusterName, FailoverVersion, FormatLevel, Release};
 use proto_messages::temporal::server::api::adminservice::v1::DescribeClusterResponse;
 use schema_store::{StoreError, cluster::ClusterStore};
 use tokio::sync::watch;
@@ -19,8 +19,10 @@ use crate::{
 };
 
 pub mod adopt;
+mod format_level;
 pub mod key;
 mod record;
+pub mod release;
 pub mod restored;
 
 use key::SharedKeys;
@@ -29,7 +31,7 @@ use key::SharedKeys;
 pub(crate) static REFRESH_INTERVAL: Key<Duration> = Key::new(
     "system.clusterMetadataRefreshInterval",
     Duration::from_secs(10),
-    "How often each host reads the cluster directory.",
+    "How often each host reloads the list of clusters.",
 );
 
 /// Tries of a write that others keep overtaking at start.
@@ -60,6 +62,10 @@ pub struct ClusterInfo {
     pub is_global_namespace_enabled: bool,
     /// Free text by key.
     pub tags: HashMap<String, String>,
+    /// For this cluster, its active format level; `None` until a release that announces levels sets it.
+    pub format_level: Option<FormatLevel>,
+    /// For a remote cluster, the release that it last announced; `None` for a Temporal cluster.
+    pub release: Option<Release>,
     /// The stored row's version.
     pub row_version: i64,
 }
@@ -85,6 +91,8 @@ impl ClusterInfo {
         replication_enabled: bool,
     ) -> Self {
         Self {
+            format_level: None,
+            release: release::announced(&said),
             name: said.cluster_name.into(),
             cluster_id: said.cluster_id,
             initial_failover_version: said.initial_failover_version,
@@ -257,9 +265,26 @@ impl Clusters {
 
     /// Adds a remote cluster, or changes how it is treated. `remote` is what the remote said about itself.
     pub async fn upsert(&self, mut remote: ClusterInfo) -> Result<(), Refusal> {
+        // Hosts also write the row, when the remote cluster announces another release.
+        let mut tries = 1;
+        while !self.try_upsert(&mut remote).await? {
+            if tries == TRIES {
+                return Err(Refusal::invalid(
+                    "Cannot update remote cluster due to update immutable fields",
+                ));
+            }
+            tries += 1;
+        }
+        tracing::info!(remote_cluster = %remote.name, address = remote.address,
+            connection_enabled = remote.connection_enabled, "remote cluster added or updated");
+        self.refresh().await
+    }
+
+    /// Returns false if another writer changed the row first.
+    async fn try_upsert(&self, remote: &mut ClusterInfo) -> Result<bool, Refusal> {
         let store = self.store()?;
         let topology = read(self.current_name(), store.as_ref()).await?.topology;
-        rules::check_remote(&topology, &remote)?;
+        rules::check_remote(&topology, remote)?;
         remote.row_version = topology
             .clusters
             .get(&remote.name)
@@ -269,21 +294,17 @@ impl Clusters {
             .clusters
             .insert(remote.name.clone(), Arc::new(remote.clone()));
         rules::check_directory(&wanted)?;
-        match store
-            .cluster_put(record::encode(&remote, Bytes::new()))
-            .await
-        {
-            Ok(()) => {}
-            Err(StoreError::Conflict(_)) => {
-                return Err(Refusal::invalid(
-                    "Cannot update remote cluster due to update immutable fields",
-                ));
-            }
-            Err(error) => return Err(error.into()),
+        self.compare_and_set(remote, Bytes::new()).await
+    }
+
+    /// Writes the row if it is still at `info.row_version`, and returns whether it was.
+    async fn compare_and_set(&self, info: &ClusterInfo, secret: Bytes) -> Result<bool, Refusal> {
+        let row = record::encode(info, secret);
+        match self.store()?.cluster_put(row).await {
+            Ok(()) => Ok(true),
+            Err(StoreError::Conflict(_)) => Ok(false),
+            Err(error) => Err(error.into()),
         }
-        tracing::info!(remote_cluster = %remote.name, address = remote.address,
-            connection_enabled = remote.connection_enabled, "remote cluster added or updated");
-        self.refresh().await
     }
 
     /// Forgets a remote cluster. `namespaces` are all of this cluster's.

@@ -29,6 +29,7 @@ mod metrics;
 pub mod namespaces;
 pub mod puller;
 pub mod range;
+pub mod releases;
 pub mod remotes;
 pub mod resync;
 pub mod route;

@@ -26,6 +26,7 @@ use crate::{
     output,
 };
 
+mod releases;
 mod repair;
 
 pub use repair::RepairArgs;
@@ -68,6 +69,7 @@ struct Status {
     old_copies: Vec<String>,
     remotes: Vec<Remote>,
     namespaces: Vec<Held>,
+    releases: releases::Releases,
 }
 
 /// The state of a namespace in a cluster.
@@ -123,12 +125,14 @@ pub(crate) async fn run(command: ReplicationCommand) -> anyhow::Result<ExitCode>
         false => held(&server, &here).await?,
     };
     let shown = Status {
+        releases: releases::Releases::of(&status),
         warnings,
         old_copies: status.old_copies.clone(),
         remotes: summary(status, &complete(&namespaces)),
         namespaces,
     };
-    global.output.print(&shown, text)?;
+    let with_releases = |status: &Status| text(status) + &status.releases.text();
+    global.output.print(&shown, with_releases)?;
     let complete = shown
         .namespaces
         .iter()
@@ -362,6 +366,7 @@ mod tests {
             ..Default::default()
         };
         text(&Status {
+            releases: Default::default(),
             warnings: Vec::new(),
             old_copies: Vec::new(),
             remotes: summary(

@@ -7,6 +7,7 @@ use cluster_membership::Membership;
 use cluster_rpc::{HistoryClient, MatchingClient, ReplicationClient};
 use cluster_runtime::{Overload, Random, Settings};
 use namespaces::{Clusters, Manager, Outbox, Registry};
+use proto_ids::Release;
 use schema_store::visibility::VisibilityStore;
 
 use crate::{
@@ -41,6 +42,7 @@ pub(crate) struct Host {
     pub(crate) is_authorized: bool,
     pub(crate) readiness: Readiness,
     pub(crate) about: About,
+    pub(crate) release: Arc<Release>,
     pub(crate) overload: Overload,
     pub(crate) settings: Settings,
     pub(crate) metrics: FrontendMetrics,

@@ -106,6 +106,7 @@ impl Frontend {
             is_authorized: deps.is_authorized,
             readiness: deps.readiness,
             about: deps.about,
+            release: deps.env.release,
             overload: deps.overload,
             metrics: FrontendMetrics::new(&deps.metrics),
             quota: Quota::new(deps.settings.clone(), deps.env.clock.clone()),

@@ -4,11 +4,14 @@
 use std::{error::Error, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use cluster_runtime::SharedClock;
+use cluster_runtime::Env;
 use proto_ids::Timestamp;
-use schema_store::cluster::{ClusterStore, MemberRecord};
+use schema_store::{
+    StoreError,
+    cluster::{ClusterStore, MemberRecord},
+};
 
-use crate::Member;
+use crate::{Member, wire};
 
 /// An error of wherever contacts are kept; only its text is used.
 pub type ContactError = Box<dyn Error + Send + Sync>;
@@ -29,22 +32,27 @@ pub trait Contacts: Send + Sync + 'static {
 /// Contacts in the store's member rows.
 pub struct StoreContacts {
     store: Arc<dyn ClusterStore>,
-    clock: SharedClock,
+    env: Env,
     fresh_for: Duration,
 }
 
 impl StoreContacts {
     /// Members that announced themselves within the last minute count as recent.
-    pub fn new(store: Arc<dyn ClusterStore>, clock: SharedClock) -> Self {
+    pub fn new(store: Arc<dyn ClusterStore>, env: Env) -> Self {
         Self {
             store,
-            clock,
+            env,
             fresh_for: Duration::from_secs(60),
         }
     }
 
     fn now(&self) -> Timestamp {
-        Timestamp::from_nanos(self.clock.now_nanos())
+        Timestamp::from_nanos(self.env.clock.now_nanos())
+    }
+
+    pub(crate) async fn recent_rows(&self) -> Result<Vec<MemberRecord>, StoreError> {
+        let since = self.now().minus(self.fresh_for);
+        self.store.member_list(since).await
     }
 }
 
@@ -53,17 +61,14 @@ impl Contacts for StoreContacts {
     async fn announce(&self, me: &Member) -> Result<(), ContactError> {
         let record = MemberRecord {
             id: me.id.clone(),
-            data: me.encode(),
+            data: wire::encode_row(me, &self.env.release),
             seen_at: self.now(),
         };
         Ok(self.store.member_put(record).await?)
     }
 
     async fn recent(&self) -> Result<Vec<Member>, ContactError> {
-        let records = self
-            .store
-            .member_list(self.now().minus(self.fresh_for))
-            .await?;
+        let records = self.recent_rows().await?;
         let decode = |record: MemberRecord| {
             Member::decode(&record.data)
                 .map_err(

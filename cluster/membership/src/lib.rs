@@ -11,6 +11,7 @@ mod member;
 mod membership;
 mod node;
 mod ring;
+mod roster;
 mod seal;
 mod wire;
 
@@ -19,5 +20,6 @@ pub use gossip::Timing;
 pub use member::{Member, Role, UnknownRole};
 pub use membership::{Join, Membership, TooFew};
 pub use ring::Ring;
+pub use roster::{HostEntry, Roster};
 pub use seal::{KeySource, Keys};
 pub use wire::WireError;

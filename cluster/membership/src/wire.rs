@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use foca::{Codec, Header, Message, State};
+use proto_ids::{FormatLevel, Release};
 
 use crate::{Member, Role, node::Node};
 
@@ -39,10 +40,47 @@ impl Member {
     }
 }
 
+/// Encodes a member's row. The release follows the member, where releases before 0.3.0 ignore it.
+pub(crate) fn encode_row(member: &Member, release: &Release) -> Bytes {
+    let mut out = BytesMut::new();
+    put_member(&mut out, member);
+    out.put_u32(release.format_level.get());
+    put_text(&mut out, &release.version);
+    put_text(&mut out, &release.commit);
+    out.freeze()
+}
+
+/// Decodes a member's row. Ignores trailing bytes, so that a later release can append fields.
+pub(crate) fn decode_row(mut bytes: &[u8]) -> Result<(Member, Option<Release>), WireError> {
+    let buf = &mut bytes;
+    let member = get_member(buf)?;
+    if buf.is_empty() {
+        return Ok((member, None));
+    }
+    need(buf, 4)?;
+    let release = Release {
+        format_level: FormatLevel::new(buf.get_u32()).ok_or(WireError::Value("format level"))?,
+        version: get_text(buf, "version")?,
+        commit: get_text(buf, "commit")?,
+    };
+    Ok((member, Some(release)))
+}
+
+fn put_text(out: &mut BytesMut, text: &str) {
+    let text = &text.as_bytes()[..text.len().min(usize::from(u8::MAX))];
+    out.put_u8(text.len() as u8);
+    out.put_slice(text);
+}
+
+fn get_text(buf: &mut impl Buf, field: &'static str) -> Result<String, WireError> {
+    let mut text = vec![0; usize::from(get_u8(buf)?)];
+    need(buf, text.len())?;
+    buf.copy_to_slice(&mut text);
+    String::from_utf8(text).map_err(|_| WireError::Value(field))
+}
+
 fn put_member(out: &mut BytesMut, member: &Member) {
-    let id = &member.id.as_bytes()[..member.id.len().min(usize::from(u8::MAX))];
-    out.put_u8(id.len() as u8);
-    out.put_slice(id);
+    put_text(out, &member.id);
     out.put_u64(member.incarnation);
     put_address(out, member.gossip);
     out.put_u8(member.roles.len().min(Role::ALL.len()) as u8);
@@ -53,10 +91,7 @@ fn put_member(out: &mut BytesMut, member: &Member) {
 }
 
 fn get_member(buf: &mut impl Buf) -> Result<Member, WireError> {
-    let mut id = vec![0; usize::from(get_u8(buf)?)];
-    need(buf, id.len())?;
-    buf.copy_to_slice(&mut id);
-    let id = String::from_utf8(id).map_err(|_| WireError::Value("id"))?;
+    let id = get_text(buf, "id")?;
     need(buf, 8)?;
     let incarnation = buf.get_u64();
     let gossip = get_address(buf)?;
@@ -268,6 +303,26 @@ impl Codec<Node> for GossipCodec {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn rows_are_readable_with_and_without_a_release() {
+        let member = Member {
+            id: "host".to_owned(),
+            gossip: ([127, 0, 0, 1], 6934).into(),
+            roles: vec![(Role::History, ([127, 0, 0, 1], 7234).into())],
+            incarnation: 1,
+        };
+        let release = Release::current("0123abcd");
+        let row = encode_row(&member, &release);
+        // `Member::encode` and `Member::decode` are the row format of release 0.2.0.
+        assert_eq!(Member::decode(&row), Ok(member.clone()));
+        assert_eq!(decode_row(&member.encode()), Ok((member.clone(), None)));
+        let extended = [&row[..], b"later fields"].concat();
+        assert_eq!(decode_row(&extended), Ok((member.clone(), Some(release))));
+        for end in member.encode().len() + 1..row.len() {
+            assert_eq!(decode_row(&row[..end]), Err(WireError::Short));
+        }
+    }
 
     #[test]
     fn members_survive_and_broken_bytes_are_refused() {

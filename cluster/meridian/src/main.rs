@@ -1,17 +1,20 @@
 //! The one binary: sub-commands of the server, the operator commands, drills and the bench. It parses
 //! arguments and calls one function.
 
-use std::{io::Write, process::ExitCode};
+use std::{io::Write, process::ExitCode, sync::LazyLock};
 
 use anyhow::Context;
 use clap::{CommandFactory, Parser};
+use cluster_server::{Env, Release};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+static VERSION: LazyLock<String> = LazyLock::new(|| release().to_string());
+
 /// A Temporal-compatible server with multi-cluster replication and failover.
 #[derive(Debug, Parser)]
-#[command(name = "meridian", version, propagate_version = true)]
+#[command(name = "meridian", version = VERSION.as_str(), propagate_version = true)]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
@@ -76,6 +79,10 @@ fn end_with_the_reader() {
     }));
 }
 
+fn release() -> Release {
+    Release::current(env!("MERIDIAN_BUILD_COMMIT"))
+}
+
 fn main() -> ExitCode {
     let arguments = match Arguments::try_parse() {
         Ok(arguments) => arguments,
@@ -121,9 +128,10 @@ fn main() -> ExitCode {
 }
 
 async fn run(command: Command) -> anyhow::Result<ExitCode> {
+    let env = || Env::system().with_release(release());
     match command {
-        Command::Up(args) => cluster_server::up(args).await,
-        Command::Server(args) => cluster_server::server(args).await,
+        Command::Up(args) => cluster_server::up(args, env()).await,
+        Command::Server(args) => cluster_server::server(args, env()).await,
         Command::Schema(command) => cluster_server::schema(command).await,
         Command::Backup(args) => cluster_server::backup(args).await,
         Command::Drill(args) => scenarios::run(args).await,

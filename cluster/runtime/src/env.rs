@@ -4,6 +4,10 @@
 //!
 //! Timers are not part of it: they are tokio's, which runs on simulated time wherever its clock is paused.
 
+use std::sync::Arc;
+
+use proto_ids::Release;
+
 use crate::{
     clock::{SharedClock, SystemClock},
     network::{SharedNetwork, SystemNetwork},
@@ -22,6 +26,8 @@ pub struct Env {
     /// Whether time stands still while code runs. Delays then say nothing of how much the process has to do, and
     /// admission control does not look at them.
     pub is_simulated: bool,
+    /// The build that this process runs.
+    pub release: Arc<Release>,
 }
 
 impl Env {
@@ -32,7 +38,15 @@ impl Env {
             network: SystemNetwork::shared(),
             random: Random::system(),
             is_simulated: false,
+            release: Arc::new(Release::current("")),
         }
+    }
+
+    /// Returns the same environment for another build.
+    #[must_use]
+    pub fn with_release(self, release: Release) -> Self {
+        let release = Arc::new(release);
+        Self { release, ..self }
     }
 
     /// The same with another wall clock.

@@ -94,11 +94,11 @@ pub struct AuditedArgs {
 /// Runs one node until a signal or a failure.
 ///
 /// Boxed: the code of an `async fn` is generated where it is awaited, here once more for the binary.
-pub fn server(args: ServerArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>> {
-    Box::pin(run_server(args))
+pub fn server(args: ServerArgs, env: Env) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>> {
+    Box::pin(run_server(args, env))
 }
 
-async fn run_server(args: ServerArgs) -> anyhow::Result<ExitCode> {
+async fn run_server(args: ServerArgs, env: Env) -> anyhow::Result<ExitCode> {
     let config = config::load(&args.config)?;
     let roles: BTreeSet<Role> = match args.services.is_empty() {
         true => Role::ALL.into_iter().collect(),
@@ -112,7 +112,7 @@ async fn run_server(args: ServerArgs) -> anyhow::Result<ExitCode> {
     for notice in &config.notices {
         tracing::info!(file = %args.config.display(), "{notice}");
     }
-    let node = Node::start(Env::system(), NodeStore::Configured, config, &roles).await?;
+    let node = Node::start(env, NodeStore::Configured, config, &roles).await?;
     let mut stop_signal = StopSignal::catch()?;
     let broken = tokio::select! {
         biased;
@@ -176,9 +176,11 @@ async fn run_schema(command: SchemaCommand) -> anyhow::Result<ExitCode> {
         SchemaCommand::Setup(_) => of_each(&config, schema_sql::schema_setup)
             .await
             .context("cannot set up the schema"),
-        SchemaCommand::Upgrade(_) => of_each(&config, schema_sql::schema_upgrade)
-            .await
-            .context("cannot upgrade the schema"),
+        SchemaCommand::Upgrade(_) => {
+            crate::schema_guard::check_running_hosts(&config).await?;
+            let upgraded = of_each(&config, schema_sql::schema_upgrade).await;
+            upgraded.context("cannot upgrade the schema")
+        }
         SchemaCommand::Status(_) => of_each(&config, schema_sql::schema_status)
             .await
             .context("cannot read the schema version"),

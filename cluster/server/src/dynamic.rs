@@ -22,6 +22,8 @@ struct Read {
     values: Published,
     /// Unknown keys.
     unknown: Vec<String>,
+    /// Keys that have a `taskType` constraint.
+    by_task_type: Vec<String>,
 }
 
 /// Every setting that some part of the server obeys.
@@ -36,6 +38,7 @@ pub fn known_settings() -> Vec<&'static dyn AnyKey> {
         cluster_shard::SETTINGS,
         cluster_history::SETTINGS,
         replication::SETTINGS,
+        crate::node::SETTINGS,
         crate::throttle::SETTINGS,
     ];
     let mut all: Vec<_> = lists.into_iter().flatten().copied().collect();
@@ -52,7 +55,7 @@ pub(crate) async fn follow(
 ) -> anyhow::Result<()> {
     let at_start = modified(&config.path);
     let found = read(&config.path)?;
-    name_unknown(&config.path, &found.unknown);
+    log_notes(&config.path, &found);
     settings.publish(found.values);
     tasks.spawn_restarting(TaskKind::Background, "dynamic-config", move || {
         keep_reading(config.clone(), settings.clone(), at_start)
@@ -76,7 +79,7 @@ async fn keep_reading(
         match read(&config.path) {
             Ok(found) => {
                 tracing::info!(path = %config.path.display(), "reloaded the dynamic configuration");
-                name_unknown(&config.path, &found.unknown);
+                log_notes(&config.path, &found);
                 settings.publish(found.values);
             }
             Err(error) => {
@@ -97,11 +100,20 @@ pub(crate) fn settings(config: Option<&DynamicConfig>) -> anyhow::Result<Setting
 
 /// Reads the file once, for its errors and what there is to say about it.
 pub(crate) fn check(config: &DynamicConfig) -> anyhow::Result<Vec<String>> {
-    Ok(remarks(&read(&config.path)?.unknown))
+    Ok(notes(&read(&config.path)?))
 }
 
-fn name_unknown(path: &Path, unknown: &[String]) {
-    for remark in remarks(unknown) {
+/// Describes the parts of a file that have no effect.
+fn notes(found: &Read) -> Vec<String> {
+    let by_task_type = found.by_task_type.iter().map(|key| {
+        format!("{key}: the constraint taskType is ignored; the value applies to all task types")
+    });
+    let unknown = remarks(&found.unknown);
+    unknown.into_iter().chain(by_task_type).collect()
+}
+
+fn log_notes(path: &Path, found: &Read) {
+    for remark in notes(found) {
         tracing::warn!(path = %path.display(), "{remark}");
     }
 }
@@ -158,12 +170,17 @@ fn parse(text: &str) -> anyhow::Result<Read> {
     let mut found = Read {
         values: Published::default(),
         unknown: Vec::new(),
+        by_task_type: Vec::new(),
     };
     for (key, entries) in file {
         let Some(setting) = known.get(&key.to_lowercase()) else {
             found.unknown.push(key);
             continue;
         };
+        let mut constraints = entries.iter().flat_map(|e| &e.constraints).flatten();
+        if constraints.any(|(name, _)| name.eq_ignore_ascii_case("taskType")) {
+            found.by_task_type.push(key.clone());
+        }
         let scopes = entries.into_iter().map(|e| scoped(*setting, e));
         let scopes: anyhow::Result<_> = scopes.collect();
         found.values.insert(key.clone(), scopes.context(key)?);
@@ -174,11 +191,18 @@ fn parse(text: &str) -> anyhow::Result<Read> {
 fn scoped(setting: &dyn AnyKey, entry: DynamicEntry) -> anyhow::Result<Scoped> {
     let mut scope = Scope::default();
     for (name, constraint) in entry.constraints.unwrap_or_default() {
-        let text = constraint.as_str().map(str::to_owned);
+        let text = match constraint {
+            serde_json::Value::Null => continue,
+            serde_json::Value::String(text) => Some(text),
+            serde_json::Value::Array(_) | serde_json::Value::Object(_) => None,
+            scalar => Some(scalar.to_string()),
+        };
         let text = text.with_context(|| format!("constraint {name} must be a string"))?;
         match name.to_lowercase().as_str() {
             "namespace" => scope.namespace = Some(text),
             "taskqueuename" => scope.task_queue = Some(text),
+            // No setting differs by task type. `notes` reports the constraint.
+            "tasktype" => {}
             _ => {
                 anyhow::bail!("constraint {name} is not supported; use namespace or taskQueueName")
             }
@@ -235,13 +259,30 @@ mod tests {
             ),
             ("frontend.rps: [{ value: }]", "has no value"),
             (
-                "frontend.rps: [{ value: 1, constraints: { taskType: Workflow } }]",
-                "taskType is not supported",
+                "frontend.rps: [{ value: 1, constraints: { shardID: 1 } }]",
+                "shardID is not supported",
             ),
         ] {
             let message = format!("{:#}", parse(text).expect_err(text));
             assert!(message.contains(expected), "{text}: {message}");
         }
+    }
+
+    #[test]
+    fn constraints_of_release_0_1_0_keep_their_meaning() {
+        let text = "
+frontend.namespaceRPS:
+  - { value: 50, constraints: { taskType: Workflow } }
+  - { value: 60, constraints: { namespace: 2024, taskQueueName: null, taskType: 1 } }
+";
+        let found = parse(text).expect("read");
+        assert_eq!(
+            found.values["frontend.namespaceRPS"],
+            [Scoped::everywhere(50), Scoped::in_namespace("2024", 60)]
+        );
+        let notes = notes(&found);
+        assert_eq!(notes.len(), 1, "{notes:?}");
+        assert!(notes[0].starts_with("frontend.namespaceRPS: the constraint taskType"));
     }
 
     #[test]

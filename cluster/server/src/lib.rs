@@ -8,6 +8,7 @@ mod commands;
 mod dynamic;
 mod metrics_endpoint;
 mod node;
+mod schema_guard;
 mod throttle;
 mod tls;
 #[allow(
@@ -19,7 +20,9 @@ mod up;
 pub use backup::{BackupArgs, backup};
 pub use cluster_config as config;
 pub use cluster_membership::Role;
+pub use cluster_runtime::Env;
 pub use commands::{SchemaArgs, SchemaCommand, ServerArgs, schema, server};
 pub use dynamic::known_settings;
 pub use node::{Node, NodeStore, is_dead_letters};
+pub use proto_ids::Release;
 pub use up::{UpArgs, up};

@@ -4,6 +4,7 @@
 //! closed, calls drained, shards handed over, lanes emptied.
 
 mod context;
+mod format_level;
 mod ground;
 mod health;
 mod observing;
@@ -29,6 +30,7 @@ use schema_store::Store;
 use crate::{config::NodeConfig, throttle::throttled};
 
 pub(crate) use context::{own_cluster, sql_databases, store_options};
+pub(crate) use format_level::SETTINGS;
 use ground::Ground;
 pub(crate) use health::Health;
 pub use observing::is_dead_letters;
@@ -126,6 +128,7 @@ impl Node {
         );
         let listeners = serve::Listeners::bind(config, roles, &context).await?;
         let membership = context.join(config, roles, &listeners, tasks).await?;
+        format_level::start(&context, &membership, tasks).await?;
         // Without live settings no limit can ever be set.
         if config.dynamic.is_some() {
             context.store = throttled(

@@ -80,23 +80,23 @@ pub struct UpArgs {
 /// Starts the clusters and runs until Ctrl-C.
 ///
 /// Boxed: the code of an `async fn` is generated where it is awaited, here once more for the binary.
-pub fn up(args: UpArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>> {
-    Box::pin(run_up(args))
+pub fn up(args: UpArgs, env: Env) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>> {
+    Box::pin(run_up(args, env))
 }
 
-async fn run_up(args: UpArgs) -> anyhow::Result<ExitCode> {
+async fn run_up(args: UpArgs, env: Env) -> anyhow::Result<ExitCode> {
     init_logs(LogFormat::Pretty, &args.log).context("cannot set up logging")?;
     world::check_data(&args)?;
     let configs = world::configs(&args)?;
     if let Some(name) = &args.only {
-        return only(&args, name, configs).await;
+        return only(&args, name, configs, env).await;
     }
     if args.processes {
         return processes::up(&args, &configs).await;
     }
     let mut nodes = Vec::new();
     for config in configs.clone() {
-        nodes.push(start(config).await?);
+        nodes.push(start(config, env.clone()).await?);
     }
     let joined = join::join(&args, &configs).await?;
     let mut stop_signal = StopSignal::catch()?;
@@ -110,7 +110,12 @@ async fn run_up(args: UpArgs) -> anyhow::Result<ExitCode> {
 }
 
 /// One of the clusters; that they know each other is settled already, or by the parent.
-async fn only(args: &UpArgs, name: &str, configs: Vec<NodeConfig>) -> anyhow::Result<ExitCode> {
+async fn only(
+    args: &UpArgs,
+    name: &str,
+    configs: Vec<NodeConfig>,
+    env: Env,
+) -> anyhow::Result<ExitCode> {
     let config = configs.into_iter().find(|c| c.cluster.name == name);
     let config = config.with_context(|| {
         format!(
@@ -119,7 +124,7 @@ async fn only(args: &UpArgs, name: &str, configs: Vec<NodeConfig>) -> anyhow::Re
             args.clusters
         )
     })?;
-    let node = start(config).await?;
+    let node = start(config, env).await?;
     let mut stop_signal = StopSignal::catch()?;
     if !args.until_input_ends {
         let address = node.address(Role::Frontend).map(|a| a.to_string());
@@ -137,10 +142,10 @@ async fn only(args: &UpArgs, name: &str, configs: Vec<NodeConfig>) -> anyhow::Re
     stop(vec![node], broken).await
 }
 
-async fn start(config: NodeConfig) -> anyhow::Result<Node> {
+async fn start(config: NodeConfig, env: Env) -> anyhow::Result<Node> {
     let name = config.cluster.name.clone();
     let roles: BTreeSet<Role> = Role::ALL.into_iter().collect();
-    let node = Node::start(Env::system(), NodeStore::Configured, config, &roles).await;
+    let node = Node::start(env, NodeStore::Configured, config, &roles).await;
     node.with_context(|| format!("cannot start cluster {name}"))
 }
 

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 
 use bytes::Bytes;
 use prost::Message;
+use proto_ids::{FormatLevel, Release};
 use schema_store::cluster::ClusterRecord;
 
 use super::ClusterInfo;
@@ -33,6 +34,21 @@ struct Row {
     /// Only in the row of the cluster whose database this is.
     #[prost(bytes = "bytes", tag = "11")]
     own_secret: Bytes,
+    /// The active level, only in the row of the cluster whose database this is.
+    #[prost(uint32, tag = "12")]
+    format_level: u32,
+    #[prost(message, optional, tag = "13")]
+    release: Option<ReleaseRow>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct ReleaseRow {
+    #[prost(string, tag = "1")]
+    version: String,
+    #[prost(string, tag = "2")]
+    commit: String,
+    #[prost(uint32, tag = "3")]
+    format_level: u32,
 }
 
 /// The row; `own_secret` is empty but for the cluster whose database this is.
@@ -49,6 +65,12 @@ pub(super) fn encode(info: &ClusterInfo, own_secret: Bytes) -> ClusterRecord {
         is_global_namespace_enabled: info.is_global_namespace_enabled,
         tags: info.tags.clone(),
         own_secret,
+        format_level: info.format_level.map_or(0, FormatLevel::get),
+        release: info.release.as_ref().map(|release| ReleaseRow {
+            version: release.version.clone(),
+            commit: release.commit.clone(),
+            format_level: release.format_level.get(),
+        }),
     };
     ClusterRecord {
         name: info.name.clone(),
@@ -72,6 +94,14 @@ pub(super) fn decode(record: &ClusterRecord) -> Result<(ClusterInfo, Bytes), pro
         replication_enabled: row.replication_enabled,
         is_global_namespace_enabled: row.is_global_namespace_enabled,
         tags: row.tags,
+        format_level: FormatLevel::new(row.format_level),
+        release: row.release.and_then(|release| {
+            Some(Release {
+                format_level: FormatLevel::new(release.format_level)?,
+                version: release.version,
+                commit: release.commit,
+            })
+        }),
         row_version: record.version,
     };
     Ok((info, row.own_secret))

@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use proto_ids::{ClusterName, FailoverVersion, ShardId};
+use proto_ids::{ClusterName, FailoverVersion, FormatLevel, ShardId};
 
 use crate::{
     clusters::ClusterInfo,
@@ -33,6 +33,8 @@ pub struct OwnCluster {
     pub is_global_namespace_enabled: bool,
     /// Free text by key.
     pub tags: std::collections::HashMap<String, String>,
+    /// The format level at which a new database starts.
+    pub format_level: Option<FormatLevel>,
 }
 
 /// The most history shards that a cluster may have. A peer that claims more would be believed by the streams
@@ -87,6 +89,8 @@ pub fn boot(
         replication_enabled: own.connection_enabled,
         is_global_namespace_enabled: own.is_global_namespace_enabled,
         tags: own.tags.clone(),
+        format_level: own.format_level,
+        release: None,
         row_version: 0,
     };
     let Some(stored) = stored else {
@@ -94,6 +98,7 @@ pub fn boot(
     };
     let mut info = fresh(stored.cluster_id.clone());
     info.row_version = stored.row_version;
+    info.format_level = stored.format_level;
     let mut overruled = Vec::new();
     if stored.shard_count != own.shard_count {
         overruled.push(format!(

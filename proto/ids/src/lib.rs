@@ -5,10 +5,12 @@
 mod duration;
 pub mod maps;
 pub mod mutant;
+mod release;
 
 pub use duration::{
     duration_argument, parse_duration, parse_go_duration, parse_go_duration_or_days,
 };
+pub use release::{FormatLevel, Release};
 
 use std::{fmt, sync::Arc, time::Duration};
 

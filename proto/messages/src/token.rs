@@ -1,6 +1,6 @@
 //! Task tokens, in either of the forms that are about.
 
-use prost::{DecodeError, Message};
+use prost::{DecodeError, Message, bytes::Bytes};
 use proto_ids::{RunKey, WorkflowId};
 
 use crate::{
@@ -24,6 +24,34 @@ impl TaskToken {
             scheduled_event_id: standalone::SCHEDULED_EVENT,
             ..token
         })
+    }
+
+    /// Rewrites an encoded token in the layout of format level 1, which every release reads.
+    ///
+    /// Leaves other bytes unchanged: an empty token, and that of a standalone activity, which
+    /// level 1 cannot express.
+    pub fn rewrite_for_level_1(encoded: &mut Bytes) {
+        let Ok(token) = Self::decode(encoded.clone()) else {
+            return;
+        };
+        if token.attempt == 0 || !token.component_ref.is_empty() {
+            return;
+        }
+        let first = FirstTaskToken {
+            namespace_id: token.namespace_id,
+            workflow_id: token.workflow_id,
+            run_id: token.run_id,
+            scheduled_event_id: token.scheduled_event_id,
+            started_event_id: token.started_event_id,
+            attempt: token.attempt,
+            activity_id: token.activity_id,
+            activity_type: token.activity_type,
+            workflow_type: token.workflow_type,
+            started_time: token.started_time,
+            version: token.version,
+            stamp: token.stamp.unwrap_or_default(),
+        };
+        *encoded = first.encode_to_vec().into();
     }
 
     /// The token of an attempt of a standalone activity, in the form that a Temporal Server takes, too.
@@ -81,5 +109,47 @@ mod tests {
         let read = TaskToken::read(&first.encode_to_vec()).unwrap();
         assert_eq!((read.attempt, read.activity_id.as_str()), (1, "ship"));
         assert_eq!(TaskToken::read(&read.encode_to_vec()), Ok(read));
+    }
+
+    #[test]
+    fn rewriting_for_level_1_keeps_every_field() {
+        let token = TaskToken {
+            namespace_id: "namespace".into(),
+            workflow_id: "order".into(),
+            run_id: "run".into(),
+            scheduled_event_id: 5,
+            attempt: 2,
+            activity_id: "ship".into(),
+            workflow_type: "Order".into(),
+            activity_type: "Ship".into(),
+            started_event_id: 6,
+            version: 101,
+            started_time: Some(prost_types::Timestamp {
+                seconds: 7,
+                nanos: 8,
+            }),
+            component_ref: Bytes::new(),
+            stamp: Some(3),
+        };
+        let mut encoded = Bytes::from(token.encode_to_vec());
+        assert!(FirstTaskToken::decode(encoded.clone()).is_err());
+        TaskToken::rewrite_for_level_1(&mut encoded);
+        let once = encoded.clone();
+        assert!(FirstTaskToken::decode(once.clone()).is_ok());
+        assert_eq!(TaskToken::read(&once), Ok(token));
+        // A forwarded response passes through two frontends.
+        TaskToken::rewrite_for_level_1(&mut encoded);
+        assert_eq!(encoded, once);
+    }
+
+    #[test]
+    fn rewriting_leaves_tokens_that_level_1_cannot_express() {
+        let key = RunKey::new("namespace", WorkflowId::of_activity("ship").as_str(), "run");
+        let standalone = TaskToken::of_standalone(&key, "Ship", 1).encode_to_vec();
+        for original in [Bytes::from(standalone), Bytes::new()] {
+            let mut encoded = original.clone();
+            TaskToken::rewrite_for_level_1(&mut encoded);
+            assert_eq!(encoded, original);
+        }
     }
 }

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use cluster_audit::{Action, Actor, AuditLog, Begun};
+use cluster_membership::Roster;
 use cluster_rpc::{
     INTERNAL_MESSAGE_BYTES_MAX,
     guard::{AuthenticatedPeer, check_speaks_for},
@@ -33,8 +34,8 @@ use tonic::{
 };
 
 use crate::{
-    dlq::ReplicationDlq, edge::compared::check_completeness, remotes, switchover::Switchovers,
-    tally,
+    dlq::ReplicationDlq, edge::compared::check_completeness, releases, remotes,
+    switchover::Switchovers, tally,
 };
 
 mod access;
@@ -56,6 +57,8 @@ pub struct ExtensionDeps {
     pub dead_letters: ReplicationDlq,
     /// Namespaces as they are.
     pub registry: Registry,
+    /// The hosts of this cluster.
+    pub roster: Roster,
     /// Tells who asked for switchovers.
     pub audit: AuditLog,
     /// The group switchovers run in: they outlive their callers.
@@ -90,12 +93,16 @@ impl Extension {
         (!passed_on && !namespace.is_active_in(&here)).then(|| namespace.active_cluster.clone())
     }
 
-    /// Tells what operators should know; other clusters have nothing to do with it.
-    fn warn<T>(&self, request: &Request<T>, told: &mut MetadataMap) {
+    fn is_from_other_cluster<T>(&self, request: &Request<T>) -> bool {
         let peer = request.extensions().get::<AuthenticatedPeer>();
         let clusters = &self.0.switchovers.clusters;
         let other = peer.and_then(|peer| clusters.other_named(|name| peer.speaks_for(name)));
-        if other.is_some() {
+        other.is_some()
+    }
+
+    /// Tells what operators should know; other clusters have nothing to do with it.
+    fn warn<T>(&self, request: &Request<T>, told: &mut MetadataMap) {
+        if self.is_from_other_cluster(request) {
             return;
         }
         for line in (self.0.warnings)() {
@@ -184,7 +191,14 @@ impl ReplicationExtensionService for Extension {
             tracing::warn!(%error, "cannot count the dead-letter queue entries");
             None
         });
+        let Switchovers { clusters, env, .. } = &self.0.switchovers;
+        let hosts = match self.is_from_other_cluster(&request) {
+            true => Vec::new(),
+            false => releases::of_hosts(&self.0.roster).await,
+        };
         let mut answer = Response::new(GetReplicationStatusResponse {
+            releases: releases::of_clusters(clusters, &env.release),
+            hosts,
             cluster: self.0.switchovers.clusters.current_name().to_string(),
             shards: status.shards,
             namespaces: match request.get_ref().by_namespace {

@@ -22,7 +22,7 @@ use cluster_core::{
         workflow_task::{CompleteWorkflowTask, StartWorkflowTask},
     },
 };
-use cluster_membership::{Member, Membership, Role};
+use cluster_membership::{Member, Membership, Role, Roster};
 use cluster_rpc::{ChannelOptions, Channels, ReplicationClient, Security};
 use cluster_runtime::{
     Clock, Env, Metrics, Random, Settings, SystemClock, Tasks, network::SystemNetwork,
@@ -212,6 +212,7 @@ async fn cluster(
     let client = ReplicationClient::local(shard_count);
     client.set_local(host.clone(), host.clone());
     let extension = Extension::new(ExtensionDeps {
+        roster: Roster::new(membership.clone(), env.release.clone(), None),
         switchovers: Switchovers {
             manager: manager.clone(),
             clusters: clusters.clone(),

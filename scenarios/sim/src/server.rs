@@ -85,6 +85,7 @@ impl Server {
             network: host.network(),
             random: Random::seeded(self.simulation.random().number()),
             is_simulated: true,
+            release: Arc::new(proto_ids::Release::current("")),
         };
         let store = NodeStore::Given(self.disk.store_of(&host));
         let state = Arc::new(Mutex::new(State::Starting));

@@ -21,7 +21,7 @@ mod sqlite;
 mod stats;
 mod visibility_sql;
 
-use schema_store::{Store, StoreError, memory::MemoryStore};
+use schema_store::{Store, StoreError, cluster::MemberRecord, memory::MemoryStore};
 
 pub use migrate::{SchemaStatus, latest};
 pub use options::{Options, Pem, Plugin, Postgres, PostgresTls, Sqlite, TlsMode};
@@ -64,6 +64,15 @@ pub async fn schema_status(options: &Options) -> Result<Vec<SchemaStatus>, Store
     match &options.plugin {
         Plugin::Sqlite(sqlite) => sqlite::schema(sqlite, migrate::Wish::Look).await,
         Plugin::Postgres(postgres) => postgres::schema(postgres, migrate::Wish::Look).await,
+    }
+}
+
+/// Lists the hosts that have announced themselves, at any schema version. An embedded database
+/// belongs to one process and has none.
+pub async fn members(options: &Options) -> Result<Vec<MemberRecord>, StoreError> {
+    match &options.plugin {
+        Plugin::Sqlite(_) => Ok(Vec::new()),
+        Plugin::Postgres(postgres) => postgres::members(postgres).await,
     }
 }
 

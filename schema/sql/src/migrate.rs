@@ -1,7 +1,12 @@
-//! Migrations: numbered steps, each applied once, in order, in a transaction of its own together with its
-//! entry in the version table. An applied step's text is remembered by its checksum; a program that knows
-//! another text under that number refuses the database.
+//! Migrations: numbered steps, each applied once, in order, in a transaction of its own together
+//! with its entry in the version table. The entry has the step's checksum, and a binary that has
+//! another text under that number rejects the database.
+//!
+//! Each step also records the lowest format level that a binary needs to run on it. A binary
+//! accepts steps that it does not know as long as they allow its level, which is what lets old and
+//! new processes share a database during a rolling upgrade.
 
+use proto_ids::FormatLevel;
 use schema_store::StoreError;
 
 /// One step.
@@ -10,6 +15,8 @@ pub(crate) struct Migration {
     pub(crate) version: i64,
     pub(crate) name: &'static str,
     pub(crate) sql: &'static str,
+    /// The level of the oldest binary that may run after this step.
+    pub(crate) min_format_level: FormatLevel,
 }
 
 /// The operation on a schema.
@@ -30,13 +37,24 @@ pub struct SchemaStatus {
     pub version: i64,
     /// The version this program needs.
     pub latest: i64,
+    /// The lowest format level that may run on the applied steps; `None` for an empty database.
+    pub min_format_level: Option<FormatLevel>,
+    /// The lowest format level that may run once every step of this program is applied.
+    pub latest_min_format_level: Option<FormatLevel>,
 }
 
+/// A row of the version table: version and checksum.
+pub(crate) type AppliedStep = (i64, String);
+
+/// A row of the level table: version and minimum format level.
+pub(crate) type StepLevel = (i64, i64);
+
 macro_rules! migrations {
-    ($dialect:literal: $($version:literal $name:literal),* $(,)?) => {
+    ($dialect:literal: $($version:literal $name:literal $level:ident),* $(,)?) => {
         &[$(Migration {
             version: $version,
             name: $name,
+            min_format_level: FormatLevel::$level,
             sql: include_str!(concat!("../../migrations/", $dialect, "/", $name, ".sql")),
         }),*]
     };
@@ -44,43 +62,48 @@ macro_rules! migrations {
 
 /// SQLite, the main file.
 pub(crate) const SQLITE: &[Migration] = migrations!("sqlite":
-    1 "0001_shards_and_runs",
-    2 "0002_history",
-    3 "0003_task_queues",
-    4 "0004_directory",
-    5 "0005_audit",
+    1 "0001_shards_and_runs" V1,
+    2 "0002_history" V1,
+    3 "0003_task_queues" V1,
+    4 "0004_directory" V1,
+    5 "0005_audit" V2,
 );
 
 /// SQLite, the visibility file.
 pub(crate) const SQLITE_VISIBILITY: &[Migration] = migrations!("sqlite-visibility":
-    1 "0001_visibility",
-    2 "0002_complete_shards",
-    3 "0003_removals",
-    4 "0004_typed_search_attributes",
-    5 "0005_attribute_indexes",
-    6 "0006_starts",
+    1 "0001_visibility" V1,
+    2 "0002_complete_shards" V2,
+    3 "0003_removals" V2,
+    4 "0004_typed_search_attributes" V2,
+    5 "0005_attribute_indexes" V2,
+    6 "0006_starts" V2,
 );
 
 /// PostgreSQL.
 pub(crate) const POSTGRES: &[Migration] = migrations!("postgres":
-    1 "0001_shards_and_runs",
-    2 "0002_history",
-    3 "0003_task_queues",
-    4 "0004_directory",
-    5 "0005_visibility",
-    6 "0006_commit_batch",
-    7 "0007_removals",
-    8 "0008_typed_search_attributes",
-    9 "0009_attribute_indexes",
-    10 "0010_audit",
-    11 "0011_starts",
+    1 "0001_shards_and_runs" V1,
+    2 "0002_history" V1,
+    3 "0003_task_queues" V1,
+    4 "0004_directory" V1,
+    5 "0005_visibility" V1,
+    6 "0006_commit_batch" V1,
+    7 "0007_removals" V2,
+    8 "0008_typed_search_attributes" V2,
+    9 "0009_attribute_indexes" V2,
+    10 "0010_audit" V2,
+    11 "0011_starts" V2,
 );
 
-/// The version table, the same text for both databases.
+/// The version table and the level table, the same text for both databases. The levels have a table
+/// of their own so that the version table stays as earlier releases created it.
 pub(crate) const VERSION_TABLE: &str = "CREATE TABLE IF NOT EXISTS schema_version (
     version BIGINT NOT NULL PRIMARY KEY,
     name TEXT NOT NULL,
     checksum TEXT NOT NULL
+);
+CREATE TABLE IF NOT EXISTS schema_version_level (
+    version BIGINT NOT NULL PRIMARY KEY,
+    min_format_level BIGINT NOT NULL
 )";
 
 /// Reads the version table.
@@ -89,6 +112,14 @@ pub(crate) const APPLIED: &str = "SELECT version, checksum FROM schema_version O
 /// Notes a step.
 pub(crate) const NOTE: &str =
     "INSERT INTO schema_version (version, name, checksum) VALUES ($1, $2, $3)";
+
+/// Reads the level table. It exists in every database that has a step newer than this program.
+pub(crate) const LEVELS: &str = "SELECT version, min_format_level FROM schema_version_level";
+
+/// Records a step's level.
+pub(crate) const RECORD_LEVEL: &str =
+    "INSERT INTO schema_version_level (version, min_format_level) VALUES ($1, $2)
+     ON CONFLICT (version) DO UPDATE SET min_format_level = excluded.min_format_level";
 
 /// The full create scripts (dialect, text), for people and for the test that compares them with the steps.
 pub const fn latest() -> [(&'static str, &'static str); 3] {
@@ -116,60 +147,130 @@ impl Migration {
     }
 }
 
-/// The steps that are left after those applied (version, checksum), or why this program must not touch the
-/// database.
+/// Returns the steps that are not applied yet.
+///
+/// `levels` is needed only if `applied` is longer than `known`.
+///
+/// # Errors
+///
+/// Fails if an applied step differs from this program's, or is newer and excludes this program.
 pub(crate) fn pending<'a>(
     database: &str,
     known: &'a [Migration],
-    applied: &[(i64, String)],
+    applied: &[AppliedStep],
+    levels: &[StepLevel],
 ) -> Result<&'a [Migration], StoreError> {
-    for (index, (version, checksum)) in applied.iter().enumerate() {
-        let Some(step) = known.get(index) else {
-            return Err(StoreError::Invalid(format!(
-                "the schema of {database} is at version {version}, newer than this program knows ({})",
-                newest(known)
-            )));
-        };
+    for (step, (version, checksum)) in known.iter().zip(applied) {
         if step.version != *version || step.checksum() != *checksum {
             return Err(StoreError::Invalid(format!(
-                "step {version} of the schema of {database} is not the step {} that this program knows: \
-                 an applied migration was edited",
+                "schema step {version} of {database} differs from this binary's step {}: an \
+                 applied migration was edited. Use the binary that created this database",
                 step.name
             )));
         }
     }
-    Ok(&known[applied.len()..])
+    let supported = i64::from(FormatLevel::LATEST.get());
+    for (version, _) in applied.iter().skip(known.len()) {
+        let needed = match levels.iter().find(|(step, _)| step == version) {
+            Some((_, needed)) if *needed <= supported => continue,
+            Some((_, needed)) => format!("format level {needed}"),
+            None => "an unknown format level".to_owned(),
+        };
+        return Err(StoreError::Invalid(format!(
+            "the schema of {database} is newer than this binary supports: step {version} needs \
+             {needed}, and this binary supports levels up to {supported}. Run a newer release, or \
+             restore a backup from before the upgrade"
+        )));
+    }
+    Ok(known.get(applied.len()..).unwrap_or_default())
 }
 
-/// The newest version.
-pub(crate) fn newest(known: &[Migration]) -> i64 {
-    known.last().map_or(0, |step| step.version)
+/// Describes a database that is at `version`.
+pub(crate) fn status(
+    database: String,
+    known: &[Migration],
+    version: i64,
+    levels: &[StepLevel],
+) -> SchemaStatus {
+    let up_to = |version| {
+        let steps = known.iter().filter(|step| step.version <= version);
+        steps.map(|step| step.min_format_level).max()
+    };
+    let recorded = levels
+        .iter()
+        .filter_map(|(_, level)| FormatLevel::new(u32::try_from(*level).ok()?));
+    let latest = known.last().map_or(0, |step| step.version);
+    SchemaStatus {
+        database,
+        version,
+        latest,
+        min_format_level: up_to(version).max(recorded.max()),
+        latest_min_format_level: up_to(latest),
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn all_applied() -> Vec<AppliedStep> {
+        let row = |step: &Migration| (step.version, step.checksum());
+        SQLITE.iter().map(row).collect()
+    }
+
     #[test]
-    fn edited_and_unknown_steps_are_refused() {
-        let applied: Vec<_> = SQLITE
-            .iter()
-            .map(|step| (step.version, step.checksum()))
-            .collect();
-        assert_eq!(pending("x", SQLITE, &applied).expect("all").len(), 0);
+    fn edited_steps_are_rejected() {
+        let mut applied = all_applied();
+        assert_eq!(pending("x", SQLITE, &applied, &[]).expect("all").len(), 0);
         assert_eq!(
-            pending("x", SQLITE, &applied[..1]).expect("one").len(),
+            pending("x", SQLITE, &applied[..1], &[]).expect("one").len(),
             SQLITE.len() - 1
         );
-        let mut edited = applied.clone();
-        edited[1].1 = "0".to_owned();
-        let refusal = pending("x", SQLITE, &edited)
-            .expect_err("edited")
-            .to_string();
-        assert!(refusal.contains("edited"), "{refusal}");
-        let mut newer = applied;
-        newer.push((99, String::new()));
-        let refusal = pending("x", SQLITE, &newer).expect_err("newer").to_string();
-        assert!(refusal.contains("newer"), "{refusal}");
+        applied[1].1 = "0".to_owned();
+        let refusal = pending("x", SQLITE, &applied, &[]).expect_err("edited");
+        assert!(refusal.to_string().contains("edited"), "{refusal}");
+    }
+
+    #[test]
+    fn newer_steps_are_accepted_only_if_they_allow_this_level() {
+        let mut applied = all_applied();
+        applied.push((99, String::new()));
+        let own = i64::from(FormatLevel::LATEST.get());
+        let left = pending("x", SQLITE, &applied, &[(99, own)]).expect("allowed");
+        assert!(left.is_empty());
+        for levels in [&[(99, own + 1)][..], &[]] {
+            let refusal = pending("x", SQLITE, &applied, levels).expect_err("excluded");
+            assert!(refusal.to_string().contains("newer"), "{refusal}");
+        }
+    }
+
+    #[test]
+    fn released_steps_are_unchanged() {
+        let released = include_str!("../../migrations/released.txt");
+        let dialects = [
+            ("sqlite", SQLITE),
+            ("sqlite-visibility", SQLITE_VISIBILITY),
+            ("postgres", POSTGRES),
+        ];
+        for (dialect, steps) in dialects {
+            let of_dialect = |line: &'static str| line.split_once(&format!(" {dialect} "));
+            let lines: Vec<_> = released.lines().filter_map(of_dialect).collect();
+            assert!(!lines.is_empty(), "no released step of {dialect}");
+            for (index, (release, expected)) in lines.into_iter().enumerate() {
+                let actual = steps.get(index).map(|step| {
+                    format!(
+                        "{} {} {}",
+                        step.name,
+                        step.checksum(),
+                        step.min_format_level
+                    )
+                });
+                assert_eq!(
+                    actual.as_deref(),
+                    Some(expected),
+                    "a {dialect} migration of release {release} changed; add a new step instead"
+                );
+            }
+        }
     }
 }

@@ -8,6 +8,7 @@ use async_trait::async_trait;
 use proto_ids::{NamespaceId, RunKey, ShardId, TaskId, Timestamp, WorkflowId};
 use schema_store::{
     Capabilities, CommitError, Store, StoreError,
+    cluster::MemberRecord,
     execution::{CommitBatch, CurrentRecord, ExecutionStore, OutboxRow, RunRecord, TimerRow},
 };
 
@@ -126,6 +127,25 @@ pub(crate) async fn open(options: &Options, all: &AllOptions) -> Result<Store, S
 pub(crate) async fn schema(options: &Options, wish: Wish) -> Result<Vec<SchemaStatus>, StoreError> {
     let db = Database::connect(options, 1, &Arc::default()).await?;
     Ok(vec![db.migrate(wish).await?])
+}
+
+/// Reads the member rows without requiring the current schema.
+pub(crate) async fn members(options: &Options) -> Result<Vec<MemberRecord>, StoreError> {
+    let db = Database::connect(options, 1, &Arc::default()).await?;
+    let mut conn = db.read().await?;
+    let table = sqlx::query_as("SELECT to_regclass('member') IS NOT NULL").fetch_one(&mut *conn);
+    let (exists,): (bool,) = table.await.map_err(fail)?;
+    if !exists {
+        return Ok(Vec::new());
+    }
+    let rows = sqlx::query_as("SELECT id, data, seen_at FROM member").fetch_all(&mut *conn);
+    let rows: Vec<(String, Vec<u8>, i64)> = rows.await.map_err(fail)?;
+    let record = |(id, data, seen_at): (String, Vec<u8>, i64)| MemberRecord {
+        id,
+        data: data.into(),
+        seen_at: proto_ids::Timestamp::from_nanos(seen_at),
+    };
+    Ok(rows.into_iter().map(record).collect())
 }
 
 /// Where the server counts its log.

@@ -142,11 +142,8 @@ pub(crate) async fn schema(options: &Options, wish: Wish) -> Result<Vec<SchemaSt
         (beside, migrate::SQLITE_VISIBILITY),
     ] {
         if wish == Wish::Look && !tuning.path.exists() {
-            found.push(SchemaStatus {
-                database: tuning.path.display().to_string(),
-                version: 0,
-                latest: migrate::newest(known),
-            });
+            let name = tuning.path.display().to_string();
+            found.push(migrate::status(name, known, 0, &[]));
             continue;
         }
         let database = Database::open(&tuning, &Arc::default()).await?;

@@ -2,6 +2,7 @@
 
 use cluster_membership::{Member, Role};
 use cluster_rpc::{guard::AuthenticatedPeer, status};
+use proto_ids::Release;
 use proto_messages::temporal::{
     api::version::v1::VersionInfo,
     server::api::{
@@ -46,7 +47,20 @@ impl ServeHere for DescribeClusterRequest {
             true => (Some(membership(host)), version_info()),
             false => (None, VersionInfo::default()),
         };
+        let release = match is_current {
+            true => Some(Release {
+                format_level: host.clusters.format_level(),
+                ..Release::clone(&host.release)
+            }),
+            false => cluster.release.clone(),
+        };
+        let (format_level, meridian_version, meridian_commit) = release
+            .map(|release| (release.format_level.get(), release.version, release.commit))
+            .unwrap_or_default();
         Ok(DescribeClusterResponse {
+            format_level,
+            meridian_version,
+            meridian_commit,
             supported_clients: supported_clients(),
             server_version: SERVER_VERSION.to_owned(),
             membership_info,

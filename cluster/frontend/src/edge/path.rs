@@ -7,7 +7,7 @@ use std::{sync::Arc, time::Duration};
 use cluster_membership::Role;
 use cluster_rpc::status;
 use namespaces::Namespace;
-use proto_ids::ClusterName;
+use proto_ids::{ClusterName, FormatLevel};
 use proto_messages::temporal::api::{
     enums::v1::NamespaceState,
     errordetails::v1::{NamespaceNotActiveFailure, NamespaceUnavailableFailure},
@@ -18,6 +18,7 @@ use tonic::{Code, Status};
 
 use super::{
     call::{Call, IncomingCall, left},
+    legacy_tokens,
     rpc::{ErasedAnswer, ErasedCall, priority_of},
 };
 use crate::{
@@ -111,7 +112,12 @@ impl Host {
             let refused = match ended {
                 Ended::Moved if may_forward => continue,
                 Ended::Moved => return Ok(rpc.nothing()),
-                Ended::Answered(Ok(answer)) => return Ok(answer),
+                Ended::Answered(Ok(mut answer)) => {
+                    if self.clusters.lowest_peer_level(&namespace) == Some(FormatLevel::V1) {
+                        legacy_tokens::rewrite(answer.message_mut());
+                    }
+                    return Ok(answer);
+                }
                 Ended::Answered(Err(_)) if row.is_best_effort => return Ok(rpc.nothing()),
                 Ended::Answered(Err(refused)) => refused,
             };

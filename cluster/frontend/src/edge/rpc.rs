@@ -153,6 +153,11 @@ impl ErasedAnswer {
         self.bytes
     }
 
+    /// Returns the message for editing.
+    pub(crate) fn message_mut(&mut self) -> &mut dyn Any {
+        self.message.as_mut()
+    }
+
     /// The message, which is of the type that the RPC answers with.
     pub(crate) fn into_message<A: 'static>(self) -> Result<A, Status> {
         let message = self.message.downcast::<A>();

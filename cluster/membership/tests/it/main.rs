@@ -53,10 +53,7 @@ impl Cluster {
             cluster: self.name.into(),
             keys: Keys::fixed(self.key),
             metrics: metrics.clone(),
-            contacts: Arc::new(StoreContacts::new(
-                self.store.clone(),
-                self.env.clock.clone(),
-            )),
+            contacts: Arc::new(StoreContacts::new(self.store.clone(), self.env.clone())),
             timing: Timing::default(),
         };
         let tasks = Tasks::new(id.to_owned());

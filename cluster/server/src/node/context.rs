@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, net::SocketAddr, sync::Arc};
 use anyhow::Context;
 use cluster_audit::{Action, Actor, AuditLog};
 use cluster_authorization::Authorization;
-use cluster_membership::{Join, KeySource, Keys, Member, Membership, Role, StoreContacts};
+use cluster_membership::{Join, KeySource, Keys, Member, Membership, Role, Roster, StoreContacts};
 use cluster_rpc::{
     Channels, ClusterToken,
     guard::{AuthenticatedPeer, OtherClusters},
@@ -20,7 +20,7 @@ use schema_store::Store;
 
 use crate::{
     config::{DatastoreConfig, NodeConfig, VisibilityConfig},
-    node::{NodeStore, ground::Ground, observing, serve::Listeners},
+    node::{NodeStore, format_level, ground::Ground, observing, serve::Listeners},
     tls::Certificates,
 };
 
@@ -35,6 +35,8 @@ pub(super) struct NodeContext {
     pub(super) registry: Registry,
     pub(super) clusters: Clusters,
     pub(super) manager: Manager,
+    /// The member rows; `None` for a cluster of one process.
+    pub(super) contacts: Option<Arc<StoreContacts>>,
     /// Who changed what.
     pub(super) audit: AuditLog,
     pub(super) certificates: Certificates,
@@ -67,7 +69,11 @@ impl NodeContext {
         if roles.contains(&Role::Worker) && (config.metrics.is_some() || env.is_simulated) {
             observing::dead_letters(store.queue.clone(), &metrics, tasks);
         }
-        let own = own_cluster(config);
+        let supported = env.release.format_level;
+        let own = OwnCluster {
+            format_level: Some(format_level::target(supported, &settings)),
+            ..own_cluster(config)
+        };
         let restored = namespaces::clusters::restored::settle_if_copy(&own, &store, &env.random)
             .await
             .context("cannot initialize the restored database")?;
@@ -78,6 +84,7 @@ impl NodeContext {
         let clusters = Clusters::start(&own, directory, settings.clone(), &env.random, tasks)
             .await
             .context("cannot load the cluster metadata")?;
+        clusters.check_format_level(supported)?;
         certificates.check_remotes(&clusters)?;
         let registry = Registry::start(store.namespace.clone(), settings.clone(), tasks)
             .await
@@ -140,7 +147,9 @@ impl NodeContext {
         if !env.is_simulated {
             overload.start(tasks);
         }
+        let contacts = StoreContacts::new(store.cluster.clone(), env.clone());
         Ok(Self {
+            contacts: (!config.membership.alone).then(|| Arc::new(contacts)),
             overload,
             store,
             store_name,
@@ -174,6 +183,12 @@ impl NodeContext {
         remotes
             .with_token(self.cluster_token.clone())
             .with_tallies(self.store.queue.clone())
+    }
+
+    /// Returns the list of this cluster's hosts.
+    pub(super) fn roster(&self, membership: &Membership) -> Roster {
+        let release = self.env.release.clone();
+        Roster::new(membership.clone(), release, self.contacts.clone())
     }
 
     /// The keys of gossip, which may change while this process runs.
@@ -217,19 +232,16 @@ impl NodeContext {
             roles: roles.iter().map(|role| (*role, at(role))).collect(),
             incarnation: 0,
         };
-        if config.membership.alone {
+        let Some(contacts) = self.contacts.clone() else {
             return Ok(Membership::alone(member));
-        }
+        };
         let join = Join {
             member,
             bind,
             cluster: config.cluster.name.clone(),
             keys: self.gossip_keys(),
             metrics: self.metrics.clone(),
-            contacts: Arc::new(StoreContacts::new(
-                self.store.cluster.clone(),
-                self.env.clock.clone(),
-            )),
+            contacts,
             timing: Default::default(),
         };
         Membership::join(join, &self.env, tasks)

@@ -396,7 +396,9 @@ fn frontend(
         AuditServiceServer::from_arc(frontend.audit_service()),
         INTERNAL_MESSAGE_BYTES_MAX
     ));
+    replication::releases::start(context.remotes(), tasks);
     let extension = Extension::new(ExtensionDeps {
+        roster: context.roster(membership),
         switchovers: Switchovers {
             manager: context.manager.clone(),
             clusters: context.clusters.clone(),

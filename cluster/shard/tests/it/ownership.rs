@@ -26,7 +26,7 @@ async fn process(id: &str, base: &Store, fixed: Option<Namespace>) -> World {
         cluster: "east".into(),
         keys: Keys::fixed(b"secret"),
         metrics: Default::default(),
-        contacts: Arc::new(StoreContacts::new(base.cluster.clone(), env.clock.clone())),
+        contacts: Arc::new(StoreContacts::new(base.cluster.clone(), env.clone())),
         timing: Timing {
             probe_every: Duration::from_millis(100),
             answer_within: Duration::from_millis(40),

@@ -285,7 +285,12 @@ impl Database {
                     .map_err(fail)?;
             }
             let applied = applied(tx.conn()).await?;
-            let pending = migrate::pending(&self.name, migrate::POSTGRES, &applied)?;
+            let mut levels = Vec::new();
+            if applied.len() > migrate::POSTGRES.len() {
+                let read = sqlx::query_as(migrate::LEVELS).fetch_all(tx.conn());
+                levels = read.await.map_err(fail)?;
+            }
+            let pending = migrate::pending(&self.name, migrate::POSTGRES, &applied, &levels)?;
             match pending.first() {
                 Some(step) if wish == Wish::Upgrade => {
                     apply(tx.conn(), step).await?;
@@ -298,11 +303,9 @@ impl Database {
                     );
                 }
                 _ => {
-                    return Ok(SchemaStatus {
-                        database: self.name.clone(),
-                        version: applied.last().map_or(0, |(version, _)| *version),
-                        latest: migrate::newest(migrate::POSTGRES),
-                    });
+                    let version = applied.last().map_or(0, |(version, _)| *version);
+                    let name = self.name.clone();
+                    return Ok(migrate::status(name, migrate::POSTGRES, version, &levels));
                 }
             }
         }
@@ -328,6 +331,12 @@ async fn apply(conn: &mut PgConnection, step: &Migration) -> Result<(), StoreErr
         .await
         .map_err(fail)?;
     sqlx::raw_sql(step.sql)
+        .execute(&mut *conn)
+        .await
+        .map_err(fail)?;
+    sqlx::query(migrate::RECORD_LEVEL)
+        .bind(step.version)
+        .bind(i64::from(step.min_format_level.get()))
         .execute(&mut *conn)
         .await
         .map_err(fail)?;

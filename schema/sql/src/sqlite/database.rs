@@ -163,9 +163,14 @@ impl Database {
                 .await
                 .map_err(fail)?,
         };
+        let mut levels = Vec::new();
+        if applied.len() > known.len() {
+            let read = sqlx::query_as(migrate::LEVELS).fetch_all(&mut writer.conn);
+            levels = read.await.map_err(fail)?;
+        }
         drop(writer);
         let mut version = applied.last().map_or(0, |(version, _)| *version);
-        let pending = migrate::pending(&self.name, known, &applied)?;
+        let pending = migrate::pending(&self.name, known, &applied, &levels)?;
         if wish == Wish::Upgrade {
             for step in pending {
                 self.step(step).await?;
@@ -178,11 +183,7 @@ impl Database {
                 version = step.version;
             }
         }
-        Ok(SchemaStatus {
-            database: self.name.clone(),
-            version,
-            latest: migrate::newest(known),
-        })
+        Ok(migrate::status(self.name.clone(), known, version, &levels))
     }
 
     async fn step(&self, step: &Migration) -> Result<(), StoreError> {
@@ -192,6 +193,12 @@ impl Database {
             .await
             .map_err(fail)?;
         sqlx::raw_sql(step.sql)
+            .execute(tx.conn())
+            .await
+            .map_err(fail)?;
+        sqlx::query(migrate::RECORD_LEVEL)
+            .bind(step.version)
+            .bind(i64::from(step.min_format_level.get()))
             .execute(tx.conn())
             .await
             .map_err(fail)?;

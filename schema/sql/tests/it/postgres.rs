@@ -101,12 +101,12 @@ async fn schema(server: &Server, database: &str) -> Vec<String> {
         .expect("connect");
     let sql = "SELECT format('column %s.%s %s %s %s %s', table_name, column_name, data_type, is_nullable,
             collation_name, column_default) AS what
-            FROM information_schema.columns WHERE table_schema = 'public' AND table_name <> 'schema_version'
-        UNION ALL SELECT indexdef FROM pg_indexes WHERE schemaname = 'public' AND tablename <> 'schema_version'
+            FROM information_schema.columns WHERE table_schema = 'public' AND table_name NOT LIKE 'schema_version%'
+        UNION ALL SELECT indexdef FROM pg_indexes WHERE schemaname = 'public' AND tablename NOT LIKE 'schema_version%'
         UNION ALL SELECT format('options %s %s', relname, reloptions) FROM pg_class
             WHERE relnamespace = 'public'::regnamespace AND relname NOT LIKE 'schema_version%'
         UNION ALL SELECT format('constraint %s %s', conrelid::regclass, pg_get_constraintdef(oid)) FROM pg_constraint
-            WHERE connamespace = 'public'::regnamespace AND conrelid <> to_regclass('schema_version')
+            WHERE connamespace = 'public'::regnamespace AND conrelid::regclass::text NOT LIKE 'schema_version%'
         UNION ALL SELECT pg_get_functiondef(oid) FROM pg_proc WHERE pronamespace = 'public'::regnamespace
         UNION ALL SELECT format('counter %s', version) FROM namespace_counter
         ORDER BY 1";
@@ -122,10 +122,6 @@ async fn steps_equal_the_create_script(server: &Server) {
         .into_iter()
         .find(|(dialect, _)| *dialect == "postgres")
         .expect("script");
-    // The other road leaves the version table out; the statement that reads the schema wants one to skip.
-    server
-        .run("script", "CREATE TABLE schema_version (version BIGINT)")
-        .await;
     server.run("script", script).await;
     let (steps, script) = (
         schema(server, "ready").await,

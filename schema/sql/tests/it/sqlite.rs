@@ -204,7 +204,7 @@ async fn schema(path: &Path) -> Vec<String> {
         .expect("connect");
     let rows = sqlx::query(
         "SELECT type || ' ' || name || ': ' || coalesce(sql, '') FROM sqlite_master
-         WHERE tbl_name <> 'schema_version' ORDER BY 1",
+         WHERE tbl_name NOT LIKE 'schema_version%' ORDER BY 1",
     );
     let rows = rows.fetch_all(&mut conn).await.expect("schema");
     rows.iter().map(|row| row.get::<String, _>(0)).collect()

@@ -1,0 +1,97 @@
+//! Tracks the releases of remote clusters, and reports releases in the replication status.
+
+use std::time::Duration;
+
+use cluster_membership::{HostEntry, Roster};
+use cluster_runtime::{TaskKind, Tasks};
+use namespaces::{Clusters, clusters::release};
+use proto_ids::{ClusterName, Release};
+use proto_messages::{
+    meridian::replication::v1::{self as api, ClusterRelease, HostRelease},
+    temporal::server::api::adminservice::v1::DescribeClusterRequest,
+};
+use tonic::Status;
+
+use crate::remotes::{self, CALL_TIMEOUT, Remotes};
+
+/// How often a host requests the release of each remote cluster.
+const POLL_EVERY: Duration = Duration::from_secs(10);
+/// How long a status request waits for the list of hosts.
+const HOSTS_WITHIN: Duration = Duration::from_secs(2);
+
+/// Polls the remote clusters until the task group stops.
+///
+/// Every frontend polls for itself, starting immediately, because it must know of a level 1 peer
+/// before it hands out task tokens.
+pub fn start(remotes: Remotes, tasks: &Tasks) {
+    tasks.spawn_restarting(TaskKind::Background, "peer-releases", move || {
+        let remotes = remotes.clone();
+        async move {
+            loop {
+                let peers = remotes.clusters().remotes();
+                let polls = peers.iter().map(|peer| poll(&remotes, &peer.name));
+                futures::future::join_all(polls).await;
+                tokio::time::sleep(POLL_EVERY).await;
+            }
+        }
+    });
+}
+
+/// Keeps the stored release on failure. Replication itself reports an unreachable cluster.
+async fn poll(remotes: &Remotes, cluster: &ClusterName) {
+    let polled = tokio::time::timeout(CALL_TIMEOUT, update(remotes, cluster)).await;
+    if let Ok(Err(status)) = polled {
+        tracing::debug!(remote_cluster = %cluster, %status, "cannot update the release");
+    }
+}
+
+async fn update(remotes: &Remotes, cluster: &ClusterName) -> Result<(), Status> {
+    let request = remotes::request(DescribeClusterRequest::default());
+    let response = remotes.admin(cluster)?.describe_cluster(request).await?;
+    let response = response.into_inner();
+    if response.cluster_name != cluster.as_str() {
+        return Err(Status::failed_precondition(
+            "another cluster responded at this address",
+        ));
+    }
+    let announced = release::announced(&response);
+    let recorded = remotes.clusters().record_release(cluster, announced).await;
+    recorded.map_err(|refusal| Status::unavailable(refusal.to_string()))
+}
+
+/// Returns the release of this cluster, followed by those of the connected clusters.
+pub(crate) fn of_clusters(clusters: &Clusters, own: &Release) -> Vec<ClusterRelease> {
+    let current = ClusterRelease {
+        cluster: clusters.current_name().to_string(),
+        release: Some(api::Release {
+            format_level: clusters.format_level().get(),
+            ..to_proto(own)
+        }),
+    };
+    let remotes = clusters.remotes().into_iter().map(|peer| ClusterRelease {
+        cluster: peer.name.to_string(),
+        release: peer.release.as_ref().map(to_proto),
+    });
+    std::iter::once(current).chain(remotes).collect()
+}
+
+/// Returns the releases of this cluster's hosts, or none if the store does not respond in time.
+pub(crate) async fn of_hosts(roster: &Roster) -> Vec<HostRelease> {
+    let Ok(Ok(hosts)) = tokio::time::timeout(HOSTS_WITHIN, roster.hosts()).await else {
+        return Vec::new();
+    };
+    let convert = |HostEntry { member, release }| HostRelease {
+        address: member.gossip.to_string(),
+        services: (member.roles.iter().map(|(role, _)| role.to_string())).collect(),
+        release: release.as_ref().map(to_proto),
+    };
+    hosts.into_iter().map(convert).collect()
+}
+
+fn to_proto(release: &Release) -> api::Release {
+    api::Release {
+        version: release.version.clone(),
+        commit: release.commit.clone(),
+        format_level: release.format_level.get(),
+    }
+}
