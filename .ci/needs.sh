@@ -47,14 +47,17 @@ cost debug 7 15
 need_debug() { with_clippy cargo test --workspace --locked --no-run 2>&1 | tee "$WORK/build.log" | sed '/^ *Executable /d'; }
 
 # Most of the two optimised builds happens while other stages wait; the costs are the remainder.
-cost release 2 6
+cost release 2 5
 need_release() { build_optimised "$RELEASE_BIN"; }
 
-cost assertions 3 4
+cost assertions 2 3
 need_assertions() { build_optimised "$ASSERTIONS_BIN" --config .ci/assertions.toml; }
 
 cost postgres 0 1
 need_postgres() { compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || apt_install postgresql; }
+
+cost shell-tools 0 0
+need_shell_tools() { { command -v curl && command -v jq && command -v pgrep; } >/dev/null || apt_install curl jq procps; }
 
 cost python 0 0
 need_python() { pip_install -r scenarios/python/requirements.txt; }
@@ -87,5 +90,5 @@ cost omes 0 2
 need_omes() { PYTHONPATH=scenarios/compat python3 -c 'import omes; omes.built()'; }
 
 # scenarios/upgrade/run.py builds the released binaries itself; only the cost is declared here.
-cost releases 0 4
+cost releases 0 8
 need_releases() { :; }
