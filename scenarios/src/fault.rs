@@ -87,6 +87,12 @@ impl Hands<'_> {
                 };
                 return self.switchover(planned).await;
             }
+            Action::InterruptSwitchover {
+                to,
+                max_pause,
+                kill,
+                at,
+            } => return self.interrupt_switchover(to, *max_pause, kill, *at).await,
             Action::Command {
                 cluster,
                 line,

@@ -16,7 +16,7 @@ pub use words::{
 /// One step and what to tell the reader about it.
 #[derive(Clone, Debug)]
 pub struct Step {
-    /// Shown while it runs and on the timeline; the action itself when absent.
+    /// Text shown while the step runs and on the timeline. If unset, a description of the action.
     pub say: Option<String>,
     /// The action.
     pub action: Action,
@@ -26,407 +26,437 @@ pub struct Step {
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(tag = "do", rename_all = "snake_case", deny_unknown_fields)]
 pub enum Action {
-    /// Lets the load run.
+    /// Runs the workload.
     Run {
-        /// For how long.
+        /// Duration.
         #[serde(rename = "for")]
         length: Span,
-        /// Commands that operators type meanwhile, about one a second, without waiting for one another. Chance says which
-        /// and when: in simulated time the seed. They may end as they like.
+        /// Operator commands that run concurrently, about one per second, in random order (from the
+        /// seed in a simulation). Any exit code is accepted.
         #[serde(default)]
         meanwhile: Vec<Line>,
     },
-    /// Moves the namespace without loss, by the operator's command.
+    /// Runs `meridian namespace switchover`, which moves the namespace without data loss.
     Switchover {
         /// The cluster that becomes active.
         to: String,
-        /// The longest pause of writes the command may cause before it rolls back.
+        /// Maximum write pause before the switchover rolls back.
         max_pause: Span,
-        /// The cluster whose frontend the command is given to; the one that becomes active when absent.
+        /// Cluster that receives the command. If unset, the target.
         ask: Option<String>,
-        /// How the command has to end.
+        /// Expected outcome.
         #[serde(default)]
         ends: Ends,
-        /// Another action, which begins as soon as the command tells of the step `at`. The command goes on beside it.
+        /// Another step, which starts when the switchover reports the phase `at`. The switchover
+        /// continues concurrently.
         meanwhile: Option<Box<Action>>,
-        /// See `meanwhile`.
+        /// Phase at which `meanwhile` starts. Set both keys or neither.
         at: Option<SwitchoverStep>,
     },
-    /// Any other command of the operator.
+    /// Starts a switchover and kills a cluster during it. Short for `switchover` with
+    /// `ends = "any"` and a `kill` as `meanwhile`.
+    InterruptSwitchover {
+        /// The target cluster.
+        to: String,
+        /// The longest write pause, as in `switchover`.
+        max_pause: Span,
+        /// The cluster whose processes are killed with SIGKILL.
+        kill: String,
+        /// The switchover step at which they are killed.
+        at: SwitchoverStep,
+    },
+    /// Runs any operator command.
     Command {
-        /// The cluster whose frontend it is asked at.
+        /// Cluster that receives the command.
         cluster: String,
-        /// What is typed behind the program's name; `{east}` stands for the address at which the cluster reaches east, `{@east}` for the
-        /// one at which operators do, whatever is cut.
+        /// Arguments after `meridian`. `{east}` expands to the address at which the cluster reaches
+        /// east, and `{@east}` to the operator's address for east, which partitions do not affect.
         line: String,
-        /// How it has to end.
+        /// Expected outcome.
         #[serde(default)]
         ends: Ends,
-        /// Texts that it has to print.
+        /// Texts that the output must contain.
         #[serde(default)]
         says: Vec<String>,
-        /// It is typed again and again until it ends and says so, at most this long; once when absent.
+        /// How long the command is retried until its outcome and output match. If unset, it runs
+        /// once.
         within: Option<Span>,
     },
-    /// One of several actions, whichever chance takes: in simulated time the seed.
+    /// Runs one of several steps, chosen at random (from the seed in a simulation).
     OneOf {
-        /// Those that can come.
+        /// Steps to choose from.
         actions: Vec<Action>,
     },
-    /// Takes workflow tasks and keeps them, signals their workflows, begins a switchover and ends the active
-    /// cluster with kill -9 as soon as it is done. Every acknowledged signal has to be at the target.
+    /// Holds workflow tasks open, signals their workflows, switches over, and kills the old active
+    /// cluster with SIGKILL as soon as the switchover is done. The target must have every
+    /// acknowledged signal.
     BufferedSignals {
         /// The cluster that becomes active.
         to: String,
-        /// The longest pause of writes, as in `switchover`.
+        /// Maximum write pause, as in `switchover`.
         max_pause: Span,
         /// The active cluster, whose processes are killed.
         kill: String,
-        /// How many workflow tasks are kept.
+        /// Number of workflow tasks to hold open.
         workflows: usize,
-        /// How many signals each of their workflows gets.
+        /// Number of signals per workflow.
         signals: usize,
     },
-    /// Starts workflows, and a batch job that signals them.
+    /// Starts workflows and a batch operation that signals them.
     StartBatch {
-        /// The cluster whose frontend is called.
+        /// Cluster to call.
         cluster: String,
-        /// How many workflows.
+        /// Number of workflows.
         workflows: usize,
-        /// How many of them get their signal in a second.
+        /// Workflows signalled per second.
         per_second: f32,
     },
-    /// Waits for the end of the batch job, and checks that each workflow got its signal once.
+    /// Waits for the batch operation to finish and checks that each workflow received its signal
+    /// once.
     ExpectBatch {
         /// The cluster whose histories are read.
         cluster: String,
-        /// At most this long.
+        /// Timeout.
         within: Span,
     },
-    /// Ends a cluster, deletes all it stored, starts it and connects it again.
+    /// Stops a cluster, deletes its database, then starts and reconnects it.
     Wipe {
-        /// Which.
+        /// The cluster.
         cluster: String,
     },
-    /// Spoils rows of workflows in the files of both clusters, which are killed and started again for it.
+    /// Corrupts workflow rows in the SQLite files of both clusters, which are killed and restarted
+    /// for it.
     Poison {
         /// The active cluster.
         from: String,
-        /// The cluster that lacks what cannot be sent.
+        /// The standby cluster, which misses the tasks that cannot be sent.
         to: String,
-        /// So many more workflows whose copies cannot take a change; a fiftieth of them in the short form.
+        /// Number of additional workflows whose replicas cannot apply a change. The short form uses
+        /// one fiftieth.
         #[serde(default)]
         crowd: u32,
     },
-    /// Checks that every spoilt row was set aside and told of, and that the rest goes on.
+    /// Checks that the task of every corrupt row was moved to the dead-letter queue and reported,
+    /// and that other work continues.
     ExpectSetAside {
         /// The active cluster.
         from: String,
-        /// The cluster that lacks what could not be sent.
+        /// The standby cluster.
         to: String,
     },
-    /// Repairs what `poison` spoilt, has what was set aside replayed, and waits until nothing is lacking.
+    /// Repairs the rows that `poison` corrupted, replays the dead-letter queues, and waits until no
+    /// runs are missing.
     Mend {
         /// The active cluster.
         from: String,
-        /// The other one.
+        /// The standby cluster.
         to: String,
     },
-    /// Makes another cluster active without asking the old one.
+    /// Forces a failover without involving the old active cluster.
     Failover {
         /// The cluster that becomes active.
         to: String,
-        /// How it is asked for.
+        /// How the failover is requested.
         #[serde(default)]
         by: Way,
-        /// How the command has to end.
+        /// Expected outcome.
         #[serde(default)]
         ends: Ends,
     },
-    /// Checks that a forced failover, asked first, counts the runs of which a third cluster has more than its target. Nothing may
-    /// be written meanwhile, and there may be no schedules: lists do not show their runs.
+    /// Checks that a dry run of a forced failover counts the runs in which a third cluster is ahead
+    /// of the target. The drill must have no concurrent writes, and no schedules, because
+    /// visibility does not list their runs.
     ExpectThird {
-        /// The target, where the command is typed.
+        /// The target cluster, which receives the command.
         to: String,
-        /// The cluster that has more.
+        /// The cluster that is ahead.
         third: String,
-        /// At most this long.
+        /// Timeout.
         within: Span,
     },
-    /// Ends processes with kill -9.
+    /// Kills processes with SIGKILL.
     Kill {
         /// The cluster.
         cluster: String,
-        /// Only processes with this service; all when absent.
+        /// Kill only processes that run this service. If unset, any process.
         service: Option<String>,
-        /// Only this many of them; all when absent.
+        /// Number of processes to kill. If unset, all.
         count: Option<usize>,
     },
-    /// Starts again every process of a cluster that is not running.
+    /// Starts every process of a cluster that is not running.
     Start {
         /// The cluster.
         cluster: String,
     },
-    /// Stops processes without ending them, as a stalled machine would.
+    /// Suspends processes, as a stalled machine would.
     Freeze {
         /// The cluster.
         cluster: String,
-        /// Only the last process with this service; all when absent.
+        /// Suspend only the last process that runs this service. If unset, all processes.
         service: Option<String>,
     },
-    /// Lets frozen processes go on.
+    /// Resumes frozen processes.
     Thaw {
         /// The cluster.
         cluster: String,
     },
-    /// Ends and starts the processes of a cluster, one after the other, as a new version is brought in.
+    /// Restarts the processes of a cluster one at a time, as in a rolling upgrade.
     Restart {
         /// The cluster.
         cluster: String,
     },
-    /// Cuts links between clusters: connections hang or break, nothing passes.
+    /// Blocks traffic between clusters. Connections hang or break.
     Partition {
-        /// Only what this cluster sends; what everybody sends when absent.
+        /// Block only traffic from this cluster. If unset, from all.
         from: Option<String>,
-        /// Only what is sent to this cluster; to everybody when absent.
+        /// Block only traffic to this cluster. If unset, to all.
         to: Option<String>,
-        /// What is sent the other way, too.
+        /// Whether the reverse direction is blocked too.
         #[serde(default)]
         both_ways: bool,
     },
-    /// Adds a delay to every link between clusters.
+    /// Adds latency to every link between clusters.
     Delay {
-        /// One way.
+        /// One-way latency.
         by: Span,
-        /// What chance adds to it for every piece, at most.
+        /// Maximum random extra latency per chunk of data.
         jitter: Option<Span>,
-        /// Of a thousand pieces so many are lost and sent again, and hold up what follows them.
+        /// Chunks per thousand that are lost and retransmitted, which delays the following chunks.
         #[serde(default)]
         lost_per_mille: u16,
-        /// Of a thousand pieces so many arrive in part and end their connection, as damage does that TLS finds.
+        /// Chunks per thousand that arrive truncated and close their connection, like corruption
+        /// that TLS detects.
         #[serde(default)]
         torn_per_mille: u16,
     },
-    /// Mends all links.
+    /// Restores all links between clusters.
     Heal {},
-    /// Breaks the connections between clusters, so that both sides shake hands anew.
+    /// Breaks the connections between clusters, which forces new handshakes.
     Reconnect {
-        /// How often.
+        /// Number of repetitions.
         #[serde(default = "once")]
         times: u32,
-        /// Pause between two times.
+        /// Interval between repetitions.
         every: Option<Span>,
-        /// Meanwhile clusters may receive at most so many tasks for each that they apply.
+        /// Maximum ratio of received to applied replication tasks during the step.
         received_per_applied_max: Option<f64>,
     },
-    /// Adds a search attribute, and starts a few workflows that have it.
+    /// Adds a search attribute and starts a few workflows that set it.
     AddAttribute {
-        /// The cluster that is asked.
+        /// Cluster to call.
         cluster: String,
-        /// The attribute.
+        /// Name of the attribute.
         name: String,
     },
-    /// Checks that every cluster lists and counts those workflows by it.
+    /// Checks that every cluster lists and counts the workflows of `add_attribute` by the
+    /// attribute.
     ExpectAttribute {
-        /// The attribute.
+        /// Name of the attribute.
         name: String,
-        /// How long it may take.
+        /// Timeout.
         within: Span,
     },
-    /// Ends a cluster and starts it with an empty store for its lists.
+    /// Restarts a cluster with an empty visibility store. Simulation only.
     LoseLists {
         /// The cluster.
         cluster: String,
     },
-    /// Makes dead letters, kills their cluster in their replay and starts it; checks that each is left or has had its effect.
+    /// Creates dead letters, kills their cluster during the replay, and restarts it. Checks that
+    /// each task was applied or is still in the queue. Requires SQLite.
     CrashInReplay {
-        /// The cluster that has the letters.
+        /// Cluster that holds the dead letters.
         cluster: String,
-        /// The cluster they came from.
+        /// Their source cluster.
         from: String,
     },
-    /// Checks that a server has logged something: that what the drill is about has happened.
+    /// Checks that a server logged a text, to confirm that the situation under test occurred.
     ExpectLogged {
-        /// A part of the line.
+        /// Part of the log line.
         text: String,
     },
-    /// Sets the wall clocks of a cluster, ahead of the right time or behind it; right again without either.
+    /// Shifts the wall clocks of a cluster. Without `ahead` or `behind`, resets them. Simulation
+    /// only.
     SetClock {
         /// The cluster.
         cluster: String,
-        /// So much ahead.
+        /// Offset into the future.
         ahead: Option<Span>,
-        /// So much behind.
+        /// Offset into the past.
         behind: Option<Span>,
     },
-    /// Lets calls of a cluster's store fail or hang.
+    /// Makes database calls of a cluster fail or hang. Simulation only.
     HurtStore {
         /// The cluster.
         cluster: String,
-        /// This part of the calls fails, with and without effect, from 0 to 1.
+        /// Fraction of calls that fail, from 0 to 1. A failed call may or may not take effect.
         #[serde(default)]
         fails: f64,
-        /// Every call takes so much longer.
+        /// Latency added to every call.
         slow: Option<Span>,
-        /// Only calls of these kinds; all when empty.
+        /// Kinds of calls to affect. Empty means all.
         #[serde(default)]
         calls: Vec<StoreCalls>,
     },
-    /// Lets a cluster's store work again.
+    /// Ends the faults of `hurt_store`.
     MendStore {
         /// The cluster.
         cluster: String,
     },
-    /// Copies what a cluster has stored while it runs.
+    /// Backs up the database of a running cluster.
     Backup {
         /// The cluster.
         cluster: String,
     },
-    /// Ends a cluster and starts it with what `backup` copied, which it knows to be a copy.
+    /// Restarts a cluster from its `backup`, marked as restored.
     Restore {
         /// The cluster.
         cluster: String,
     },
-    /// The same, and nothing tells it that it is a copy.
+    /// Restarts a cluster from its `backup` without marking it as restored. Simulation only.
     RestoreUntold {
         /// The cluster.
         cluster: String,
     },
-    /// Ends a cluster, declares its database as restored, and starts it.
+    /// Stops a cluster, marks its database as restored, and starts it.
     DeclareRestored {
         /// The cluster.
         cluster: String,
     },
-    /// Ends a cluster, checks that it does not start under another name, and starts it under its own.
+    /// Stops a cluster, checks that it refuses to start under another name, and starts it under its
+    /// own.
     Rename {
         /// The cluster.
         cluster: String,
         /// The other name.
         to: String,
     },
-    /// Replaces the live settings that `world.settings` gave to all clusters. They read them within a second.
+    /// Replaces the live settings of all clusters, including those of `world.settings`. Clusters
+    /// reload them within a second.
     Settings {
-        /// All that hold from now on.
+        /// The complete new settings, by name.
         to: BTreeMap<String, toml::Value>,
     },
-    /// Changes the namespace.
+    /// Updates the namespace.
     UpdateNamespace {
-        /// The cluster that is asked.
+        /// Cluster to call.
         cluster: String,
-        /// All clusters that it lives in from now on; as they are when absent.
+        /// New list of the namespace's clusters. Empty means unchanged.
         #[serde(default)]
         clusters: Vec<String>,
-        /// Makes it one that can live in several clusters.
+        /// Whether to promote the namespace to a global namespace.
         #[serde(default)]
         promote: bool,
-        /// How long closed workflows are kept; as it is when absent.
+        /// New retention period. If unset, unchanged.
         retention: Option<Span>,
     },
-    /// Replaces certificate files of a cluster on disk; nothing is restarted.
+    /// Replaces the certificate files of a cluster without a restart.
     RotateCertificates {
         /// The cluster.
         cluster: String,
-        /// By what.
+        /// The replacement.
         with: Certificates,
     },
-    /// Replaces the key that signs tokens, and the tokens of all clusters; checks that the old key counts no more.
+    /// Replaces the token signing key and the tokens of all clusters, and checks that the old key
+    /// is rejected.
     RotateTokens {},
-    /// Gives the processes of a cluster a new key for their gossip, as an operator does.
+    /// Rotates the gossip key of a cluster, as an operator would.
     ChangeGossipKey {
         /// The cluster.
         cluster: String,
     },
-    /// Waits until both clusters hold the same histories.
+    /// Waits until the clusters have the same histories.
     WaitConverged {
-        /// At most this long.
+        /// Timeout.
         within: Span,
     },
-    /// Checks that one cluster is active by the word of all clusters, and that writes are not held back.
+    /// Checks that all clusters agree on the active cluster and that writes are not paused.
     ExpectActive {
-        /// Which; any, but the same by all words, when absent.
+        /// Expected active cluster. If unset, any.
         cluster: Option<String>,
-        /// How long it may take them to agree.
+        /// Timeout.
         within: Span,
     },
-    /// Checks that a frontend refuses a client with a certificate that must not be trusted.
+    /// Checks that a frontend rejects a client with an untrusted certificate.
     ExpectRefused {
-        /// The cluster whose frontend is called.
+        /// Cluster to call.
         cluster: String,
         /// The certificate that the client presents.
         certificate: Untrusted,
     },
-    /// Starts many times more workflows than the cluster can do, and checks that it keeps working.
+    /// Starts workflows at a multiple of the cluster's capacity and checks that it keeps completing
+    /// work.
     Overload {
-        /// The cluster whose frontend is called.
+        /// Cluster to call.
         cluster: String,
-        /// How long the most it can do is measured first.
+        /// How long the peak throughput is measured first.
         measure: Span,
-        /// How many times as many starts come then.
+        /// Start rate during the overload, as a multiple of the peak.
         times: u32,
-        /// Activities of each workflow.
+        /// Number of activities per workflow.
         activities: u32,
-        /// For how long.
+        /// Duration of the overload.
         #[serde(rename = "for")]
         length: Span,
-        /// The part of the most that must still be finished meanwhile, in percent.
+        /// Minimum completion rate during the overload, in percent of the peak.
         goodput_min_percent: u32,
-        /// Most memory that the cluster's processes may take.
+        /// Maximum memory of the cluster's processes, in MB.
         memory_max_mb: u64,
     },
-    /// Starts workflows that wait for timers, one each, their lengths spread evenly.
+    /// Starts workflows that each wait for one timer. The durations are spread evenly.
     StartTimers {
-        /// Where.
+        /// Cluster to call.
         cluster: String,
-        /// How many.
+        /// Number of workflows.
         count: u32,
         /// The shortest timer.
         shortest: Span,
         /// The longest timer.
         longest: Span,
     },
-    /// Starts the one run with a very long history, or lets it go on.
+    /// Starts or extends the giant run, a single run with a very long history.
     GrowGiant {
-        /// Where.
+        /// Cluster to call.
         cluster: String,
-        /// By so many workflow tasks, of 100 events, 95 kB and 20 pending activities each.
+        /// Number of workflow tasks to add. Each adds 100 events, 95 kB and 20 pending activities.
         tasks: u32,
     },
-    /// Checks that clusters show only what that run once was, until one has a share of it.
+    /// Waits until a cluster has replicated the giant run, and checks that clusters show only
+    /// states that the run really had.
     WatchGiant {
-        /// The one that is waited for.
+        /// Cluster to wait for.
         cluster: String,
-        /// What it has to show.
+        /// How much of the run the cluster must have.
         has: Share,
-        /// At most this long.
+        /// Timeout.
         within: Span,
     },
-    /// Completes one of that run's activities, and ends it.
+    /// Completes one activity of the giant run and closes the run.
     EndGiant {
-        /// Where.
+        /// Cluster to call.
         cluster: String,
     },
-    /// Checks that writes all over the shards travel from one cluster to another.
+    /// Checks that writes across the shards replicate from one cluster to another.
     ExpectStreams {
-        /// Where they are written.
+        /// Cluster to write to.
         from: String,
-        /// Where they are looked for.
+        /// Cluster to read from.
         to: String,
-        /// From the step's beginning to the last arrival.
+        /// Maximum time from the start of the step until the last write arrives.
         within: Span,
     },
-    /// Ends the database server at once, as a crash would.
+    /// Stops the database server abruptly, as a crash would. Requires PostgreSQL.
     StopStore {},
-    /// Starts the database server again.
+    /// Restarts the database server. Requires PostgreSQL.
     StartStore {},
-    /// Checks whether a fresh write travels from one cluster to another.
+    /// Checks whether a new write replicates from one cluster to another.
     ExpectReplication {
-        /// Where it is written.
+        /// Cluster to write to.
         from: String,
-        /// Where it is looked for.
+        /// Cluster to read from.
         to: String,
-        /// Whether it must arrive or must not.
+        /// Expected result.
         flow: Flow,
-        /// How long to look.
+        /// How long to wait for the write.
         within: Span,
     },
 }
@@ -435,9 +465,9 @@ pub enum Action {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Line {
-    /// The cluster whose frontend it is asked at.
+    /// Cluster that receives the command.
     pub cluster: String,
-    /// What is typed.
+    /// Arguments after `meridian`, as in the `command` step.
     pub line: String,
 }
 

@@ -53,6 +53,30 @@ impl Hands<'_> {
         }
     }
 
+    /// Kills a cluster when the switchover reaches the step `at`. The command may then end in any
+    /// way; the step fails only if the switchover never reaches `at`.
+    pub(super) async fn interrupt_switchover(
+        &mut self,
+        to: &str,
+        max_pause: Span,
+        kill: &str,
+        at: SwitchoverStep,
+    ) -> anyhow::Result<Done> {
+        let kill = Action::Kill {
+            cluster: kill.to_owned(),
+            service: None,
+            count: None,
+        };
+        let planned = Planned {
+            to,
+            ask: to,
+            max_pause,
+            ends: Ends::Any,
+            meanwhile: Some((at, &kill)),
+        };
+        self.switchover(planned).await
+    }
+
     async fn attempt(&mut self, planned: Planned<'_>) -> anyhow::Result<Done> {
         let Planned { to, ask, ends, .. } = planned;
         let pause = format!("{}ms", planned.max_pause.get().as_millis());

@@ -16,7 +16,9 @@ impl Action {
             Self::OneOf { actions } => actions.iter().flat_map(Self::clusters).collect(),
             Self::Failover { to, .. } => vec![to],
             Self::ExpectThird { to, third, .. } => vec![to, third],
-            Self::BufferedSignals { to, kill, .. } => vec![kill, to],
+            Self::BufferedSignals { to, kill, .. } | Self::InterruptSwitchover { to, kill, .. } => {
+                vec![kill, to]
+            }
             Self::ExpectActive { cluster, .. } => cluster.iter().map(String::as_str).collect(),
             Self::Partition { from, to, .. } => from.iter().chain(to).map(String::as_str).collect(),
             Self::UpdateNamespace {
@@ -89,6 +91,22 @@ impl Action {
         }
     }
 
+    /// Whether it needs real processes: the simulator has no TLS, and computing takes no time in it.
+    pub fn needs_processes(&self) -> bool {
+        match self {
+            Self::RotateCertificates { .. }
+            | Self::RotateTokens {}
+            | Self::ChangeGossipKey { .. }
+            | Self::ExpectRefused { .. }
+            | Self::Overload { .. } => true,
+            Self::Switchover { meanwhile, .. } => {
+                meanwhile.as_deref().is_some_and(Self::needs_processes)
+            }
+            Self::OneOf { actions } => actions.iter().any(Self::needs_processes),
+            _ => false,
+        }
+    }
+
     /// Whether it changes rows behind a server's back.
     pub fn spoils_rows(&self) -> bool {
         matches!(self, Self::Poison { .. } | Self::CrashInReplay { .. })
@@ -107,6 +125,7 @@ impl Action {
             self,
             Self::Kill { .. }
                 | Self::BufferedSignals { .. }
+                | Self::InterruptSwitchover { .. }
                 | Self::Wipe { .. }
                 | Self::LoseLists { .. }
                 | Self::CrashInReplay { .. }
@@ -126,6 +145,9 @@ impl Action {
     pub(crate) fn describe(&self) -> String {
         match self {
             Self::Run { length, .. } => format!("run for {length}"),
+            Self::InterruptSwitchover { to, kill, at, .. } => {
+                format!("switchover to {to}; kill -9 {kill} at its {}", at.as_str())
+            }
             Self::Switchover {
                 to,
                 max_pause,
