@@ -15,6 +15,7 @@ mod panics;
 mod server;
 mod store;
 mod trace;
+mod watchdog;
 
 use std::{net::SocketAddr, path::Path, sync::Arc};
 
@@ -31,9 +32,11 @@ pub use schema_store::memory::{MemoryStore, RowKey};
 pub use server::{Server, ServerPlan};
 pub use store::{Disk, StoreCall, StoreFaults};
 pub use trace::TraceDigest;
+pub use watchdog::{BusyLoop, cpu_time, watched};
 
 use network::Hub;
 use trace::Trace;
+use watchdog::Watch;
 
 /// Everything that the simulated processes of a run share. Cheap to clone.
 #[derive(Clone)]
@@ -102,10 +105,18 @@ pub fn run<T>(seed: u64, future: impl Future<Output = T>) -> std::io::Result<T> 
     builder.rng_seed(tokio::runtime::RngSeed::from_bytes(&seed.to_le_bytes()));
     #[cfg(not(tokio_unstable))]
     let _ = seed;
+    // The paused clock advances only while the runtime is parked.
+    let (watch, clock) = (Watch::of_thread(), Watch::of_thread());
+    builder.on_thread_unpark(move || clock.record_time());
     let runtime = builder.build()?;
     panics::collect();
-    let ended = runtime.block_on(future);
+    // Boxed, so that the wrappers do not copy a large future onto the stack.
+    let future = Box::pin(future);
+    let ended = runtime.block_on(async {
+        watch.record_time();
+        watch.cancel.run_until_cancelled(future).await
+    });
     // What is left of killed processes waits for what never comes.
     runtime.shutdown_background();
-    Ok(ended)
+    ended.ok_or_else(|| std::io::Error::other("the watchdog stopped a busy loop"))
 }
