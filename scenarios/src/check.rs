@@ -3,6 +3,7 @@
 //! told and what histories hold.
 
 mod acknowledged;
+mod checker;
 mod equal;
 mod families;
 mod heartbeats;
@@ -24,6 +25,7 @@ use proto_messages::temporal::api::{
 use serde::Serialize;
 
 pub(crate) use acknowledged::{Holdings, lost, runs_of_lost};
+pub use checker::Checker;
 pub(crate) use equal::difference as equal_difference;
 pub(crate) use families::successor;
 pub use limits::{Measured, within};
@@ -111,6 +113,8 @@ pub struct Judgement {
     pub finding: String,
     /// The evidence; at most [`EVIDENCE_MAX`] lines.
     pub evidence: Vec<String>,
+    /// The stable id of the checker.
+    pub checker: Checker,
 }
 
 /// Lines of evidence a judgement keeps; the finding says how many there were.
@@ -118,7 +122,13 @@ pub const EVIDENCE_MAX: usize = 50;
 
 impl Judgement {
     /// Passes when there is nothing against it.
-    pub(crate) fn of(rule: &str, against: Vec<String>, good: String, bad: &str) -> Self {
+    pub(crate) fn of(
+        checker: Checker,
+        rule: &str,
+        against: Vec<String>,
+        good: String,
+        bad: &str,
+    ) -> Self {
         let passed = against.is_empty();
         let finding = if passed {
             good
@@ -130,6 +140,7 @@ impl Judgement {
             passed,
             finding,
             evidence: against.into_iter().take(EVIDENCE_MAX).collect(),
+            checker,
         }
     }
 }

@@ -79,22 +79,31 @@ enum Verb {
         #[arg(long)]
         worker: Option<String>,
     },
-    /// Verify that simulated drills detect deliberately injected server bugs (mutants). Debug
-    /// builds only.
+    /// Verify that simulated drills detect deliberately injected server bugs (mutants). Only
+    /// builds with debug assertions have this command.
+    ///
+    /// A mutant is caught if the expected checker fails with the bug, and the same drill and seed
+    /// pass without it. Exits with 1 unless every mutant is caught.
     #[cfg(debug_assertions)]
     Mutants {
-        /// Drills to search for seeds that detect the mutants. Without any, verifies the seeds in
+        /// Drills to search for seeds that detect the mutants. Without any, runs the drills in
         /// --known.
         drills: Vec<PathBuf>,
-        /// File that lists the drill and seed that detect each mutant.
+        /// File that lists, for each mutant, the drill that detects it and the checker that must fail.
         #[arg(long, default_value = "scenarios/mutants.toml")]
         known: PathBuf,
-        /// Mutant to search seeds for. Can be repeated. Defaults to all mutants.
+        /// Mutant to run. Can be repeated. Defaults to all mutants.
         #[arg(long = "mutant")]
         mutants: Vec<String>,
         /// Number of seeds to try for each mutant.
-        #[arg(long, default_value_t = 500)]
+        #[arg(long, default_value_t = 10)]
         seeds: u64,
+        /// Continue after the first catch, to measure how many of the seeds catch each mutant.
+        #[arg(long)]
+        all_seeds: bool,
+        /// Output format. Progress goes to standard error.
+        #[arg(long, value_enum, default_value = "table")]
+        output: Output,
         /// Directory for reports and logs.
         #[arg(long, default_value = "drill-reports")]
         out: PathBuf,
@@ -104,6 +113,9 @@ enum Verb {
         /// Directory of drill files. The default exists only in the source tree.
         #[arg(default_value = "scenarios/drills")]
         folder: PathBuf,
+        /// Output format.
+        #[arg(long, value_enum, default_value = "table")]
+        output: Output,
     },
     /// Validate drill files without running them.
     Check {
@@ -117,7 +129,7 @@ enum Verb {
 enum Output {
     /// Human-readable text.
     Table,
-    /// One JSON array of reports.
+    /// One JSON array.
     Json,
 }
 
@@ -184,6 +196,8 @@ async fn run_drills(args: DrillArgs) -> anyhow::Result<ExitCode> {
             known,
             mutants,
             seeds,
+            all_seeds,
+            output,
             out,
         } => {
             let options = Options {
@@ -196,18 +210,17 @@ async fn run_drills(args: DrillArgs) -> anyhow::Result<ExitCode> {
                 keep: false,
                 worker: None,
             };
-            match drills.is_empty() {
-                true => simulate::mutants::check_known(&known, seeds, &options),
-                false => simulate::mutants::search(&mutants, &drills, seeds, &options),
-            }
+            let request = simulate::mutants::Request {
+                drills,
+                known,
+                mutants,
+                seeds,
+                all_seeds,
+                as_json: output == Output::Json,
+            };
+            simulate::mutants::run(&request, &options)
         }
-        Verb::List { folder } => {
-            for path in drill_files(&folder)? {
-                let drill = Drill::read(&path)?;
-                println!("{:<28} {}", drill.name, drill.title);
-            }
-            Ok(ExitCode::SUCCESS)
-        }
+        Verb::List { folder, output } => list(&folder, output),
         Verb::Check { files } => {
             let mut good = true;
             for path in files {
@@ -277,6 +290,28 @@ async fn run_all(files: &[PathBuf], options: &Options, output: Output) -> anyhow
         Verdict::Fail => 1,
         Verdict::CouldNotRun => 2,
     }))
+}
+
+fn list(folder: &Path, output: Output) -> anyhow::Result<ExitCode> {
+    let mut listed = Vec::new();
+    for path in drill_files(folder)? {
+        let drill = Drill::read(&path)?;
+        if output == Output::Table {
+            println!("{:<28} {}", drill.name, drill.title);
+        }
+        let needs_processes = !drill.workload.worker_command.is_empty()
+            || drill.steps.iter().any(|step| step.action.needs_processes());
+        listed.push(serde_json::json!({
+            "name": drill.name,
+            "title": drill.title,
+            "file": path.to_string_lossy(),
+            "can_simulate": !needs_processes,
+        }));
+    }
+    if output == Output::Json {
+        println!("{}", serde_json::to_string_pretty(&listed)?);
+    }
+    Ok(ExitCode::SUCCESS)
 }
 
 fn drill_files(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {

@@ -129,7 +129,7 @@ impl Report {
         }
     }
 
-    fn blank(drill: &Drill, short: bool, verdict: Verdict) -> Self {
+    pub(crate) fn blank(drill: &Drill, short: bool, verdict: Verdict) -> Self {
         Self {
             drill: drill.name.clone(),
             title: drill.title.clone(),
@@ -296,6 +296,7 @@ mod tests {
             passed: false,
             finding: "2: broken".into(),
             evidence: vec!["line <one>".into()],
+            checker: crate::check::Checker::Step,
         }];
         let measured = Measured {
             rto_ms: Some(1_500),

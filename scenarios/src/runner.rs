@@ -17,7 +17,7 @@ use cluster_runtime::Random;
 use proto_ids::mutant::Mutant;
 
 use crate::{
-    check::{self, Case, Judgement, within},
+    check::{self, Case, Checker, Judgement, within},
     definition::{Action, Drill, Loss, Span},
     fault::{Done, Hands, troubles::Trouble},
     oracle::Oracle,
@@ -255,6 +255,7 @@ impl Course<'_> {
             passed: found.is_empty(),
             finding: format!("{} times", found.len()),
             evidence: found.into_iter().take(10).collect(),
+            checker: Checker::NoBranches,
         });
     }
 
@@ -267,6 +268,7 @@ impl Course<'_> {
             passed: held,
             finding,
             evidence,
+            checker: Checker::Step,
         });
     }
 

@@ -17,11 +17,11 @@ use std::{
 use anyhow::anyhow;
 use indicatif::{ProgressBar, ProgressStyle};
 use parking_lot::Mutex;
-use scenarios_sim::{Simulation, TraceDigest};
+use scenarios_sim::{BusyLoop, Simulation, TraceDigest};
 use serde::Serialize;
 
 use crate::{
-    check::Judgement,
+    check::{Checker, Judgement},
     definition::Drill,
     report::{Report, Verdict},
     runner::{self, Options},
@@ -29,6 +29,9 @@ use crate::{
 };
 
 pub(crate) use variant::Reduction;
+
+/// CPU time that a run may use while simulated time stands still.
+const STANDSTILL_CPU_MAX: Duration = Duration::from_secs(30);
 
 /// The end of one run.
 #[derive(Serialize)]
@@ -45,9 +48,43 @@ struct Ended {
     took: Duration,
     #[serde(skip)]
     trace: Option<TraceDigest>,
+    #[serde(skip)]
+    busy_loop: Option<BusyLoop>,
 }
 
 impl Ended {
+    /// The failure of a run that the watchdog ended. No other checker has run.
+    fn of_busy_loop(
+        drill: &Drill,
+        (seed, less): (u64, Reduction),
+        busy: BusyLoop,
+        took: Duration,
+    ) -> Self {
+        let mut report = Report::blank(drill, true, Verdict::Fail);
+        report.judgements.push(Judgement {
+            rule: "simulated time advances".to_owned(),
+            passed: false,
+            finding: busy.to_string(),
+            evidence: Vec::new(),
+            checker: Checker::Watchdog,
+        });
+        Self {
+            seed,
+            less,
+            report,
+            simulated: busy.at,
+            took,
+            trace: None,
+            busy_loop: Some(busy),
+        }
+    }
+
+    /// Returns the command that reproduces this run.
+    fn command(&self, file: &Path) -> String {
+        let (file, seed, less) = (file.display(), self.seed, &self.less);
+        format!("meridian drill run {file} --simulate --seed {seed}{less}")
+    }
+
     fn is_fail(&self) -> bool {
         self.report.verdict == Verdict::Fail
     }
@@ -86,7 +123,10 @@ pub(crate) fn run(
             worst = worst.max(run.report.verdict);
             if is_single && !as_json {
                 println!("{}", run.report.text());
-            } else if !is_single && run.is_fail() {
+                if run.busy_loop.is_some() {
+                    println!("  to reproduce: {}", run.command(file));
+                }
+            } else if !is_single && run.is_fail() && run.busy_loop.is_none() {
                 shrink(drill, options, run);
             }
         }
@@ -145,11 +185,14 @@ fn all(
         let (ends, arriving) = mpsc::channel();
         for ends in vec![ends; threads] {
             scope.spawn(move || {
-                while let Some((nth, seed)) = next()
-                    && ends
-                        .send((nth, one(&drills[nth], options, seed, Reduction::default())))
-                        .is_ok()
-                {}
+                while let Some((nth, seed)) = next() {
+                    let run = one(&drills[nth], options, seed, Reduction::default());
+                    // An abandoned thread keeps this worker's core busy until the process exits.
+                    let is_core_lost = run.busy_loop.is_some_and(|busy| busy.is_abandoned);
+                    if ends.send((nth, run)).is_err() || is_core_lost {
+                        break;
+                    }
+                }
             });
         }
         let mut ended: Vec<Vec<Ended>> = drills.iter().map(|_| Vec::new()).collect();
@@ -166,6 +209,9 @@ fn all(
         }
     });
     progress.finish_and_clear();
+    if next().is_some() {
+        eprintln!("the remaining seeds were not run: busy loops occupy every core");
+    }
 }
 
 fn quiet(options: &Options) -> Options {
@@ -201,14 +247,19 @@ fn one(drill: &Drill, options: &Options, seed: u64, less: Reduction) -> Ended {
     };
     // What goes wrong here is told when the trace cannot be written.
     let _ = std::fs::create_dir_all(&options.out);
-    let simulate = || {
+    let inputs = (drill.clone(), options.clone());
+    let simulate = move || {
+        let (drill, options) = inputs;
         #[cfg(debug_assertions)]
         proto_ids::mutant::Mutant::set_for_thread(options.mutant);
         let ran = catch_unwind(AssertUnwindSafe(|| simulated(&drill, &options, seed)));
         (ran, scenarios_sim::panics())
     };
     // A thread of its own: a runtime cannot be started within another one.
-    let ran = std::thread::scope(|scope| scope.spawn(simulate).join());
+    let ran = match scenarios_sim::watched(STANDSTILL_CPU_MAX, simulate) {
+        Ok(ran) => ran,
+        Err(busy) => return Ended::of_busy_loop(&drill, (seed, less), busy, begun.elapsed()),
+    };
     let (ran, panics) = ran.unwrap_or_else(|panic| (Err(panic), Vec::new()));
     let (report, simulated, trace) = match ran {
         Ok(Ok((report, simulated, trace))) => (report, simulated, Some(trace)),
@@ -233,6 +284,7 @@ fn one(drill: &Drill, options: &Options, seed: u64, less: Reduction) -> Ended {
             passed: false,
             finding: first.replace('\n', " "),
             evidence: panics,
+            checker: Checker::Panic,
         });
     }
     if options.quiet && report.verdict == Verdict::Pass {
@@ -246,6 +298,7 @@ fn one(drill: &Drill, options: &Options, seed: u64, less: Reduction) -> Ended {
         simulated,
         took: begun.elapsed(),
         trace,
+        busy_loop: None,
     }
 }
 
@@ -295,13 +348,8 @@ fn summary(file: &Path, drill: &Drill, ended: &[Ended]) -> String {
         text.push_str(&format!("\n  trace: {lines} lines, digest {digest:016x}"));
     }
     for run in bad {
-        let (why, file) = (run.why(), file.display());
-        text.push_str(&format!(
-            "\n  {}: {why}\n    meridian drill run {file} --simulate --seed {}",
-            run.report.verdict.word(),
-            run.seed
-        ));
-        text.push_str(&run.less.to_string());
+        let (word, why, command) = (run.report.verdict.word(), run.why(), run.command(file));
+        text.push_str(&format!("\n  {word}: {why}\n    {command}"));
     }
     text
 }
@@ -363,7 +411,7 @@ mod tests {
         );
     }
 
-    fn options(out: &Path, mutant: Option<Mutant>) -> Options {
+    pub(super) fn options(out: &Path, mutant: Option<Mutant>) -> Options {
         Options {
             short: true,
             out: out.to_owned(),
@@ -393,5 +441,57 @@ mod tests {
             assert_eq!(traces[0], traces[1]);
         }
         assert_ne!(traces[0], traces[2]);
+    }
+
+    #[test]
+    fn a_busy_loop_fails_the_seed_and_prints_its_command() {
+        let spin = async {
+            loop {
+                tokio::task::yield_now().await;
+            }
+        };
+        let limit = Duration::from_millis(100);
+        let stopped = scenarios_sim::watched(limit, || scenarios_sim::run::<()>(7, spin));
+        let busy = stopped.expect_err("the watchdog fires");
+        let drill = Drill::parse(DRILL).expect("a drill");
+        let ended = Ended::of_busy_loop(&drill, (7, Reduction::default()), busy, limit);
+        assert!(ended.is_fail() && ended.report.text().contains("busy loop"));
+        let text = summary(Path::new("small.toml"), &drill, &[ended]);
+        assert!(text.contains("busy loop"), "{text}");
+        let command = "meridian drill run small.toml --simulate --seed 7";
+        assert!(text.ends_with(command), "{text}");
+    }
+
+    #[test]
+    fn interrupt_switchover_kills_the_cluster_at_the_given_step() {
+        let text = r#"
+            name = "interrupted"
+            title = "t"
+            summary = "s"
+            limits = { loss = "none" }
+            world = { shards = 1 }
+            workload = { orders_per_second = 1.0, carts = 0, mix = ["echo"] }
+            steps = [
+              { do = "delay", by = "250ms" },
+              { do = "interrupt_switchover", to = "east", max_pause = "5s", kill = "west", at = "hold" },
+              { do = "start", cluster = "west" },
+              { do = "expect_active", cluster = "west", within = "15s" },
+              { do = "interrupt_switchover", to = "east", max_pause = "5s", kill = "west", at = "flip" },
+              { do = "start", cluster = "west" },
+              { do = "expect_active", cluster = "east", within = "15s" },
+            ]
+        "#;
+        let unknown = text.replace("kill = \"west\"", "kill = \"north\"");
+        assert!(Drill::parse(&unknown).is_err());
+        let dir = tempfile::tempdir().expect("a folder");
+        let drill = Drill::parse(text).expect("a drill");
+        assert!(drill.steps[1].action.is_fault());
+        let report = first_seed(&drill, &options(dir.path(), None));
+        assert_eq!(report.verdict, Verdict::Pass, "{}", report.text());
+        let kills = report
+            .timeline
+            .iter()
+            .filter(|e| e.what.starts_with("killed"));
+        assert_eq!(kills.count(), 2);
     }
 }

@@ -7,7 +7,9 @@ use std::collections::BTreeSet;
 use proto_messages::temporal::api::history::v1::{HistoryEvent, history_event::Attributes};
 use scenarios_load::script::{nanos, update_result};
 
-use super::{Case, EVIDENCE_MAX, Histories, Judgement, LosingBranch, RunKey, activity_ids};
+use super::{
+    Case, Checker, EVIDENCE_MAX, Histories, Judgement, LosingBranch, RunKey, activity_ids,
+};
 use crate::{
     definition::Loss,
     oracle::{Call, Op},
@@ -155,7 +157,13 @@ pub(crate) fn runs_of_lost(
 pub(super) fn judge(case: &Case) -> Judgement {
     let Some(surviving) = case.surviving() else {
         let nothing = vec![format!("no histories of {} were read", case.active)];
-        return Judgement::of(RULE, nothing, String::new(), "no histories to check");
+        return Judgement::of(
+            Checker::AcknowledgedWrites,
+            RULE,
+            nothing,
+            String::new(),
+            "no histories to check",
+        );
     };
     let held = Holdings::of(surviving);
     let acknowledged = case.calls.iter().filter(|c| c.acknowledged()).count();
@@ -188,6 +196,7 @@ pub(super) fn judge(case: &Case) -> Judgement {
         against.extend(unread.map(|why| format!("a losing branch could not be read: {why}")));
     }
     let mut judgement = Judgement::of(
+        Checker::AcknowledgedWrites,
         RULE,
         against,
         good,

@@ -2,7 +2,7 @@
 
 use proto_messages::temporal::api::history::v1::HistoryEvent;
 
-use super::{Case, Histories, Judgement, RunKey, run_name};
+use super::{Case, Checker, Histories, Judgement, RunKey, run_name};
 
 /// Compares all clusters with the first.
 pub(super) fn judge(case: &Case) -> Judgement {
@@ -18,6 +18,7 @@ pub(super) fn judge(case: &Case) -> Judgement {
     let Some((first, others)) = case.clusters.split_first() else {
         against.push("no histories were read".to_owned());
         return Judgement::of(
+            Checker::EqualHistories,
             "all clusters have identical histories",
             against,
             String::new(),
@@ -34,6 +35,7 @@ pub(super) fn judge(case: &Case) -> Judgement {
         case.clusters.len()
     );
     Judgement::of(
+        Checker::EqualHistories,
         "all clusters have identical histories",
         against,
         good,

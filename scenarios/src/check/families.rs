@@ -9,7 +9,7 @@ use proto_messages::temporal::api::{
     },
 };
 
-use super::{Case, Judgement, run_name};
+use super::{Case, Checker, Judgement, run_name};
 use crate::definition::Loss;
 
 /// Judges the surviving histories; `None` if no run comes from another.
@@ -68,6 +68,7 @@ pub(super) fn judge(case: &Case) -> Option<Judgement> {
     }
     (relations > 0).then(|| {
         Judgement::of(
+            Checker::Families,
             "parent, child and successor runs refer to each other",
             against,
             format!("{relations} references"),

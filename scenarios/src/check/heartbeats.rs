@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Case, Judgement};
+use super::{Case, Checker, Judgement};
 use crate::{definition::Loss, oracle::Op};
 
 const RULE: &str = "the next activity attempt receives the last acknowledged heartbeat";
@@ -41,6 +41,7 @@ pub(super) fn judge(case: &Case) -> Option<Judgement> {
     }
     let good = format!("{attempts} attempts");
     Some(Judgement::of(
+        Checker::Heartbeats,
         RULE,
         against,
         good,

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::{Histories, Judgement, timers};
+use super::{Checker, Histories, Judgement, timers};
 use crate::{
     definition::Span,
     oracle::{Call, Op},
@@ -38,7 +38,7 @@ impl Measured {
     pub(crate) fn planned(&mut self, judgements: &[Judgement]) {
         let nothing_lost = judgements
             .iter()
-            .any(|j| j.rule == super::acknowledged::RULE && j.passed);
+            .any(|j| j.checker == Checker::AcknowledgedWrites && j.passed);
         if self.rpo_writes.is_none() && nothing_lost {
             self.rpo_writes = Some(0);
             self.rpo_ms = Some(0);
@@ -63,6 +63,7 @@ pub fn within(rule: &str, measured_ms: Option<u64>, limit: Option<Span>) -> Opti
         passed,
         finding,
         evidence: Vec::new(),
+        checker: Checker::TimeLimit,
     })
 }
 
@@ -78,6 +79,7 @@ pub(crate) fn no_failed_calls(calls: &[Call]) -> Judgement {
         passed: failed.is_empty(),
         finding: format!("{} failed", failed.len()),
         evidence: failed.into_iter().take(10).collect(),
+        checker: Checker::NoFailedCalls,
     }
 }
 
@@ -155,6 +157,7 @@ mod tests {
             passed,
             finding: String::new(),
             evidence: Vec::new(),
+            checker: Checker::AcknowledgedWrites,
         };
         let mut kept = Measured {
             write_pause_ms: Some(40),

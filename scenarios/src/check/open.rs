@@ -8,7 +8,7 @@ use proto_messages::temporal::api::{
     workflow::v1::PendingWorkflowTaskInfo,
 };
 
-use super::{Case, Judgement, is_open, run_name};
+use super::{Case, Checker, Judgement, is_open, run_name};
 
 /// Looks for workflow ids with several open runs.
 pub(super) fn one_open_run(case: &Case) -> Judgement {
@@ -32,6 +32,7 @@ pub(super) fn one_open_run(case: &Case) -> Judgement {
         );
     }
     Judgement::of(
+        Checker::OneOpenRun,
         "one open run per workflow id",
         against,
         format!("{ids} workflow ids"),
@@ -44,7 +45,13 @@ pub(super) fn nothing_stuck(case: &Case) -> Judgement {
     let rule = "no workflow is stuck";
     let Some(surviving) = case.surviving() else {
         let nothing = vec![format!("no histories of {} were read", case.active)];
-        return Judgement::of(rule, nothing, String::new(), "no histories to check");
+        return Judgement::of(
+            Checker::StuckWorkflows,
+            rule,
+            nothing,
+            String::new(),
+            "no histories to check",
+        );
     };
     let against = surviving
         .runs
@@ -66,6 +73,7 @@ pub(super) fn nothing_stuck(case: &Case) -> Judgement {
         })
         .collect();
     Judgement::of(
+        Checker::StuckWorkflows,
         rule,
         against,
         format!("all {} runs are closed", surviving.runs.len()),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use proto_messages::temporal::api::history::v1::history_event::Attributes;
 
-use super::{Case, Judgement, run_name};
+use super::{Case, Checker, Judgement, run_name};
 use crate::definition::Loss;
 
 /// Judges every operation; `None` if there are none.
@@ -53,6 +53,7 @@ pub(super) fn judge(case: &Case) -> Option<Judgement> {
     }
     (0 < seen).then(|| {
         Judgement::of(
+            Checker::NexusOperations,
             "each Nexus operation completes exactly once",
             against,
             format!("{seen} operations"),

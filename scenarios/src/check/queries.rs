@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Case, Judgement};
+use super::{Case, Checker, Judgement};
 use crate::{definition::Loss, oracle::Op};
 
 /// Judges every answer; `None` if there are none, or if signals may be lost.
@@ -36,6 +36,7 @@ pub(super) fn judge(case: &Case) -> Option<Judgement> {
     }
     (answers > 0 && case.loss == Loss::None).then(|| {
         Judgement::of(
+            Checker::Queries,
             "queries reflect every write acknowledged before them",
             against,
             format!("{answers} responses"),

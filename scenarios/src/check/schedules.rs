@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
-use super::{Case, Judgement};
+use super::{Case, Checker, Judgement};
 use crate::{
     definition::Loss,
     oracle::{Call, Op, ScheduleOp},
@@ -59,6 +59,7 @@ pub(super) fn judge(case: &Case) -> Option<Judgement> {
         );
     }
     Some(Judgement::of(
+        Checker::Schedules,
         "schedules start one workflow per scheduled time",
         against,
         format!("{moments} scheduled times"),

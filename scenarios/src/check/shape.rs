@@ -10,7 +10,7 @@ use proto_messages::temporal::api::{
     history::v1::{HistoryEvent, history_event::Attributes},
 };
 
-use super::{Case, Histories, Judgement, closes, run_name};
+use super::{Case, Checker, Histories, Judgement, closes, run_name};
 use crate::{definition::Loss, oracle::Op, workload::FROM_MESSENGER};
 
 /// Judges every history on every cluster.
@@ -34,6 +34,7 @@ pub(super) fn judge(case: &Case) -> Judgement {
         }
     }
     Judgement::of(
+        Checker::HistoryShape,
         "histories are well formed and signals are applied once",
         against,
         format!("{events_seen} events"),

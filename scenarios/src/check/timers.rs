@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use proto_messages::temporal::api::history::v1::{HistoryEvent, history_event::Attributes};
 use scenarios_load::script::nanos;
 
-use super::{Case, Judgement, RunKey, is_open, run_name};
+use super::{Case, Checker, Judgement, RunKey, is_open, run_name};
 
 /// A fired timer's distance from its due time, in nanoseconds; negative when early.
 pub(super) struct Fired {
@@ -73,6 +73,7 @@ pub(super) fn judge(case: &Case) -> Judgement {
         }
     }
     Judgement::of(
+        Checker::Timers,
         "every timer fires exactly once and not early",
         against,
         format!("{count} timers fired"),

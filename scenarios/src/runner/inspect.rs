@@ -9,7 +9,7 @@ use scenarios_sim::{Audited, Disk, audit};
 use tokio::{task::AbortHandle, time::Instant};
 
 use crate::{
-    check::{EVIDENCE_MAX, Judgement},
+    check::{Checker, EVIDENCE_MAX, Judgement},
     definition::{Action, Drill},
     timeline::RunClock,
     workload::Side,
@@ -122,6 +122,7 @@ impl Inspection {
             passed: evidence.is_empty(),
             finding,
             evidence,
+            checker: Checker::StoredState,
         }
     }
 }

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use tonic::Status;
 
 use crate::{
-    check::{Case, Histories, Judgement, RunKey},
+    check::{Case, Checker, Histories, Judgement, RunKey},
     oracle::Op,
     reading,
     workload::Side,
@@ -54,6 +54,7 @@ pub(super) async fn judge(sides: &[Side], case: &Case) -> Judgement {
         if against.is_empty() || Instant::now() > until {
             let good = format!("{} filters in {} clusters", filters.len(), sides.len());
             return Judgement::of(
+                Checker::Visibility,
                 "visibility lists and counts match the runs",
                 against,
                 good,

@@ -1,0 +1,56 @@
+//! Stable ids of the checkers. Reports and `scenarios/mutants.toml` use them, so an id never
+//! changes; the title of a checker may.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// The checker that produced a result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Checker {
+    /// Every acknowledged write is in the surviving history or in a retained losing branch.
+    AcknowledgedWrites,
+    /// A workflow id has at most one open run.
+    OneOpenRun,
+    /// All clusters hold equal histories.
+    EqualHistories,
+    /// Every timer fires once, and not early.
+    Timers,
+    /// Every workflow closes.
+    StuckWorkflows,
+    /// Histories are well formed and contain each signal once.
+    HistoryShape,
+    /// The next attempt of an activity receives every acknowledged heartbeat.
+    Heartbeats,
+    /// Every Nexus operation completes once.
+    NexusOperations,
+    /// A query reflects the writes that were acknowledged before it.
+    Queries,
+    /// A schedule starts one workflow for each scheduled time.
+    Schedules,
+    /// Parents, children and successor runs refer to each other.
+    Families,
+    /// List and count requests return exactly the existing runs.
+    Visibility,
+    /// The persisted state alone is enough to recover, and all queues drain at the end.
+    StoredState,
+    /// No history branch lost a conflict (`limits.no_branches`).
+    NoBranches,
+    /// No start or signal failed (`limits.no_failed_calls`).
+    NoFailedCalls,
+    /// A measured duration is within its limit.
+    TimeLimit,
+    /// A step of the drill had the expected result.
+    Step,
+    /// No simulated process panicked.
+    Panic,
+    /// No task spins while simulated time stands still.
+    Watchdog,
+}
+
+impl fmt::Display for Checker {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
+}
