@@ -19,6 +19,8 @@ use serde::Serialize;
 
 use crate::{GlobalArgs, REFUSED, connect::Server, output};
 
+mod shard;
+
 /// Entries per call.
 const PAGE: i32 = 100;
 
@@ -65,6 +67,9 @@ pub struct QueueArgs {
     /// Cluster that the tasks came from. Required for --kind replication.
     #[arg(long, default_value = "")]
     pub source_cluster: String,
+    /// Select only the messages of this history shard; 0 selects all shards.
+    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(i32).range(0..))]
+    pub shard: i32,
     /// Include only messages up to and including this ID. Defaults to all messages.
     #[arg(long, default_value_t = i64::MAX)]
     pub last_message_id: i64,
@@ -223,6 +228,7 @@ async fn entries(args: &QueueArgs) -> anyhow::Result<Vec<Entry>> {
         _ => task_entries(&server, args).await?,
     };
     entries.retain(|entry| entry.message_id <= args.last_message_id);
+    entries.retain(|entry| !args.selects_shard() || entry.shard == args.shard);
     Ok(entries)
 }
 
@@ -304,7 +310,11 @@ async fn namespace_entries(server: &Server, args: &QueueArgs) -> anyhow::Result<
 }
 
 async fn replay(args: QueueArgs) -> anyhow::Result<ExitCode> {
+    args.check_shard()?;
     let server = args.global.connect.connect().await?;
+    if args.selects_shard() {
+        return shard::replay(&server, &args).await;
+    }
     let mut admin = server.admin();
     if args.kind == Kind::Namespace {
         let request = MergeDlqMessagesRequest {
@@ -343,6 +353,7 @@ async fn replay(args: QueueArgs) -> anyhow::Result<ExitCode> {
 
 async fn purge(args: PurgeArgs) -> anyhow::Result<ExitCode> {
     let queue = &args.queue;
+    queue.check_shard()?;
     let found = entries(queue).await?.len();
     if !args.yes {
         tell!("{found} messages would be deleted permanently; add --yes to delete them");
@@ -361,6 +372,9 @@ async fn purge(args: PurgeArgs) -> anyhow::Result<ExitCode> {
             .purge_dlq_messages(request)
             .await
             .context(server.cannot("purge the dead-letter queue"))?;
+        i64::try_from(found).unwrap_or(i64::MAX)
+    } else if queue.selects_shard() {
+        shard::purge(&server, queue).await?;
         i64::try_from(found).unwrap_or(i64::MAX)
     } else {
         let request = PurgeDlqTasksRequest {
