@@ -99,10 +99,23 @@ fn datastore(
     }
 }
 
+/// Whether an entry of `connectAttributes` is accepted but has no effect.
+pub(super) fn is_ignored_attribute(sql: &file::Sql, name: &str) -> bool {
+    match sql.plugin_name.as_str() {
+        // These are checked, because ignoring them would change where and how safely data is kept.
+        "sqlite" => !matches!(
+            name.trim_start_matches('_'),
+            "mode" | "cache" | "setup" | "journal_mode" | "synchronous"
+        ),
+        _ => matches!(name, "connect_timeout" | "statement-cache-capacity"),
+    }
+}
+
 fn sqlite(key: &str, sql: &file::Sql) -> Result<DatastoreConfig, ConfigError> {
     let mut is_memory = sql.database_name == ":memory:";
     for (name, value) in &sql.connect_attributes {
         match (name.as_str(), value.to_string().as_str()) {
+            _ if is_ignored_attribute(sql, name) => {}
             ("mode", "memory") => is_memory = true,
             ("mode", "rwc" | "rw")
             | ("cache", "private" | "shared")
@@ -200,17 +213,21 @@ fn attributes(key: &str, sql: &file::Sql, found: &mut Postgres) -> Result<(), Co
         let key = format!("{key}.connectAttributes.{name}");
         let text = value.to_string();
         match name.as_str() {
-            "sslmode" => tls.mode = ssl_mode(&key, &text)?,
-            "sslrootcert" => tls.root_ca = Some(Pem::File(text.into())),
-            "sslcert" => certificate.0 = Some(Pem::File(text.into())),
-            "sslkey" => certificate.1 = Some(Pem::File(text.into())),
+            _ if is_ignored_attribute(sql, name) => {}
+            "sslmode" | "ssl-mode" => tls.mode = ssl_mode(&key, &text)?,
+            "sslrootcert" | "ssl-root-cert" | "ssl-ca" => {
+                tls.root_ca = Some(Pem::File(text.into()));
+            }
+            "sslcert" | "ssl-cert" => certificate.0 = Some(Pem::File(text.into())),
+            "sslkey" | "ssl-key" => certificate.1 = Some(Pem::File(text.into())),
             "user" | "password" | "host" | "hostaddr" | "port" | "dbname" | "passfile"
-            | "service" | "sslpassword" | "connect_timeout" => {
+            | "service" | "sslpassword" => {
                 return Err(ConfigError::value(
                     key,
                     "is not allowed here; use the keys user, password, connectAddr and databaseName",
                 ));
             }
+            "options" => found.settings.extend(session_options(&key, &text)?),
             // As libpq does: what is no word of the protocol is a setting of the session.
             _ => found.settings.push((name.clone(), setting(value))),
         }
@@ -228,6 +245,19 @@ fn attributes(key: &str, sql: &file::Sql, found: &mut Postgres) -> Result<(), Co
     Ok(())
 }
 
+/// Parses libpq's `options`, a list of `-c NAME=VALUE` or `--NAME=VALUE`.
+fn session_options(key: &str, text: &str) -> Result<Vec<(String, String)>, ConfigError> {
+    let words = text.split_whitespace().filter(|word| *word != "-c");
+    let pairs = words.map(|word| {
+        let pair = word.strip_prefix("--").or(word.strip_prefix("-c"));
+        let (name, value) = pair.unwrap_or(word).split_once('=')?;
+        Some((name.replace('-', "_"), value.to_owned()))
+    });
+    let problem = "must be a list of `-c NAME=VALUE`; or give each setting as its own attribute";
+    let pairs: Option<_> = pairs.collect();
+    pairs.ok_or_else(|| ConfigError::value(key, problem))
+}
+
 fn setting(value: &Scalar) -> String {
     match value {
         Scalar::Bool(true) => "on".into(),
@@ -237,9 +267,9 @@ fn setting(value: &Scalar) -> String {
 }
 
 fn ssl_mode(key: &str, text: &str) -> Result<TlsMode, ConfigError> {
-    Ok(match text {
+    Ok(match text.to_ascii_lowercase().as_str() {
         "disable" => TlsMode::Disabled,
-        "prefer" => TlsMode::Preferred,
+        "prefer" | "allow" => TlsMode::Preferred,
         "require" => TlsMode::Required,
         "verify-ca" => TlsMode::VerifiedCa,
         "verify-full" => TlsMode::VerifiedHost,

@@ -20,17 +20,17 @@ pub type Unused = Option<IgnoredAny>;
 pub struct ConfigFile {
     /// Logging.
     pub log: Log,
-    /// Stores.
+    /// Databases.
     pub persistence: Persistence,
     /// Settings that all services share.
     pub global: Global,
-    /// The four services, by name.
+    /// Ports of each service. NAME is `frontend`, `history`, `matching` or `worker`.
     pub services: BTreeMap<String, Service>,
     /// The identity of this cluster.
     pub cluster_metadata: ClusterMetadata,
-    /// Redirection of calls for namespaces that are active elsewhere.
+    /// Forwarding of calls for namespaces that are active in another cluster.
     pub dc_redirection_policy: DcRedirectionPolicy,
-    /// Live settings.
+    /// The file of live settings.
     pub dynamic_config_client: Option<DynamicConfigClient>,
     /// Archives of closed workflows.
     pub archival: Unused,
@@ -46,9 +46,10 @@ pub struct ConfigFile {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Log {
-    /// `debug`, `info`, `warn`, `error`, or a filter as `RUST_LOG` has it.
+    /// `debug`, `info`, `warn`, `error` or `off` in any letter case, or a filter such as
+    /// `info,cluster_shard=debug`. The variable `RUST_LOG` overrides it. Default: `info`.
     pub level: Option<String>,
-    /// `json` or `console`.
+    /// `console` or `json`. Logs always go to standard error.
     pub format: Option<String>,
     /// Logs always go to standard error.
     pub stdout: Unused,
@@ -62,11 +63,12 @@ pub struct Log {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Persistence {
-    /// Shards of the cluster; fixed for its life.
+    /// Number of history shards, from 1 to 16384. It cannot change after the first start.
     pub num_history_shards: Option<i32>,
-    /// The datastore of everything.
+    /// Name of the main datastore. Default: `default`.
     pub default_store: Option<String>,
-    /// The datastore of visibility, if it is another one. An empty one is filled from the runs.
+    /// Name of a separate datastore for visibility. An empty one is filled from the stored runs. If
+    /// unset, visibility uses the main datastore.
     pub visibility_store: Option<String>,
     /// A second datastore of visibility.
     pub secondary_visibility_store: Unused,
@@ -100,26 +102,27 @@ pub struct Datastore {
 pub struct Sql {
     /// `sqlite`, `postgres12` or `postgres12_pgx`.
     pub plugin_name: String,
-    /// The database; for SQLite the file.
+    /// Database name. For SQLite, the path of the file.
     pub database_name: String,
     /// `host:port`, or the directory of a unix socket with `connectProtocol: unix`.
     pub connect_addr: String,
-    /// `tcp` or `unix`.
+    /// `tcp` or `unix`. Default: `tcp`.
     pub connect_protocol: Option<String>,
-    /// Further attributes: for PostgreSQL `sslmode`, `sslrootcert`, `sslcert`, `sslkey`,
-    /// `application_name` and settings of the session; for SQLite `mode: memory`.
+    /// Driver options. PostgreSQL: `sslmode`, `sslrootcert`, `sslcert`, `sslkey`,
+    /// `application_name` and session settings. SQLite: `mode: memory`.
     pub connect_attributes: BTreeMap<String, Scalar>,
-    /// The user.
+    /// Database user.
     pub user: String,
-    /// The password.
+    /// Database password.
     pub password: Secret,
-    /// A file with the password, instead.
+    /// File that contains the password, instead of `password`.
     pub password_file: PathBuf,
-    /// A program that prints the password, instead; it runs when the configuration is read.
+    /// Command that prints the password, instead of `password`. It runs when the configuration is
+    /// loaded.
     pub password_command: Option<PasswordCommand>,
-    /// Most connections.
+    /// Maximum number of connections to PostgreSQL.
     pub max_conns: Option<u32>,
-    /// TLS towards the database.
+    /// TLS for database connections.
     pub tls: Option<DatabaseTls>,
     /// Connections are kept.
     pub max_idle_conns: Unused,
@@ -135,11 +138,11 @@ pub struct Sql {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct PasswordCommand {
-    /// The program.
+    /// Program to run.
     pub command: String,
-    /// Its arguments.
+    /// Arguments of the program.
     pub args: Vec<String>,
-    /// How long it may take; `30s` by default.
+    /// Timeout of the program. Default: `30s`.
     pub timeout: Option<String>,
 }
 
@@ -149,21 +152,21 @@ pub struct PasswordCommand {
 pub struct DatabaseTls {
     /// Whether connections are encrypted.
     pub enabled: bool,
-    /// CAs that the database's certificate must come from, PEM.
+    /// PEM file of the CAs that verify the database's certificate.
     pub ca_file: PathBuf,
-    /// Client certificate, PEM.
+    /// PEM file of the client certificate.
     pub cert_file: PathBuf,
-    /// Its key, PEM.
+    /// PEM file of the client certificate's private key.
     pub key_file: PathBuf,
-    /// Name expected in the database's certificate; has to be the host of `connectAddr`.
+    /// Name expected in the database's certificate. It must equal the host in `connectAddr`.
     pub server_name: String,
-    /// Whether the certificate has to name the host.
+    /// Whether the database's certificate must match the host name.
     pub enable_host_verification: bool,
-    /// The CAs themselves, PEM in base64, instead of a file.
+    /// Base64-encoded PEM, instead of `caFile`.
     pub ca_data: String,
-    /// The client certificate itself.
+    /// Base64-encoded PEM, instead of `certFile`.
     pub cert_data: String,
-    /// The key itself.
+    /// Base64-encoded PEM, instead of `keyFile`.
     pub key_data: Secret,
 }
 
@@ -193,13 +196,14 @@ impl std::fmt::Display for Scalar {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Global {
-    /// Gossip.
+    /// Gossip between the processes of this cluster.
     pub membership: Membership,
-    /// TLS.
+    /// TLS for each kind of connection. A connection without a TLS group is plaintext.
     pub tls: Option<Tls>,
-    /// Metrics.
+    /// Metrics and health checks.
     pub metrics: Option<Metrics>,
-    /// Who may call what; see docs/security.md. Without it everybody who can connect may do everything.
+    /// Authentication and authorization of callers. Without it, any client that can connect can
+    /// make any call.
     pub authorization: Option<Authorization>,
     /// A profiler's port.
     pub pprof: Unused,
@@ -213,9 +217,9 @@ pub struct Global {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Membership {
-    /// How long a node waits for the others at start.
+    /// How long a starting process waits to join the other processes.
     pub max_join_duration: Option<String>,
-    /// The address others reach this node at.
+    /// IP address at which the other processes reach this process.
     pub broadcast_address: Option<String>,
 }
 
@@ -241,7 +245,8 @@ pub struct Metrics {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Prometheus {
-    /// Where `/metrics` is served.
+    /// Address that serves `/metrics`, `/health/live` and `/health/ready`, such as `127.0.0.1:9090`
+    /// or `:9090`.
     pub listen_address: String,
     /// Timers are histograms.
     pub timer_type: Unused,
@@ -262,21 +267,22 @@ pub struct Prometheus {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Tls {
-    /// How often files are looked at.
+    /// How often certificate files are checked for changes.
     pub refresh_interval: Option<String>,
-    /// Between the services of this cluster.
+    /// TLS between the services of this cluster.
     pub internode: Option<TlsGroup>,
-    /// The public port.
+    /// TLS on the frontend's public port.
     pub frontend: Option<TlsGroup>,
-    /// The frontend's second port, `peerPort`, that other clusters use.
+    /// TLS on the frontend's `peerPort`, which other clusters use.
     pub peer: Option<TlsGroup>,
-    /// The port of metrics and health (`global.metrics.prometheus`).
+    /// TLS on the metrics and health port (`global.metrics.prometheus`).
     pub metrics: Option<TlsServer>,
-    /// Towards other clusters' frontends, by host, or `*` for all others.
+    /// TLS for connections to other clusters. NAME is the remote host, or `*` for all other hosts.
     pub remote_clusters: BTreeMap<String, TlsGroup>,
     /// How system workers dial the frontend; here they are no clients.
     pub system_worker: Unused,
-    /// When the log tells of certificates that end.
+    /// Log messages about expiring certificates. The metric `meridian_certificate_seconds_left` is
+    /// always exported.
     pub expiration_checks: Option<ExpirationChecks>,
 }
 
@@ -284,11 +290,11 @@ pub struct Tls {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct ExpirationChecks {
-    /// So long before the end there are warnings, such as `336h`.
+    /// How long before a certificate expires the server logs warnings.
     pub warning_window: Option<String>,
-    /// So long before the end they are errors.
+    /// How long before a certificate expires the server logs errors.
     pub error_window: Option<String>,
-    /// How often it is said again; `24h` by default.
+    /// How often the message is repeated.
     pub check_interval: Option<String>,
 }
 
@@ -296,11 +302,12 @@ pub struct ExpirationChecks {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct TlsGroup {
-    /// The server side.
+    /// Settings for accepting connections.
     pub server: TlsServer,
-    /// The client side.
+    /// Settings for opening connections.
     pub client: TlsClient,
-    /// Of the frontend: other certificates by the name that a client asks for.
+    /// Frontend only: other server certificates. NAME is the server name that the client requests
+    /// (SNI).
     pub host_overrides: BTreeMap<String, TlsServer>,
 }
 
@@ -308,21 +315,21 @@ pub struct TlsGroup {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct TlsServer {
-    /// Certificate chain, PEM.
+    /// PEM file of the certificate chain.
     pub cert_file: PathBuf,
-    /// Private key, PEM.
+    /// PEM file of the private key.
     pub key_file: PathBuf,
-    /// CAs whose client certificates are accepted, PEM.
+    /// PEM files of the CAs that verify client certificates.
     pub client_ca_files: Vec<PathBuf>,
-    /// Refuse clients without a certificate.
+    /// Whether clients must present a certificate.
     pub require_client_auth: bool,
-    /// Lists of revoked client certificates, PEM.
+    /// PEM files of revocation lists for client certificates.
     pub crl_files: Vec<PathBuf>,
-    /// The certificate chain itself, PEM in base64, instead of a file.
+    /// Base64-encoded PEM, instead of `certFile`.
     pub cert_data: String,
-    /// The key itself.
+    /// Base64-encoded PEM, instead of `keyFile`.
     pub key_data: Secret,
-    /// The CAs themselves.
+    /// Base64-encoded PEM, instead of `clientCaFiles`.
     pub client_ca_data: Vec<String>,
 }
 
@@ -330,26 +337,26 @@ pub struct TlsServer {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct TlsClient {
-    /// Name expected in the server's certificate; the dialled host when absent.
+    /// Name expected in the server's certificate. If unset, the host of the address.
     pub server_name: String,
-    /// CAs the server's certificate must come from, PEM.
+    /// PEM files of the CAs that verify the server's certificate.
     pub root_ca_files: Vec<PathBuf>,
-    /// Client certificate, PEM; the server's own when absent.
+    /// PEM file of the client certificate. If unset, the group's server certificate.
     pub cert_file: PathBuf,
-    /// Its key, PEM.
+    /// PEM file of the client certificate's private key.
     pub key_file: PathBuf,
-    /// Temporal dials with TLS although no CA is named; here one has to be named.
+    /// Requires TLS. Unlike Temporal, Meridian also requires `rootCaFiles` or `rootCaData`.
     #[serde(rename = "forceTLS")]
     pub force_tls: bool,
-    /// Refused: names are always checked. `serverName` says which one is expected.
+    /// Must be false: names are always verified. Set `serverName` to the name in the certificate.
     pub disable_host_verification: bool,
-    /// Lists of revoked server certificates, PEM.
+    /// PEM files of revocation lists for server certificates.
     pub crl_files: Vec<PathBuf>,
-    /// The CAs themselves, PEM in base64, instead of files.
+    /// Base64-encoded PEM, instead of `rootCaFiles`.
     pub root_ca_data: Vec<String>,
-    /// The client certificate itself.
+    /// Base64-encoded PEM, instead of `certFile`.
     pub cert_data: String,
-    /// The key itself.
+    /// Base64-encoded PEM, instead of `keyFile`.
     pub key_data: Secret,
 }
 
@@ -357,7 +364,7 @@ pub struct TlsClient {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Service {
-    /// Its ports.
+    /// Listen address and ports.
     pub rpc: Rpc,
 }
 
@@ -365,21 +372,21 @@ pub struct Service {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Rpc {
-    /// The gRPC port.
+    /// gRPC port.
     pub grpc_port: Option<u16>,
-    /// The gossip port.
+    /// Gossip port.
     pub membership_port: Option<u16>,
-    /// Of the frontend: a second gRPC port with TLS of its own (`global.tls.peer`), for other clusters.
+    /// Frontend only: a second gRPC port for other clusters, with its own TLS (`global.tls.peer`).
     pub peer_port: Option<u16>,
-    /// Listen on 127.0.0.1.
+    /// Whether to listen on 127.0.0.1. It excludes any other `bindOnIP`.
     pub bind_on_local_host: bool,
-    /// Listen on this address.
+    /// IP address to listen on.
     #[serde(rename = "bindOnIP")]
     pub bind_on_ip: Option<String>,
-    /// Of the frontend: the HTTP API; none with 0 or without it.
+    /// Frontend only: port of the HTTP API. If unset or 0, the HTTP API is off.
     pub http_port: Option<u16>,
-    /// Headers that the HTTP API passes on beside `authorization`, `authorization-extras`, `x-forwarded-for` and the client's
-    /// name and version.
+    /// Headers that the HTTP API forwards in addition to `authorization`, `authorization-extras`,
+    /// `x-forwarded-for` and the client's name and version.
     pub http_additional_forwarded_headers: Vec<String>,
     /// Keep-alive of connections; it is fixed here.
     pub keep_alive_server_config: Unused,
@@ -391,15 +398,16 @@ pub struct Rpc {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct ClusterMetadata {
-    /// Whether namespaces may live in several clusters.
+    /// Whether namespaces can be replicated to other clusters.
     pub enable_global_namespace: bool,
-    /// Distance between two versions of one cluster; equal in all clusters.
+    /// Step between the failover versions of one cluster. It must be the same in all clusters.
     pub failover_version_increment: Option<i64>,
-    /// The cluster where global namespaces are registered.
+    /// Cluster in which global namespaces are registered. If unset, this cluster.
     pub master_cluster_name: Option<String>,
-    /// This cluster.
+    /// Name of this cluster.
     pub current_cluster_name: Option<String>,
-    /// Clusters by name; only this cluster's entry is used.
+    /// Clusters by name. Only this cluster's entry is used; add the others with `meridian cluster
+    /// upsert`.
     pub cluster_information: BTreeMap<String, ClusterInformation>,
 }
 
@@ -407,9 +415,10 @@ pub struct ClusterMetadata {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct ClusterInformation {
-    /// Whether it is connected.
-    pub enabled: bool,
-    /// Its residue in failover versions.
+    /// Must not be false for this cluster.
+    pub enabled: Option<bool>,
+    /// This cluster's first failover version: at least 1, below `failoverVersionIncrement`, and
+    /// unique among the clusters. It is 1 if `clusterInformation` is empty.
     pub initial_failover_version: i64,
     /// The name of its frontend service.
     pub rpc_name: Unused,
@@ -418,9 +427,10 @@ pub struct ClusterInformation {
     pub cluster_id: Unused,
     /// Free text by key.
     pub tags: Unused,
-    /// Its frontend, as other clusters reach it.
+    /// Address at which other clusters reach this cluster's frontend. If unset, the frontend's
+    /// listen address.
     pub rpc_address: String,
-    /// Its HTTP address.
+    /// Address of this cluster's HTTP API.
     pub http_address: Option<String>,
 }
 
@@ -428,7 +438,7 @@ pub struct ClusterInformation {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct DcRedirectionPolicy {
-    /// The policy.
+    /// Which calls a standby cluster forwards to the active cluster.
     pub policy: DcRedirectionPolicyName,
     /// Where an older policy sent all calls.
     #[serde(rename = "toDC")]
@@ -439,11 +449,11 @@ pub struct DcRedirectionPolicy {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum DcRedirectionPolicyName {
-    /// Refuse them.
+    /// Forward no calls; reject them.
     Noop,
-    /// Forward those that act on one workflow.
+    /// Forward calls that act on one workflow.
     SelectedApisForwarding,
-    /// Forward all of them.
+    /// Forward all calls.
     #[default]
     AllApisForwarding,
 }
@@ -452,8 +462,8 @@ pub enum DcRedirectionPolicyName {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct DynamicConfigClient {
-    /// The file.
+    /// Path of the file of live settings.
     pub filepath: PathBuf,
-    /// How often it is looked at.
+    /// How often the file is checked for changes.
     pub poll_interval: Option<String>,
 }

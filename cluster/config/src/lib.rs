@@ -104,4 +104,6 @@ pub fn parse(
 }
 
 #[cfg(test)]
+mod release_tests;
+#[cfg(test)]
 mod tests;

@@ -210,8 +210,12 @@ impl NodeConfig {
 
 /// Temporal's levels have names that a filter does not know.
 fn log_filter(level: Option<&str>) -> Result<Option<String>, ConfigError> {
-    Ok(match level {
+    let folded = level.map(|level| level.trim().to_ascii_lowercase());
+    // Module names in a filter are case-sensitive.
+    let is_filter = level.is_some_and(|level| level.contains(['=', ',']));
+    Ok(match if is_filter { level } else { folded.as_deref() } {
         None | Some("") => None,
+        Some(number @ ("0" | "1" | "2" | "3" | "4" | "5")) => Some(number.into()),
         Some("fatal" | "panic" | "dpanic") => Some("error".into()),
         Some("warning") => Some("warn".into()),
         // A single word that is no level would be taken for the name of a module.
@@ -255,7 +259,7 @@ fn roles(
         let (grpc, gossip) = RoleAddress::default_ports(role);
         let key = format!("services.{role}.rpc.bindOnIP");
         let ip: IpAddr = match &rpc.bind_on_ip {
-            Some(_) if rpc.bind_on_local_host => {
+            Some(text) if rpc.bind_on_local_host && text != "127.0.0.1" => {
                 return Err(ConfigError::value(
                     key,
                     "cannot be combined with bindOnLocalHost; remove one",
@@ -318,7 +322,7 @@ fn cluster(
             ),
         ));
     }
-    if own.is_some_and(|o| !o.enabled) {
+    if own.is_some_and(|o| o.enabled == Some(false)) {
         return Err(ConfigError::value(
             format!("clusterMetadata.clusterInformation.{name}.enabled"),
             "must be true for the current cluster",

@@ -1,6 +1,9 @@
 //! Notices of keys without effect. Each is named once, at start and by `--check`.
 
-use crate::file::{ConfigFile, Unused};
+use crate::{
+    datastore::is_ignored_attribute,
+    file::{ConfigFile, Unused},
+};
 
 impl ConfigFile {
     /// Lines for the operator.
@@ -148,6 +151,11 @@ impl ConfigFile {
                 ],
             );
             if let Some(sql) = &store.sql {
+                let attributes = sql.connect_attributes.keys();
+                for name in attributes.filter(|name| is_ignored_attribute(sql, name)) {
+                    let given = Some(serde::de::IgnoredAny);
+                    add(&format!("{prefix}sql.connectAttributes."), &[(name, given)]);
+                }
                 add(
                     &format!("{prefix}sql."),
                     &[
