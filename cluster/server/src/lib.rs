@@ -6,6 +6,7 @@
 mod backup;
 mod commands;
 mod dynamic;
+mod legacy_metrics;
 mod metrics_endpoint;
 mod node;
 mod schema_guard;
@@ -23,6 +24,7 @@ pub use cluster_membership::Role;
 pub use cluster_runtime::Env;
 pub use commands::{SchemaArgs, SchemaCommand, ServerArgs, schema, server};
 pub use dynamic::known_settings;
+pub use legacy_metrics::{LEGACY_METRICS, LegacyMetric};
 pub use node::{Node, NodeStore, is_dead_letters};
 pub use proto_ids::Release;
 pub use up::{UpArgs, up};

@@ -8,7 +8,7 @@ use std::{
     task::{Context as TaskContext, Poll},
 };
 
-use crate::{node::Health, tls::InUse};
+use crate::{legacy_metrics::Exporter, node::Health, tls::InUse};
 use anyhow::Context;
 use bytes::Bytes;
 use certs::ServerTls;
@@ -23,6 +23,7 @@ use tower::Service;
 #[derive(Clone)]
 pub(crate) struct Endpoint {
     pub(crate) metrics: Metrics,
+    pub(crate) exporter: Exporter,
     pub(crate) health: Health,
     pub(crate) certificates: InUse,
 }
@@ -94,7 +95,7 @@ impl Endpoint {
                 lines.extend(self.certificates.ending());
                 (status, TEXT, format!("{}\n", lines.join("\n")))
             }
-            "/metrics" => (StatusCode::OK, Metrics::CONTENT_TYPE, self.metrics.text()),
+            "/metrics" => (StatusCode::OK, Metrics::CONTENT_TYPE, self.exporter.text()),
             _ => {
                 let where_to =
                     "metrics are at /metrics, health at /health/live and /health/ready\n";

@@ -38,6 +38,7 @@ impl Ground {
     ) -> anyhow::Result<SocketAddr> {
         let endpoint = Endpoint {
             metrics: self.metrics.clone(),
+            exporter: crate::legacy_metrics::Exporter::new(self.metrics.clone()),
             health: health.clone(),
             certificates: self.certificates.in_use.clone(),
         };
