@@ -31,6 +31,7 @@ impl Shard {
             let (shard, stored) = (shard.clone(), stored.clone());
             async move { shard.recover_now(&stored, first).await }
         });
+        self.start_attribute_backfill();
     }
 
     async fn recover_now(&self, stored: &AckLevels, first: TaskId) {

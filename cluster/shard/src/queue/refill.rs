@@ -54,7 +54,7 @@ impl Shard {
         Ok(())
     }
 
-    async fn add_visibility_task(&self, run: RunKey) -> Result<(), ShardError> {
+    pub(super) async fn add_visibility_task(&self, run: RunKey) -> Result<(), ShardError> {
         let key = key_of(&run.namespace_id, &run.workflow_id);
         let added = async {
             let mut txn = Txn::begin(self, key, Mode::Replicating).await?;

@@ -17,6 +17,7 @@ use schema_store::{
 };
 use tokio::time::Instant;
 
+use super::attribute_backfill::index_by_field;
 use crate::{
     dispatcher::{Dispatcher, WantedRow},
     error::{ReadError, ShardError},
@@ -144,7 +145,14 @@ impl Work {
     async fn build(&mut self) {
         let reads = self.taken.iter().map(|(key, wanted)| async {
             let version = wanted.version().get();
-            let read = wanted.shard.read(key, |run| record_of(run, version));
+            let read = wanted.shard.read(key, |run| {
+                let mut record = record_of(run, version);
+                if let Some(namespace) = self.host.deps.registry.by_id(&key.namespace_id) {
+                    let aliases = &namespace.custom_search_attribute_aliases;
+                    index_by_field(run, aliases, &mut record.search_attributes);
+                }
+                record
+            });
             // A run that makes this panic is a run that cannot be read.
             let read = AssertUnwindSafe(read).catch_unwind().await;
             read.unwrap_or_else(|_| {

@@ -1,5 +1,6 @@
 //! The kernel over the memory store, with faults injected between them.
 
+mod attribute_backfill;
 mod commits;
 mod dlq;
 mod faults;

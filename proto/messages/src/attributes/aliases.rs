@@ -52,9 +52,14 @@ impl Aliases {
     }
 
     /// What is stored, as clients get it: by name, and each with its type. A field without a name is left out, as Temporal
-    /// leaves it out.
+    /// leaves it out. A field hides a value that was stored under its name before the name was registered.
     pub fn to_names(&self, attributes: &mut SearchAttributes) {
-        let stored = std::mem::take(&mut attributes.indexed_fields);
+        let mut stored = std::mem::take(&mut attributes.indexed_fields);
+        for (field, name) in self.iter() {
+            if stored.contains_key(field) && type_of(name).is_none() {
+                stored.remove(name);
+            }
+        }
         let given = stored.into_iter().filter_map(|(field, payload)| {
             let payload = typed(&field, payload);
             match field_type(&field) {

@@ -6,7 +6,7 @@ use proto_messages::temporal::api::{
     history::v1::UpsertWorkflowSearchAttributesEventAttributes,
 };
 
-use super::apply::merge;
+use super::apply::{is_null, merge};
 use crate::{
     Refusal,
     command::{Check, CommandError, Write},
@@ -45,7 +45,19 @@ pub(super) fn write(
     a: UpsertWorkflowSearchAttributesCommandAttributes,
     cx: &mut Write<'_, '_>,
 ) -> Result<(), Refusal> {
-    let search_attributes = cx.fields(a.search_attributes);
+    // A run may hold a value under the attribute's name, from before the name was registered. To
+    // remove the attribute, the event removes that value as well as the field.
+    let stored = cx.decision.ms.execution_info.search_attributes.as_ref();
+    let is_stored = |name: &str| stored.is_some_and(|s| s.indexed_fields.contains_key(name));
+    let given = a.search_attributes.iter().flat_map(|s| &s.indexed_fields);
+    let removed: Vec<_> = given
+        .filter(|(name, value)| is_null(value) && is_stored(name))
+        .map(|(name, value)| (name.clone(), value.clone()))
+        .collect();
+    let mut search_attributes = cx.fields(a.search_attributes);
+    if let Some(attributes) = &mut search_attributes {
+        attributes.indexed_fields.extend(removed);
+    }
     cx.write(Attributes::UpsertWorkflowSearchAttributesEventAttributes(
         UpsertWorkflowSearchAttributesEventAttributes {
             workflow_task_completed_event_id: cx.completed,
