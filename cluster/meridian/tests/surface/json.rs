@@ -1,0 +1,165 @@
+//! The fields of `--output json`.
+//!
+//! One run cannot fill every list and option, so the fields come from the serialized types. The
+//! output of real commands must match those types, and adds the fields that have no type.
+
+use std::{collections::BTreeMap, path::Path};
+
+use serde_json::Value;
+
+use crate::{
+    pair::Observed,
+    serde_types::{Shape, Types, scalar},
+    snapshot::Surface,
+};
+
+/// A command, the place of a type in its output, the type, and the file that uses the type.
+type Document = (&'static str, &'static str, &'static str, &'static str);
+
+#[rustfmt::skip] // a table
+const DOCUMENTS: &[Document] = &[
+    ("(error)",                   "$",            "Failure",  "cluster/cli/src/output.rs"),
+    ("audit export",              "$",            "Entry",    "cluster/audit/entry/src/lib.rs"),
+    ("audit list",                "$[]",          "Shown",    "cluster/cli/src/audit.rs"),
+    ("audit verify",              "$",            "Verified", "cluster/cli/src/audit.rs"),
+    ("bench",                     "$.sections[]", "Section",  "scenarios/load/src/bench/report.rs"),
+    ("cluster describe",          "$[]",          "Shown",    "cluster/cli/src/clusters.rs"),
+    ("cluster list",              "$[]",          "Shown",    "cluster/cli/src/clusters.rs"),
+    ("dlq list",                  "$[]",          "Queue",    "cluster/cli/src/dead_letters.rs"),
+    ("dlq read",                  "$[]",          "Entry",    "cluster/cli/src/dead_letters.rs"),
+    ("drill run",                 "$[]",          "Report",   "scenarios/src/report.rs"),
+    ("drill run --simulate",      "$[]",          "Ended",    "scenarios/src/simulate.rs"),
+    ("namespace describe",        "$",            "Shown",    "cluster/cli/src/namespaces.rs"),
+    ("namespace failover",        "$",            "Report",   "cluster/cli/src/namespaces/failover.rs"),
+    ("namespace list",            "$[]",          "Shown",    "cluster/cli/src/namespaces.rs"),
+    ("namespace register",        "$",            "Shown",    "cluster/cli/src/namespaces.rs"),
+    ("namespace rejoin",          "$",            "Plan",     "cluster/cli/src/namespaces/rejoin.rs"),
+    ("namespace switchover",      "$",            "Report",   "cluster/cli/src/namespaces/switchover.rs"),
+    ("namespace update",          "$",            "Shown",    "cluster/cli/src/namespaces.rs"),
+    ("replication repair",        "$",            "Found",    "cluster/cli/src/completeness.rs"),
+    ("replication repair --query","$",            "Sent",     "cluster/cli/src/status/repair.rs"),
+    ("replication status",        "$",            "Status",   "cluster/cli/src/status.rs"),
+];
+
+const FOLDERS: [&str; 4] = [
+    "cluster/cli/src",
+    "cluster/audit/entry/src",
+    "scenarios/src",
+    "scenarios/load/src",
+];
+
+#[derive(Default)]
+struct Node {
+    /// `None` if the type is unknown.
+    kind: Option<&'static str>,
+    is_nullable: bool,
+    is_omittable: bool,
+    choices: Vec<String>,
+}
+
+/// The nodes of all documents, by command and path.
+#[derive(Default)]
+struct Schema(BTreeMap<String, Node>);
+
+impl Schema {
+    fn declare(&mut self, types: &Types, path: &str, shape: &Shape, near: &Path) {
+        let node = self.0.entry(path.to_owned()).or_default();
+        match shape {
+            Shape::Optional(inner) => {
+                node.is_nullable = true;
+                self.declare(types, path, inner, near);
+            }
+            Shape::List(inner) => {
+                node.kind = Some("array");
+                self.declare(types, &format!("{path}[]"), inner, near);
+            }
+            Shape::Map(inner) => {
+                node.kind = Some("object");
+                self.declare(types, &format!("{path}.*"), inner, near);
+            }
+            Shape::Named(name) => {
+                node.kind = scalar(name);
+                let Some(definition) = types.find(name, near) else {
+                    return;
+                };
+                node.choices = definition.variants.iter().map(|v| v.key.clone()).collect();
+                let is_struct = node.choices.is_empty();
+                node.kind = Some(if is_struct { "object" } else { "string" });
+                for field in &definition.fields {
+                    let path = match field.is_flattened {
+                        true => path.to_owned(),
+                        false => format!("{path}.{}", field.key),
+                    };
+                    self.declare(types, &path, &field.shape, &definition.file);
+                    self.0.entry(path).or_default().is_omittable |= field.is_omittable;
+                }
+            }
+        }
+    }
+
+    /// Checks real output against the declared nodes, and adds the nodes that are not declared.
+    fn observe(&mut self, path: &str, value: &Value) {
+        let kind = match value {
+            Value::Null => None,
+            Value::Bool(_) => Some("boolean"),
+            Value::Number(number) if number.is_f64() => Some("number"),
+            Value::Number(_) => Some("integer"),
+            Value::String(_) => Some("string"),
+            Value::Array(_) => Some("array"),
+            Value::Object(_) => Some("object"),
+        };
+        let node = self.0.entry(path.to_owned()).or_default();
+        node.kind = node.kind.or(kind);
+        let is_valid = node.kind == kind || kind.is_none() && node.is_nullable;
+        assert!(is_valid, "`{path}` should be {:?}: {value}", node.kind);
+        for item in value.as_array().into_iter().flatten() {
+            self.observe(&format!("{path}[]"), item);
+        }
+        let Some(object) = value.as_object() else {
+            return;
+        };
+        let prefix = format!("{path}.");
+        for (declared, node) in &self.0 {
+            let name = declared.strip_prefix(&prefix);
+            if let Some(name) = name.filter(|name| !name.contains(['.', '[', '*'])) {
+                let is_valid = node.is_omittable || object.contains_key(name);
+                assert!(is_valid, "`{declared}` is missing in {value}");
+            }
+        }
+        let is_map = self.0.contains_key(&format!("{path}.*"));
+        for (name, value) in object {
+            let name = if is_map { "*" } else { name.as_str() };
+            self.observe(&format!("{prefix}{name}"), value);
+        }
+    }
+}
+
+pub fn add_fields(source: &Path, seen: &Observed, surface: &mut Surface) {
+    let types = Types::read(&FOLDERS.map(|folder| source.join(folder)), "Serialize");
+    let mut schema = Schema::default();
+    for (command, place, name, file) in DOCUMENTS {
+        let file = source.join(file);
+        let is_known = types.find(name, &file).is_some();
+        assert!(is_known, "{name} was renamed; update DOCUMENTS in json.rs");
+        let (path, shape) = (format!("{command} {place}"), Shape::Named((*name).into()));
+        schema.declare(&types, &path, &shape, &file);
+    }
+    for (command, document) in &seen.documents {
+        schema.observe(&format!("{command} $"), document);
+    }
+    for (path, node) in schema.0 {
+        let key = format!("json {path}");
+        surface.entry(&key);
+        if let Some(kind) = node.kind {
+            let absence = match (node.is_omittable, node.is_nullable) {
+                (true, _) => " or absent",
+                (false, true) => " or null",
+                (false, false) => "",
+            };
+            surface.set(&key, "type", format!("{kind}{absence}"));
+        }
+        for choice in node.choices {
+            surface.entry(format!("{key} = {choice}"));
+        }
+    }
+}
