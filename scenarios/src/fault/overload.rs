@@ -2,6 +2,8 @@
 //! number of workflows at once; then starts come on a fixed schedule, whatever becomes of them. What counts is
 //! what is finished meanwhile, by the answers the workers got.
 
+mod capacity;
+
 use std::{
     collections::BTreeMap,
     sync::{
@@ -34,6 +36,7 @@ use crate::{
     workload::Side,
     world::Cluster,
 };
+use capacity::{Capacity, CapacityMeter};
 
 /// Workflows at once while the peak is measured: enough to keep the cluster busy all the time.
 const AT_ONCE: usize = 64;
@@ -82,6 +85,8 @@ pub(super) struct Starts {
 pub(super) struct Seen {
     peak: f64,
     goodput: f64,
+    /// What the machine offered the cluster at the peak and during the flood, if known.
+    capacity: Option<(Capacity, Capacity)>,
     /// Runs that were closed during the flood.
     finished: usize,
     memory_mb: u64,
@@ -103,13 +108,21 @@ pub(super) async fn run(
         ..Default::default()
     };
     let input = script.input(64);
+    let meter = CapacityMeter::start(cluster.pids());
+    let before_peak = meter.read();
     let peak = peak(side, oracle, clock, &input, plan.measure).await;
+    let peak_capacity = meter.since(before_peak);
     let warned_before = cluster.warnings();
     let stop = Arc::new(AtomicBool::new(false));
     let memory = tokio::spawn(watch_memory(cluster.pids(), stop.clone()));
     let from_ms = clock.now_ms();
     let rate = f64::from(plan.times) * peak.max(1.0);
-    let starts = flood(side, oracle, rate, &input, plan.length).await;
+    let steady = async {
+        tokio::time::sleep(plan.length / 4).await;
+        meter.read()
+    };
+    let (starts, steady) = tokio::join!(flood(side, oracle, rate, &input, plan.length), steady);
+    let capacity = peak_capacity.zip(meter.since(steady));
     let until_ms = clock.now_ms();
     stop.store(true, Ordering::Relaxed);
     let calls = oracle.calls();
@@ -125,6 +138,7 @@ pub(super) async fn run(
     let seen = Seen {
         peak,
         goodput: finished(&calls, steady_ms, until_ms) as f64 / seconds,
+        capacity,
         finished: finished(&calls, from_ms, until_ms),
         memory_mb: memory.await.unwrap_or(u64::MAX) / 1024,
         warnings: cluster.warnings() - warned_before,
@@ -283,13 +297,39 @@ fn resident_kb(pid: u32) -> Option<u64> {
     line.trim().strip_suffix("kB")?.trim().parse().ok()
 }
 
+impl Seen {
+    /// Returns the fraction of its capacity at the peak that the machine offered during the flood.
+    /// It is at most 1, so a machine that became faster does not raise the required goodput.
+    fn capacity_fraction(&self) -> f64 {
+        let fraction = |(peak, flood): (Capacity, Capacity)| flood.relative_to(peak).min(1.0);
+        self.capacity.map_or(1.0, fraction)
+    }
+
+    fn describe_capacity(&self) -> String {
+        let Some((peak, flood)) = self.capacity else {
+            return "machine capacity: unknown, so the peak is not scaled".to_owned();
+        };
+        let fraction = self.capacity_fraction();
+        format!(
+            "machine capacity: {:.2} cores at the peak, {:.2} cores at {:.0} % of the speed during \
+             the flood; the peak is scaled to {:.1} per second, and goodput is {:.0} % of that",
+            peak.cores,
+            flood.cores,
+            100.0 * flood.speed / peak.speed,
+            self.peak * fraction,
+            100.0 * self.goodput / (self.peak * fraction)
+        )
+    }
+}
+
 fn judge(plan: &Plan, seen: &Seen) -> Done {
     let starts = &seen.starts;
     let otherwise: usize = starts.otherwise.values().sum::<usize>() + starts.not_sent;
+    let scaled_peak = seen.peak * seen.capacity_fraction();
     let rules = [
         (
             seen.peak > 0.0
-                && 100.0 * seen.goodput >= f64::from(plan.goodput_min_percent) * seen.peak,
+                && 100.0 * seen.goodput >= f64::from(plan.goodput_min_percent) * scaled_peak,
             format!(
                 "finished per second: {:.1} at the peak, {:.1} at {} times as many starts, at least {} % demanded",
                 seen.peak, seen.goodput, plan.times, plan.goodput_min_percent
@@ -344,6 +384,7 @@ fn judge(plan: &Plan, seen: &Seen) -> Done {
         .iter()
         .map(|(held, text)| format!("{} {text}", if *held { "ok " } else { "FAIL" }))
         .collect();
+    lines.insert(1, format!("    {}", seen.describe_capacity()));
     lines.push(match held {
         true => "the cluster kept working under the flood".to_owned(),
         false => "the cluster did not keep what it should under the flood".to_owned(),
@@ -434,6 +475,25 @@ mod tests {
         let refused = refusal(Cause::RpsLimit);
         slow.starts.note(Err(&refused), REFUSED_WITHIN * 2);
         assert!(!holds(&slow));
+    }
+
+    #[test]
+    fn required_goodput_falls_with_the_capacity_of_the_machine() {
+        let passes = |goodput, cores, speed| {
+            let peak = Capacity {
+                cores: 2.0,
+                speed: 1.0,
+            };
+            holds(&Seen {
+                goodput,
+                capacity: Some((peak, Capacity { cores, speed })),
+                ..good()
+            })
+        };
+        assert!(passes(80.0, 2.0, 1.0) && !passes(79.0, 2.0, 1.0));
+        assert!(passes(40.0, 1.0, 1.0) && !passes(39.0, 1.0, 1.0));
+        assert!(passes(60.0, 2.0, 0.75) && !passes(59.0, 2.0, 0.75));
+        assert!(passes(80.0, 2.0, 1.5) && !passes(79.0, 2.0, 1.5));
     }
 
     #[test]
