@@ -299,8 +299,9 @@ fn list(folder: &Path, output: Output) -> anyhow::Result<ExitCode> {
         if output == Output::Table {
             println!("{:<28} {}", drill.name, drill.title);
         }
+        let mut actions = drill.steps.iter().map(|step| &step.action);
         let needs_processes = !drill.workload.worker_command.is_empty()
-            || drill.steps.iter().any(|step| step.action.needs_processes());
+            || actions.any(|action| action.needs_processes(&drill.world));
         listed.push(serde_json::json!({
             "name": drill.name,
             "title": drill.title,

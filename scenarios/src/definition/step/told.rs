@@ -1,6 +1,7 @@
 //! What steps are called, and whom they concern.
 
 use super::Action;
+use crate::definition::World;
 
 impl Action {
     /// The clusters it names.
@@ -91,18 +92,22 @@ impl Action {
         }
     }
 
-    /// Whether it needs real processes: the simulator has no TLS, and computing takes no time in it.
-    pub fn needs_processes(&self) -> bool {
+    /// Whether it needs real processes. The simulator has no TLS, and computing takes no time in
+    /// it, so only a rate limit can overload a simulated cluster.
+    pub fn needs_processes(&self, world: &World) -> bool {
         match self {
             Self::RotateCertificates { .. }
             | Self::RotateTokens {}
             | Self::ChangeGossipKey { .. }
-            | Self::ExpectRefused { .. }
-            | Self::Overload { .. } => true,
-            Self::Switchover { meanwhile, .. } => {
-                meanwhile.as_deref().is_some_and(Self::needs_processes)
+            | Self::ExpectRefused { .. } => true,
+            Self::Overload { .. } => {
+                let mut settings = world.settings.keys();
+                !settings.any(|name| name.to_lowercase().ends_with("rps"))
             }
-            Self::OneOf { actions } => actions.iter().any(Self::needs_processes),
+            Self::Switchover { meanwhile, .. } => {
+                meanwhile.iter().any(|action| action.needs_processes(world))
+            }
+            Self::OneOf { actions } => actions.iter().any(|action| action.needs_processes(world)),
             _ => false,
         }
     }
