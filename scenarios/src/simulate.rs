@@ -334,7 +334,7 @@ fn summary(file: &Path, drill: &Drill, ended: &[Ended]) -> String {
         .filter(|run| run.report.verdict != Verdict::Pass)
         .collect();
     let mut text = format!(
-        "{}: {} of {} seeds passed, {:.0} simulated seconds in {:.1} s of CPU time",
+        "{}: {} of {} seeds passed, {:.0} simulated seconds in {:.1} s of real time",
         drill.name,
         ended.len() - bad.len(),
         ended.len(),

@@ -221,17 +221,20 @@ mod tests {
         assert_eq!(judged(&life, &[1, 2, 3, 4]), [""; 0]);
         assert_eq!(
             judged(&life, &[1, 2, 4]),
-            ["tick: nothing for 1970-01-01T00:00:03Z"]
+            ["tick: no run for 1970-01-01T00:00:03Z"]
         );
         assert_eq!(
             judged(&life, &[1, 2, 2, 3]),
             ["tick: 2 runs for 1970-01-01T00:00:02Z"]
         );
-        assert_eq!(judged(&life, &[]), ["tick: it never started anything"]);
+        assert_eq!(
+            judged(&life, &[]),
+            ["tick: the schedule never started a workflow"]
+        );
         let long = [(ScheduleOp::Create, 0), (ScheduleOp::Delete, 9_000)];
         assert_eq!(
             judged(&long, &[1, 2]),
-            ["tick: nothing after 1970-01-01T00:00:02Z"]
+            ["tick: no run after 1970-01-01T00:00:02Z"]
         );
     }
 
@@ -246,7 +249,7 @@ mod tests {
         assert_eq!(judged(&life, &[1, 2, 8, 9]), [""; 0]);
         assert_eq!(
             judged(&life, &[1, 2, 5, 8, 9]),
-            ["tick: 1970-01-01T00:00:05Z although it was paused"]
+            ["tick: a run for 1970-01-01T00:00:05Z although the schedule was paused"]
         );
     }
 }
