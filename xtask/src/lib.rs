@@ -3,6 +3,7 @@
 pub mod checklists;
 pub mod circles;
 pub mod layers;
+pub mod soak;
 pub mod tidy;
 
 use std::path::PathBuf;

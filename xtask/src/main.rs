@@ -9,6 +9,10 @@ fn main() -> anyhow::Result<ExitCode> {
     let findings = match std::env::args().nth(1).as_deref() {
         Some("layers") => xtask::layers::check(&root)?,
         Some("tidy") => [xtask::tidy::check(&root)?, xtask::checklists::check(&root)?].concat(),
+        Some("soak") => {
+            let arguments = clap::Parser::parse_from(std::env::args_os().skip(1));
+            return Ok(xtask::soak::run(&root, &arguments));
+        }
         Some("compat") => {
             let ended = Command::new("python3")
                 .arg(root.join("scenarios/compat/suites.py"))
@@ -19,7 +23,7 @@ fn main() -> anyhow::Result<ExitCode> {
         }
         _ => {
             eprintln!(
-                "usage: cargo xtask layers|tidy|compat\n  layers  compare the crate graph, and the files of crates, with .ci/layers.toml\n  tidy    module docs, file lengths, unfinished code, tests that checklists name\n  compat  run the suite of an SDK against Temporal Server and Meridian (--help)"
+                "usage: cargo xtask layers|tidy|compat|soak\n  layers  compare the crate graph, and the files of crates, with .ci/layers.toml\n  tidy    module docs, file lengths, unfinished code, tests that checklists name\n  compat  run the suite of an SDK against Temporal Server and Meridian (--help)\n  soak    run new seeds over all drills that can be simulated (--help)"
             );
             return Ok(ExitCode::from(2));
         }
