@@ -6,6 +6,7 @@ mod backup;
 mod bind;
 mod check;
 mod crash;
+mod frozen;
 mod ledger;
 mod older;
 mod postgres;

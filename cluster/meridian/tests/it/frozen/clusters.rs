@@ -1,0 +1,219 @@
+//! Loads a sample's dumps into new databases and runs its two clusters on them.
+
+use std::path::Path;
+
+use scenarios_load::connect::Connections;
+use serde_json::{Value, json};
+use sqlx::{
+    AssertSqlSafe, Connection, PgConnection, SqliteConnection, sqlite::SqliteConnectOptions,
+};
+use tokio::sync::Mutex;
+use tonic::transport::Channel;
+
+use super::{Sample, steps};
+use crate::{
+    postgres::Postgres,
+    process::{Process, connections, port, run},
+};
+
+/// The names and initial failover versions that the samples were written with.
+const CLUSTERS: [(&str, i64); 2] = [("west", 1), ("east", 2)];
+
+/// Keeps the audit log from expiring as the samples age, shortens backoffs, and keeps a Nexus task
+/// from timing out between its poll and its reply.
+const SETTINGS: &str = "
+system.auditLogRetention: [{ value: 876000h }]
+system.namespaceCacheRefreshInterval: [{ value: 200ms }]
+callback.retryPolicy.maxInterval: [{ value: 1s }]
+component.nexusoperations.retryPolicy.maxInterval: [{ value: 1s }]
+component.nexusoperations.request.timeout: [{ value: 10m }]
+frontend.workflowRulesAPIsEnabled: [{ value: true }]
+";
+
+/// The clusters of one sample.
+pub(super) struct Clusters {
+    members: Vec<Cluster>,
+    processes: Mutex<Vec<Process>>,
+    _folder: tempfile::TempDir,
+}
+
+struct Cluster {
+    name: &'static str,
+    port: u16,
+    config: String,
+    connections: Connections,
+}
+
+impl Clusters {
+    /// Creates the databases. PostgreSQL databases are upgraded as an operator would do it.
+    pub(super) async fn load(sample: &Sample, postgres: Option<&Postgres>) -> Self {
+        let folder = tempfile::tempdir().expect("folder");
+        let settings = folder.path().join("settings.yaml");
+        std::fs::write(&settings, SETTINGS).expect("write the settings");
+        let ports = CLUSTERS.map(|(name, _)| (name, port()));
+        let mut members = Vec::new();
+        for ((name, version), (_, port)) in CLUSTERS.into_iter().zip(ports) {
+            let files = sample.files(name).into_iter();
+            let files: Vec<_> = files
+                .map(|(file, text)| (file, with_ports(sample, &ports, &text)))
+                .collect();
+            let store = match postgres {
+                Some(postgres) => load_postgres(postgres, name, &files[0].1).await,
+                None => load_sqlite(folder.path(), name, files).await,
+            };
+            let config = folder.path().join(format!("{name}.yaml"));
+            let document = configuration(name, version, port, &store, &settings);
+            std::fs::write(&config, document.to_string()).expect("write the configuration");
+            let config = config.to_string_lossy().into_owned();
+            if postgres.is_some() {
+                let (succeeded, _, errors) = run(&["schema", "upgrade", "--config", &config]).await;
+                assert!(succeeded, "{errors}");
+            }
+            members.push(Cluster {
+                name,
+                port,
+                config,
+                connections: connections(&[port]),
+            });
+        }
+        Self {
+            members,
+            processes: Mutex::default(),
+            _folder: folder,
+        }
+    }
+
+    /// Starts both clusters and waits until they serve.
+    pub(super) async fn start(&mut self) {
+        for cluster in &mut self.members {
+            let process = Process::start(&["server", "--config", &cluster.config]);
+            self.processes.get_mut().push(process);
+            cluster.connections = connections(&[cluster.port]);
+        }
+        let ready =
+            CLUSTERS.map(|(on, _)| json!({ "on": on, "read": "GetClusterInfo", "request": {} }));
+        steps::run(self, &ready).await;
+    }
+
+    /// Kills both clusters, and checks that neither logged an error.
+    pub(super) async fn kill(&self) {
+        let logs = self.logs().await;
+        assert!(!logs.contains("ERROR"), "{logs}");
+    }
+
+    /// Kills both clusters and returns their logs.
+    pub(super) async fn logs(&self) -> String {
+        let mut logs = String::new();
+        let processes = std::mem::take(&mut *self.processes.lock().await);
+        for (process, (name, _)) in processes.into_iter().zip(CLUSTERS) {
+            logs += &format!("log of {name}:\n{}", process.kill().await);
+        }
+        logs
+    }
+
+    pub(super) fn address(&self, name: &str) -> String {
+        format!("127.0.0.1:{}", self.member(name).port)
+    }
+
+    pub(super) fn channel(&self, name: &str) -> Channel {
+        self.member(name).connections.channel()
+    }
+
+    fn member(&self, name: &str) -> &Cluster {
+        let found = self.members.iter().find(|cluster| cluster.name == name);
+        found.expect("a cluster of the sample")
+    }
+}
+
+/// Replaces the stored frontend addresses, so that the clusters connect to each other and to nothing
+/// else. All ports have five digits, which keeps the lengths inside the encoded records valid.
+fn with_ports(sample: &Sample, ports: &[(&str, u16)], dump: &str) -> String {
+    let hex = |text: &str| -> String { text.bytes().map(|byte| format!("{byte:02x}")).collect() };
+    let mut patched = String::new();
+    for line in dump.split_inclusive('\n') {
+        let mut line = line.to_owned();
+        if line.starts_with("INSERT INTO \"cluster\"")
+            || line.starts_with("INSERT INTO public.cluster")
+        {
+            for (name, port) in ports {
+                let old = sample.manifest["addresses"][name].as_str();
+                let old = hex(old.expect("the address of a cluster"));
+                let new = hex(&format!("127.0.0.1:{port}"));
+                assert_eq!(old.len(), new.len());
+                line = line.replace(&old, &new).replace(&old.to_uppercase(), &new);
+            }
+        }
+        patched += &line;
+    }
+    patched
+}
+
+/// Creates a database from each `.sql` file, copies the other files, and returns the datastore.
+async fn load_sqlite(folder: &Path, cluster: &str, files: Vec<(String, String)>) -> Value {
+    for (name, text) in files {
+        let Some(name) = name.strip_suffix(".sql") else {
+            std::fs::write(folder.join(name), text).expect("copy a file");
+            continue;
+        };
+        let options = SqliteConnectOptions::new()
+            .filename(folder.join(name))
+            .create_if_missing(true);
+        let database = SqliteConnection::connect_with(&options).await;
+        let mut database = database.expect("create the database");
+        let loaded = sqlx::raw_sql(AssertSqlSafe(text)).execute(&mut database);
+        loaded.await.expect("load the dump");
+        database.close().await.expect("close the database");
+    }
+    let file = folder.join(format!("{cluster}.db"));
+    json!({ "pluginName": "sqlite", "databaseName": file.to_string_lossy() })
+}
+
+/// Creates a database from the dump and returns the datastore.
+async fn load_postgres(postgres: &Postgres, cluster: &str, dump: &str) -> Value {
+    let create = format!("CREATE DATABASE {cluster}");
+    for (database, sql) in [("meridian", create), (cluster, dump.to_owned())] {
+        let url = format!(
+            "postgres://meridian@127.0.0.1:{}/{database}",
+            postgres.port()
+        );
+        let mut connection = PgConnection::connect(&url).await.expect("connect");
+        let loaded = sqlx::raw_sql(AssertSqlSafe(sql)).execute(&mut connection);
+        loaded.await.expect("load the dump");
+    }
+    let mut store = postgres.datastore();
+    store["databaseName"] = cluster.into();
+    store
+}
+
+fn configuration(name: &str, version: i64, frontend: u16, store: &Value, settings: &Path) -> Value {
+    let service = |grpc: u16| json!({ "rpc": { "grpcPort": grpc, "membershipPort": port(), "bindOnIP": "127.0.0.1" } });
+    json!({
+        "log": { "level": "warn" },
+        "persistence": {
+            "numHistoryShards": 2,
+            "defaultStore": "default",
+            "datastores": { "default": { "sql": store } },
+        },
+        "global": { "membership": { "broadcastAddress": "127.0.0.1" } },
+        "services": {
+            "frontend": service(frontend),
+            "history": service(port()),
+            "matching": service(port()),
+            "worker": service(port()),
+        },
+        "clusterMetadata": {
+            "enableGlobalNamespace": true,
+            "failoverVersionIncrement": 10,
+            "masterClusterName": "west",
+            "currentClusterName": name,
+            "clusterInformation": { name: {
+                "enabled": true,
+                "initialFailoverVersion": version,
+                "rpcAddress": format!("127.0.0.1:{frontend}"),
+            }},
+        },
+        // Each cluster must respond from its own database.
+        "dcRedirectionPolicy": { "policy": "noop" },
+        "dynamicConfigClient": { "filepath": settings.to_string_lossy() },
+    })
+}

@@ -1,0 +1,82 @@
+PRAGMA user_version = 0;
+BEGIN TRANSACTION;
+CREATE TABLE schema_version (
+    version BIGINT NOT NULL PRIMARY KEY,
+    name TEXT NOT NULL,
+    checksum TEXT NOT NULL
+);
+INSERT INTO "schema_version" VALUES(1,'0001_visibility','5c9782d5b495b0f8');
+CREATE TABLE visibility (
+    namespace_id TEXT NOT NULL,
+    run_id TEXT NOT NULL,
+    version INTEGER NOT NULL,
+    workflow_id TEXT NOT NULL,
+    workflow_type TEXT NOT NULL,
+    task_queue TEXT NOT NULL,
+    status INTEGER NOT NULL,
+    start_time INTEGER NOT NULL,
+    execution_time INTEGER NOT NULL,
+    -- The close time; the largest number while open, so that open runs come first.
+    close_key INTEGER NOT NULL,
+    history_length INTEGER NOT NULL,
+    history_size INTEGER NOT NULL,
+    state_transition_count INTEGER NOT NULL,
+    parent_workflow_id TEXT NOT NULL,
+    parent_run_id TEXT NOT NULL,
+    root_workflow_id TEXT NOT NULL,
+    root_run_id TEXT NOT NULL,
+    memo BLOB NOT NULL,
+    search_attributes BLOB NOT NULL,
+    PRIMARY KEY (namespace_id, run_id)
+) WITHOUT ROWID;
+INSERT INTO "visibility" VALUES('1edbbf45-04de-4bc2-b41a-202ff749fae4','01a2b417-3a21-76a0-8d19-c075b560bbf1',2097158,'dead-letter','Order','dead-letter',1,1798317750817895290,1798317750817895290,9223372036854775807,0,0,0,'','','dead-letter','01a2b417-3a21-76a0-8d19-c075b560bbf1',X'',X'');
+INSERT INTO "visibility" VALUES('48632115-79b4-4b53-86fa-f728756609c9','01a2b417-3e89-71d7-957c-5f20eee9a648',2097200,'in-local-namespace','Order','in-local-namespace',1,1798317751945617755,1798317751945617755,9223372036854775807,0,0,0,'','','in-local-namespace','01a2b417-3e89-71d7-957c-5f20eee9a648',X'',X'');
+INSERT INTO "visibility" VALUES('93c85c9a-7010-49fb-b5a1-df631814a62a','01a2b417-3ade-7d1c-a26f-c13103c6d439',2097154,'standby','Order','standby',1,1798317751006337363,1798317751006337363,9223372036854775807,0,0,0,'','','standby','01a2b417-3ade-7d1c-a26f-c13103c6d439',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-0cde-7b73-8ea5-34bfd0016831',2097152,'diverged','Order','diverged',1,1798317739230243014,1798317739230243014,9223372036854775807,0,0,0,'','','diverged','01a2b417-0cde-7b73-8ea5-34bfd0016831',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-160e-72d5-9a8b-3d84c1e02a5f',2097155,'started-twice','Order','started-twice',5,1798317741582839100,1798317741582839100,1798317746095296235,3,341,2,'','','started-twice','01a2b417-160e-72d5-9a8b-3d84c1e02a5f',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-203c-7c49-bd17-302b78009ec7',2097152,'started-twice','Order','started-twice',1,1798317744188707519,1798317744188707519,9223372036854775807,0,0,0,'','','started-twice','01a2b417-203c-7c49-bd17-302b78009ec7',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-3b79-7d69-b83c-7664d558288e',2097173,'completed','Order','completed',2,1798317751161432869,1798317751161432869,1798317751345059619,13,1058,7,'','','completed','01a2b417-3b79-7d69-b83c-7664d558288e',X'0A260A0470616964121E0A160A08656E636F64696E67120A6A736F6E2F706C61696E1204747275650A280A046E6F746512200A160A08656E636F64696E67120A6A736F6E2F706C61696E1206226769667422',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-3c4d-7cf0-af26-24c875438fe7',2097183,'failed','Order','failed',3,1798317751373154216,1798317751373154216,1798317751424243143,5,316,3,'','','failed','01a2b417-3c4d-7cf0-af26-24c875438fe7',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-3c9e-7ad8-83dd-617389d5db3e',2097193,'canceled','Order','canceled',4,1798317751454172515,1798317751454172515,1798317751707435539,6,332,4,'','','canceled','01a2b417-3c9e-7ad8-83dd-617389d5db3e',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-3dc3-7195-b81e-b690b5917226',2097163,'terminated','Order','terminated',5,1798317751747500251,1798317751747500251,1798317751815435933,3,239,2,'','','terminated','01a2b417-3dc3-7195-b81e-b690b5917226',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-3e22-7c88-a611-9b67850a548d',2097211,'timed-out','Order','timed-out',7,1798317751842569461,1798317751842569461,1798317752856584640,3,216,2,'','','timed-out','01a2b417-3e22-7c88-a611-9b67850a548d',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-3ef3-773c-8cdb-26062123afff',2097176,'task-waiting','Order','task-waiting',1,1798317752051663981,1798317752051663981,9223372036854775807,0,0,0,'','','task-waiting','01a2b417-3ef3-773c-8cdb-26062123afff',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-3f59-705b-ae51-0fa42634746f',2097180,'task-failed','Order','task-failed',1,1798317752153693098,1798317752153693098,9223372036854775807,0,0,0,'','','task-failed','01a2b417-3f59-705b-ae51-0fa42634746f',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-3ffe-758e-90e4-3267b82d04e4',2097187,'timer-pending','Order','timer-pending',1,1798317752318447603,1798317752318447603,9223372036854775807,0,0,0,'','','timer-pending','01a2b417-3ffe-758e-90e4-3267b82d04e4',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-40cf-7c88-85a6-446149f38c1a',2097202,'cancel-requested','Order','cancel-requested',1,1798317752527107780,1798317752527107780,9223372036854775807,0,0,0,'','','cancel-requested','01a2b417-40cf-7c88-85a6-446149f38c1a',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-41a1-717b-bdae-6e33069a4fa6',2097200,'continued','Order','continued',6,1798317752737407967,1798317752737407967,1798317752879449859,5,378,3,'','','continued','01a2b417-41a1-717b-bdae-6e33069a4fa6',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-42a6-7234-aa9c-1e000be0f16c',2097215,'reset','Order','reset',5,1798317752998265897,1798317752998265897,1798317753192861619,7,456,5,'','','reset','01a2b417-42a6-7234-aa9c-1e000be0f16c',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-4368-7b78-a1f1-ce3b1599620d',2097218,'reset','Order','reset',1,1798317753192527063,1798317753192527063,9223372036854775807,0,0,0,'','','reset','01a2b417-4368-7b78-a1f1-ce3b1599620d',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-4397-736e-bb29-c63fbcd5ba13',2097214,'parent','Order','parent',1,1798317753239965778,1798317753239965778,9223372036854775807,0,0,0,'','','parent','01a2b417-4397-736e-bb29-c63fbcd5ba13',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-4408-7668-b59f-94aec087b725',2097222,'child','Order','child',1,1798317753352625012,1798317753352625012,9223372036854775807,0,0,0,'parent','01a2b417-4397-736e-bb29-c63fbcd5ba13','parent','01a2b417-4397-736e-bb29-c63fbcd5ba13',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-4429-7156-a6e3-bc011af3550f',2097224,'orphan','Order','orphan',1,1798317753385531956,1798317753385531956,9223372036854775807,0,0,0,'parent','01a2b417-4397-736e-bb29-c63fbcd5ba13','parent','01a2b417-4397-736e-bb29-c63fbcd5ba13',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-4539-7b1a-8cbb-a82a3a52ac3f',2097221,'activity-waiting','Order','activity-waiting',1,1798317753657617272,1798317753657617272,9223372036854775807,0,0,0,'','','activity-waiting','01a2b417-4539-7b1a-8cbb-a82a3a52ac3f',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-4655-738b-87e6-2179c3548e1c',2097233,'activity-running','Order','activity-running',1,1798317753941487176,1798317753941487176,9223372036854775807,0,0,0,'','','activity-running','01a2b417-4655-738b-87e6-2179c3548e1c',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-4802-760d-a9fb-c5e810faeeb0',2097242,'activity-canceling','Order','activity-canceling',1,1798317754370510776,1798317754370510776,9223372036854775807,0,0,0,'','','activity-canceling','01a2b417-4802-760d-a9fb-c5e810faeeb0',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-49ec-72f6-bc20-34e475595bfc',2097262,'attributes-closed','Order','attributes-closed',2,1798317754860355340,1798317754860355340,1798317755003562253,5,452,3,'','','attributes-closed','01a2b417-49ec-72f6-bc20-34e475595bfc',X'',X'0A320A06416D6F756E7412280A160A08656E636F64696E67120A6A736F6E2F706C61696E0A0B0A04747970651203496E741201370A3D0A0A437573746F6D65724964122F0A0F0A047479706512074B6579776F72640A160A08656E636F64696E67120A6A736F6E2F706C61696E120422633122');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-4ada-7677-b252-052e7865c4f9',2097230,'attributes-open','Order','attributes-open',1,1798317755098207639,1798317755098207639,9223372036854775807,0,0,0,'','','attributes-open','01a2b417-4ada-7677-b252-052e7865c4f9',X'',X'0A2C0A0A437573746F6D65724964121E0A160A08656E636F64696E67120A6A736F6E2F706C61696E1204226331220A2A0A06416D6F756E7412200A160A08656E636F64696E67120A6A736F6E2F706C61696E1206226D616E7922');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-4b2a-762a-abdb-f25e94555b8c',2097238,'attributes-upserted','Order','attributes-upserted',1,1798317755178975178,1798317755178975178,9223372036854775807,0,0,0,'','','attributes-upserted','01a2b417-4b2a-762a-abdb-f25e94555b8c',X'',X'0A3D0A0A437573746F6D65724964122F0A0F0A047479706512074B6579776F72640A160A08656E636F64696E67120A6A736F6E2F706C61696E1204226332220A320A06416D6F756E7412280A0B0A04747970651203496E740A160A08656E636F64696E67120A6A736F6E2F706C61696E120139');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-5bde-7570-97c1-9b405d4c0286',2097265,'timer-due','Order','timer-due',1,1798317759454716792,1798317759454716792,9223372036854775807,0,0,0,'','','timer-due','01a2b417-5bde-7570-97c1-9b405d4c0286',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-5c91-7427-97ae-219ee10dab9f',2097240,'delayed','Order','delayed',1,1798317759633515535,1798317799633515535,9223372036854775807,0,0,0,'','','delayed','01a2b417-5c91-7427-97ae-219ee10dab9f',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-5cba-76fd-b7e8-749a4c68e8ce',2097243,'run-timeout','Order','run-timeout',1,1798317759674275169,1798317759674275169,9223372036854775807,0,0,0,'','','run-timeout','01a2b417-5cba-76fd-b7e8-749a4c68e8ce',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-5cf0-77bf-9463-1bdcbcb8418d',2097279,'execution-timeout','Order','execution-timeout',6,1798317759728546122,1798317759728546122,1798317759809474282,5,438,3,'','','execution-timeout','01a2b417-5cf0-77bf-9463-1bdcbcb8418d',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-5d81-7ba2-937a-c899b3067ca4',2097252,'workflow-retry','Order','workflow-retry',3,1798317759873570607,1798317759873570607,1798317759939236710,5,404,3,'','','workflow-retry','01a2b417-5d81-7ba2-937a-c899b3067ca4',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-5df4-76a0-adfa-52a85b084c77',2097286,'cron','Order','cron',1,1798317759988476737,1798317799988476737,9223372036854775807,0,0,0,'','','cron','01a2b417-5df4-76a0-adfa-52a85b084c77',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-5e1b-7364-b9cc-b9f6845e693d',2097289,'sticky','Order','sticky',1,1798317760027569440,1798317760027569440,9223372036854775807,0,0,0,'','','sticky','01a2b417-5e1b-7364-b9cc-b9f6845e693d',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-5ee9-754c-9a21-ada03741a6df',2097258,'signals-buffered','Order','signals-buffered',1,1798317760233849191,1798317760233849191,9223372036854775807,0,0,0,'','','signals-buffered','01a2b417-5ee9-754c-9a21-ada03741a6df',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-5faf-788c-ba59-974a27b01465',2097298,'activity-retrying','Order','activity-retrying',1,1798317760431522914,1798317760431522914,9223372036854775807,0,0,0,'','','activity-retrying','01a2b417-5faf-788c-ba59-974a27b01465',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-60d8-7397-9baa-fcbcb613b36c',2097263,'activity-heartbeat-timeout','Order','activity-heartbeat-timeout',1,1798317760728169433,1798317760728169433,9223372036854775807,0,0,0,'','','activity-heartbeat-timeout','01a2b417-60d8-7397-9baa-fcbcb613b36c',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-61d2-71c4-a184-44df2a92eda3',2097312,'activity-startToClose-timeout','Order','activity-startToClose-timeout',1,1798317760978766748,1798317760978766748,9223372036854775807,0,0,0,'','','activity-startToClose-timeout','01a2b417-61d2-71c4-a184-44df2a92eda3',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-62e6-7f3d-a1e5-981bb4af3ffb',2097272,'activity-scheduleToStart-timeout','Order','activity-scheduleToStart-timeout',1,1798317761254942229,1798317761254942229,9223372036854775807,0,0,0,'','','activity-scheduleToStart-timeout','01a2b417-62e6-7f3d-a1e5-981bb4af3ffb',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-638b-7401-9ead-692073995b49',2097280,'activity-scheduleToClose-timeout','Order','activity-scheduleToClose-timeout',1,1798317761419893413,1798317761419893413,9223372036854775807,0,0,0,'','','activity-scheduleToClose-timeout','01a2b417-638b-7401-9ead-692073995b49',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-78d1-72ea-8272-5409f6e421ca',2097300,'blocked-signaled','Order','blocked-signaled',1,1798317766865219218,1798317766865219218,9223372036854775807,0,0,0,'','','blocked-signaled','01a2b417-78d1-72ea-8272-5409f6e421ca',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-7903-7b94-a784-6dc6439fbe03',2097303,'blocked-canceled','Order','blocked-canceled',1,1798317766915757825,1798317766915757825,9223372036854775807,0,0,0,'','','blocked-canceled','01a2b417-7903-7b94-a784-6dc6439fbe03',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','01a2b417-7928-7e46-b6bc-539b24ffc659',2097321,'external-calls','Order','external-calls',1,1798317766952719589,1798317766952719589,9223372036854775807,0,0,0,'','','external-calls','01a2b417-7928-7e46-b6bc-539b24ffc659',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','027a74f5-2b2a-4e96-b6de-5cde0726ae55',2097203,'continued','Order','continued',1,1798317752879449859,1798317753737407967,9223372036854775807,0,0,0,'','','continued','027a74f5-2b2a-4e96-b6de-5cde0726ae55',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','e96085b3-0837-4836-b7fa-5b0db85eb761',2097282,'execution-timeout','Order','execution-timeout',1,1798317759809474282,1798317760728546122,9223372036854775807,0,0,0,'','','execution-timeout','e96085b3-0837-4836-b7fa-5b0db85eb761',X'',X'');
+INSERT INTO "visibility" VALUES('d3cf3b32-58d1-4c5b-95a4-0b0ffaebd6d7','ebd7c1b1-e2db-4273-b08f-99132cb839e4',2097255,'workflow-retry','Order','workflow-retry',1,1798317759939236710,1798317799939236710,9223372036854775807,0,0,0,'','','workflow-retry','ebd7c1b1-e2db-4273-b08f-99132cb839e4',X'',X'');
+CREATE INDEX visibility_by_close ON visibility (namespace_id, close_key DESC, start_time DESC, run_id);
+CREATE INDEX visibility_by_workflow ON visibility (namespace_id, workflow_id, close_key DESC, start_time DESC, run_id);
+CREATE INDEX visibility_by_type ON visibility (namespace_id, workflow_type, close_key DESC, start_time DESC, run_id);
+CREATE INDEX visibility_by_status ON visibility (namespace_id, status, close_key DESC, start_time DESC, run_id);
+COMMIT;
