@@ -11,7 +11,7 @@
 //! - **Worker hosts**: [`puller::Pullers::start`] opens streams to other clusters and has tasks applied;
 //!   [`namespaces::start`] pulls namespace changes; [`resync::start`] sends other clusters what they lack. Each works on what the worker ring gives it.
 //! - **Frontends**: what [`edge`] offers operators and peers beside the admin service: an extension service,
-//!   and the [`dead_letters`]. Whatever is bound to a shard goes through the client above. [`switchover`]
+//!   and the [`dlq`]. Whatever is bound to a shard goes through the client above. [`switchover`]
 //!   moves a namespace without loss; [`completeness`] tells what another cluster lacks of one.
 //!
 //! All of them call other clusters by one [`remotes::Remotes`], and refuse one that runs on an old copy of its store (`tally`).

@@ -1,7 +1,7 @@
 //! The components of a run: one folder for each of the state machines it is made of. A folder holds all of its kind: the
 //! state, which nothing else can change; the effects of its events; its commands and requests; its pending tasks; its
 //! stored form, its form for other clusters, its description. The rest of the core knows a component by its
-//! [`Component`], through the tables below; a new one is a folder here, and its line in [`ALL`].
+//! `Component`, through the tables below; a new one is a folder here, and its line in `ALL`.
 
 pub mod activity;
 pub mod batch;

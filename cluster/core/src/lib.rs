@@ -2,7 +2,7 @@
 //!
 //! A request or an event batch goes in; events, tasks and a state change come out. There is no I/O, no
 //! clock, no randomness and no async here: `now`, ids and limits are arguments. Live execution, replay,
-//! reset and replication share the one applier in [`apply`], so they cannot diverge.
+//! reset and replication share the one applier in `apply`, so they cannot diverge.
 //!
 //! Laws, each a property test: replay equals live; the same input gives the same bytes; derived tasks are
 //! among the rebuilt ones; event ids are gapless and versions never fall.

@@ -2,7 +2,7 @@
 //! the side where it is active, and hands the call to history, matching, visibility, the namespace
 //! manager or the other cluster. It decides nothing about workflows.
 //!
-//! Every call on a namespace takes one path ([`edge`]): version check, namespace, hand-over, redirection,
+//! Every call on a namespace takes one path (`edge`): version check, namespace, hand-over, redirection,
 //! state, quota, then the RPC's own file, which validates and delegates.
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]

@@ -5,7 +5,7 @@
 //! The measure is the *standing delay*: the least time anything had to wait within a short window,
 //! either for a turn on the runtime's threads or, beyond the commit before it, for its own commit. A burst
 //! that drains leaves no standing delay; a queue that never empties does. While there is one, the shares of
-//! the [`Class`]es that are let in shrink, the least important first ([`shares`]); when it is gone they grow
+//! the [`Class`]es that are let in shrink, the least important first (`shares`); when it is gone they grow
 //! again. Beside that, the number of calls in flight is bounded, so that a store which answers nothing
 //! cannot fill the memory.
 //!

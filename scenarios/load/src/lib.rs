@@ -1,5 +1,5 @@
 //! Load over the public API: a raw gRPC client and a worker without an SDK. The benchmark
-//! ([`bench`]) and the disaster-recovery drills share it, so that both drive any
+//! ([`mod@bench`]) and the disaster-recovery drills share it, so that both drive any
 //! Temporal-compatible frontend and know nothing about the server behind it.
 //!
 //! [`connect`] opens connections, [`script`] says what a workflow of ours does, [`worker`] polls and
