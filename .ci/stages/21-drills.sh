@@ -4,7 +4,8 @@ needs postgres debug
 overlaps_builds
 
 run() {
-  # The stage "measured-drills" runs the excluded drills on the optimised binary.
+  # The stage "measured-drills" runs overload and secrets-rotation on the optimised binary. noisy-namespace
+  # gates only in simulated time: it limits the slowest single call, which one stall of a shared machine exceeds.
   printf '%s\n' scenarios/drills/*.toml | grep -vE '/(overload|noisy-namespace|secrets-rotation)\.toml' \
     | for_each_line "$DEBUG_BIN" drill run --short --out "$WORK"
 }

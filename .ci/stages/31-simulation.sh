@@ -6,7 +6,7 @@ run() {
   local drills
   # The excluded drills need real certificates or real CPU time.
   mapfile -t drills < <(printf '%s\n' scenarios/{drills,simulated}/*.toml \
-    | grep -vE '/(certificate-rotation|secrets-rotation|overload|noisy-namespace)\.toml')
+    | grep -vE '/(certificate-rotation|secrets-rotation|overload)\.toml')
   "$ASSERTIONS_BIN" drill run "${drills[@]}" --simulate --seeds 4 --out "$WORK"
   "$ASSERTIONS_BIN" drill run scenarios/field/*.toml --simulate --seeds 5 --out "$WORK"
   awk '/^[^#]/ { print "scenarios/" $1 ".toml --seed " $2 }' scenarios/seeds.txt \

@@ -6,7 +6,6 @@ covers scenarios/drills certs cluster/authorization cluster/frontend cluster/rpc
 run() {
   for_each_line "$RELEASE_BIN" drill run --out "$WORK" <<EOF
 scenarios/drills/overload.toml
-scenarios/drills/noisy-namespace.toml
 scenarios/drills/secrets-rotation.toml --short
 EOF
 }
