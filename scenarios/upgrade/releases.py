@@ -1,0 +1,46 @@
+"""Builds released binaries from this repository's history and caches them outside the clone."""
+
+import os
+import shutil
+import subprocess
+import tempfile
+from dataclasses import dataclass
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+CACHE = Path.home() / ".cache/meridian/releases"
+
+
+@dataclass(frozen=True)
+class Release:
+    version: str
+    commit: str
+    format_level: int
+
+    def binary(self) -> Path:
+        """Returns a debug build of the release. The first call takes several minutes."""
+        binary = CACHE / self.commit / "meridian"
+        if not binary.exists():
+            self._build(binary)
+        return binary
+
+    def _build(self, binary: Path) -> None:
+        print(f"building release {self.version} from commit {self.commit}", flush=True)
+        archive = subprocess.run(["git", "-C", ROOT, "archive", self.commit], capture_output=True, check=False)
+        if archive.returncode != 0:
+            raise RuntimeError(f"commit {self.commit} is missing; in a shallow clone, run `git fetch --unshallow`")
+        # The releases share a target folder, and with it most of their dependencies.
+        target = CACHE / "target"
+        build = {"CARGO_TARGET_DIR": str(target), "CARGO_INCREMENTAL": "0", "CARGO_PROFILE_DEV_DEBUG": "false"}
+        with tempfile.TemporaryDirectory() as source:
+            # --touch, because cargo would take files with old times for those of the previous build.
+            subprocess.run(["tar", "--extract", "--touch"], input=archive.stdout, cwd=source, check=True)
+            environment = {**os.environ, **build, "MERIDIAN_COMMIT": self.commit}
+            subprocess.run(["cargo", "build", "--locked", "-p", "meridian"], cwd=source, env=environment, check=True)
+        binary.parent.mkdir(parents=True, exist_ok=True)
+        partial = shutil.copy(target / "debug/meridian", binary.with_suffix(".partial"))
+        os.replace(partial, binary)
+
+
+# Oldest first. docs/guides/upgrade.md has the same list.
+RELEASES = [Release("0.1.0", "8fed11c", 1), Release("0.2.0", "6aaaa8d5", 2)]

@@ -1,0 +1,77 @@
+"""Tests upgrades from the released binaries to the binary in MERIDIAN_BIN, under Python SDK load.
+
+Needs PostgreSQL, the packages of scenarios/python/requirements.txt, and this repository's history.
+"""
+
+import argparse
+import asyncio
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+import traceback
+from pathlib import Path
+
+sys.path += [str(Path(__file__).resolve().parents[1] / folder) for folder in ("python", "frozen")]
+
+from program import run_and_exit
+from releases import RELEASES, ROOT
+from test_pair import upgrade_pair
+from test_rolling import guard_the_schema, replace_every_process
+
+TESTS = {
+    **{f"pair-{release.version}": (upgrade_pair, release) for release in RELEASES},
+    "rolling": (replace_every_process, RELEASES[-1]),
+    "schema-guard": (guard_the_schema, RELEASES[0]),
+}
+
+
+def supported_level(binary: Path) -> int:
+    version = subprocess.check_output([binary, "--version"], text=True)
+    found = re.search(r"format level (\d+)", version)
+    if found is None:
+        sys.exit(f"{binary} does not report a format level: {version}")
+    return int(found[1])
+
+
+def run_test(name: str, binary: Path, port: int) -> bool:
+    test, release = TESTS[name]
+    folder = Path(tempfile.mkdtemp(prefix=f"meridian-upgrade-{name}-"))
+    print(f"{name}:")
+    began = time.monotonic()
+    try:
+        asyncio.run(test(release, binary, supported_level(binary), folder, port))
+    except Exception:  # noqa: BLE001 - any error fails this test, and the next one still runs
+        traceback.print_exc()
+        print(f"{name} FAILED; the server logs are in {folder}")
+        return False
+    shutil.rmtree(folder)
+    print(f"{name} passed in {time.monotonic() - began:.0f} s")
+    return True
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("tests", nargs="*", metavar="TEST", help=f"any of {', '.join(TESTS)}; all by default")
+    parser.add_argument("--port", type=int, default=27000, help="the first of 200 ports; a multiple of 100")
+    arguments = parser.parse_args()
+    if unknown := [name for name in arguments.tests if name not in TESTS]:
+        parser.error(f"unknown test {unknown[0]}")
+    if arguments.port % 100 != 0:
+        parser.error("--port must be a multiple of 100")
+    binary = Path(os.environ.get("MERIDIAN_BIN", ROOT / "target/debug/meridian")).resolve()
+    if not binary.exists():
+        sys.exit(f"{binary} does not exist; run `cargo build`, or set MERIDIAN_BIN")
+    names = arguments.tests or list(TESTS)
+    for name in names:
+        TESTS[name][1].binary()
+    results = [run_test(name, binary, arguments.port) for name in names]
+    print(f"{results.count(True)} passed, {results.count(False)} failed")
+    return 0 if all(results) else 1
+
+
+if __name__ == "__main__":
+    run_and_exit(main)

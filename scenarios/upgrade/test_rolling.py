@@ -1,0 +1,102 @@
+"""Replaces the processes of one cluster on PostgreSQL, and upgrades its schema beside running hosts."""
+
+import asyncio
+import json
+import subprocess
+
+from load import Load
+from servers import (
+    NAMESPACE,
+    SERVICES,
+    Host,
+    command,
+    connect,
+    load_balancer,
+    succeed,
+    until,
+)
+from stores import postgres_server
+
+
+async def replace_every_process(release, new, level, folder, port):
+    old = release.binary()
+    with postgres_server(folder, port + 99) as postgres:
+        datastore = postgres.create("west")
+        roles = [["history"], ["matching"], ["frontend", "worker"]] * 2
+        hosts = [Host(folder, "west", port + 10 * (n + 1), datastore, services) for n, services in enumerate(roles)]
+        frontends = [host.port for host in hosts if "frontend" in host.services]
+        address = f"127.0.0.1:{port}"
+
+        async def releases():
+            line = ["replication", "status", "--streams-only", "--address", address, "--output", "json"]
+            return json.loads(await succeed(new, *line))["releases"]
+
+        async def replace(host, binary):
+            await host.stop()
+            await host.start(binary)
+            await load.advance(6)
+            print(f"  {'+'.join(host.services)} now runs {'the new release' if binary == new else release.version}")
+
+        async def is_raised():
+            return (await releases())["clusters"][0]["format_level"] == level
+
+        balancer = await load_balancer(port, frontends)
+        try:
+            await succeed(old, "schema", "setup", "--config", hosts[0].config)
+            await asyncio.gather(*(host.start(old) for host in hosts))
+            await succeed(old, "namespace", "register", "-n", NAMESPACE, "--address", address)
+            load = Load("orders", await connect(address), with_queries=True)
+            async with load.worker(), load.running(3), load.activity_in_flight():
+                await load.advance(6)
+                await succeed(new, "schema", "upgrade", "--config", hosts[0].config)
+                for host in hosts[1:]:
+                    await replace(host, new)
+                mixed = await releases()
+                assert mixed["clusters"][0]["format_level"] == release.format_level, mixed
+                assert [host["format_level"] == level for host in mixed["hosts"]] == [False] + [True] * 5, mixed
+                # The level has not risen, so a rollback is possible.
+                await replace(hosts[3], old)
+                for host in [hosts[3], hosts[0]]:
+                    await replace(host, new)
+                await until("the cluster raises its format level", is_raised)
+                await load.advance(6)
+            print(f"  {len(load.completed)} workflows completed, and no call failed")
+        finally:
+            balancer.close()
+            for host in hosts:
+                host.kill()
+
+
+async def guard_the_schema(release, new, level, folder, port):
+    """`release` must be one that cannot run on the newest schema."""
+    with postgres_server(folder, port + 99) as postgres:
+        host = Host(folder, "west", port, postgres.create("west"), SERVICES)
+        config = ["--config", host.config]
+
+        def record_future_step(version, min_level):
+            sql = (
+                f"INSERT INTO schema_version VALUES ({version}, 'future', '0');"
+                f"INSERT INTO schema_version_level VALUES ({version}, {min_level})"
+            )
+            server = f"postgresql://meridian@127.0.0.1:{postgres.port}/west"
+            subprocess.run([postgres.programs / "psql", "--quiet", server, "-c", sql], check=True)
+
+        try:
+            await succeed(release.binary(), "schema", "setup", *config)
+            await host.start(release.binary())
+            before = await succeed(new, "schema", "status", *config)
+            refused = await command(new, "schema", "upgrade", *config)
+            assert refused.returncode == 1 and "runs an older release" in refused.stderr, refused
+            assert await succeed(new, "schema", "status", *config) == before
+            # A killed host leaves its row behind, which must not block the upgrade.
+            host.kill()
+            await succeed(new, "schema", "upgrade", *config)
+
+            record_future_step(1001, level)
+            await host.start(new)
+            host.kill()
+            record_future_step(1002, level + 1)
+            refused = await command(new, "server", *config)
+            assert refused.returncode == 1 and f"needs format level {level + 1}" in refused.stderr, refused
+        finally:
+            host.kill()
