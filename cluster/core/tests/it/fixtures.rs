@@ -1,6 +1,10 @@
 //! Histories that official SDK projects recorded against Temporal Server go through the applier.
 
-use std::{fs, path::PathBuf};
+use std::{
+    env, fs,
+    io::{self, Write},
+    path::PathBuf,
+};
 
 use cluster_core::{EventBatch, Limits, MutableState, version::BranchToken};
 use prost::Message;
@@ -23,12 +27,14 @@ const LEFT_OUT: &[(&str, &str)] = &[
 
 #[test]
 fn recorded_histories_apply_cleanly() {
-    let folder =
-        PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../../shared/fixtures/histories");
-    let Ok(entries) = fs::read_dir(&folder) else {
-        eprintln!("skipped: {} is not there", folder.display());
+    let Some(fixtures) = env::var_os("MERIDIAN_FIXTURES") else {
+        // The test harness hides `eprintln!` of a passing test, but not a direct write.
+        let notice = "SKIPPED recorded_histories_apply_cleanly: MERIDIAN_FIXTURES is not set\n";
+        io::stderr().write_all(notice.as_bytes()).expect("stderr");
         return;
     };
+    let folder = PathBuf::from(fixtures).join("histories");
+    let entries = fs::read_dir(&folder).unwrap_or_else(|e| panic!("{}: {e}", folder.display()));
     let pool = DescriptorPool::decode(proto_messages::DESCRIPTORS).expect("descriptors");
     let descriptor = pool
         .get_message_by_name("temporal.api.history.v1.History")
