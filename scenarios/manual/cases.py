@@ -5,6 +5,7 @@ Between sections, a scenario does only what the page's prose asks of the reader,
 
 import contextlib
 import itertools
+import random
 import shutil
 import sqlite3
 import threading
@@ -255,11 +256,14 @@ def flood(cluster: Cluster, namespace: str, clients: int) -> Iterator[list[str]]
     numbers, done = itertools.count(), threading.Event()
 
     def client() -> None:
+        backoff = 1.0
         while not done.is_set():
             outcome = start_outcome(cluster, f"flood-{next(numbers)}", namespace)
             outcomes.append(outcome)
             if outcome != "ADMITTED":
-                done.wait(0.2)  # Backoff, as in an SDK.
+                # Exponential backoff with jitter, as in an SDK. Without it, the rejections alone saturate a slow host.
+                done.wait(backoff * random.uniform(0.5, 1.5))
+                backoff = min(2 * backoff, 6.0)
 
     with ThreadPoolExecutor(clients) as pool:
         running = [pool.submit(client) for _ in range(clients)]
@@ -273,16 +277,18 @@ def flood(cluster: Cluster, namespace: str, clients: int) -> Iterator[list[str]]
 
 def overload(page: Page, pair: Pair) -> None:
     west = pair.west
-    # A small process, so that a few clients overload it on any machine.
-    pair.up({"system.maxInFlightRequests": 8})
+    # Twelve concurrent starts: fewer than the flood needs, but more than the page's rate needs if a commit takes 1 s.
+    pair.up({"system.maxInFlightRequests": 24})
     west.cli("namespace", "register", "--namespace", "batch")
     pair.worker(west)
-    with flood(west, "batch", clients=40) as outcomes:
+    with flood(west, "batch", clients=64) as outcomes:
         wait_for("west is overloaded", lambda: min(map(outcomes.count, ("ADMITTED", "CONCURRENT_LIMIT"))) >= 30)
         require('namespace="batch"' in page.run("Diagnose"), "the metrics do not name the flooding namespace")
         require("RPS_LIMIT" not in outcomes, "a rate limit applies before the page sets one")
         page.run("Limit the load")
         wait_for("the rate limit applies", lambda: "RPS_LIMIT" in outcomes)
+        before = len(outcomes)
+        wait_for("the starts from before the limit have finished", lambda: outcomes[before:].count("ADMITTED") >= 12)
         neighbour = [start_outcome(west, f"neighbour-{n}", "default") for n in range(30)]
         require("RPS_LIMIT" not in neighbour, "the rate limit applies to another namespace")
         require(neighbour.count("ADMITTED") > 15, f"the other namespace is still starved: {neighbour}")
