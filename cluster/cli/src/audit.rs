@@ -195,6 +195,12 @@ async fn read_copy(
             .with_context(|| server.cannot(&format!("read the copy of {cluster}'s audit log")))?
             .into_inner();
         if page.entries.is_empty() {
+            if seen.is_empty() {
+                eprintln!(
+                    "warning: this cluster has no audit entries of a cluster named {cluster}; check \
+                     the name with `meridian cluster list`"
+                );
+            }
             return Ok(());
         }
         for line in page

@@ -83,6 +83,12 @@ impl ConnectArgs {
                 metadata,
             });
         }
+        let port = self.address.rsplit_once(':').map(|(_, port)| port);
+        anyhow::ensure!(
+            !port.is_some_and(|p| p.parse::<u64>().is_ok_and(|p| p > u16::MAX.into())),
+            "invalid address {}: the port must be at most 65535",
+            self.address
+        );
         let tls = self.tls_ca_path.is_some() || self.tls_cert_path.is_some();
         let scheme = if tls { "https" } else { "http" };
         let mut endpoint = Endpoint::from_shared(format!("{scheme}://{}", self.address))

@@ -18,6 +18,11 @@ const PHRASES: [(&str, &str); 7] = [
     ("error reading a body from connection", "connection lost"),
 ];
 
+const LIST_NAMESPACES: &str = "Run `meridian namespace list` to see the namespaces";
+const LIST_CLUSTERS: &str = "Run `meridian cluster list` to see the known and enabled clusters";
+const DESCRIBE: &str = "Run `meridian namespace describe` to see the namespace's clusters";
+const USE_GRPC_PORT: &str = "Check that --address names the gRPC port, not the HTTP port";
+
 /// Replaces the libraries' phrases for a broken connection. A server may include them in a message
 /// about its own call to another server.
 pub(crate) fn reword(text: &str) -> String {
@@ -59,6 +64,9 @@ fn next_step(status: &Status) -> Option<&'static str> {
         );
     }
     let message = status.message();
+    if message.contains("call to cluster ") {
+        return Some("If the active cluster is down, see docs/runbooks/forced-failover.md");
+    }
     if PHRASES.iter().any(|(phrase, _)| message.contains(*phrase)) {
         return Some(
             "The server could not reach another cluster or one of its own services. Run \
@@ -66,10 +74,21 @@ fn next_step(status: &Status) -> Option<&'static str> {
              docs/runbooks/forced-failover.md",
         );
     }
-    match status.code() {
-        Code::Unauthenticated => Some("Check --api-key and the client certificate"),
-        _ => None,
+    if status.code() == Code::Unauthenticated {
+        return Some("Check --api-key and the client certificate");
     }
+    // These messages are Temporal's or the gRPC library's, so the server cannot add the step.
+    let steps = [
+        ("Namespace ", " is not found.", LIST_NAMESPACES),
+        ("Invalid cluster name: ", "", LIST_CLUSTERS),
+        ("cluster metadata not found for ", "", LIST_CLUSTERS),
+        ("namespace ", " is not replicated to cluster ", DESCRIBE),
+        ("protocol error: ", "compression flag", USE_GRPC_PORT),
+    ];
+    let step = steps
+        .into_iter()
+        .find(|(start, part, _)| message.starts_with(start) && message.contains(part));
+    step.map(|(.., step)| step)
 }
 
 #[cfg(test)]
@@ -112,6 +131,30 @@ mod tests {
             assert_eq!(cause(&status), expected);
             let text = describe(&status);
             assert!(text.contains("meridian replication status"), "{text}");
+        }
+    }
+
+    #[test]
+    fn common_mistakes_get_a_next_step() {
+        for (message, step) in [
+            ("Namespace defualt is not found.", "namespace list"),
+            ("Invalid cluster name: eats.", "cluster list"),
+            ("cluster metadata not found for eats", "cluster list"),
+            (
+                "namespace orders is not replicated to cluster eats",
+                "namespace describe",
+            ),
+            (
+                "protocol error: received message with invalid compression flag: 123",
+                "gRPC port",
+            ),
+            (
+                "call to cluster west at west:7233 failed: Connection refused",
+                "forced-failover.md",
+            ),
+        ] {
+            let text = describe(&Status::invalid_argument(message));
+            assert!(text.starts_with(message) && text.contains(step), "{text}");
         }
     }
 

@@ -21,6 +21,21 @@ async fn completions_and_manual_pages_know_every_command() {
 }
 
 #[tokio::test]
+async fn version_shows_commit_and_format_level() {
+    let (good, printed, errors) = run(&["--version"]).await;
+    assert!(good, "{errors}");
+    let release = cluster_server::Release::current(env!("MERIDIAN_BUILD_COMMIT"));
+    assert_eq!(printed, format!("meridian {release}\n"));
+    assert!(printed.contains(" (commit ") && printed.contains(", format level "));
+}
+
+#[tokio::test]
+async fn port_out_of_range_is_reported_as_such() {
+    let (good, _, errors) = run(&["namespace", "list", "--address", "127.0.0.1:99999"]).await;
+    assert!(!good && errors.contains("at most 65535"), "{errors}");
+}
+
+#[tokio::test]
 async fn a_server_out_of_reach_is_told_in_the_format_that_was_asked_for() {
     let at = format!("127.0.0.1:{}", port());
     let list = ["namespace", "list", "--address", &at];
