@@ -44,7 +44,7 @@ build_optimised() {
 
 # The test programs and $DEBUG_BIN. `cargo build` would select other features and compile everything again.
 cost debug 7 15
-need_debug() { with_clippy cargo test --workspace --locked --no-run 2>&1 | tee "$WORK/build.log" | sed '/^ *Executable /d'; }
+need_debug() { with_clippy cargo test --workspace --locked --no-run 2>&1 | tee "$WORK/build.log" | sed -u '/^ *Executable /d'; }
 
 # Most of the two optimised builds happens while other stages wait; the costs are the remainder.
 cost release 2 5
