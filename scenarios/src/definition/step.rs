@@ -398,6 +398,7 @@ pub enum Action {
         #[serde(rename = "for")]
         length: Span,
         /// Minimum completion rate during the overload, in percent of the peak.
+        /// The peak is scaled down if the machine has less CPU capacity during the overload.
         goodput_min_percent: u32,
         /// Maximum memory of the cluster's processes, in MB.
         memory_max_mb: u64,
