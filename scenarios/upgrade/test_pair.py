@@ -2,9 +2,12 @@
 
 import asyncio
 import json
+import uuid
 
 from load import Load
 from servers import NAMESPACE, SERVICES, Host, command, connect, succeed, until
+from temporalio.client import Schedule, ScheduleActionStartWorkflow, ScheduleSpec
+from temporalio.service import RPCError, RPCStatusCode
 
 # Makes a standby serve a read itself instead of forwarding it.
 LOCAL = {"xdc-redirection": "false"}
@@ -28,9 +31,6 @@ class Pair:
         source = self.hosts[self.active]
         line = ["namespace", "switchover", "-n", NAMESPACE, "--to", target, "--address", source.address]
         line += ["--max-pause", "20s"]
-        if self.release.format_level == 1 and source.binary == self.new != self.hosts[target].binary:
-            # Level 1 cannot compare runs.
-            line.append("--accept-unknown")
 
         async def is_possible():
             result = await command(source.binary, *line, "--dry-run")
@@ -61,6 +61,16 @@ class Pair:
             await self.hosts[cluster].start(self.new)
             await self.loads[self.active].advance(3)
         print(f"  {cluster} is upgraded")
+
+    async def accepts_schedules(self):
+        """Level 1 would lose a schedule's state, so its peers must reject the call."""
+        action = ScheduleActionStartWorkflow("Order", id="scheduled", task_queue="unused")
+        try:
+            await self.loads[self.active].client.create_schedule(str(uuid.uuid4()), Schedule(action, ScheduleSpec()))
+        except RPCError as error:
+            assert error.status == RPCStatusCode.FAILED_PRECONDITION and "0.1.0" in error.message, error
+            return False
+        return True
 
     async def check_replicas(self):
         async def events(load, workflow_id):
@@ -107,8 +117,10 @@ async def upgrade_pair(release, new, level, folder, port):
             await until("west knows east's level", lambda: reports({"west": level, "east": release.format_level}))
             for target in ["west", "east", "west"]:
                 await pair.switch_over(target)
+            assert await pair.accepts_schedules() == (release.format_level > 1)
             await pair.upgrade("east")
             await until("west knows of east's upgrade", lambda: reports({"west": level, "east": level}))
+            assert await pair.accepts_schedules()
             await pair.switch_over("east")
         await pair.check_replicas()
     finally:

@@ -322,11 +322,13 @@ fn summary(status: GetReplicationStatusResponse, complete: &BTreeSet<String>) ->
             entry.connected_shards += usize::from(remote.connected);
             let is_empty = remote.needs_resync && !complete.contains(&remote.cluster);
             entry.needs_resync_shards += usize::from(is_empty);
-            entry.never_connected_shards += usize::from(!remote.ever_connected);
+            // Release 0.1.0 does not set `ever_connected`.
+            let has_connected = remote.ever_connected || remote.connected;
+            entry.never_connected_shards += usize::from(!has_connected);
             let aside = u64::try_from(remote.set_aside_tasks).ok();
             let all_aside = entry.set_aside_tasks.zip(aside);
             entry.set_aside_tasks = all_aside.map(|(all, tasks)| all + tasks);
-            let behind = if is_empty || !remote.ever_connected {
+            let behind = if is_empty || !has_connected {
                 // What is left of the queue says nothing of what went before.
                 None
             } else if remote.acked_task_id >= shard.max_task_id {
@@ -412,6 +414,17 @@ mod tests {
             uncounted.contains("unknown how many tasks could not be sent"),
             "{uncounted}"
         );
+    }
+
+    #[test]
+    fn connected_reader_of_a_0_1_0_server_is_caught_up() {
+        let text = shown(RemoteStatus {
+            cluster: "east".into(),
+            acked_task_id: 7,
+            connected: true,
+            ..Default::default()
+        });
+        assert!(text.contains("0 ms") && !text.contains("never"), "{text}");
     }
 
     #[test]

@@ -18,7 +18,7 @@ use tonic::{Code, Status};
 
 use super::{
     call::{Call, IncomingCall, left},
-    legacy_tokens,
+    legacy_calls, legacy_tokens,
     rpc::{ErasedAnswer, ErasedCall, priority_of},
 };
 use crate::{
@@ -96,6 +96,9 @@ impl Host {
                 Ended::Moved => Ok(rpc.nothing()),
             };
         }
+        if self.has_level_1_peer(&namespace) {
+            legacy_calls::check(row, &namespace)?;
+        }
         let mut named_active: Option<ClusterName> = None;
         loop {
             if row.waits_for_handover && namespace.handover {
@@ -113,7 +116,7 @@ impl Host {
                 Ended::Moved if may_forward => continue,
                 Ended::Moved => return Ok(rpc.nothing()),
                 Ended::Answered(Ok(mut answer)) => {
-                    if self.clusters.lowest_peer_level(&namespace) == Some(FormatLevel::V1) {
+                    if self.has_level_1_peer(&namespace) {
                         legacy_tokens::rewrite(answer.message_mut());
                     }
                     return Ok(answer);
@@ -158,6 +161,10 @@ impl Host {
             headers: incoming.headers.clone(),
             caller: incoming.caller.clone(),
         }
+    }
+
+    fn has_level_1_peer(&self, namespace: &Namespace) -> bool {
+        self.clusters.lowest_peer_level(namespace) == Some(FormatLevel::V1)
     }
 
     fn newest(&self, known: Arc<Namespace>) -> Arc<Namespace> {
