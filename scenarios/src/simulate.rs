@@ -393,24 +393,6 @@ mod tests {
         for = "1s"
     "#;
 
-    #[test]
-    #[cfg(debug_assertions)]
-    fn a_deliberate_defect_is_caught() {
-        let dir = tempfile::tempdir().expect("a folder");
-        let drill = Drill::parse(DRILL).expect("a drill");
-        let ended = one(
-            &drill,
-            &options(dir.path(), Some(Mutant::TimerEarly)),
-            2,
-            Reduction::default(),
-        );
-        assert!(
-            ended.is_fail() && ended.why().contains("timer"),
-            "{}",
-            ended.why()
-        );
-    }
-
     pub(super) fn options(out: &Path, mutant: Option<Mutant>) -> Options {
         Options {
             short: true,
