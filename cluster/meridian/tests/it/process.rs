@@ -181,8 +181,10 @@ pub(crate) fn port() -> u16 {
     static NEXT: AtomicU16 = AtomicU16::new(0);
     let first = 15_000 + (std::process::id() % 15_000) as u16;
     loop {
-        let n = NEXT.fetch_add(1, Ordering::Relaxed);
-        let port = 15_000 + (first - 15_000 + n) % 16_000;
+        // `up` also binds ports 3, 10, 100, 103 and 110 above its base. None of these distances is
+        // a multiple of 13, so no other test is given one of those ports.
+        let n = NEXT.fetch_add(1, Ordering::Relaxed) % 1_231;
+        let port = 15_000 + (first - 15_000 + 13 * n) % (13 * 1_231);
         if TcpListener::bind(("127.0.0.1", port)).is_ok() {
             return port;
         }

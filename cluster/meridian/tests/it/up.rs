@@ -41,7 +41,7 @@ async fn a_second_start_goes_on_where_the_first_ended() {
         .expect("signal");
     let (status, errors) = first.interrupt().await;
     assert!(status.success(), "{status}: {errors}");
-    assert_eq!(errors, "stopping: calls drain, state is stored\n");
+    assert_eq!(errors, "stopping: draining requests and saving state\n");
 
     // Only the main files are carried over: after a clean stop nothing is in the logs beside them.
     let carried = dir.path().join("carried");
