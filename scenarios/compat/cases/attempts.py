@@ -75,6 +75,8 @@ async def sticky_task_times_out_and_others_fail(t):
     await t.turn(stickyAttributes=attributes)
     await be_seen(t, attributes["workerTaskQueue"])
     await t.signal("one")
+    # A reset that overtakes the dispatch would send the task to the normal queue without a timeout.
+    await t.has_event("WORKFLOW_TASK_TIMED_OUT")
     await t.call("ResetStickyTaskQueue", **t.execution())
     for attempt in range(5):
         task = await t.task()

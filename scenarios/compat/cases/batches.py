@@ -53,7 +53,8 @@ async def batches_on_activities(t):
     await t.turn(schedule(t), schedule(t, "b", activityType={"name": "Other"}))
     for name in "ab":
         await t.call("PauseActivity", **t.execution(), id=name)
-    await t.until(lambda answer: answer.get("count"), "CountWorkflowExecutions")
+    # The unpause job finds its workflows by this attribute.
+    await t.until(lambda answer: answer.get("count"), "CountWorkflowExecutions", query="TemporalPauseInfo = 'property:activityType=Other'")
     changes = {"activityOptions": {"startToCloseTimeout": "9s"}, "updateMask": "startToCloseTimeout"}
     for name, operation in [
         ("options", {"updateActivityOptionsOperation": {"type": "Work", **changes}}),

@@ -190,6 +190,9 @@ async def _say(t, line: str, output: str) -> None:
         step["answer"] = t._equal(json.loads(out))
     except ValueError:
         step["answer"] = _plain(t, out.decode())
+        if line.startswith("operator search-attribute list"):
+            # The CLI prints them in the order of a Go map, which is random.
+            step["answer"].sort()
 
 
 def _plain(t, text: str) -> list[str]:

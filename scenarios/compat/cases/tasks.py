@@ -137,7 +137,7 @@ async def workflow_task_heartbeats(t):
 @case
 async def sticky_queue(t):
     await t.start()
-    sticky = {"workerTaskQueue": {"name": "sticky", "kind": "TASK_QUEUE_KIND_STICKY", "normalName": t.name}, "scheduleToStartTimeout": "0.5s"}
+    sticky = {"workerTaskQueue": {"name": "sticky", "kind": "TASK_QUEUE_KIND_STICKY", "normalName": t.name}, "scheduleToStartTimeout": "3s"}
     await t.turn(stickyAttributes=sticky)
     # Nothing goes to a sticky queue on which nobody waits.
     polled = t.later("PollWorkflowTaskQueue", taskQueue=sticky["workerTaskQueue"])
