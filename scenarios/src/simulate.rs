@@ -393,6 +393,26 @@ mod tests {
         for = "1s"
     "#;
 
+    #[test]
+    #[cfg(debug_assertions)]
+    fn a_deliberate_defect_is_caught() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let drill = Drill::parse(DRILL).expect("a drill");
+        let ended = one(
+            &drill,
+            &options(dir.path(), Some(Mutant::TimerEarly)),
+            2,
+            Reduction::default(),
+        );
+        // Early timeouts can fail other checkers as well, and those may come first.
+        let mut failed = ended.report.judgements.iter().filter(|j| !j.passed);
+        assert!(
+            ended.is_fail() && failed.any(|j| j.checker == crate::check::Checker::Timers),
+            "{}",
+            ended.why()
+        );
+    }
+
     pub(super) fn options(out: &Path, mutant: Option<Mutant>) -> Options {
         Options {
             short: true,

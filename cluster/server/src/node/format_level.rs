@@ -9,7 +9,7 @@ use cluster_runtime::{AnyKey, Key, Settings, TaskKind, Tasks};
 use namespaces::Clusters;
 use prometheus::IntGauge;
 use proto_ids::FormatLevel;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::{STOP_WITHIN, context::NodeContext};
 
@@ -23,6 +23,8 @@ static LEVEL_MAX: Key<u32> = Key::new(
 pub(crate) static SETTINGS: &[&dyn AnyKey] = &[&LEVEL_MAX];
 
 const CHECK_EVERY: Duration = Duration::from_secs(5);
+/// The deadline for reading the roster, and for a raise.
+const STORE_WITHIN: Duration = Duration::from_secs(10);
 /// How long every host must have supported a level before it is raised. A stopping host deletes
 /// its row first and then drains for up to `STOP_WITHIN`.
 const RAISE_AFTER: Duration = STOP_WITHIN.saturating_add(Duration::from_secs(10));
@@ -114,12 +116,16 @@ impl Follower {
 
     /// Returns `None` if a host announces no level or the roster cannot be read.
     async fn next_level(&self) -> Option<FormatLevel> {
-        let common = self.roster.common_format_level().await.ok()??;
+        let common = timeout(STORE_WITHIN, self.roster.common_format_level()).await;
+        let common = common.ok()?.ok()??;
         Some(target(common, &self.settings))
     }
 
-    async fn raise(&self) -> Result<(), namespaces::Refusal> {
-        self.clusters.raise_format_level(self.next_level()).await
+    /// Abandoning a raise is safe, because its only write is a compare-and-set.
+    async fn raise(&self) -> anyhow::Result<()> {
+        let raise = self.clusters.raise_format_level(self.next_level());
+        let raised = timeout(STORE_WITHIN, raise).await;
+        Ok(raised.context("the store did not respond in time")??)
     }
 }
 

@@ -83,6 +83,14 @@ fn row_has(world: &World, workflow_id: &str, field: &str) -> bool {
     row.is_some_and(|row| row.search_attributes.get(field) == Some(&keyword()))
 }
 
+/// Returns once every task has done the work that is due within a second. Paused time advances only
+/// while all tasks wait, so the machine's speed has no effect.
+async fn until_idle() {
+    tokio::time::pause();
+    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+    tokio::time::resume();
+}
+
 fn rows_with(world: &World, field: &str) -> usize {
     let has_field = |n: &usize| row_has(world, &format!("w{n}"), field);
     (0..RUNS).filter(has_field).count()
@@ -118,12 +126,13 @@ async fn finished_backfill_is_not_repeated() {
     let world = world_with_old_runs().await;
     set_attributes(&world, 1, &[("Keyword01", "CustomerId")]);
     until("indexed", || rows_with(&world, "Keyword01") == RUNS).await;
+    until_idle().await;
     world.shards.drain().await;
     let world = world.restart().await;
     // Every read of a run takes one from this counter.
     world.faults.failing_loads.store(1, Ordering::SeqCst);
     world.shards.shard(ShardId::new(1)).await.unwrap();
-    tokio::time::sleep(std::time::Duration::from_millis(500)).await;
+    until_idle().await;
     assert_eq!(world.faults.failing_loads.load(Ordering::SeqCst), 1);
 }
 

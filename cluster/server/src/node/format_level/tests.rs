@@ -1,12 +1,19 @@
 //! Hosts of different levels on one store, in paused time.
 
-use std::sync::Arc;
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+};
 
 use cluster_membership::{Member, Role, StoreContacts};
 use cluster_runtime::{Env, Metrics};
 use namespaces::rules::OwnCluster;
-use proto_ids::{Release, Timestamp};
-use schema_store::{Store, cluster::MemberRecord, memory::MemoryStore};
+use proto_ids::{ClusterName, Release, Timestamp};
+use schema_store::{
+    Store, StoreError,
+    cluster::{ClusterRecord, ClusterStore, MemberRecord},
+    memory::MemoryStore,
+};
 
 use super::*;
 
@@ -153,4 +160,61 @@ async fn host_that_the_level_has_passed_stops() {
     let stopped = tokio::time::timeout(RAISE_AFTER, frozen.follower.follow()).await;
     let refusal = stopped.expect("the host stops").to_string();
     assert!(refusal.contains("supports levels up to 3"), "{refusal}");
+}
+
+/// A store whose next member read and next cluster write never return, as on a silent connection.
+struct HangsOnce {
+    inner: Arc<dyn ClusterStore>,
+    read: AtomicBool,
+    write: AtomicBool,
+}
+
+async fn hang_if(is_armed: &AtomicBool) {
+    if is_armed.swap(false, Ordering::SeqCst) {
+        std::future::pending::<()>().await;
+    }
+}
+
+#[async_trait::async_trait]
+impl ClusterStore for HangsOnce {
+    async fn cluster_list(&self) -> Result<Vec<ClusterRecord>, StoreError> {
+        self.inner.cluster_list().await
+    }
+
+    async fn cluster_put(&self, record: ClusterRecord) -> Result<(), StoreError> {
+        hang_if(&self.write).await;
+        self.inner.cluster_put(record).await
+    }
+
+    async fn cluster_delete(&self, name: &ClusterName) -> Result<(), StoreError> {
+        self.inner.cluster_delete(name).await
+    }
+
+    async fn member_put(&self, record: MemberRecord) -> Result<(), StoreError> {
+        self.inner.member_put(record).await
+    }
+
+    async fn member_list(&self, since: Timestamp) -> Result<Vec<MemberRecord>, StoreError> {
+        hang_if(&self.read).await;
+        self.inner.member_list(since).await
+    }
+
+    async fn member_delete(&self, id: &str) -> Result<(), StoreError> {
+        self.inner.member_delete(id).await
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn level_rises_after_store_calls_that_never_return() {
+    let mut store = MemoryStore::new().store();
+    let hangs = Arc::new(HangsOnce {
+        inner: store.cluster.clone(),
+        read: AtomicBool::new(false),
+        write: AtomicBool::new(false),
+    });
+    store.cluster = hangs.clone();
+    let new = admitted(&store, "new", 4).await;
+    hangs.read.store(true, Ordering::SeqCst);
+    hangs.write.store(true, Ordering::SeqCst);
+    assert_eq!(new.level_after(RAISE_AFTER * 4).await, 4);
 }
