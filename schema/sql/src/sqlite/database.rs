@@ -24,6 +24,8 @@ use crate::{
     stats::Stats,
 };
 
+const PAGE_BYTES: u32 = 4096;
+
 /// Where the file is, and what differs between the files.
 pub(super) struct Tuning {
     pub(super) path: PathBuf,
@@ -61,15 +63,19 @@ pub(super) struct Tx<'a> {
 impl Database {
     pub(super) async fn open(tuning: &Tuning, stats: &Arc<Stats>) -> Result<Self, StoreError> {
         private(&tuning.path)?;
+        // A long reader makes the log grow. The limit truncates it afterwards, and is twice the
+        // usual size so that normal operation keeps reusing the file.
+        let log_bytes_max = 2 * tuning.checkpoint_pages * PAGE_BYTES;
         let options = SqliteConnectOptions::new()
             .filename(&tuning.path)
             .create_if_missing(true)
             // Measured: pages of 8192 wrote 1.7 times the bytes, since current pointers are random.
-            .page_size(4096)
+            .page_size(PAGE_BYTES)
             .journal_mode(SqliteJournalMode::Wal)
             .synchronous(SqliteSynchronous::Full)
             .busy_timeout(Duration::from_secs(10))
             .pragma("wal_autocheckpoint", tuning.checkpoint_pages.to_string())
+            .pragma("journal_size_limit", log_bytes_max.to_string())
             .pragma("cache_size", format!("-{}", tuning.cache_kib))
             .pragma("temp_store", "MEMORY")
             .disable_statement_logging();
@@ -258,5 +264,41 @@ impl Tx<'_> {
         _shard: proto_ids::ShardId,
     ) -> Result<(), StoreError> {
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_log_shrinks_after_a_long_reader_ends() {
+        let folder = tempfile::tempdir().unwrap();
+        let tuning = Tuning {
+            path: folder.path().join("log.db"),
+            readers: 1,
+            checkpoint_pages: 10,
+            cache_kib: 1000,
+        };
+        let database = Database::open(&tuning, &Default::default()).await.unwrap();
+        let write = async |sql: &'static str| {
+            let mut writer = database.writer().await;
+            sqlx::raw_sql(sql).execute(&mut writer.conn).await.unwrap();
+        };
+        let log_bytes = || folder.path().join("log.db-wal").metadata().unwrap().len();
+        write("CREATE TABLE t (data BLOB)").await;
+        let mut reader = database.read().await.unwrap();
+        sqlx::raw_sql("BEGIN; SELECT * FROM t")
+            .execute(&mut *reader)
+            .await
+            .unwrap();
+        write("INSERT INTO t VALUES (zeroblob(2000000))").await;
+        assert!(log_bytes() > 2_000_000);
+        sqlx::raw_sql("COMMIT").execute(&mut *reader).await.unwrap();
+        // The first write checkpoints the log, and the second restarts it.
+        for _ in 0..2 {
+            write("INSERT INTO t VALUES (1)").await;
+        }
+        assert_eq!(log_bytes(), 2 * 10 * 4096);
     }
 }
