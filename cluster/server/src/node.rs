@@ -26,6 +26,7 @@ use cluster_runtime::{Env, Metrics, Tasks};
 use cluster_shard::Shards;
 use namespaces::{Clusters, Manager, Registry};
 use schema_store::Store;
+use tokio::time::{Instant, timeout_at};
 
 use crate::{config::NodeConfig, throttle::throttled};
 
@@ -37,6 +38,8 @@ pub use observing::is_dead_letters;
 
 /// How long a stop may take.
 const STOP_WITHIN: Duration = Duration::from_secs(20);
+/// The part of that time that is reserved for the SQLite checkpoint.
+const CHECKPOINT_WITHIN: Duration = Duration::from_secs(2);
 /// Time for load balancers and clients to see that the node is not ready any more.
 const UNREADY_FIRST: Duration = Duration::from_millis(50);
 
@@ -229,22 +232,27 @@ impl Node {
         self.tasks.kill().await;
     }
 
-    /// Stops in order; an error says what held on.
+    /// Stops in order; an error says what held on. All steps share one deadline of 20 seconds.
     pub async fn stop(self) -> anyhow::Result<()> {
         tracing::info!(cluster = %self.name, "node stopping");
+        let deadline = Instant::now() + STOP_WITHIN;
         self.health.set_live(false);
         self.readiness.set(false);
         tokio::time::sleep(UNREADY_FIRST).await;
         self.membership.leave().await;
         if let Some(shards) = &self.shards {
-            let drained = tokio::time::timeout(STOP_WITHIN / 2, shards.drain()).await;
+            let drained = timeout_at(deadline - STOP_WITHIN / 2, shards.drain()).await;
             if drained.is_err() {
                 tracing::warn!(cluster = %self.name, "timed out releasing shards; their next owner will recover them from the store");
             }
         }
-        let ended = self.tasks.shutdown(STOP_WITHIN).await;
+        let left = (deadline - CHECKPOINT_WITHIN).saturating_duration_since(Instant::now());
+        let ended = self.tasks.shutdown(left).await;
         for database in &self.databases {
-            if let Err(error) = schema_sql::checkpoint(database).await {
+            let checkpoint = async {
+                anyhow::Ok(timeout_at(deadline, schema_sql::checkpoint(database)).await??)
+            };
+            if let Err(error) = checkpoint.await {
                 // Nothing is lost: the log is part of the database, and the next start reads it.
                 tracing::warn!(cluster = %self.name, error = format!("{error:#}"), "cannot checkpoint the write-ahead log; a copy of the database must include the -wal file");
             }

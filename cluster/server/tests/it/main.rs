@@ -23,6 +23,7 @@ mod partitions;
 mod peers;
 mod quotas;
 mod schedules;
+mod shutdown;
 mod switches;
 mod time_skipping;
 mod two_sides;
