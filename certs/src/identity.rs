@@ -3,9 +3,8 @@
 use std::{path::Path, sync::Arc, time::SystemTime};
 
 use rustls::{
-    ClientConfig, RootCertStore, ServerConfig,
+    ClientConfig, InconsistentKeys, RootCertStore, ServerConfig,
     client::{Resumption, WebPkiServerVerifier},
-    crypto::{CryptoProvider, ring},
     server::{NoServerSessionStorage, WebPkiClientVerifier},
     sign::{CertifiedKey, SingleCertAndKey},
 };
@@ -17,7 +16,9 @@ use x509_parser::{certificate::X509Certificate, prelude::FromDer};
 use crate::{
     CertError,
     expiry::{Expiry, rfc3339, unix_seconds},
-    source::{ClientAuth, Pem, Source},
+    provider,
+    source::{ClientAuth, Identity, Pem, Source},
+    verifier::{Trust, Verifier, version_one},
 };
 
 const REISSUE: &str = "reissue the certificate";
@@ -34,12 +35,18 @@ pub(crate) struct Content {
 pub(crate) struct Material {
     roots: Option<Arc<RootCertStore>>,
     identity: Option<Arc<CertifiedKey>>,
-    revoked: Vec<CertificateRevocationListDer<'static>>,
+    trust: Trust,
     pub(crate) expiries: Vec<Expiry>,
+    /// The CAs that are not trusted because they are outside their validity period.
+    pub(crate) ignored: Vec<CertError>,
+    /// When the next CA expires or becomes valid, in seconds since the Unix epoch.
+    pub(crate) changes_at: Option<i64>,
 }
 
-pub(crate) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(ring::default_provider())
+/// The validity period of a certificate, in seconds since the Unix epoch.
+struct Validity {
+    not_before: i64,
+    expiry: Expiry,
 }
 
 impl Content {
@@ -71,48 +78,63 @@ impl Material {
         content: &Content,
         now: SystemTime,
     ) -> Result<Self, CertError> {
-        let mut expiries = Vec::new();
-        let mut roots = RootCertStore::empty();
-        for (file, pem) in source.trust.iter().zip(&content.trust) {
-            let file = file.place();
-            let certificates = parse_certificates(file, pem)?;
-            for certificate in &certificates {
-                expiries.push(check_validity(file, certificate, now)?);
-            }
-            add_roots(&mut roots, file, certificates)?;
-        }
-        let roots = (!roots.is_empty()).then(|| Arc::new(roots));
-        let mut revoked = Vec::new();
+        let mut material = Self::with_authorities(source, content, now)?;
         for (file, pem) in source.revoked.iter().zip(&content.revoked) {
-            revoked.extend(parse_revoked(file.place(), pem)?);
+            material
+                .trust
+                .revoked
+                .extend(parse_revoked(file.place(), pem)?);
         }
-        let mut identity = None;
         if let (Some(files), Some((chain, key))) = (&source.identity, &content.identity) {
-            let (file, key_file) = (files.certificate.place(), files.key.place());
+            let file = files.certificate.place();
             let chain = parse_certificates(file, chain)?;
             for certificate in &chain {
-                expiries.push(check_validity(file, certificate, now)?);
+                material
+                    .expiries
+                    .push(Validity::of(file, certificate)?.check(now)?);
             }
-            let key = parse_key(key_file, key)?;
-            let pair = CertifiedKey::from_der(chain, key, &provider()).map_err(|e| {
-                let problem = format!(
-                    "the key does not match the certificate in {}",
-                    file.display()
-                );
-                CertError::new(
-                    key_file,
-                    problem,
-                    "replace the certificate and the key together",
-                )
-                .because(e)
-            })?;
-            identity = Some(Arc::new(pair));
+            material.identity = Some(Arc::new(certified_key(files, chain, key)?));
+        }
+        Ok(material)
+    }
+
+    /// Loads the CAs that are valid now. Bundles often keep retired CAs, so an invalid one is an
+    /// error only if no valid one remains.
+    fn with_authorities(
+        source: &Source,
+        content: &Content,
+        now: SystemTime,
+    ) -> Result<Self, CertError> {
+        let (mut roots, mut trust) = (RootCertStore::empty(), Trust::default());
+        let (mut expiries, mut ignored, mut changes) = (Vec::new(), Vec::new(), Vec::new());
+        for (file, pem) in source.trust.iter().zip(&content.trust) {
+            let file = file.place();
+            for certificate in parse_certificates(file, pem)? {
+                let validity = Validity::of(file, &certificate)?;
+                changes.extend([validity.not_before, validity.expiry.not_after + 1]);
+                match validity.check(now) {
+                    Ok(expiry) => {
+                        expiries.push(expiry);
+                        add_roots(&mut roots, file, vec![certificate.clone()])?;
+                        trust.authorities.push(certificate);
+                    }
+                    Err(invalid) => ignored.push(invalid),
+                }
+            }
+        }
+        if roots.is_empty() && !ignored.is_empty() {
+            return Err(ignored.remove(0));
         }
         Ok(Self {
-            roots,
-            identity,
-            revoked,
+            roots: (!roots.is_empty()).then(|| Arc::new(roots)),
+            identity: None,
+            trust,
             expiries,
+            ignored,
+            changes_at: changes
+                .into_iter()
+                .filter(|at| *at > unix_seconds(now))
+                .min(),
         })
     }
 
@@ -132,11 +154,14 @@ impl Material {
             (ClientAuth::Required, Some(roots), Some(file)) => {
                 let verifier =
                     WebPkiClientVerifier::builder_with_provider(roots.clone(), provider())
-                        .with_crls(self.revoked.iter().cloned())
+                        .with_crls(self.trust.revoked.iter().cloned())
                         .allow_unknown_revocation_status()
                         .build()
                         .map_err(|e| unusable(file, e.into()))?;
-                builder.with_client_cert_verifier(verifier)
+                builder.with_client_cert_verifier(Arc::new(Verifier {
+                    webpki: verifier,
+                    trust: self.trust.clone(),
+                }))
             }
             (ClientAuth::Required, ..) => {
                 let problem = "client certificates are required, but no client CA is configured";
@@ -166,14 +191,18 @@ impl Material {
             CertError::new(file.place(), "was rejected by the TLS library", REISSUE).because(e)
         };
         let verifier = WebPkiServerVerifier::builder_with_provider(roots.clone(), provider())
-            .with_crls(self.revoked.iter().cloned())
+            .with_crls(self.trust.revoked.iter().cloned())
             .allow_unknown_revocation_status()
             .build()
             .map_err(|e| unusable(e.into()))?;
         let builder = ClientConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
             .map_err(|e| unusable(e.into()))?
-            .with_webpki_verifier(verifier);
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(Verifier {
+                webpki: verifier,
+                trust: self.trust.clone(),
+            }));
         let mut config = match &self.identity {
             Some(identity) => {
                 let resolver = SingleCertAndKey::from((**identity).clone());
@@ -241,42 +270,81 @@ pub(crate) fn add_roots(
     Ok(())
 }
 
-fn check_validity(
-    file: &Path,
-    certificate: &CertificateDer<'_>,
-    now: SystemTime,
-) -> Result<Expiry, CertError> {
-    let (_, parsed) = X509Certificate::from_der(certificate).map_err(|e| {
-        CertError::new(
-            file,
-            "contains a certificate that cannot be parsed",
-            REISSUE,
-        )
-        .because(e.to_string())
+/// Pairs the chain with its key. The error names the part that cannot be used.
+fn certified_key(
+    files: &Identity,
+    chain: Vec<CertificateDer<'static>>,
+    key: &[u8],
+) -> Result<CertifiedKey, CertError> {
+    let (file, key_file) = (files.certificate.place(), files.key.place());
+    if chain
+        .first()
+        .is_some_and(|leaf| version_one(leaf).is_some())
+    {
+        let remedy = "reissue it as X.509 v3, with a subjectAltName extension";
+        return Err(CertError::new(file, "is an X.509 v1 certificate", remedy));
+    }
+    let key = provider()
+        .key_provider
+        .load_private_key(parse_key(key_file, key)?);
+    let key = key.map_err(|e| {
+        let remedy = "use an RSA key of 2048 to 4096 bits, or a P-256, P-384 or Ed25519 key";
+        CertError::new(key_file, "contains a damaged or unsupported key", remedy).because(e)
     })?;
-    let validity = parsed.validity();
-    let now = unix_seconds(now);
-    if now > validity.not_after.timestamp() {
-        return Err(CertError::new(
-            file,
-            format!("expired at {}", rfc3339(validity.not_after.timestamp())),
-            REISSUE,
-        ));
+    let pair = CertifiedKey::new(chain, key);
+    match pair.keys_match() {
+        Ok(()) | Err(rustls::Error::InconsistentKeys(InconsistentKeys::Unknown)) => Ok(pair),
+        Err(e @ rustls::Error::InconsistentKeys(_)) => {
+            let problem = format!(
+                "the key does not match the certificate in {}",
+                file.display()
+            );
+            let remedy = "replace the certificate and the key together";
+            Err(CertError::new(key_file, problem, remedy).because(e))
+        }
+        Err(e) => Err(CertError::new(file, "was rejected by the TLS library", REISSUE).because(e)),
     }
-    if now < validity.not_before.timestamp() {
-        let problem = format!(
-            "is not valid before {}",
-            rfc3339(validity.not_before.timestamp())
-        );
-        return Err(CertError::new(
-            file,
-            problem,
-            "correct this machine's clock, or wait until the certificate is valid",
-        ));
+}
+
+impl Validity {
+    fn of(file: &Path, certificate: &CertificateDer<'_>) -> Result<Self, CertError> {
+        let (_, parsed) = X509Certificate::from_der(certificate).map_err(|e| {
+            CertError::new(
+                file,
+                "contains a certificate that cannot be parsed",
+                REISSUE,
+            )
+            .because(e.to_string())
+        })?;
+        Ok(Self {
+            not_before: parsed.validity().not_before.timestamp(),
+            expiry: Expiry {
+                file: file.to_owned(),
+                subject: parsed.subject().to_string(),
+                not_after: parsed.validity().not_after.timestamp(),
+            },
+        })
     }
-    Ok(Expiry {
-        file: file.to_owned(),
-        subject: parsed.subject().to_string(),
-        not_after: validity.not_after.timestamp(),
-    })
+
+    fn check(self, now: SystemTime) -> Result<Expiry, CertError> {
+        let Expiry {
+            file,
+            subject,
+            not_after,
+        } = &self.expiry;
+        let now = unix_seconds(now);
+        if now > *not_after {
+            let problem = format!("expired at {} ({subject})", rfc3339(*not_after));
+            return Err(CertError::new(file, problem, REISSUE));
+        }
+        if now < self.not_before {
+            let problem = format!(
+                "is not valid before {} ({subject})",
+                rfc3339(self.not_before)
+            );
+            let remedy = "correct this machine's clock, or wait until the certificate is valid";
+            return Err(CertError::new(file, problem, remedy));
+        }
+        Ok(self.expiry)
+    }
 }

@@ -24,7 +24,8 @@ use rustls_pki_types::{ServerName, UnixTime};
 use crate::{
     CertError,
     expiry::since_epoch,
-    identity::{Content, Material, add_roots, parse_certificates, provider},
+    identity::{Content, Material, add_roots, parse_certificates},
+    provider,
     source::{Identity, Source},
 };
 

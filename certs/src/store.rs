@@ -11,6 +11,7 @@ use tokio::sync::Mutex;
 
 use crate::{
     CertError, ClientTls, Expiry, ServerTls, Source,
+    expiry::unix_seconds,
     identity::{Content, Material},
 };
 
@@ -39,6 +40,8 @@ struct StoreInner {
 #[derive(Default)]
 struct Seen {
     published: Option<Content>,
+    /// When the published content must be checked again, because a CA expires or becomes valid.
+    changes_at: Option<i64>,
     /// Refused content is reported once, not at every look.
     complaint: Option<String>,
 }
@@ -105,11 +108,13 @@ impl Store {
     pub async fn reload_now(&self) -> Result<Reload, CertError> {
         let mut seen = self.0.seen.lock().await;
         let content = Content::read(&self.0.source).await?;
-        if seen.published.as_ref() == Some(&content) {
+        let now = SystemTime::now();
+        let is_current = seen.changes_at.is_none_or(|at| unix_seconds(now) < at);
+        if is_current && seen.published.as_ref() == Some(&content) {
             seen.complaint = None;
             return Ok(Reload::Unchanged);
         }
-        let material = Material::check(&self.0.source, &content, SystemTime::now())?;
+        let material = Material::check(&self.0.source, &content, now)?;
         // Both sides are made before either is published.
         let server = material.server(&self.0.source)?;
         let client = material.client(&self.0.source)?;
@@ -123,16 +128,25 @@ impl Store {
             tracing::info!(file = %expiry.file.display(), subject = expiry.subject, not_after = expiry.not_after_text(),
                 "loaded certificate");
         }
+        for ignored in &material.ignored {
+            tracing::warn!(file = %ignored.file.display(), reason = ignored.problem,
+                "ignoring a CA certificate outside its validity period");
+        }
         self.0.expiries.store(Arc::new(material.expiries));
         *seen = Seen {
             published: Some(content),
+            changes_at: material.changes_at,
             complaint: None,
         };
         Ok(Reload::Published)
     }
 
     /// Looks at the files for ever. To be spawned as a background task; dropping it only stops looking.
+    /// An interval of zero disables reloading, as in Temporal.
     pub async fn watch(&self, every: Duration) {
+        if every.is_zero() {
+            return std::future::pending().await;
+        }
         loop {
             tokio::time::sleep(every).await;
             if let Err(error) = self.reload_now().await {

@@ -2,3 +2,4 @@
 
 mod handshake;
 mod issuing;
+mod kinds;

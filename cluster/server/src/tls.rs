@@ -66,6 +66,22 @@ impl InUse {
             .into_iter()
             .collect()
     }
+
+    /// Sets the gauge of each file to the time until the file's first certificate expires.
+    fn export(&self, left: &IntGaugeVec, now: std::time::SystemTime) {
+        let mut earliest = BTreeMap::new();
+        for store in self.stores.lock().iter() {
+            for expiry in store.expiries().iter() {
+                let seconds = earliest
+                    .entry(expiry.file.display().to_string())
+                    .or_insert(i64::MAX);
+                *seconds = expiry.seconds_left(now).min(*seconds);
+            }
+        }
+        for (file, seconds) in earliest {
+            left.with_label_values(&[&file]).set(seconds);
+        }
+    }
 }
 
 impl Certificates {
@@ -209,18 +225,19 @@ impl Watch<'_> {
         self.in_use.stores.lock().push(store.clone());
         let left = self.metrics.gauges(
             "meridian_certificate_seconds_left",
-            "Seconds until a certificate in use expires.",
+            "Seconds until the first certificate of a file in use expires.",
             &["file"],
         );
         let (watched, every, expiration) = (store.clone(), self.every, self.expiration);
+        let in_use = self.in_use.clone();
         // What is wrong with a replacement is logged by the store, once.
         let (kind, name) = (TaskKind::Background, "certificates");
         self.tasks.spawn_restarting(kind, name, move || {
-            let (watched, left) = (watched.clone(), left.clone());
+            let (watched, in_use, left) = (watched.clone(), in_use.clone(), left.clone());
             async move {
                 tokio::join!(
                     watched.watch(every),
-                    tell_expiries(&watched, &left, every, expiration)
+                    tell_expiries(&watched, &in_use, &left, every, expiration)
                 )
                 .1
             }
@@ -291,19 +308,27 @@ impl Watch<'_> {
 )]
 async fn tell_expiries(
     watched: &Store,
+    in_use: &InUse,
     left: &IntGaugeVec,
     every: Duration,
     expiration: Expiration,
 ) {
     let within = |window: Duration, seconds| u64::try_from(seconds).unwrap_or(0) < window.as_secs();
+    // The gauge keeps counting down when reloading is disabled.
+    let every = if every.is_zero() {
+        Store::LOOK_EVERY
+    } else {
+        every
+    };
     let mut said: Option<Instant> = None;
     loop {
         let now = std::time::SystemTime::now();
-        let is_due = said.is_none_or(|at| at.elapsed() >= expiration.every);
+        in_use.export(left, now);
+        let is_due =
+            !expiration.every.is_zero() && said.is_none_or(|at| at.elapsed() >= expiration.every);
         for expiry in watched.expiries().iter() {
             let (file, ends) = (expiry.file.display().to_string(), expiry.not_after_text());
             let seconds = expiry.seconds_left(now);
-            left.with_label_values(&[&file]).set(seconds);
             if is_due && within(expiration.error, seconds) {
                 tracing::error!(
                     file,

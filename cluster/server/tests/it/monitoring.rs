@@ -117,3 +117,34 @@ async fn monitoring_needs_its_certificate_and_is_told_of_those_that_end() {
     assert!(!ready.contains("certificate"), "{ready}");
     stop([west]).await;
 }
+
+#[tokio::test]
+async fn the_expiry_metric_reports_the_first_certificate_of_a_chain_to_expire() {
+    let dir = tempfile::tempdir().unwrap();
+    let issued = until(dir.path(), 2);
+    let chain = [&issued.certificate, &issued.ca].map(|file| std::fs::read(file).unwrap());
+    std::fs::write(&issued.certificate, chain.concat()).unwrap();
+    let west = start("west", |config| {
+        config.metrics = Some(([127, 0, 0, 1], 0).into());
+        // The metric does not depend on reloading.
+        config.tls.refresh = Some(Duration::ZERO);
+        config.tls.metrics = Some(TlsServer {
+            cert_file: issued.certificate.clone(),
+            key_file: issued.key.clone(),
+            ..Default::default()
+        });
+    })
+    .await;
+    let metrics = get_secured(
+        west.node.metrics_address().unwrap(),
+        issued.mutual(),
+        "/metrics",
+    )
+    .await;
+    let line = metrics
+        .lines()
+        .find(|line| line.starts_with("meridian_certificate_seconds_left{"));
+    let seconds: u64 = line.unwrap().rsplit(' ').next().unwrap().parse().unwrap();
+    assert_eq!(seconds.div_ceil(DAY.as_secs()), 2);
+    stop([west]).await;
+}
