@@ -1,17 +1,20 @@
 //! Reads the documents that have the keys of tokens.
 
-use std::{path::PathBuf, str::FromStr, time::Duration};
+use std::{fmt, path::PathBuf, str::FromStr, time::Duration};
 
 use bytes::Bytes;
-use cluster_rpc::web::{WebClient, WebError};
-use cluster_runtime::network::SharedNetwork;
+use cluster_rpc::web::{WebClient, WebError, without_credentials};
 use http::{Request, StatusCode, Uri, header, uri::Scheme};
+use url::Url;
 
 /// How long reading one may take.
 const WITHIN: Duration = Duration::from_secs(10);
 
-/// Where a key set is.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// The maximum number of redirects for one key set.
+const REDIRECTS_MAX: usize = 10;
+
+/// Where a key set is. Its `Debug` output omits the user and password.
+#[derive(Clone, PartialEq, Eq)]
 pub enum Source {
     /// In a file.
     File(PathBuf),
@@ -44,35 +47,91 @@ impl FromStr for Source {
     }
 }
 
-impl Source {
-    /// Reads it. Servers prove who they are to those CAs, or to those that this machine trusts when there are none.
-    pub(crate) async fn read(
-        &self,
-        network: &SharedNetwork,
-        trust: &[PathBuf],
-    ) -> Result<Bytes, WebError> {
+impl fmt::Debug for Source {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::File(path) => Ok(tokio::fs::read(path).await?.into()),
-            Self::Web(uri) => tokio::time::timeout(WITHIN, get(uri, network, trust)).await?,
+            Self::File(path) => write!(f, "file://{}", path.display()),
+            Self::Web(uri) => f.write_str(&without_credentials(uri)),
         }
     }
 }
 
-async fn get(uri: &Uri, network: &SharedNetwork, trust: &[PathBuf]) -> Result<Bytes, WebError> {
-    let request = Request::get(uri)
-        .header(header::ACCEPT, "application/json")
-        .body(Bytes::new())?;
-    let client = WebClient::new(network.clone()).trusting(trust);
-    let response = client.call(request).await?;
-    match response.status() {
-        StatusCode::OK => Ok(response.into_body()),
-        status => Err(format!("the server returned HTTP status {status}").into()),
+impl Source {
+    /// Reads it. Servers prove who they are to those CAs, or to those that this machine trusts when there are none.
+    pub(crate) async fn read(&self, web: &WebClient, trust: &[PathBuf]) -> Result<Bytes, WebError> {
+        match self {
+            Self::File(path) => Ok(tokio::fs::read(path).await?.into()),
+            Self::Web(uri) => {
+                let client = web.clone().trusting(trust);
+                tokio::time::timeout(WITHIN, get(uri.clone(), &client)).await?
+            }
+        }
+    }
+}
+
+async fn get(mut uri: Uri, client: &WebClient) -> Result<Bytes, WebError> {
+    for _ in 0..=REDIRECTS_MAX {
+        let request = Request::get(&uri)
+            .header(header::ACCEPT, "application/json")
+            .body(Bytes::new())?;
+        let response = client.call(request).await?;
+        match (response.status(), response.headers().get(header::LOCATION)) {
+            (StatusCode::OK, _) => return Ok(response.into_body()),
+            (status, Some(location)) if status.is_redirection() => {
+                uri = redirect(&uri, location.to_str()?)?;
+            }
+            (status, _) => return Err(format!("the server returned HTTP status {status}").into()),
+        }
+    }
+    Err(format!("the server redirected more than {REDIRECTS_MAX} times").into())
+}
+
+/// Resolves a `Location` header. Only a location without a host keeps the user and password.
+fn redirect(from: &Uri, location: &str) -> Result<Uri, WebError> {
+    let to = Url::parse(&from.to_string()).and_then(|from| from.join(location));
+    let to = to.map_err(|error| format!("the server redirected to an invalid URL: {error}"))?;
+    match (from.scheme_str(), to.scheme()) {
+        (_, "https") | (Some("http"), "http") => Ok(to.as_str().parse()?),
+        (_, scheme) => {
+            Err(format!("the server redirected to a {scheme} URL, which is not secure").into())
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn debug_output_omits_credentials() {
+        let source: Source = "https://ann:secret@id.example/keys".parse().unwrap();
+        assert_eq!(format!("{source:?}"), "https://id.example/keys");
+    }
+
+    #[test]
+    fn redirects_never_downgrade_or_pass_credentials_to_another_host() {
+        let from = Uri::from_static("https://ann:secret@id.example/a/keys");
+        let follow = |location| redirect(&from, location).map(|uri| uri.to_string());
+        assert_eq!(
+            follow("../new?v=2").unwrap(),
+            "https://ann:secret@id.example/new?v=2"
+        );
+        assert_eq!(
+            follow("//cdn.example/keys").unwrap(),
+            "https://cdn.example/keys"
+        );
+        assert_eq!(
+            follow("https://cdn.example/k#f").unwrap(),
+            "https://cdn.example/k"
+        );
+        for location in [
+            "http://id.example/keys",
+            "file:///keys",
+            "ftp://id.example/keys",
+        ] {
+            assert!(follow(location).is_err(), "{location}");
+        }
+    }
 
     #[test]
     fn sources_are_files_or_on_the_web() {

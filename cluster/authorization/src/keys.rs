@@ -4,7 +4,7 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use arc_swap::ArcSwap;
 use cluster_audit::{Action, Actor, AuditLog};
-use cluster_runtime::network::SharedNetwork;
+use cluster_rpc::web::WebClient;
 use jsonwebtoken::{
     Algorithm, DecodingKey,
     jwk::{Jwk, JwkSet, PublicKeyUse},
@@ -31,7 +31,7 @@ pub(crate) struct Keys(Arc<Inner>);
 struct Inner {
     sources: Vec<Source>,
     trust: Vec<PathBuf>,
-    network: SharedNetwork,
+    web: WebClient,
     known: ArcSwap<HashMap<String, Arc<Key>>>,
     read: Mutex<Read>,
     audit: AuditLog,
@@ -47,14 +47,14 @@ impl Keys {
     pub(crate) fn new(
         sources: Vec<Source>,
         trust: Vec<PathBuf>,
-        network: SharedNetwork,
+        web: WebClient,
         audit: AuditLog,
     ) -> Self {
         let keys = vec![Vec::new(); sources.len()];
         Self(Arc::new(Inner {
             sources,
             trust,
-            network,
+            web,
             known: ArcSwap::default(),
             read: Mutex::new(Read { at: None, keys }),
             audit,
@@ -82,7 +82,7 @@ impl Keys {
     async fn read(&self, read: &mut Read) {
         let mut found = read.keys.clone();
         for (source, keys) in self.0.sources.iter().zip(&mut found) {
-            let text = source.read(&self.0.network, &self.0.trust).await;
+            let text = source.read(&self.0.web, &self.0.trust).await;
             match text.and_then(|text| Ok(serde_json::from_slice::<JwkSet>(&text)?)) {
                 Ok(set) => *keys = set.keys,
                 Err(error) => {

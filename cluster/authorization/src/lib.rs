@@ -20,10 +20,9 @@ mod watch;
 use std::{fmt, path::PathBuf, sync::Arc, time::Duration};
 
 use cluster_audit::AuditLog;
-use cluster_rpc::{ChannelOptions, Channels, Security, guard::AuthenticatedPeer};
+use cluster_rpc::{ChannelOptions, Channels, Security, guard::AuthenticatedPeer, web::WebClient};
 use cluster_runtime::{
     Metrics,
-    network::SharedNetwork,
     task::{TaskKind, Tasks},
 };
 use regex::Regex;
@@ -112,7 +111,7 @@ impl Authorization {
     pub async fn start(
         options: Options,
         security: Security,
-        network: SharedNetwork,
+        web: WebClient,
         metrics: &Metrics,
         audit: AuditLog,
         tasks: &Tasks,
@@ -120,11 +119,11 @@ impl Authorization {
     ) -> Self {
         let external = options.external.clone().map(|external| {
             let way = ChannelOptions::within_cluster();
-            let channels = Channels::new(network.clone(), security, way);
+            let channels = Channels::new(web.network().clone(), security, way);
             Arc::new(External::new(external, channels))
         });
         let sources = options.key_sources.clone();
-        let keys = Keys::new(sources, options.key_trust.clone(), network, audit.clone());
+        let keys = Keys::new(sources, options.key_trust.clone(), web, audit.clone());
         keys.refresh().await;
         if let Some(every) = options.refresh_interval {
             let keys = keys.clone();

@@ -33,6 +33,15 @@ fn unsupported() -> Error {
     ErrorKind::InvalidAlgorithm.into()
 }
 
+/// Some providers encode RSA numbers with a sign octet, which ring rejects.
+fn without_leading_zeros(number: &[u8]) -> Vec<u8> {
+    number
+        .iter()
+        .copied()
+        .skip_while(|octet| *octet == 0)
+        .collect()
+}
+
 struct Verifier {
     algorithm: Algorithm,
     key: Key,
@@ -56,8 +65,8 @@ impl Verifier {
         let rsa = |by: &'static RsaParameters| match key.kind() {
             DecodingKeyKind::RsaModulusExponent { n, e } => {
                 let components = RsaPublicKeyComponents {
-                    n: n.clone(),
-                    e: e.clone(),
+                    n: without_leading_zeros(n),
+                    e: without_leading_zeros(e),
                 };
                 Some(Key::Rsa(by, components))
             }

@@ -211,8 +211,13 @@ fn is_default(key: &str, value: Option<&str>) -> Result<bool, ConfigError> {
 }
 
 fn read<T: FromStr<Err: std::fmt::Display>>(key: &str, text: &str) -> Result<T, ConfigError> {
+    // A URL can have a password before its `@`.
+    let shown = match text.rsplit_once('@') {
+        Some((_, rest)) if key.ends_with("URIs") => format!("...@{rest}"),
+        _ => text.to_owned(),
+    };
     text.parse()
-        .map_err(|error| wrong(key, &format!("`{text}`: {error}")))
+        .map_err(|error| wrong(key, &format!("`{shown}`: {error}")))
 }
 
 fn wrong(key: &str, problem: &str) -> ConfigError {

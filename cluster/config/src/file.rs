@@ -205,6 +205,12 @@ pub struct Global {
     /// Authentication and authorization of callers. Without it, any client that can connect can
     /// make any call.
     pub authorization: Option<Authorization>,
+    /// Memory in MiB from which the process sizes its caches and buffers. If unset or 0, the
+    /// container's memory limit applies.
+    #[serde(rename = "memoryBudgetMiB")]
+    pub memory_budget_mib: Option<u32>,
+    /// Whether connections to other clusters use the proxy in `HTTPS_PROXY`. Default: `false`.
+    pub proxy_remote_clusters: bool,
     /// A profiler's port.
     pub pprof: Unused,
     /// Stands in a sample of Temporal's; `clusterMetadata` has the key that counts.
@@ -267,7 +273,7 @@ pub struct Prometheus {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Tls {
-    /// How often certificate files are checked for changes.
+    /// How often certificate files are checked for changes. `0s` disables reloading.
     pub refresh_interval: Option<String>,
     /// TLS between the services of this cluster.
     pub internode: Option<TlsGroup>,
@@ -294,7 +300,7 @@ pub struct ExpirationChecks {
     pub warning_window: Option<String>,
     /// How long before a certificate expires the server logs errors.
     pub error_window: Option<String>,
-    /// How often the message is repeated.
+    /// How often the message is repeated. `0s` disables it.
     pub check_interval: Option<String>,
 }
 

@@ -49,6 +49,10 @@ pub struct NodeConfig {
     pub redirection: RedirectionPolicy,
     /// Live settings; `None` for defaults only.
     pub dynamic: Option<DynamicConfig>,
+    /// The memory budget in MiB; `None` for the container's limit.
+    pub memory_budget_mib: Option<u32>,
+    /// Whether connections to other clusters use the environment's proxy.
+    pub proxy_remote_clusters: bool,
     /// Notices of keys without effect; for the log.
     pub notices: Vec<String>,
 }
@@ -193,6 +197,8 @@ impl NodeConfig {
             http: http(&file.services, &roles),
             authorization: crate::authorization::authorization(authorization)?,
             notices: file.notices(),
+            memory_budget_mib: file.global.memory_budget_mib.filter(|mib| *mib > 0),
+            proxy_remote_clusters: file.global.proxy_remote_clusters,
             log_filter: log_filter(file.log.level.as_deref())?,
             log_json: json_logs(file.log.format.as_deref())?,
             membership: membership(&file.global.membership, alone)?,

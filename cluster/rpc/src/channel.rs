@@ -81,7 +81,7 @@ pub struct ChannelOptions {
 pub struct Channels(Arc<ChannelsInner>);
 
 struct ChannelsInner {
-    network: SharedNetwork,
+    web: WebClient,
     security: Security,
     options: ChannelOptions,
     open: RwLock<HashMap<(Address, usize), Channel>>,
@@ -140,8 +140,13 @@ impl ChannelOptions {
 impl Channels {
     /// An empty pool.
     pub fn new(network: SharedNetwork, security: Security, options: ChannelOptions) -> Self {
+        Self::through(WebClient::new(network), security, options)
+    }
+
+    /// An empty pool whose connections use the client's network and its proxy for HTTPS.
+    pub fn through(web: WebClient, security: Security, options: ChannelOptions) -> Self {
         Self(Arc::new(ChannelsInner {
-            network,
+            web,
             security,
             options,
             open: RwLock::default(),
@@ -176,7 +181,7 @@ impl Channels {
             .is_none()
         {
             // Without TLS there is no way to agree on HTTP/2.
-            return WebClient::new(self.0.network.clone()).call(request).await;
+            return self.0.web.call(request).await;
         }
         let request = request.map(|body| tonic::body::Body::new(Full::new(body)));
         let (head, body) = self.get(to)?.oneshot(request).await?.into_parts();
@@ -221,10 +226,10 @@ impl ChannelsInner {
             }
             None => (endpoint, None),
         };
-        let network = self.network.clone();
+        let web = self.web.clone();
         let connector = tower::service_fn(move |_: Uri| {
-            let (network, to, secured) = (network.clone(), to.clone(), secured.clone());
-            async move { connect(&network, &to, secured).await.map(TokioIo::new) }
+            let (web, to, secured) = (web.clone(), to.clone(), secured.clone());
+            async move { connect(&web, &to, secured).await.map(TokioIo::new) }
         });
         Ok(endpoint.connect_with_connector_lazy(connector))
     }
@@ -232,13 +237,13 @@ impl ChannelsInner {
 
 /// Opens a connection; with TLS when it is secured, to a peer that proves the name.
 async fn connect(
-    network: &SharedNetwork,
+    web: &WebClient,
     to: &str,
     secured: Option<(ClientTls, String)>,
 ) -> Result<Socket, ConnectError> {
     let failed = |e| ConnectError::Connect(to.to_owned(), e);
     let Some((tls, name)) = secured else {
-        return network.connect(to).await.map_err(failed);
+        return web.open(to).await.map_err(failed);
     };
     let config = tls.config().ok_or(ConnectError::NoCertificate)?;
     // The host of a numeric IPv6 address comes in brackets.
@@ -247,7 +252,7 @@ async fn connect(
         .trim_end_matches(']')
         .to_owned();
     let server_name = ServerName::try_from(bare).map_err(|_| ConnectError::ServerName(name))?;
-    let socket = network.connect(to).await.map_err(failed)?;
+    let socket = web.open(to).await.map_err(failed)?;
     let secured = TlsConnector::from(config).connect(server_name, socket);
     match secured.await {
         Ok(secured) => Ok(Box::new(secured)),

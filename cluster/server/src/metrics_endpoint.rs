@@ -35,12 +35,13 @@ impl Endpoint {
         network: &SharedNetwork,
         at: SocketAddr,
         tls: Option<ServerTls>,
+        options: ServeOptions,
         settings: &Settings,
         tasks: &Tasks,
     ) -> anyhow::Result<SocketAddr> {
         let options = ServeOptions {
             speaks_http1: true,
-            ..ServeOptions::public()
+            ..options
         };
         let listener = Listener::bind(network, at, tls, options)
             .await

@@ -7,6 +7,7 @@ mod context;
 mod format_level;
 mod ground;
 mod health;
+mod memory;
 mod observing;
 mod reflection;
 mod roles;
@@ -109,7 +110,7 @@ impl Node {
         roles: &BTreeSet<Role>,
         tasks: &Tasks,
     ) -> anyhow::Result<Self> {
-        let ground = Ground::lay(config, tasks).await?;
+        let ground = Ground::lay(&env, config, tasks).await?;
         let metrics = ground.metrics.clone();
         let health = Health::new();
         let metrics_address = match config.metrics {

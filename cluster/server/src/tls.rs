@@ -10,7 +10,7 @@ use std::{
 
 use anyhow::Context;
 use certs::{ClientAuth, ClientTls, Identity, Pem, Protocols, ServerTls, Source, Store};
-use cluster_rpc::{ChannelOptions, Channels, Security};
+use cluster_rpc::{ChannelOptions, Channels, Security, web::WebClient};
 use cluster_runtime::{
     Env,
     task::{TaskKind, Tasks},
@@ -188,7 +188,7 @@ impl Certificates {
     }
 
     /// Channels to other clusters, each as its host's trust demands.
-    pub(crate) fn remote_channels(&self, env: &Env) -> Channels {
+    pub(crate) fn remote_channels(&self, env: &Env, web: WebClient) -> Channels {
         let mut hosts: HashMap<String, Security> = self.remotes.clone().into_iter().collect();
         let otherwise = match hosts.remove(ANY) {
             Some(any) => any,
@@ -200,8 +200,8 @@ impl Certificates {
         };
         let otherwise = Box::new(otherwise);
         let hosts = Arc::new(hosts);
-        Channels::new(
-            env.network.clone(),
+        Channels::through(
+            web,
             Security::ByHost { hosts, otherwise },
             ChannelOptions {
                 is_simulated: env.is_simulated,

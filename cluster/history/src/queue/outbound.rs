@@ -13,7 +13,7 @@ use cluster_rpc::{
     status,
     web::{self, WebClient},
 };
-use cluster_runtime::{Key, Metrics, Settings, SharedClock, network::SharedNetwork};
+use cluster_runtime::{Key, Metrics, Settings, SharedClock};
 use namespaces::{Clusters, Namespace};
 use prometheus::IntCounterVec;
 use proto_messages::{meridian::nexus::v1::NexusAnswer, temporal::api::failure::v1::Failure};
@@ -24,7 +24,7 @@ use self::targets::Targets;
 /// What [`Outbound`] is made of.
 pub struct OutboundDeps {
     /// The way to web servers.
-    pub network: SharedNetwork,
+    pub web: WebClient,
     /// The cluster directory.
     pub clusters: Clusters,
     /// The ways to other clusters.
@@ -57,7 +57,7 @@ impl Outbound {
     /// No call was made yet.
     pub fn new(deps: OutboundDeps) -> Self {
         Self {
-            web: WebClient::new(deps.network),
+            web: deps.web,
             clusters: deps.clusters,
             channels: deps.channels,
             token: deps.token,

@@ -239,7 +239,7 @@ impl World {
                     Security::Plain,
                     ChannelOptions::between_clusters(),
                 ),
-                network,
+                web: cluster_rpc::web::WebClient::new(network),
                 clusters,
                 token: Default::default(),
                 clock,

@@ -6,6 +6,7 @@ mod backup;
 mod bind;
 mod check;
 mod crash;
+mod environment;
 mod frozen;
 mod ledger;
 mod older;

@@ -58,7 +58,7 @@ static UNREAD: Key<Duration> = Key::new(
 static HELD: Key<i64> = Key::new(
     "frontend.maxHeldBytes",
     1 << 30,
-    "Maximum bytes of partial requests and unread responses per listener. Above it, connections that hold more than their share are rejected, and closed after one second. 0 means no limit.",
+    "Maximum bytes of partial requests and unread responses per listener. Above it, connections that hold more than their share are rejected, and closed after one second. 0 means no limit. If unset, at most an eighth of the memory budget.",
 );
 
 /// The settings of listeners.
@@ -134,7 +134,8 @@ impl ServeOptions {
             unread_bytes_max: 64 * 1024 * 1024,
             unread_timeout: Duration::from_secs(60),
             held_bytes_max: 1 << 30,
-            header_bytes_max: 16 * 1024,
+            // Tokens that list many groups reach tens of kilobytes.
+            header_bytes_max: 64 * 1024,
             speaks_http1: false,
         }
     }
@@ -143,7 +144,10 @@ impl ServeOptions {
     pub(super) fn at_present(self, settings: &Settings) -> Self {
         let some = |key| Some(settings.get(key)).filter(|d: &Duration| !d.is_zero());
         let count = |key| usize::try_from(settings.get(key)).unwrap_or(0);
-        let held = Some(count(&HELD)).filter(|bytes| *bytes > 0);
+        let held = match settings.is_set(&HELD) {
+            true => Some(count(&HELD)).filter(|bytes| *bytes > 0),
+            false => Some(self.held_bytes_max),
+        };
         Self {
             ping_every: settings.get(&PING_EVERY),
             ping_timeout: settings.get(&PING_TIMEOUT),
@@ -191,5 +195,16 @@ mod tests {
         let options = ServeOptions::public().at_present(&settings);
         assert_eq!(options.unread_timeout, NEVER);
         assert_eq!(options.held_bytes_max, usize::MAX);
+    }
+
+    #[test]
+    fn the_budgeted_limit_applies_unless_the_setting_is_set() {
+        let budgeted = ServeOptions {
+            held_bytes_max: 5_000,
+            ..ServeOptions::public()
+        };
+        assert_eq!(budgeted.at_present(&Settings::new()).held_bytes_max, 5_000);
+        let settings = Settings::of([("frontend.maxHeldBytes", 9_000.0)]);
+        assert_eq!(budgeted.at_present(&settings).held_bytes_max, 9_000);
     }
 }

@@ -4,3 +4,4 @@ mod limits;
 mod nexus;
 mod routing;
 mod serving;
+mod web;

@@ -9,6 +9,7 @@ use cluster_membership::{Join, KeySource, Keys, Member, Membership, Role, Roster
 use cluster_rpc::{
     Channels, ClusterToken,
     guard::{AuthenticatedPeer, OtherClusters},
+    web::WebClient,
 };
 use cluster_runtime::{Env, Metrics, Overload, Settings, Tasks};
 use namespaces::{
@@ -20,7 +21,9 @@ use schema_store::Store;
 
 use crate::{
     config::{DatastoreConfig, NodeConfig, VisibilityConfig},
-    node::{NodeStore, format_level, ground::Ground, observing, serve::Listeners},
+    node::{
+        NodeStore, format_level, ground::Ground, memory::MemoryBudget, observing, serve::Listeners,
+    },
     tls::Certificates,
 };
 
@@ -42,6 +45,9 @@ pub(super) struct NodeContext {
     pub(super) certificates: Certificates,
     /// Who may call what; `None` when nothing is checked.
     pub(super) authorization: Option<Authorization>,
+    pub(super) memory: MemoryBudget,
+    /// Calls web servers, through the environment's proxies.
+    pub(super) web: WebClient,
     /// Channels to other clusters.
     pub(super) remote_channels: Channels,
     /// What this cluster shows to others beside a certificate.
@@ -61,6 +67,8 @@ impl NodeContext {
             settings,
             metrics,
             certificates,
+            memory,
+            web,
         } = ground;
         let (store, [store_name, visibility_name]) = match store {
             NodeStore::Configured => open_store(config, roles, &metrics, tasks).await?,
@@ -121,11 +129,10 @@ impl NodeContext {
                     let others = known.remotes();
                     others.iter().any(|c| peer.speaks_for(c.name.as_str()))
                 };
-                let network = env.network.clone();
                 let started = Authorization::start(
                     options.clone(),
                     certificates.authorizer.clone(),
-                    network,
+                    web.clone(),
                     &metrics,
                     audit.clone(),
                     tasks,
@@ -148,7 +155,15 @@ impl NodeContext {
             overload.start(tasks);
         }
         let contacts = StoreContacts::new(store.cluster.clone(), env.clone());
+        // Temporal never proxies gRPC, so a variable that is set for other traffic must not
+        // redirect replication.
+        let to_remotes = match config.proxy_remote_clusters {
+            true => web.clone(),
+            false => WebClient::new(env.network.clone()),
+        };
         Ok(Self {
+            memory,
+            web,
             contacts: (!config.membership.alone).then(|| Arc::new(contacts)),
             overload,
             store,
@@ -160,7 +175,7 @@ impl NodeContext {
             clusters,
             manager,
             audit,
-            remote_channels: certificates.remote_channels(&env),
+            remote_channels: certificates.remote_channels(&env, to_remotes),
             cluster_token,
             env,
             certificates,

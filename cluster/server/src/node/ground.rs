@@ -2,26 +2,39 @@
 
 use std::net::SocketAddr;
 
-use cluster_runtime::{Metrics, Settings, SharedNetwork, Tasks};
+use cluster_rpc::{proxy::Proxies, web::WebClient};
+use cluster_runtime::{Env, Metrics, Settings, SharedNetwork, Tasks};
 
-use super::Health;
+use super::{Health, memory::MemoryBudget};
 use crate::{config::NodeConfig, dynamic, metrics_endpoint::Endpoint, tls::Certificates};
 
 pub(super) struct Ground {
     pub(super) settings: Settings,
     pub(super) metrics: Metrics,
     pub(super) certificates: Certificates,
+    pub(super) memory: MemoryBudget,
+    pub(super) web: WebClient,
 }
 
 impl Ground {
-    pub(super) async fn lay(config: &NodeConfig, tasks: &Tasks) -> anyhow::Result<Self> {
+    pub(super) async fn lay(env: &Env, config: &NodeConfig, tasks: &Tasks) -> anyhow::Result<Self> {
         let metrics = Metrics::of_cluster(&config.cluster.name);
         tasks.count_restarts(&metrics);
         let settings = Settings::new();
         if let Some(file) = &config.dynamic {
             dynamic::follow(file.clone(), settings.clone(), tasks).await?;
         }
+        // A simulation must not depend on the machine that runs it.
+        let (memory, proxies) = match env.is_simulated {
+            true => Default::default(),
+            false => (
+                MemoryBudget::detect(config.memory_budget_mib),
+                Proxies::from_variables(|name| std::env::var(name).ok()),
+            ),
+        };
         Ok(Self {
+            memory,
+            web: WebClient::new(env.network.clone()).with_proxies(proxies),
             certificates: Certificates::load(&config.tls, tasks, &metrics).await?,
             settings,
             metrics,
@@ -44,7 +57,14 @@ impl Ground {
         };
         let tls = self.certificates.metrics.clone();
         endpoint
-            .serve(network, at, tls, &self.settings, tasks)
+            .serve(
+                network,
+                at,
+                tls,
+                self.memory.public_port(),
+                &self.settings,
+                tasks,
+            )
             .await
     }
 }

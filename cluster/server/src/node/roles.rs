@@ -170,7 +170,7 @@ fn history(
     };
     let options = match context.env.is_simulated {
         true => options.cramped(&context.env.random),
-        false => options,
+        false => context.memory.shards(options),
     };
     let shards = Shards::start(
         options,
@@ -253,7 +253,7 @@ fn history(
 
 fn outbound(context: &NodeContext) -> Outbound {
     Outbound::new(OutboundDeps {
-        network: context.env.network.clone(),
+        web: context.web.clone(),
         clusters: context.clusters.clone(),
         channels: context.remote_channels.clone(),
         token: context.cluster_token.clone(),

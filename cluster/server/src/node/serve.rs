@@ -58,7 +58,7 @@ impl Listeners {
         context: &NodeContext,
     ) -> anyhow::Result<Self> {
         let (network, certificates) = (&context.env.network, &context.certificates);
-        let public = ServeOptions::public();
+        let public = context.memory.public_port();
         let watched = |listener: Listener| {
             listener
                 .counted(&context.metrics)
@@ -75,7 +75,10 @@ impl Listeners {
             let at = config.roles[role];
             let (tls, options) = match role {
                 Role::Frontend => (certificates.frontend.clone(), public),
-                _ => (certificates.internode.clone(), ServeOptions::internal()),
+                _ => (
+                    certificates.internode.clone(),
+                    context.memory.internal_port(),
+                ),
             };
             let callers = match role {
                 Role::Frontend => {

@@ -83,6 +83,8 @@ pub(super) fn configs(args: &UpArgs) -> anyhow::Result<Vec<NodeConfig>> {
                     path,
                     interval: Duration::from_secs(1),
                 }),
+                memory_budget_mib: None,
+                proxy_remote_clusters: false,
                 notices: Vec::new(),
             })
         })

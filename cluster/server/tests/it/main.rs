@@ -16,6 +16,7 @@ mod history_hosts;
 mod hostile_peer;
 mod http;
 mod impostor;
+mod key_sets;
 mod monitoring;
 mod old_copies;
 mod operating;
