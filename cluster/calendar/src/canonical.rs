@@ -50,6 +50,10 @@ pub(crate) fn canonical(mut spec: ScheduleSpec) -> Result<ScheduleSpec, String> 
         }
         spec.timezone_name = zone;
     }
+    if spec.timezone_name == "Local" && spec.timezone_data.is_empty() {
+        // Every host and cluster must compute the same times, whatever its own zone.
+        spec.timezone_name = "UTC".to_owned();
+    }
     let calendars = spec.structured_calendar.iter();
     for calendar in calendars.chain(&spec.exclude_structured_calendar) {
         check_calendar(calendar)?;
@@ -128,14 +132,18 @@ fn check_calendar(spec: &StructuredCalendarSpec) -> Result<(), String> {
     }
 }
 
+/// Returns the length of a duration. Earlier releases stored durations whose fields differ in sign.
+pub(crate) fn total_nanos(duration: Option<&prost_types::Duration>) -> i128 {
+    duration.map_or(0, |d| {
+        i128::from(d.seconds) * i128::from(NANOS) + i128::from(d.nanos)
+    })
+}
+
 fn check_interval(spec: &IntervalSpec) -> Result<(), String> {
-    let nanos = |d: &Option<prost_types::Duration>| {
-        let nanos = |d: &prost_types::Duration| {
-            i128::from(d.seconds) * i128::from(NANOS) + i128::from(d.nanos)
-        };
-        d.as_ref().map_or(0, nanos)
-    };
-    let (every, phase) = (nanos(&spec.interval), nanos(&spec.phase));
+    let (every, phase) = (
+        total_nanos(spec.interval.as_ref()),
+        total_nanos(spec.phase.as_ref()),
+    );
     let fault = if every < i128::from(NANOS) {
         "interval is too small"
     } else if phase < 0 {

@@ -43,7 +43,7 @@ impl Fields {
         let (mut day, mut time) = (from.div_euclid(DAY), from.rem_euclid(DAY));
         while day * DAY < until {
             let date = date_of(day)?;
-            let skipped = if !has(self.year, i64::from(date.year()) - i64::from(YEAR_MIN)) {
+            let skipped = if !self.fits_year(date) {
                 i64::from(date.days_in_year() - date.day_of_year()) + 1
             } else if !has(self.month, date.month().into()) {
                 i64::from(date.days_in_month() - date.day()) + 1
@@ -64,9 +64,7 @@ impl Fields {
     pub(crate) fn fits(&self, local: i64) -> bool {
         let (day, time) = (local.div_euclid(DAY), local.rem_euclid(DAY));
         let is_day = date_of(day).is_some_and(|date| {
-            has(self.year, i64::from(date.year()) - i64::from(YEAR_MIN))
-                && has(self.month, date.month().into())
-                && self.fits_day(day, date)
+            self.fits_year(date) && has(self.month, date.month().into()) && self.fits_day(day, date)
         });
         is_day && self.time_from(time) == Some(time)
     }
@@ -86,6 +84,16 @@ impl Fields {
         let day = local.div_euclid(DAY);
         let end = (hour + 1..(day + 1) * 24).find(|h| !has(self.hour, h.rem_euclid(24)));
         end.unwrap_or((day + 1) * 24) * 3_600
+    }
+
+    /// Returns true if the calendar matches all 24 hours of a day.
+    pub(crate) fn has_every_hour(&self) -> bool {
+        is_full(self.hour, 24)
+    }
+
+    /// A calendar without years also matches those before [`YEAR_MIN`].
+    fn fits_year(&self, date: Date) -> bool {
+        self.year == u128::MAX || has(self.year, i64::from(date.year()) - i64::from(YEAR_MIN))
     }
 
     fn fits_day(&self, day: i64, date: Date) -> bool {

@@ -129,18 +129,36 @@ impl Spec {
         calendars.chain(intervals).min().filter(|at| *at < END)
     }
 
-    /// The first second after `after` whose clock time fits. A clock time that a change of clocks skips never comes, and one
-    /// that it repeats comes twice: between two changes, local time runs like any other.
+    /// Returns the first second after `after` whose local time matches the calendar.
+    ///
+    /// A local time that a clock change skips never matches. For one that it repeats, see
+    /// [`Self::skipped_before`].
     fn in_zone(&self, calendar: &Fields, after: i64) -> Option<i64> {
         let mut from = after + 1;
         while from < END {
             let (offset, until) = self.offset_at(from)?;
-            if let Some(local) = calendar.first(from + offset, until + offset) {
+            let last = until - self.skipped_before(calendar, until, offset)?;
+            if let Some(local) = calendar.first(from + offset, last + offset) {
                 return Some(local - offset);
             }
             from = until;
         }
         None
+    }
+
+    /// Returns how many seconds before a clock change do not match, because their local times repeat.
+    ///
+    /// In UTC and east of it, Temporal fires only at the second occurrence of a repeated time. West
+    /// of UTC it fires at both, and so does a calendar for every hour, to keep its cadence.
+    fn skipped_before(&self, calendar: &Fields, change: i64, offset: i64) -> Option<i64> {
+        let next_offset = self.zone.to_offset(Instant::from_second(change).ok()?);
+        let next_offset = i64::from(next_offset.seconds());
+        let fires_twice = next_offset < 0 || calendar.has_every_hour();
+        Some(if fires_twice {
+            0
+        } else {
+            (offset - next_offset).max(0)
+        })
     }
 
     /// How far local time is ahead at a second, and when that changes.
@@ -198,7 +216,8 @@ fn hash(seed: &str, nominal: i64) -> u32 {
 
 impl Interval {
     fn new(spec: &IntervalSpec) -> Self {
-        let seconds = |d: Option<&prost_types::Duration>| duration_from_proto(d).as_secs() as i64;
+        // The bound is far beyond `END`, and keeps the arithmetic below from overflowing.
+        let seconds = |d| (canonical::total_nanos(d) / i128::from(NANOS)).min(1 << 60) as i64;
         Self {
             every: seconds(spec.interval.as_ref()).max(1),
             phase: seconds(spec.phase.as_ref()),

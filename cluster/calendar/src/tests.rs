@@ -129,11 +129,58 @@ fn clocks_that_change_skip_and_repeat() {
         cron("TZ=Australia/Lord_Howe */15 1 * * *"),
         "2024-04-06T14:40:00Z",
         &[
-            "2024-04-06T14:45:00Z",
             "2024-04-06T15:00:00Z",
             "2024-04-06T15:15:00Z",
             "2024-04-07T14:30:00Z",
         ],
+    );
+}
+
+#[test]
+fn a_repeated_time_fires_once_east_of_utc() {
+    for (text, after, expected) in [
+        (
+            "TZ=Europe/Berlin 30 2 * * *",
+            "2024-10-26T12:00:00Z",
+            ["2024-10-27T01:30:00Z", "2024-10-28T01:30:00Z"],
+        ),
+        (
+            "TZ=Europe/London 0 1 * * *",
+            "2024-10-26T12:00:00Z",
+            ["2024-10-27T01:00:00Z", "2024-10-28T01:00:00Z"],
+        ),
+        (
+            "TZ=Australia/Sydney 30 2 * * *",
+            "2024-04-06T00:00:00Z",
+            ["2024-04-06T16:30:00Z", "2024-04-07T16:30:00Z"],
+        ),
+        // An hourly calendar keeps its cadence.
+        (
+            "TZ=Europe/Berlin 30 * * * *",
+            "2024-10-27T00:00:00Z",
+            ["2024-10-27T00:30:00Z", "2024-10-27T01:30:00Z"],
+        ),
+    ] {
+        check(cron(text), after, &expected);
+    }
+}
+
+#[test]
+fn the_zone_local_is_utc() {
+    let spec = cron("CRON_TZ=Local 0 9 * * *");
+    assert_eq!(
+        Spec::new(spec.clone()).unwrap().canonical().timezone_name,
+        "UTC"
+    );
+    check(spec, "2024-07-01T00:00:00Z", &["2024-07-01T09:00:00Z"]);
+}
+
+#[test]
+fn calendars_without_years_match_before_2000() {
+    check(
+        cron("@yearly"),
+        "1998-06-01T00:00:00Z",
+        &["1999-01-01T00:00:00Z", "2000-01-01T00:00:00Z"],
     );
 }
 
@@ -314,7 +361,10 @@ proptest! {
                 (r.start..=end).contains(&value) && (value - r.start) % r.step.max(1) == 0
             });
             let calendar = &spec.canonical.structured_calendar[0];
-            has(&calendar.second, clock.second())
+            let later = spec.zone.to_ambiguous_timestamp(clock.datetime()).later().unwrap();
+            let fires_twice = hour == "*" || zone == "America/New_York";
+            (fires_twice || later.as_second() == second)
+                && has(&calendar.second, clock.second())
                 && has(&calendar.minute, clock.minute())
                 && has(&calendar.hour, clock.hour())
         };

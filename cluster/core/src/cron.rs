@@ -5,8 +5,8 @@ use std::time::Duration;
 use jiff::{Timestamp as Instant, civil, tz::TimeZone};
 use proto_ids::{Timestamp, parse_go_duration};
 
-/// How many years ahead a fitting moment is looked for.
-const YEARS_AHEAD: i16 = 5;
+/// How many years ahead to search: the longest gap between two leap days.
+const YEARS_AHEAD: i16 = 8;
 
 /// A parsed schedule.
 #[derive(Clone, Debug)]
@@ -169,24 +169,36 @@ fn parse_field(field: &str, low: u32, high: u32, names: &[&str]) -> Result<u64, 
 }
 
 impl Fields {
-    /// The first fitting moment after `nanos`.
+    /// Returns the first matching time after `nanos`.
+    ///
+    /// The search covers one UTC offset at a time. So a local time that a clock change repeats
+    /// matches twice, and one that it skips never matches, as in Temporal.
     fn after(&self, nanos: i64) -> Option<i64> {
-        let from = Instant::from_nanosecond(i128::from(nanos)).ok()?;
-        let local = from.to_zoned(self.zone.clone()).datetime();
-        let last_year = local.year().checked_add(YEARS_AHEAD)?;
-        let mut date = local.date();
-        // On the first day only the minutes after the current one are left.
-        let mut minutes_from = i32::from(local.hour()) * 60 + i32::from(local.minute()) + 1;
+        let mut from = Instant::from_second(nanos.div_euclid(1_000_000_000) + 1).ok()?;
+        let last_year = self.zone.to_datetime(from).year() + YEARS_AHEAD;
+        loop {
+            let offset = self.zone.to_offset(from);
+            let local = self.first_local(offset.to_datetime(from), last_year)?;
+            let found = offset.to_timestamp(local).ok()?;
+            match self.zone.following(from).next() {
+                Some(change) if change.timestamp() <= found => from = change.timestamp(),
+                _ => return i64::try_from(found.as_nanosecond()).ok(),
+            }
+        }
+    }
+
+    /// Returns the first matching local time that is not before `from`.
+    fn first_local(&self, from: civil::DateTime, last_year: i16) -> Option<civil::DateTime> {
+        let mut date = from.date();
+        let mut minutes_from =
+            i32::from(from.hour()) * 60 + i32::from(from.minute()) + i32::from(from.second() > 0);
         while date.year() <= last_year {
             if self.month & (1 << date.month()) == 0 {
-                date = date.last_of_month().tomorrow().ok()?;
-                minutes_from = 0;
-                continue;
-            }
-            if self.fits_day(date)
-                && let Some(found) = self.first_minute(date, minutes_from, nanos)
+                date = date.last_of_month();
+            } else if self.fits_day(date)
+                && let Some(minutes) = (minutes_from..24 * 60).find(|m| self.fits_minute(*m))
             {
-                return Some(found);
+                return Some(date.at((minutes / 60) as i8, (minutes % 60) as i8, 0, 0));
             }
             date = date.tomorrow().ok()?;
             minutes_from = 0;
@@ -204,24 +216,9 @@ impl Fields {
         }
     }
 
-    /// The first fitting minute of a day that exists in the zone and lies after `nanos`.
-    fn first_minute(&self, date: civil::Date, minutes_from: i32, nanos: i64) -> Option<i64> {
-        for minute_of_day in minutes_from..24 * 60 {
-            let (hour, minute) = (minute_of_day / 60, minute_of_day % 60);
-            if self.hour & (1 << hour) == 0 || self.minute & (1 << minute) == 0 {
-                continue;
-            }
-            let at = date.at(hour as i8, minute as i8, 0, 0);
-            let ambiguous = self.zone.to_ambiguous_timestamp(at);
-            // A minute that a change of clocks skips does not fire on that day.
-            let is_gap = matches!(ambiguous.offset(), jiff::tz::AmbiguousOffset::Gap { .. });
-            let moment = ambiguous.compatible().ok()?;
-            let found = i64::try_from(moment.as_nanosecond()).ok()?;
-            if !is_gap && found > nanos {
-                return Some(found);
-            }
-        }
-        None
+    fn fits_minute(&self, minute_of_day: i32) -> bool {
+        self.hour & (1 << (minute_of_day / 60)) != 0
+            && self.minute & (1 << (minute_of_day % 60)) != 0
     }
 }
 
@@ -280,6 +277,32 @@ mod tests {
             "2024-03-30T12:00:00Z",
             "2024-04-01T00:30:00Z",
         );
+    }
+
+    #[test]
+    fn cron_fires_in_both_passes_of_a_repeated_hour() {
+        let times = ["04:30", "05:00", "05:30", "06:00", "06:30", "07:00"];
+        let times = times.map(|time| format!("2027-11-07T{time}:00Z"));
+        for pair in times.windows(2) {
+            check(
+                "CRON_TZ=America/New_York */30 * 7 11 *",
+                &pair[0],
+                &pair[0],
+                &pair[1],
+            );
+        }
+        for (after, next) in [
+            ("2027-10-31T00:50:00Z", "2027-10-31T01:00:00Z"),
+            ("2027-10-31T01:00:00Z", "2027-10-31T01:15:00Z"),
+        ] {
+            check("CRON_TZ=Europe/Berlin */15 * * * *", after, after, next);
+        }
+    }
+
+    #[test]
+    fn leap_days_are_found_across_2100() {
+        let last = "2096-02-29T00:00:00Z";
+        check("0 0 29 2 *", last, last, "2104-02-29T00:00:00Z");
     }
 
     #[test]

@@ -566,3 +566,15 @@ fn a_schedule_without_moments_ends_unless_it_is_paused() {
         assert_eq!(starts(&run).len(), 1);
     }
 }
+
+/// Earlier releases accepted and stored such intervals.
+#[test]
+fn a_stored_malformed_interval_keeps_its_length() {
+    let mut schedule = minutely(Policy::AllowAll);
+    let interval = &mut schedule.spec.as_mut().unwrap().interval[0];
+    interval.interval.as_mut().unwrap().nanos = -1;
+    let run = create(schedule, None, Limits::default());
+    run.check_stored();
+    let times = info(&run).future_action_times;
+    assert_eq!(times[1].seconds - times[0].seconds, 59);
+}
