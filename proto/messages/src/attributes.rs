@@ -10,10 +10,12 @@ use crate::temporal::api::{
 };
 
 mod aliases;
+mod datetime;
 mod value;
 
 pub use aliases::Aliases;
-pub use value::{SearchAttributeValue, type_named, words};
+pub use datetime::DatetimeValue;
+pub use value::{SearchAttributeValue, type_named};
 
 /// The typed values of a run's search attributes, by name.
 pub type TypedSearchAttributes = BTreeMap<String, SearchAttributeValue>;

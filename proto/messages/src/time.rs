@@ -27,6 +27,12 @@ pub fn from_proto(at: &prost_types::Timestamp) -> Timestamp {
 
 /// Reads an RFC 3339 timestamp; saturates like [`from_proto`].
 pub fn from_rfc3339(text: &str) -> Option<Timestamp> {
+    let nanos = rfc3339_nanos(text)?.clamp(i64::MIN.into(), i64::MAX.into());
+    Some(Timestamp::from_nanos(nanos as i64))
+}
+
+/// Parses an RFC 3339 timestamp into nanoseconds since the Unix epoch.
+pub(crate) fn rfc3339_nanos(text: &str) -> Option<i128> {
     let (local, rest) = text.split_at_checked(19)?;
     // Of what the calendar's reader takes beside, a leap second and the short form are no RFC 3339 that Go would read.
     let is_whole = local.as_bytes()[4] == b'-' && !local.ends_with(":60");
@@ -43,9 +49,7 @@ pub fn from_rfc3339(text: &str) -> Option<Timestamp> {
         None => (0, rest),
     };
     let whole = local.duration_since(EPOCH).as_secs() - offset(zone)?;
-    let total = i128::from(whole) * 1_000_000_000 + i128::from(nanos);
-    let nanos = total.clamp(i128::from(i64::MIN), i128::from(i64::MAX)) as i64;
-    Some(Timestamp::from_nanos(nanos))
+    Some(i128::from(whole) * 1_000_000_000 + i128::from(nanos))
 }
 
 /// Seconds of `Z` or `+hh:mm`.

@@ -15,6 +15,7 @@ use schema_store::visibility::{
 use crate::search_attributes::WORDS;
 
 mod narrow;
+mod text;
 
 pub(crate) use narrow::Range;
 use narrow::{beyond, stretches};
@@ -24,6 +25,8 @@ const FEW: i64 = 5_000;
 /// So is one that has not `MET` rows among the next `NEXT` in the order of lists.
 const MET: i64 = 20;
 const NEXT: i64 = 2_000;
+/// The longest IN list that binds each value on SQLite, whose time to bind is quadratic.
+const BOUND_VALUES_MAX: usize = 100;
 /// The order of lists.
 const ORDER: &str = "close_key DESC, start_time DESC, run_id";
 
@@ -271,6 +274,20 @@ impl Statement {
         format!("${}", self.values.len())
     }
 
+    /// Binds the values, and returns the SQL that goes between the parentheses of `IN`.
+    fn bind_list(&mut self, values: &[Value]) -> String {
+        if self.dialect == Dialect::Sqlite && values.len() > BOUND_VALUES_MAX {
+            let json = values.iter().map(|value| match value {
+                Value::Text(text) => serde_json::Value::from(text.as_str()),
+                Value::Int(number) => (*number).into(),
+            });
+            let list = self.bind(Value::Text(serde_json::Value::from_iter(json).to_string()));
+            return format!("SELECT value FROM json_each({list})");
+        }
+        let places = values.iter().map(|value| self.bind(value.clone()));
+        places.collect::<Vec<_>>().join(", ")
+    }
+
     fn expr(&mut self, expr: &Expr) {
         self.push("(");
         match expr {
@@ -286,6 +303,7 @@ impl Statement {
             }
             Expr::Compare { column, op, value } => self.compare(*column, *op, value),
             Expr::In { column, values } => self.any_in(*column, values),
+            Expr::Contains { column, terms } => self.any_term(*column, terms),
             Expr::Between { column, low, high } => {
                 let (low, high) = (self.bind(low.clone()), self.bind(high.clone()));
                 let column = self.compared(*column);
@@ -310,8 +328,7 @@ impl Statement {
         if column.is_list() && self.dialect == Dialect::Postgres {
             return self.contains_any(column, values);
         }
-        let places = values.iter().map(|value| self.bind(value.clone()));
-        let places = places.collect::<Vec<_>>().join(", ");
+        let places = self.bind_list(values);
         let sql = sql_of(self.dialect, column);
         let _ = match column.is_list() {
             true => write!(

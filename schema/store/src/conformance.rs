@@ -22,6 +22,7 @@ mod audit;
 mod batch;
 mod cluster;
 mod fence;
+mod filters;
 mod guard;
 mod history;
 mod namespace;
@@ -126,6 +127,11 @@ cases! {
     attributes::search_attributes,
     attributes::custom_attributes,
     attributes::divisions,
+    filters::text_terms_match_as_phrases,
+    filters::datetimes_span_the_years_1_to_9999,
+    filters::integers_compare_with_fractions,
+    filters::doubles_are_found_by_their_text,
+    filters::filters_at_the_size_limits_are_answered,
     visibility::begins_incomplete,
     visibility::counts;
 }

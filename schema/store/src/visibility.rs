@@ -11,6 +11,7 @@ use proto_messages::attributes::TypedSearchAttributes;
 use crate::error::StoreError;
 
 pub mod query;
+pub mod text;
 
 mod position;
 

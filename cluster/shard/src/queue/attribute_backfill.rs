@@ -7,6 +7,9 @@
 //! the affected ones. The task goes through the visibility queue like any other, so its row cannot
 //! overwrite a newer one.
 //!
+//! The first scan of a namespace also rewrites the rows that 0.2.0 indexed differently: those with a
+//! Text value, or with a Datetime value outside the range of nanosecond keys.
+//!
 //! A scan is recorded after its tasks are durable. The next owner of the shard repeats a scan that
 //! was interrupted. A host of release 0.2.0 writes rows without the mapping, so scans from before
 //! format level 3 are repeated once the cluster reaches that level.
@@ -17,7 +20,10 @@ use cluster_core::MutableState;
 use cluster_runtime::{TaskKind, retry};
 use futures::future::try_join_all;
 use namespaces::Namespace;
-use proto_ids::{FormatLevel, NamespaceId, RunKey, maps::HashMap};
+use proto_ids::{
+    FormatLevel, NamespaceId, RunKey,
+    maps::{HashMap, HashSet},
+};
 use proto_messages::{
     attributes::{self, Aliases, SearchAttributeValue, TypedSearchAttributes},
     temporal::api::common::v1::Payload,
@@ -78,6 +84,22 @@ fn stored_by_name<'a>(
     let stored = run.execution_info.search_attributes.iter();
     let stored = stored.flat_map(|attributes| &attributes.indexed_fields);
     stored.filter_map(|(name, payload)| Some((name.as_str(), aliases.field(name)?, payload)))
+}
+
+/// Returns true if a row that release 0.2.0 wrote for `run` differs from the row of this release.
+fn has_outdated_index(run: &MutableState) -> bool {
+    let stored = run.execution_info.search_attributes.as_ref();
+    let values = stored.map(attributes::decode).unwrap_or_default();
+    values.values().any(|value| match value {
+        SearchAttributeValue::Text(_) => true,
+        SearchAttributeValue::Datetime(at) => !at.has_nanosecond_key(),
+        _ => false,
+    })
+}
+
+/// Returns the key that records that the namespace's outdated rows were rewritten.
+fn upgrade_key(namespace: &Namespace) -> String {
+    format!("{}/upgraded", namespace.id)
 }
 
 /// Returns the key under which scans for the namespace's current attributes are recorded.
@@ -165,16 +187,25 @@ impl<'s> Backfill<'s> {
     /// Scans the shard once for all the candidates that need a scan, and records the scan.
     async fn backfill(&self, candidates: &[Arc<Namespace>]) -> Result<(), ShardError> {
         let mut due = Namespaces::default();
+        let mut outdated = HashSet::default();
         for namespace in candidates {
             if self.needs_scan(namespace).await? {
+                let key = upgrade_key(namespace);
+                if self.store.queue_ack_get(&self.queue, &key).await?.is_none() {
+                    outdated.insert(namespace.id.clone());
+                }
                 due.insert(namespace.id.clone(), namespace.clone());
             }
         }
         if due.is_empty() {
             return Ok(());
         }
-        self.scan(&due).await?;
+        self.scan(&due, &outdated).await?;
         for namespace in due.values() {
+            if outdated.contains(&namespace.id) {
+                self.record_version(&upgrade_key(namespace), namespace)
+                    .await?;
+            }
             self.record_version(&scan_key(namespace), namespace).await?;
         }
         Ok(())
@@ -197,13 +228,19 @@ impl<'s> Backfill<'s> {
         Ok(found.is_some_and(|found| found >= scanned))
     }
 
-    async fn scan(&self, due: &Namespaces) -> Result<(), ShardError> {
+    async fn scan(
+        &self,
+        due: &Namespaces,
+        outdated: &HashSet<NamespaceId>,
+    ) -> Result<(), ShardError> {
         let mut reindexed: HashMap<NamespaceId, usize> = HashMap::default();
         let mut after = None;
         loop {
             let limit = self.shard.background_turn(READ_COST, PAGE).await;
             let page = self.shard.runs(after, limit).await?;
-            let checks = page.iter().map(|run| self.affected_namespace(run, due));
+            let checks = page
+                .iter()
+                .map(|run| self.affected_namespace(run, due, outdated));
             let affected = try_join_all(checks).await?;
             let mut tasks = Vec::new();
             for (run, namespace) in page.iter().zip(affected) {
@@ -236,12 +273,16 @@ impl<'s> Backfill<'s> {
         &self,
         run: &RunKey,
         due: &'a Namespaces,
+        outdated: &HashSet<NamespaceId>,
     ) -> Result<Option<&'a Arc<Namespace>>, ShardError> {
         let Some(namespace) = due.get(&run.namespace_id) else {
             return Ok(None);
         };
         let aliases = &namespace.custom_search_attribute_aliases;
-        let is_affected = |run: &MutableState| stored_by_name(run, aliases).next().is_some();
+        let is_affected = |run: &MutableState| {
+            stored_by_name(run, aliases).next().is_some()
+                || (outdated.contains(&namespace.id) && has_outdated_index(run))
+        };
         match self.shard.glance(run, is_affected).await {
             Ok(is_affected) => Ok(is_affected.then_some(namespace)),
             Err(ReadError::NotFound) => Ok(None),

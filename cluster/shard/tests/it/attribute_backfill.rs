@@ -7,7 +7,7 @@ use cluster_shard::{CurrentChange, Txn};
 use namespaces::Namespace;
 use proto_ids::ShardId;
 use proto_messages::{
-    attributes::SearchAttributeValue,
+    attributes::{DatetimeValue, SearchAttributeValue},
     temporal::api::{
         common::v1::{SearchAttributes, WorkflowType},
         taskqueue::v1::TaskQueue,
@@ -26,6 +26,10 @@ fn keyword() -> SearchAttributeValue {
 
 /// Starts a run that stores `value` under the name `CustomerId`, as release 0.1.0 did.
 async fn start_with_name(world: &World, workflow_id: &str, value: SearchAttributeValue) {
+    start_with(world, workflow_id, "CustomerId", value).await;
+}
+
+async fn start_with(world: &World, workflow_id: &str, name: &str, value: SearchAttributeValue) {
     let key = key(workflow_id);
     let request = StartWorkflowExecutionRequest {
         workflow_id: workflow_id.into(),
@@ -37,7 +41,7 @@ async fn start_with_name(world: &World, workflow_id: &str, value: SearchAttribut
             ..Default::default()
         }),
         search_attributes: Some(SearchAttributes {
-            indexed_fields: [("CustomerId".to_owned(), value.to_payload())].into(),
+            indexed_fields: [(name.to_owned(), value.to_payload())].into(),
         }),
         ..Default::default()
     };
@@ -146,4 +150,39 @@ async fn attribute_that_is_registered_again_is_indexed_again() {
     until("its row", || row_has(&world, "between", "CustomerId")).await;
     set_attributes(&world, 3, &[("Keyword01", "CustomerId")]);
     until("indexed", || row_has(&world, "between", "Keyword01")).await;
+}
+
+/// A row's version rises each time the row is written.
+#[tokio::test]
+async fn rows_with_text_or_distant_times_are_rewritten_once() {
+    let time = |text| SearchAttributeValue::Datetime(DatetimeValue::parse(text).unwrap());
+    let runs = [
+        ("text", "Text01", SearchAttributeValue::Text("José".into())),
+        ("distant", "Datetime01", time("9999-12-31T23:59:59Z")),
+        ("near", "Datetime01", time("2030-01-01T00:00:00Z")),
+    ];
+    let world = World::of_one_shard();
+    for (workflow_id, field, value) in runs {
+        start_with(&world, workflow_id, field, value).await;
+    }
+    let versions = || {
+        ["text", "distant", "near"].map(|workflow_id| {
+            let (namespace_id, run_id) = (NS.into(), key(workflow_id).run_id);
+            let row = at_once(world.base.visibility.visibility_get(&namespace_id, &run_id));
+            row.unwrap().map(|row| row.version)
+        })
+    };
+    until("rows", || versions().iter().all(Option::is_some)).await;
+    let [text, distant, near] = versions();
+    set_attributes(&world, 1, &[("Text01", "Note")]);
+    until("rewritten", || {
+        versions()[0] > text && versions()[1] > distant
+    })
+    .await;
+    until_idle().await;
+    let rewritten = versions();
+    assert_eq!(rewritten[2], near);
+    set_attributes(&world, 2, &[("Text01", "Note"), ("Datetime01", "Due")]);
+    until_idle().await;
+    assert_eq!(versions(), rewritten);
 }

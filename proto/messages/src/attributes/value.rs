@@ -1,12 +1,9 @@
 //! A value of a search attribute, and its JSON.
 
-use proto_ids::Timestamp;
 use serde_json::Value;
 
-use crate::{
-    temporal::api::{common::v1::Payload, enums::v1::IndexedValueType},
-    time,
-};
+use super::DatetimeValue;
+use crate::temporal::api::{common::v1::Payload, enums::v1::IndexedValueType};
 
 /// A value of one of the types that search attributes have.
 #[derive(Clone, Debug, PartialEq)]
@@ -14,7 +11,7 @@ pub enum SearchAttributeValue {
     /// True or false.
     Bool(bool),
     /// A time.
-    Datetime(Timestamp),
+    Datetime(DatetimeValue),
     /// A number.
     Double(f64),
     /// A whole number.
@@ -59,7 +56,7 @@ impl SearchAttributeValue {
         };
         match (kind, json) {
             (T::Bool, json) => json.as_bool().map(Self::Bool),
-            (T::Datetime, json) => time::from_rfc3339(json.as_str()?).map(Self::Datetime),
+            (T::Datetime, json) => DatetimeValue::parse(json.as_str()?).map(Self::Datetime),
             (T::Double, json) => json.as_f64().map(Self::Double),
             (T::Int, json) => json.as_i64().map(Self::Int),
             (T::Keyword, json) => text(json).map(Self::Keyword),
@@ -77,7 +74,7 @@ impl SearchAttributeValue {
     pub fn to_json(&self) -> Value {
         match self {
             Self::Bool(truth) => (*truth).into(),
-            Self::Datetime(at) => time::to_proto(*at).to_string().into(),
+            Self::Datetime(at) => at.to_string().into(),
             Self::Double(number) => (*number).into(),
             Self::Int(number) => (*number).into(),
             Self::Keyword(text) | Self::Text(text) => text.as_str().into(),
@@ -109,12 +106,6 @@ impl SearchAttributeValue {
             ..Default::default()
         }
     }
-}
-
-/// The words of a text, as filters find them: letters and digits, whatever their case.
-pub fn words(text: &str) -> impl Iterator<Item = String> {
-    let parts = text.split(|c: char| !c.is_alphanumeric());
-    parts.filter(|part| !part.is_empty()).map(str::to_lowercase)
 }
 
 /// A payload as errors name it: the value as Go prints it, cut where it is long.

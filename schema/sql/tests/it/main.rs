@@ -2,6 +2,7 @@
 
 mod crash;
 mod cutter;
+mod earlier_rows;
 mod postgres;
 mod server;
 mod sqlite;

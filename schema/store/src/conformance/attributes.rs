@@ -33,7 +33,7 @@ pub(super) async fn search_attributes(store: Store) {
     let texts = |list: &[&str]| V::KeywordList(list.iter().map(|text| (*text).into()).collect());
     let one_of_each_type = [
         ("TemporalSchedulePaused", V::Bool(true)),
-        ("TemporalScheduledStartTime", V::Datetime(at(10))),
+        ("TemporalScheduledStartTime", V::Datetime(at(10).into())),
         ("Price", V::Double(0.1)),
         ("TemporalExternalPayloadCount", V::Int(i64::MAX)),
         ("BatcherUser", V::Keyword("it's \"ann\" \\ é\u{1}".into())),
@@ -47,7 +47,7 @@ pub(super) async fn search_attributes(store: Store) {
     let b = VisibilityRecord {
         search_attributes: attributes(&[
             ("TemporalSchedulePaused", V::Bool(false)),
-            ("TemporalScheduledStartTime", V::Datetime(at(9))),
+            ("TemporalScheduledStartTime", V::Datetime(at(9).into())),
             ("TemporalExternalPayloadCount", V::Int(-5)),
             ("BatcherUser", V::Keyword("Bob".into())),
             ("TemporalChangeVersion", texts(&["tax-1"])),
@@ -130,7 +130,7 @@ pub(super) async fn custom_attributes(store: Store) {
         4,
         [
             Some(V::Bool(true)),
-            Some(V::Datetime(at(10))),
+            Some(V::Datetime(at(10).into())),
             Some(V::Double(-0.5)),
             Some(V::Int(-7)),
             Some(V::Keyword("eu-west".into())),
@@ -143,7 +143,7 @@ pub(super) async fn custom_attributes(store: Store) {
         3,
         [
             Some(V::Bool(false)),
-            Some(V::Datetime(at(20))),
+            Some(V::Datetime(at(20).into())),
             Some(V::Double(1e3)),
             Some(V::Int(7)),
             Some(V::Keyword("us".into())),

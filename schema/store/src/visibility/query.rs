@@ -4,6 +4,7 @@ use crate::error::StoreError;
 
 mod column;
 mod eval;
+mod fraction;
 mod lexer;
 mod literal;
 mod parse;
@@ -93,6 +94,14 @@ pub enum Expr {
         low: Value,
         /// High.
         high: Value,
+    },
+    /// A Text column contains any of the terms.
+    Contains {
+        /// The column.
+        column: Column,
+        /// The terms as written. Each has at least one word, and matches as a
+        /// [phrase](super::text::phrase).
+        terms: Vec<String>,
     },
     /// A column is null.
     IsNull(Column),

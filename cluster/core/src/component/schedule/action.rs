@@ -102,7 +102,7 @@ fn request(
         false => WorkflowIdReusePolicy::AllowDuplicate,
     };
     let second = start.nominal - start.nominal.rem_euclid(1_000_000_000);
-    let at = SearchAttributeValue::Datetime(Timestamp::from_nanos(second));
+    let at = SearchAttributeValue::Datetime(Timestamp::from_nanos(second).into());
     let by = SearchAttributeValue::Keyword(schedule_id.to_owned());
     let mut search_attributes = workflow.search_attributes.unwrap_or_default();
     search_attributes

@@ -83,7 +83,7 @@ impl MutableState {
         };
         let [next, running, buffered] = OF_SCHEDULES.map(|(name, _)| name.to_owned());
         if let Some(at) = upcoming(self, schedule, schedule.processed, 1).first() {
-            to.insert(next, V::Datetime(from_proto(at)));
+            to.insert(next, V::Datetime(from_proto(at).into()));
         }
         let workflows = schedule
             .info

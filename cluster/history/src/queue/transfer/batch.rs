@@ -231,7 +231,7 @@ impl Job<'_> {
         if let Some(Operation::UnpauseActivitiesOperation(unpause)) = self.operation
             && let Some(Activity::Type(name)) = &unpause.activity
         {
-            let name = name.replace('\'', "''");
+            let name = name.replace('\\', r"\\").replace('\'', "''");
             conditions.push(format!(
                 "TemporalPauseInfo = 'property:activityType={name}'"
             ));

@@ -14,7 +14,7 @@ pub enum Kind {
     Keyword,
     /// A whole number.
     Int,
-    /// A time, in nanoseconds.
+    /// A time: Unix nanoseconds, or [`attributes::DatetimeValue::key`] for a search attribute.
     Datetime,
     /// Nanoseconds.
     Duration,
@@ -127,6 +127,12 @@ impl Column {
     /// Whether a row has any number of its values.
     pub fn is_list(self) -> bool {
         matches!(self.kind(), Kind::KeywordList | Kind::Text)
+    }
+
+    /// Returns true if the column describes a schedule, rather than the run that implements it.
+    pub(super) fn describes_schedule(self) -> bool {
+        let mut own = attributes::CUSTOM.iter().chain(&attributes::OF_SCHEDULES);
+        self.name() == "TemporalSchedulePaused" || own.any(|(name, _)| *name == self.name())
     }
 
     /// Whether its values are bare words.

@@ -2,10 +2,13 @@
 
 use std::cmp::Ordering;
 
-use proto_messages::attributes::{SearchAttributeValue, words};
+use proto_messages::attributes::SearchAttributeValue;
 
 use super::{Column, Expr, Op, Query, Value, key_of_double};
-use crate::{error::StoreError, visibility::VisibilityRecord};
+use crate::{
+    error::StoreError,
+    visibility::{VisibilityRecord, text::phrase},
+};
 
 impl Query {
     /// Refuses what a list cannot do.
@@ -44,6 +47,7 @@ impl Expr {
             Self::Compare { column, .. }
             | Self::In { column, .. }
             | Self::Between { column, .. }
+            | Self::Contains { column, .. }
             | Self::IsNull(column) => vec![*column],
         }
     }
@@ -63,6 +67,7 @@ impl Expr {
             Self::Between { column, low, high } => is(column, &|own| {
                 Op::Ge.holds(own, low) && Op::Le.holds(own, high)
             }),
+            Self::Contains { column, terms } => is(column, &|own| contains_any(own, terms)),
             Self::IsNull(column) => is(column, &|own| match own {
                 Value::Text(text) => text.is_empty(),
                 Value::Int(number) => *number == 0,
@@ -99,6 +104,7 @@ impl Expr {
             Self::Between { column, low, high } => any(*column, &|stored| {
                 Op::Ge.holds(stored, low) && Op::Le.holds(stored, high)
             }),
+            Self::Contains { column, terms } => any(*column, &|stored| contains_any(stored, terms)),
             Self::IsNull(Column::Attribute(name, _)) => {
                 Some(!record.search_attributes.contains_key(*name))
             }
@@ -140,7 +146,7 @@ impl Column {
         };
         match attribute {
             Some(V::KeywordList(list)) => list.iter().cloned().map(Value::Text).collect(),
-            Some(V::Text(text)) => words(text).map(Value::Text).collect(),
+            Some(V::Text(text)) => vec![Value::Text(text.clone())],
             _ => self.of(record).into_iter().collect(),
         }
     }
@@ -178,12 +184,21 @@ impl Column {
     }
 }
 
+/// Returns true if any of the terms occurs in the text as a phrase.
+fn contains_any(text: &Value, terms: &[String]) -> bool {
+    let Value::Text(text) = text else {
+        return false;
+    };
+    let text = phrase(text);
+    terms.iter().any(|term| text.contains(&phrase(term)))
+}
+
 /// A value as filters compare it; `None` for those that are many.
 fn single(value: &SearchAttributeValue) -> Option<Value> {
     use SearchAttributeValue as V;
     match value {
         V::Bool(truth) => Some(Value::Int(i64::from(*truth))),
-        V::Datetime(at) => Some(Value::Int(at.nanos())),
+        V::Datetime(at) => Some(Value::Int(at.key())),
         V::Int(number) => Some(Value::Int(*number)),
         V::Keyword(text) => Some(Value::Text(text.clone())),
         V::Double(number) => Some(Value::Int(key_of_double(*number))),

@@ -54,7 +54,7 @@ pub(super) fn tokens(text: &str) -> Result<Vec<Placed>, QueryError> {
     let mut all = Vec::new();
     let mut rest = text;
     loop {
-        rest = rest.trim_start();
+        rest = skip_blanks(rest);
         let at = text.len() - rest.len() + 1;
         let Some(first) = rest.chars().next() else {
             return Ok(all);
@@ -62,7 +62,9 @@ pub(super) fn tokens(text: &str) -> Result<Vec<Placed>, QueryError> {
         let (token, len) = match first {
             '\'' | '"' | '`' => quoted(rest, first, at)?,
             c if c.is_ascii_digit() || matches!(c, '-' | '+' | '.') => number(rest, at)?,
-            c if c.is_alphabetic() || c == '_' => word(rest),
+            c if c.is_alphabetic() || matches!(c, '_' | '@') => word(rest),
+            '&' if rest.starts_with("&&") => (Token::Word("AND".to_owned()), 2),
+            '|' if rest.starts_with("||") => (Token::Word("OR".to_owned()), 2),
             _ => match SIGNS.iter().find(|(sign, _)| rest.starts_with(sign)) {
                 Some((sign, meaning)) => (Token::Sign(meaning), sign.len()),
                 None => return Err(QueryError::syntax(at, &first.to_string())),
@@ -73,18 +75,35 @@ pub(super) fn tokens(text: &str) -> Result<Vec<Placed>, QueryError> {
     }
 }
 
+/// Skips whitespace and comments. An unterminated `/*` is left, and becomes a syntax error.
+fn skip_blanks(mut rest: &str) -> &str {
+    loop {
+        rest = rest.trim_start();
+        if ["--", "//", "#"]
+            .iter()
+            .any(|start| rest.starts_with(start))
+        {
+            rest = rest.split_once('\n').map_or("", |(_, after)| after);
+        } else if let Some((_, after)) = rest.strip_prefix("/*").and_then(|c| c.split_once("*/")) {
+            rest = after;
+        } else {
+            return rest;
+        }
+    }
+}
+
 fn word(rest: &str) -> (Token, usize) {
-    let part = |c: char| c.is_alphanumeric() || matches!(c, '_' | '.' | '-');
+    let part = |c: char| c.is_alphanumeric() || matches!(c, '_' | '.' | '-' | '@');
     let len = rest.find(|c| !part(c)).unwrap_or(rest.len());
     (Token::Word(rest[..len].to_owned()), len)
 }
 
 fn number(rest: &str, at: usize) -> Result<(Token, usize), QueryError> {
-    let sign = usize::from(rest.starts_with(['-', '+']));
-    let part = |c: char| c.is_ascii_alphanumeric() || c == '.';
-    let len = rest[sign..]
-        .find(|c| !part(c))
-        .map_or(rest.len(), |len| len + sign);
+    let is_part = |(index, c): &(usize, char)| match c {
+        '-' | '+' => *index == 0 || rest[..*index].ends_with(['e', 'E']),
+        c => c.is_ascii_alphanumeric() || *c == '.',
+    };
+    let len = rest.char_indices().take_while(is_part).count();
     let number = &rest[..len];
     if number.parse::<f64>().is_err() {
         return Err(QueryError::syntax(at, number));

@@ -1,10 +1,14 @@
 //! Literals in a column's unit: statuses by name or number, times as RFC 3339 or nanoseconds, durations as
 //! nanoseconds, Go text or hh:mm:ss.
 
-use proto_ids::parse_go_duration_or_days;
-use proto_messages::time;
+use proto_ids::{Timestamp, parse_go_duration_or_days};
+use proto_messages::{attributes::DatetimeValue, time};
 
-use super::{Column, Kind, Value, key_of_double};
+use super::{Column, Kind, Value, fraction::Bounds, key_of_double};
+
+/// The smallest quoted number that is taken for Unix nanoseconds, a time in 1973. A smaller one is
+/// more likely a date such as '20300101', and would match every run.
+const QUOTED_NANOS_MIN: i64 = 100_000_000_000_000_000;
 
 /// A literal as written.
 #[derive(Clone, Copy)]
@@ -18,7 +22,8 @@ pub(super) enum Literal<'a> {
 }
 
 /// Execution statuses: number, public name.
-pub(super) const STATUSES: [(i64, &str); 8] = [
+pub(super) const STATUSES: [(i64, &str); 9] = [
+    (0, "Unspecified"),
     (1, "Running"),
     (2, "Completed"),
     (3, "Failed"),
@@ -29,8 +34,16 @@ pub(super) const STATUSES: [(i64, &str); 8] = [
     (8, "Paused"),
 ];
 
+/// Returns the values of the column that are nearest to the literal. Errors are those of [`value`].
+pub(super) fn bounds(column: Column, literal: Literal<'_>) -> Result<Bounds, &'static str> {
+    match (value(column, literal), column.kind(), literal) {
+        (Err(_), Kind::Int, Literal::Number(number)) => double(number).map(Bounds::of_number),
+        (value, ..) => value.map(Bounds::exact),
+    }
+}
+
 /// The literal as a value of the column; the error continues "invalid value ... 'shown'".
-pub(super) fn value(column: Column, literal: Literal<'_>) -> Result<Value, &'static str> {
+fn value(column: Column, literal: Literal<'_>) -> Result<Value, &'static str> {
     match (column.kind(), literal) {
         (Kind::Keyword | Kind::KeywordList | Kind::Text, Literal::Text(text)) => {
             Ok(Value::Text(text.to_owned()))
@@ -43,12 +56,7 @@ pub(super) fn value(column: Column, literal: Literal<'_>) -> Result<Value, &'sta
             integer(number).map(Value::Int)
         }
         (Kind::Double, Literal::Number(number) | Literal::Text(number)) => {
-            let number = number
-                .parse()
-                .ok()
-                .filter(|number: &f64| number.is_finite());
-            let number = number.ok_or(": expected a number")?;
-            Ok(Value::Int(key_of_double(number)))
+            double(number).map(|number| Value::Int(key_of_double(number)))
         }
         (Kind::Status, Literal::Text(text)) => status(text).map(Value::Int),
         (Kind::Status, Literal::Number(number)) => {
@@ -60,16 +68,13 @@ pub(super) fn value(column: Column, literal: Literal<'_>) -> Result<Value, &'sta
                 Err(": not a status")
             }
         }
-        (Kind::Datetime | Kind::Duration, Literal::Number(number)) => {
-            integer(number).map(Value::Int)
+        (Kind::Duration, Literal::Number(number)) => integer(number).map(Value::Int),
+        (Kind::Datetime, Literal::Number(number)) => {
+            integer(number).map(|nanos| Value::Int(time_of_nanos(column, nanos)))
         }
-        (Kind::Datetime, Literal::Text(text)) => {
-            let rfc3339 = || time::from_rfc3339(text).map(|at| at.nanos());
-            let nanos = text.parse().ok().or_else(rfc3339);
-            nanos
-                .map(Value::Int)
-                .ok_or(": expected an RFC 3339 time or Unix nanoseconds")
-        }
+        (Kind::Datetime, Literal::Text(text)) => time_of_text(column, text)
+            .map(Value::Int)
+            .ok_or(": expected an RFC 3339 time or Unix nanoseconds"),
         (Kind::Duration, Literal::Text(text)) => {
             let nanos = text
                 .parse()
@@ -81,6 +86,26 @@ pub(super) fn value(column: Column, literal: Literal<'_>) -> Result<Value, &'sta
                 .ok_or(": expected nanoseconds, a duration such as 1h30m, or hh:mm:ss")
         }
     }
+}
+
+fn time_of_nanos(column: Column, nanos: i64) -> i64 {
+    match column {
+        Column::Attribute(..) => DatetimeValue::from(Timestamp::from_nanos(nanos)).key(),
+        _ => nanos,
+    }
+}
+
+fn time_of_text(column: Column, text: &str) -> Option<i64> {
+    match (text.parse(), column) {
+        (Ok(nanos @ (0 | QUOTED_NANOS_MIN..)), _) => Some(time_of_nanos(column, nanos)),
+        (_, Column::Attribute(..)) => DatetimeValue::parse(text).map(DatetimeValue::key),
+        _ => time::from_rfc3339(text).map(Timestamp::nanos),
+    }
+}
+
+fn double(number: &str) -> Result<f64, &'static str> {
+    let number = number.parse().ok().filter(|n: &f64| n.is_finite());
+    number.ok_or(": expected a number")
 }
 
 fn truth(word: &str) -> Result<Value, &'static str> {

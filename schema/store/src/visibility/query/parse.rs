@@ -3,30 +3,29 @@
 //! over the AST is recursive.
 
 use proto_ids::WorkflowId;
-use proto_messages::{
-    attributes::{Aliases, words},
-    schedule, standalone,
-};
+use proto_messages::{attributes::Aliases, schedule, standalone};
 
 use super::{
     Column, Expr, Kind, Op, Query, QueryError, Sort, Value, column,
+    fraction::{Bounds, never},
     lexer::{Placed, Token, tokens},
     literal::{self, Literal},
 };
+use crate::visibility::text::words;
 
 /// Deepest nesting of parentheses and NOT.
 const DEPTH_MAX: usize = 64;
 
 /// Most conditions in one filter.
-const CONDITIONS_MAX: usize = 256;
+const CONDITIONS_MAX: usize = 1_024;
 
-/// Most values in all IN lists of one filter.
-const VALUES_MAX: usize = 4096;
+/// Most values and Text words in one filter. Each binds at most three of SQLite's 32,766 parameters.
+const VALUES_MAX: usize = 10_000;
 
 /// Most keys of an order.
 const SORTS_MAX: usize = 8;
 /// Longest filter.
-const LENGTH_MAX: usize = 256 * 1024;
+const LENGTH_MAX: usize = 1024 * 1024;
 
 impl Query {
     /// Parses a list filter of a namespace with these custom attributes. An empty one matches all workflows.
@@ -37,6 +36,11 @@ impl Query {
     /// The same, which may end in `ORDER BY`.
     pub fn parse_ordered(text: &str, aliases: &Aliases) -> Result<Self, QueryError> {
         Self::parse_with(text, aliases, Subject::OrderedWorkflows)
+    }
+
+    /// Parses a filter of schedules, which cannot use the attributes of workflows.
+    pub fn parse_schedules(text: &str, aliases: &Aliases) -> Result<Self, QueryError> {
+        Self::parse_with(text, aliases, Subject::Schedules)
     }
 
     /// A filter of standalone activities, which may name `ActivityId` and `ActivityType`. It matches the runs behind them alone.
@@ -84,6 +88,11 @@ impl Query {
             subject,
             id_prefix: "",
         };
+        // A batch job whose condition was commented out must not select every workflow.
+        let is_blank = text.chars().all(|c| c.is_whitespace() || c == ';');
+        if !is_blank && matches!(parser.peek(), None | Some(Token::Sign(";"))) {
+            return Err(parser.unexpected());
+        }
         let mut query = parser.query(subject == Subject::OrderedWorkflows)?;
         query.without_divisions = !parser.names_division;
         // People end SQL with it.
@@ -101,6 +110,7 @@ enum Subject {
     Workflows,
     OrderedWorkflows,
     Activities,
+    Schedules,
 }
 
 struct Parser<'a> {
@@ -197,19 +207,19 @@ impl Parser<'_> {
     }
 
     fn or(&mut self) -> Result<Expr, QueryError> {
-        let mut left = self.and()?;
+        let mut operands = vec![self.and()?];
         while self.word("OR") {
-            left = Expr::Or(Box::new(left), Box::new(self.and()?));
+            operands.push(self.and()?);
         }
-        Ok(left)
+        Ok(balanced(operands, Expr::Or))
     }
 
     fn and(&mut self) -> Result<Expr, QueryError> {
-        let mut left = self.not()?;
+        let mut operands = vec![self.not()?];
         while self.word("AND") {
-            left = Expr::And(Box::new(left), Box::new(self.not()?));
+            operands.push(self.not()?);
         }
-        Ok(left)
+        Ok(balanced(operands, Expr::And))
     }
 
     fn not(&mut self) -> Result<Expr, QueryError> {
@@ -239,7 +249,7 @@ impl Parser<'_> {
                 "query has more than {CONDITIONS_MAX} conditions"
             )));
         }
-        let column = self.column()?;
+        let column = self.compared_column()?;
         if self.word("IS") {
             let negated = self.word("NOT");
             self.expect_word("NULL")?;
@@ -259,10 +269,9 @@ impl Parser<'_> {
                     return Err(self.unsupported(column, sign));
                 }
                 if column.kind() == Kind::Text {
-                    return self.any_word(column).map(|any| negate(any, op == Op::Ne));
+                    return self.any_term(column).map(|any| negate(any, op == Op::Ne));
                 }
-                let value = self.value(column)?;
-                return Ok(Expr::Compare { column, op, value });
+                return Ok(self.value(column)?.compare(column, op));
             }
         }
         let negated = self.word("NOT");
@@ -282,15 +291,12 @@ impl Parser<'_> {
             }
             let low = self.value(column)?;
             self.expect_word("AND")?;
-            let high = self.value(column)?;
-            Expr::Between { column, low, high }
+            low.between(column, self.value(column)?)
         } else if self.word("STARTS_WITH") {
             if column.kind() != Kind::Keyword {
                 return Err(self.unsupported(column, &format!("{not}STARTS_WITH")));
             }
-            let op = Op::StartsWith;
-            let value = self.value(column)?;
-            Expr::Compare { column, op, value }
+            self.value(column)?.compare(column, Op::StartsWith)
         } else {
             return Err(self.unexpected());
         };
@@ -299,29 +305,48 @@ impl Parser<'_> {
 
     fn in_list(&mut self, column: Column) -> Result<Expr, QueryError> {
         self.expect_sign("(")?;
-        let mut values = vec![self.value(column)?];
+        let mut values = Vec::from_iter(self.value(column)?.into_exact());
         while self.sign(",") {
-            values.push(self.value(column)?);
+            values.extend(self.value(column)?.into_exact());
         }
         self.expect_sign(")")?;
-        Ok(Expr::In { column, values })
+        Ok(match values.is_empty() {
+            true => never(column),
+            false => Expr::In { column, values },
+        })
     }
 
-    /// A text that has any of the words.
-    fn any_word(&mut self, column: Column) -> Result<Expr, QueryError> {
-        let Value::Text(text) = self.value(column)? else {
+    /// Parses the value of a Text comparison, in which whitespace separates terms.
+    fn any_term(&mut self, column: Column) -> Result<Expr, QueryError> {
+        let Some(Value::Text(text)) = self.value(column)?.into_exact() else {
             return Err(self.unexpected());
         };
-        let values: Vec<Value> = words(&text).map(Value::Text).collect();
-        self.values += values.len();
-        if values.is_empty() {
+        let mut terms = Vec::new();
+        for term in text.split_whitespace() {
+            let count = words(term).len();
+            self.values += count;
+            self.check_values()?;
+            terms.extend((count > 0).then(|| term.to_owned()));
+        }
+        if terms.is_empty() {
             return Err(QueryError(
                 "invalid expression: unexpected value for Text type search attribute (no tokens found)"
                     .to_owned(),
             ));
         }
-        self.check_values()?;
-        Ok(Expr::In { column, values })
+        Ok(Expr::Contains { column, terms })
+    }
+
+    fn compared_column(&mut self) -> Result<Column, QueryError> {
+        let column = self.column()?;
+        let describes_schedule = column.describes_schedule() || !self.id_prefix.is_empty();
+        if self.subject == Subject::Schedules && !describes_schedule {
+            return Err(QueryError(format!(
+                "schedules cannot be filtered on {}; use ScheduleId, TemporalSchedulePaused or a custom search attribute",
+                self.written
+            )));
+        }
+        Ok(column)
     }
 
     fn column(&mut self) -> Result<Column, QueryError> {
@@ -357,17 +382,22 @@ impl Parser<'_> {
         }
     }
 
-    fn value(&mut self, column: Column) -> Result<Value, QueryError> {
+    fn value(&mut self, column: Column) -> Result<Bounds, QueryError> {
         self.values += 1;
         self.check_values()?;
         let at = self.at();
+        let prefixed;
         let literal = match self.peek() {
+            Some(Token::Text(id)) if !self.id_prefix.is_empty() => {
+                prefixed = format!("{}{id}", self.id_prefix);
+                Literal::Text(&prefixed)
+            }
             Some(Token::Text(text)) => Literal::Text(text),
             Some(Token::Number(number)) => Literal::Number(number),
             Some(Token::Word(word)) if column.takes_words() => Literal::Word(word),
             _ => return Err(self.unexpected()),
         };
-        let value = literal::value(column, literal).map_err(|why| {
+        let value = literal::bounds(column, literal).map_err(|why| {
             let shown = self.peek().map(Token::shown).unwrap_or_default();
             QueryError(format!(
                 "invalid value for search attribute {} of type {}: '{shown}'{why} (position {at})",
@@ -376,10 +406,7 @@ impl Parser<'_> {
             ))
         })?;
         self.next += 1;
-        Ok(match value {
-            Value::Text(id) => Value::Text(format!("{}{id}", self.id_prefix)),
-            value => value,
-        })
+        Ok(value)
     }
 
     fn peek(&self) -> Option<&Token> {
@@ -432,6 +459,15 @@ impl Parser<'_> {
             self.written,
         ))
     }
+}
+
+/// Joins one or more operands into a tree of logarithmic depth, which fits the stack and SQLite.
+fn balanced(mut operands: Vec<Expr>, join: fn(Box<Expr>, Box<Expr>) -> Expr) -> Expr {
+    if operands.len() == 1 {
+        return operands.remove(0);
+    }
+    let right = balanced(operands.split_off(operands.len().div_ceil(2)), join);
+    join(Box::new(balanced(operands, join)), Box::new(right))
 }
 
 fn negate(expr: Expr, negated: bool) -> Expr {

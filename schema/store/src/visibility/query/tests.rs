@@ -230,8 +230,53 @@ fn size_is_limited() {
     let deep = format!("{}WorkflowId = 'a'{}", "(".repeat(70), ")".repeat(70));
     assert!(parse(&deep).is_err());
     let condition = "WorkflowId = 'a'";
-    assert!(parse(&vec![condition; 256].join(" OR ")).is_ok());
-    assert!(parse(&vec![condition; 257].join(" OR ")).is_err());
+    assert!(parse(&vec![condition; 1_024].join(" OR ")).is_ok());
+    let error = |text: String| parse(&text).expect_err("too large").to_string();
+    assert_eq!(
+        error(vec![condition; 1_025].join(" OR ")),
+        "invalid query: query has more than 1024 conditions"
+    );
+    let list = |count| format!("HistoryLength IN ({})", vec!["1"; count].join(","));
+    assert!(parse(&list(10_000)).is_ok());
+    assert_eq!(
+        error(list(10_001)),
+        "invalid query: query has more than 10000 values"
+    );
+    assert!(parse(&" ".repeat(1 << 20)).is_ok());
+    assert_eq!(
+        error(" ".repeat((1 << 20) + 1)),
+        "invalid query: query is longer than 1048576 bytes"
+    );
+}
+
+#[test]
+fn operators_and_comments_of_mysql_are_accepted() {
+    let aliases = [("Keyword01".to_owned(), "@owner@shop".to_owned())];
+    let aliases = aliases.into_iter().collect();
+    let parse = |text| Query::parse(text, &aliases).expect(text);
+    let plain = parse("RunId = '#--' OR HistoryLength = 1 AND `@owner@shop` = '/*'");
+    for text in [
+        "RunId='#--'||HistoryLength=1&&@owner@shop='/*'",
+        "/* it's */ RunId = '#--' # or\n OR HistoryLength = 1-- and\n AND @owner@shop = '/*' // end",
+    ] {
+        assert_eq!(parse(text), plain, "{text}");
+    }
+}
+
+#[test]
+fn mistakes_do_not_match_every_workflow() {
+    for text in [
+        "StartTime > '20300101'",
+        "TemporalScheduledStartTime > '1893456000'",
+        "-- WorkflowId = 'a'",
+        "/* WorkflowId = 'a' */;",
+        "RunId != '' /* AND WorkflowId = 'a'",
+        "RunId != '' | WorkflowId = 'a'",
+        "HistoryLength < 1e999",
+        "HistoryLength < 1e+",
+    ] {
+        assert!(parse(text).is_err(), "{text}");
+    }
 }
 
 /// Filters come from outside: whatever they are, the answer is a query or an error.
