@@ -28,11 +28,13 @@ pub(crate) use fairness::task_queue_config;
 pub(crate) use identifier::{Checked, identifier, length, refuse, storable};
 pub(crate) use metadata::{links, user_metadata};
 pub(crate) use queue::task_queue;
-pub(crate) use schedule::{schedule, schedule_id, schedule_notes};
+pub(crate) use schedule::{schedule, schedule_id, schedule_patch};
 pub(crate) use standalone::{standalone_enabled, standalone_end, standalone_run, standalone_start};
 pub(crate) use start::{NewWorkflow, listed_with, start};
 pub(crate) use time_skipping::{fast_forward_id, time_skipping, time_skipping_is_on};
 pub(crate) use versioning::{unversioned_worker, workflow_options};
+pub(crate) use well_formed::timestamp;
 
 #[cfg(test)]
 mod tests;
+mod well_formed;

@@ -6,12 +6,12 @@ use proto_messages::{
     schedule::workflow_id,
     temporal::api::{
         enums::v1::{WorkflowIdConflictPolicy, WorkflowIdReusePolicy},
-        schedule::v1::{Schedule, schedule_action::Action},
+        schedule::v1::{Schedule, SchedulePatch, ScheduleSpec, schedule_action::Action},
         workflow::v1::NewWorkflowExecutionInfo,
     },
 };
 
-use super::{Checked, NewWorkflow, blob, refuse, start};
+use super::{Checked, NewWorkflow, blob, refuse, start, well_formed};
 use crate::limits::{self, Limits};
 
 /// What is put behind the workflow id of each action.
@@ -26,16 +26,51 @@ pub(crate) fn schedule_id(id: &str, limits: Limits<'_>) -> Checked {
 }
 
 /// Refuses notes that are too long.
-pub(crate) fn schedule_notes(notes: &str, limits: Limits<'_>) -> Checked {
+fn schedule_notes(notes: &str, limits: Limits<'_>) -> Checked {
     match notes.len() > limits.get(&limits::ID_LENGTH) {
         true => refuse("Schedule notes exceeds limit."),
         false => Ok(()),
     }
 }
 
+/// Checks the notes and times of a patch.
+pub(crate) fn schedule_patch(patch: &SchedulePatch, limits: Limits<'_>) -> Checked {
+    if let Some(trigger) = &patch.trigger_immediately {
+        well_formed::timestamp("Trigger scheduled_time", trigger.scheduled_time.as_ref())?;
+    }
+    for backfill in &patch.backfill_request {
+        well_formed::timestamp("Backfill start_time", backfill.start_time.as_ref())?;
+        well_formed::timestamp("Backfill end_time", backfill.end_time.as_ref())?;
+    }
+    schedule_notes(&patch.pause, limits)?;
+    schedule_notes(&patch.unpause, limits)
+}
+
+/// Rejects malformed durations and timestamps. [`Spec`] accepts them, so that stored schedules load.
+fn spec_times(spec: &ScheduleSpec) -> Checked {
+    for interval in &spec.interval {
+        well_formed::duration(
+            "Invalid schedule spec: interval",
+            interval.interval.as_ref(),
+        )?;
+        well_formed::duration("Invalid schedule spec: phase", interval.phase.as_ref())?;
+    }
+    well_formed::duration("Invalid schedule spec: jitter", spec.jitter.as_ref())?;
+    well_formed::timestamp(
+        "Invalid schedule spec: start_time",
+        spec.start_time.as_ref(),
+    )?;
+    well_formed::timestamp("Invalid schedule spec: end_time", spec.end_time.as_ref())
+}
+
 /// Checks a schedule, and brings its specification into the canonical form.
 pub(crate) fn schedule(schedule: &mut Schedule, aliases: &Aliases, limits: Limits<'_>) -> Checked {
     let spec = schedule.spec.take().unwrap_or_default();
+    spec_times(&spec)?;
+    let catchup_window = schedule
+        .policies
+        .and_then(|policies| policies.catchup_window);
+    well_formed::duration("Schedule catchup_window", catchup_window.as_ref())?;
     match Spec::new(spec) {
         Ok(spec) => schedule.spec = Some(spec.canonical().clone()),
         Err(fault) => return refuse(format!("Invalid schedule spec: {fault}")),

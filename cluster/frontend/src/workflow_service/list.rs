@@ -129,7 +129,7 @@ pub(super) async fn read(
     })
 }
 
-pub(super) fn parse_any(text: &str, aliases: &Aliases) -> Result<Query, Status> {
+fn parse_any(text: &str, aliases: &Aliases) -> Result<Query, Status> {
     Query::parse(text, aliases).map_err(|e| status::invalid_argument(e.to_string()))
 }
 

@@ -12,7 +12,7 @@ use proto_messages::{
     temporal::api::{
         common::v1::{Payloads, WorkflowExecution, WorkflowType},
         enums::v1::{WorkflowIdConflictPolicy, WorkflowIdReusePolicy},
-        schedule::v1::{SchedulePatch, schedule_action::Action},
+        schedule::v1::schedule_action::Action,
         taskqueue::v1::TaskQueue,
         workflowservice::v1::{
             CreateScheduleRequest, CreateScheduleResponse, DeleteScheduleRequest,
@@ -30,7 +30,7 @@ use crate::{
     edge::{Call, Serve},
     frontend::Host,
     limits::Limits,
-    validate::{self, Checked},
+    validate,
 };
 
 /// The token of a schedule that has not changed since it was made.
@@ -59,7 +59,9 @@ impl Serve for CreateScheduleRequest {
         let mut schedule = self.schedule.take().unwrap_or_default();
         let aliases = &call.namespace.custom_search_attribute_aliases;
         validate::schedule(&mut schedule, aliases, limits)?;
-        patch(self.initial_patch.as_ref(), limits)?;
+        if let Some(patch) = &self.initial_patch {
+            validate::schedule_patch(patch, limits)?;
+        }
         validate::listed_with(&mut self.memo, &mut self.search_attributes, aliases, limits)?;
         if self.request_id.is_empty() {
             self.request_id = host.ids.make();
@@ -124,14 +126,6 @@ fn start(
         search_attributes: Some(search_attributes),
         ..Default::default()
     }
-}
-
-fn patch(patch: Option<&SchedulePatch>, limits: Limits<'_>) -> Checked {
-    let Some(patch) = patch else {
-        return Ok(());
-    };
-    validate::schedule_notes(&patch.pause, limits)?;
-    validate::schedule_notes(&patch.unpause, limits)
 }
 
 fn execution(schedule_id: &str) -> Option<WorkflowExecution> {
@@ -200,7 +194,10 @@ impl Serve for PatchScheduleRequest {
         validate::schedule_id(&self.schedule_id, limits)?;
         validate::length("RequestId", &self.request_id, limits)?;
         validate::length("Identity", &self.identity, limits)?;
-        patch(self.patch.as_ref(), limits)?;
+        let Some(patch) = &self.patch else {
+            return Err(status::invalid_argument("Patch is not set on request."));
+        };
+        validate::schedule_patch(patch, limits)?;
         if self.request_id.is_empty() {
             self.request_id = host.ids.make();
         }
@@ -247,6 +244,8 @@ impl Serve for ListScheduleMatchingTimesRequest {
         let (Some(start), Some(end)) = (&self.start_time, &self.end_time) else {
             return Err(status::invalid_argument("missing or invalid query"));
         };
+        validate::timestamp("start_time", Some(start))?;
+        validate::timestamp("end_time", Some(end))?;
         let (mut after, end) = (from_proto(start), from_proto(end));
         let describe = DescribeScheduleRequest {
             namespace: self.namespace,

@@ -1,5 +1,6 @@
 //! ListSchedules and CountSchedules: lists of the runs behind schedules.
 
+use cluster_rpc::status;
 use proto_messages::{
     schedule,
     temporal::api::{
@@ -30,10 +31,7 @@ const PAUSED: &str = "TemporalSchedulePaused";
 impl Serve for ListSchedulesRequest {
     async fn serve(self, host: &Host, call: &Call) -> Result<ListSchedulesResponse, Status> {
         enabled(host, call)?;
-        let query = schedules(list::parse(
-            &self.query,
-            &call.namespace.custom_search_attribute_aliases,
-        )?);
+        let query = list::ungrouped(parse(&self.query, call)?)?;
         let size = self.maximum_page_size;
         let page = list::read(host, call, &query, size, self.next_page_token).await?;
         Ok(ListSchedulesResponse {
@@ -46,8 +44,7 @@ impl Serve for ListSchedulesRequest {
 impl Serve for CountSchedulesRequest {
     async fn serve(self, host: &Host, call: &Call) -> Result<CountSchedulesResponse, Status> {
         enabled(host, call)?;
-        let aliases = &call.namespace.custom_search_attribute_aliases;
-        let query = schedules(list::parse_any(&self.query, aliases)?);
+        let query = parse(&self.query, call)?;
         let counted = host.visibility.visibility_count(&call.namespace.id, &query);
         let counted = counted.await.map_err(refusal::of_store)?;
         let group = |counted| {
@@ -62,6 +59,12 @@ impl Serve for CountSchedulesRequest {
             groups: counted.groups.into_iter().map(group).collect(),
         })
     }
+}
+
+fn parse(text: &str, call: &Call) -> Result<Query, Status> {
+    Query::parse_schedules(text, &call.namespace.custom_search_attribute_aliases)
+        .map(schedules)
+        .map_err(|error| status::invalid_argument(error.to_string()))
 }
 
 /// Of what a query asks for, the schedules that were not deleted.

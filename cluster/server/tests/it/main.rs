@@ -23,6 +23,7 @@ mod operating;
 mod partitions;
 mod peers;
 mod quotas;
+mod schedule_input;
 mod schedules;
 mod shutdown;
 mod switches;
