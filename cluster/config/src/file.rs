@@ -392,7 +392,7 @@ pub struct Rpc {
     /// Frontend only: port of the HTTP API. If unset or 0, the HTTP API is off.
     pub http_port: Option<u16>,
     /// Headers that the HTTP API forwards in addition to `authorization`, `authorization-extras`,
-    /// `x-forwarded-for` and the client's name and version.
+    /// `x-forwarded-for` and the client's name and version. A name that ends in `*` matches by prefix.
     pub http_additional_forwarded_headers: Vec<String>,
     /// Keep-alive of connections; it is fixed here.
     pub keep_alive_server_config: Unused,

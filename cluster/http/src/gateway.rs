@@ -1,5 +1,6 @@
 //! Answers HTTP requests with calls to the services that gRPC clients call.
 
+mod headers;
 mod nexus;
 
 use std::{
@@ -12,7 +13,7 @@ use std::{
 use bytes::{BufMut, Bytes, BytesMut};
 use cluster_nexus::route::Route;
 use cluster_runtime::Settings;
-use http::{HeaderMap, HeaderName, HeaderValue, Method as Verb, StatusCode, header};
+use http::{HeaderMap, HeaderValue, Method as Verb, StatusCode, header};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Body as HttpBody;
 use prost::Message;
@@ -22,6 +23,7 @@ use serde_json::json;
 use tonic::{Code, Status, body::Body, service::Routes};
 use tower::{Service, ServiceExt};
 
+use self::headers::{CLIENT_NAME, CLIENT_VERSION, ForwardedHeaders};
 use crate::{
     api::Api,
     hosts::Hosts,
@@ -32,18 +34,6 @@ use crate::{
 
 /// The largest body that is read, as in gRPC.
 pub const BODY_BYTES_MAX: usize = 4 << 20;
-
-/// What Temporal's gateway passes on beside `authorization`; other headers need the prefix `grpc-metadata-`.
-const PASSED_ON: [&str; 5] = [
-    "authorization",
-    "authorization-extras",
-    "x-forwarded-for",
-    CLIENT_NAME,
-    CLIENT_VERSION,
-];
-const CLIENT_NAME: &str = "client-name";
-const CLIENT_VERSION: &str = "client-version";
-const METADATA: &str = "grpc-metadata-";
 
 /// The name under which callers by HTTP are known that give none.
 const OWN_NAME: &str = "temporal-server-http";
@@ -56,7 +46,7 @@ const FRAME: usize = 5;
 pub struct Gateway {
     services: Routes,
     hosts: Hosts,
-    passed_on: Vec<HeaderName>,
+    forwarded: ForwardedHeaders,
     version: HeaderValue,
 }
 
@@ -77,14 +67,10 @@ impl Gateway {
         headers: &[String],
         version: &'static str,
     ) -> Self {
-        let more = headers
-            .iter()
-            .filter_map(|name| name.to_ascii_lowercase().parse().ok());
-        let passed_on = PASSED_ON.iter().map(|name| HeaderName::from_static(name));
         Self {
             services,
             hosts: Hosts { settings, is_local },
-            passed_on: passed_on.chain(more).collect(),
+            forwarded: ForwardedHeaders::new(headers),
             version: HeaderValue::from_static(version),
         }
     }
@@ -191,12 +177,7 @@ impl Gateway {
     fn metadata(&self, given: &HeaderMap) -> HeaderMap {
         let mut headers = HeaderMap::new();
         for (name, value) in given {
-            // Names with `grpc-` are the transport's own, and the transport here is this gateway.
-            let named = name.as_str().strip_prefix(METADATA);
-            let named = named.filter(|name| !name.starts_with("grpc-"));
-            let named = named.and_then(|name| name.parse::<HeaderName>().ok());
-            let is_passed_on = self.passed_on.contains(name) || name == "grpc-timeout";
-            if let Some(name) = named.or_else(|| is_passed_on.then(|| name.clone())) {
+            if let Some(name) = self.forwarded.key_for(name) {
                 headers.append(name, value.clone());
             }
         }

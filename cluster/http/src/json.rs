@@ -2,12 +2,11 @@
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use prost_reflect::{
-    DynamicMessage, EnumDescriptor, FieldDescriptor, Kind, MapKey, MessageDescriptor,
-    ReflectMessage, Value,
+    DynamicMessage, EnumDescriptor, Kind, MapKey, MessageDescriptor, ReflectMessage, Value,
 };
 use serde_json::{Map, Value as Json};
 
-use crate::payload::{self, Part};
+use crate::payload;
 
 /// A message as JSON.
 pub(crate) fn from_message(message: &DynamicMessage, is_short: bool) -> Json {
@@ -93,58 +92,6 @@ fn unknown_any(message: &DynamicMessage) -> Json {
         map.insert("value".to_owned(), BASE64_STANDARD.encode(value).into());
     }
     Json::Object(map)
-}
-
-/// Reads a message; the error says what is wrong with the text.
-pub(crate) fn to_message(
-    mut json: Json,
-    descriptor: &MessageDescriptor,
-    is_short: bool,
-) -> Result<DynamicMessage, String> {
-    complete(&mut json, descriptor, is_short);
-    let read = DynamicMessage::deserialize(descriptor.clone(), json);
-    read.map_err(|error| error.to_string())
-}
-
-/// Writes out what may be given in short: payloads, and names of enumerations without their prefix.
-fn complete(json: &mut Json, descriptor: &MessageDescriptor, is_short: bool) {
-    if is_short && let Some(part) = Part::of(descriptor) {
-        return payload::complete(json, part);
-    }
-    let Json::Object(object) = json else { return };
-    for (key, value) in object {
-        let field = descriptor.get_field_by_json_name(key);
-        let Some(field) = field.or_else(|| descriptor.get_field_by_name(key)) else {
-            continue;
-        };
-        complete_field(value, &field, is_short);
-    }
-}
-
-fn complete_field(value: &mut Json, field: &FieldDescriptor, is_short: bool) {
-    let kind = match field.kind() {
-        Kind::Message(entry) if field.is_map() => entry.map_entry_value_field().kind(),
-        kind => kind,
-    };
-    let one = |value: &mut Json| match &kind {
-        Kind::Message(message) => complete(value, message, is_short),
-        Kind::Enum(names) => complete_enum(value, names),
-        _ => {}
-    };
-    match value {
-        Json::Array(values) if field.is_list() => values.iter_mut().for_each(one),
-        Json::Object(values) if field.is_map() => values.values_mut().for_each(one),
-        value => one(value),
-    }
-}
-
-/// `Running` and `running` are short for `WORKFLOW_EXECUTION_STATUS_RUNNING`.
-fn complete_enum(value: &mut Json, names: &EnumDescriptor) {
-    if let Json::String(text) = value
-        && let Some(found) = enum_value(text, names)
-    {
-        *text = found;
-    }
 }
 
 /// The full name of a value of an enumeration, by its own name, in full or in short.

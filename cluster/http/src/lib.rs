@@ -6,6 +6,8 @@
 //! paths and a form of their own (`cluster-nexus`).
 
 mod api;
+mod body;
+mod compact;
 mod gateway;
 mod hosts;
 mod json;

@@ -7,6 +7,11 @@ use base64::{Engine, prelude::BASE64_STANDARD};
 use prost_reflect::{DynamicMessage, MapKey, MessageDescriptor, ReflectMessage};
 use serde_json::{Value as Json, json};
 
+use crate::compact::CompactJson;
+
+/// The field of `Payloads` that holds the list.
+pub(crate) const LIST_FIELD: &str = "payloads";
+
 /// Where the type of a message stands in the short form.
 const MESSAGE_TYPE: &str = "_protoMessageType";
 
@@ -61,55 +66,40 @@ fn shorten_one(payload: &DynamicMessage) -> Option<Json> {
     }
 }
 
-/// Writes out what is given in short.
-pub(crate) fn complete(json: &mut Json, part: Part) {
-    match (part, json) {
-        (Part::One, one) => complete_one(one),
-        (Part::List, list @ Json::Array(_)) => {
-            let mut payloads = list.take();
-            payloads
-                .as_array_mut()
-                .into_iter()
-                .flatten()
-                .for_each(complete_one);
-            *list = json!({ "payloads": payloads });
-        }
-        (Part::List, Json::Object(object)) => {
-            let payloads = object.get_mut("payloads").and_then(Json::as_array_mut);
-            payloads.into_iter().flatten().for_each(complete_one);
-        }
-        (Part::List, _) => {}
+/// Returns the full form of a payload that is given in the short form.
+pub(crate) fn expand(content: &CompactJson) -> Json {
+    let encode = |bytes: &[u8]| Json::String(BASE64_STANDARD.encode(bytes));
+    let message_type = content
+        .entries()
+        .find(|(key, _)| *key == MESSAGE_TYPE.as_bytes())
+        .and_then(|(_, value)| serde_json::from_slice::<String>(value).ok());
+    let (encoding, data) = match (content.text(), &message_type) {
+        (b"null", _) => ("binary/null", encode(b"")),
+        (_, Some(_)) => ("json/protobuf", encode(&content.without(MESSAGE_TYPE))),
+        (plain, None) => ("json/plain", encode(plain)),
+    };
+    let mut payload = json!({ "metadata": { "encoding": encode(encoding.as_bytes()) } });
+    if let Some(name) = message_type {
+        payload["metadata"]["messageType"] = encode(name.as_bytes());
     }
+    payload["data"] = data;
+    payload
 }
 
-fn complete_one(json: &mut Json) {
-    if is_complete(json) {
-        return;
-    }
-    let given = json.take();
-    let (metadata, data) = match given {
-        Json::Null => (vec![("encoding", "binary/null".to_owned())], None),
-        Json::Object(mut message) if message.get(MESSAGE_TYPE).is_some_and(Json::is_string) => {
-            let kind = message.remove(MESSAGE_TYPE);
-            let kind = kind.as_ref().and_then(Json::as_str).unwrap_or_default();
-            let metadata = vec![
-                ("encoding", "json/protobuf".to_owned()),
-                ("messageType", kind.to_owned()),
-            ];
-            (metadata, Some(Json::Object(message)))
-        }
-        plain => (vec![("encoding", "json/plain".to_owned())], Some(plain)),
-    };
-    let encode = |text: &str| Json::String(BASE64_STANDARD.encode(text));
-    let metadata = metadata
-        .into_iter()
-        .map(|(key, value)| (key.to_owned(), encode(&value)));
-    let data = data.map(|data| data.to_string()).unwrap_or_default();
-    *json = json!({ "metadata": Json::Object(metadata.collect()), "data": encode(&data) });
+/// Returns false if the text alone shows that [`is_complete`] would be false.
+pub(crate) fn may_be_full_form(content: &CompactJson) -> bool {
+    const ENCODING: &[u8] = br#""encoding":""#;
+    let has_encoding = |value: &[u8]| value.windows(ENCODING.len()).any(|part| part == ENCODING);
+    content.entries().any(|(key, _)| key == b"metadata")
+        && content.entries().all(|(key, value)| match key {
+            b"metadata" => value.starts_with(b"{") && has_encoding(value),
+            b"data" => value.starts_with(b"\""),
+            _ => false,
+        })
 }
 
 /// Whether it is the full form: metadata with an encoding, and nothing but data beside it, all in base64.
-fn is_complete(json: &Json) -> bool {
+pub(crate) fn is_complete(json: &Json) -> bool {
     let Some(object) = json.as_object() else {
         return false;
     };
@@ -130,13 +120,13 @@ fn is_complete(json: &Json) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{api::Api, json};
+    use crate::{api::Api, body, json};
 
     fn round(short: &Json) -> (Json, Json) {
         let payloads = Api::get()
             .message("temporal.api.common.v1.Payloads")
             .expect("a type");
-        let message = json::to_message(short.clone(), &payloads, true).expect("payloads");
+        let message = body::read(short.to_string().as_bytes(), &payloads, true).expect("payloads");
         (
             json::from_message(&message, true),
             json::from_message(&message, false),

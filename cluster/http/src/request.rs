@@ -6,7 +6,7 @@ use prost_reflect::{
 use serde_json::Value as Json;
 use tonic::Status;
 
-use crate::{json, route::Fields};
+use crate::{body, json, route::Fields};
 
 /// Names in a query that are about the answer's form.
 pub(crate) const PRETTY: &str = "pretty";
@@ -23,10 +23,7 @@ pub(crate) fn read(
 ) -> Result<DynamicMessage, Status> {
     let mut message = match body {
         Some(body) if !body.trim_ascii().is_empty() => {
-            let json: Json = serde_json::from_slice(body).map_err(|error| {
-                Status::invalid_argument(format!("the request body is not valid JSON: {error}"))
-            })?;
-            json::to_message(json, descriptor, is_short).map_err(Status::invalid_argument)?
+            body::read(body, descriptor, is_short).map_err(Status::invalid_argument)?
         }
         _ => DynamicMessage::new(descriptor.clone()),
     };
@@ -79,7 +76,7 @@ fn parse(field: &FieldDescriptor, text: &str) -> Option<Value> {
     let as_text = Json::String(text.to_owned());
     Some(match field.kind() {
         Kind::String => Value::String(text.to_owned()),
-        Kind::Bool => Value::Bool(text.parse().ok()?),
+        Kind::Bool => Value::Bool(boolean(text)?),
         Kind::Int32 | Kind::Sint32 | Kind::Sfixed32 => Value::I32(text.parse().ok()?),
         Kind::Int64 | Kind::Sint64 | Kind::Sfixed64 => Value::I64(text.parse().ok()?),
         Kind::Uint32 | Kind::Fixed32 => Value::U32(text.parse().ok()?),
@@ -95,8 +92,19 @@ fn parse(field: &FieldDescriptor, text: &str) -> Option<Value> {
             Value::EnumNumber(named.or_else(|| text.parse().ok())?)
         }
         // Times and durations are texts.
-        Kind::Message(message) => Value::Message(json::to_message(as_text, &message, false).ok()?),
+        Kind::Message(message) => {
+            Value::Message(DynamicMessage::deserialize(message, as_text).ok()?)
+        }
     })
+}
+
+/// Accepts the spellings that Temporal's gateway accepts.
+fn boolean(text: &str) -> Option<bool> {
+    match text {
+        "1" | "t" | "T" | "true" | "True" | "TRUE" => Some(true),
+        "0" | "f" | "F" | "false" | "False" | "FALSE" => Some(false),
+        _ => None,
+    }
 }
 
 /// Page tokens come back as they were given, or in the alphabet for addresses.
@@ -147,6 +155,21 @@ mod tests {
             "historyEventFilterType": "HISTORY_EVENT_FILTER_TYPE_CLOSE_EVENT",
         });
         assert_eq!(made, wanted);
+    }
+
+    #[test]
+    fn a_query_accepts_every_spelling_of_a_boolean() {
+        let wait = |text: &str| {
+            let query = format!("waitNewEvent={text}");
+            made("GetWorkflowExecutionHistoryRequest", &vec![], &query, None)
+        };
+        for text in ["True", "TRUE", "1", "t"] {
+            assert_eq!(wait(text).unwrap(), json!({ "waitNewEvent": true }));
+        }
+        for text in ["False", "0", "F"] {
+            assert_eq!(wait(text).unwrap(), json!({}));
+        }
+        wait("yes").unwrap_err();
     }
 
     #[test]

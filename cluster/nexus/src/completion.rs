@@ -103,7 +103,7 @@ pub fn read(headers: &HeaderMap, body: Bytes) -> Result<Completion, String> {
             ));
         }
         state @ ("failed" | "canceled") => {
-            let json = serde_json::from_slice(&body)
+            let json = crate::bounded_json::parse(&body)
                 .map_err(|_| "failed to decode Failure from request body")?;
             completion.failure = Some(failure::read_of_operation(&json, state));
         }

@@ -14,6 +14,8 @@ use proto_messages::temporal::api::{
 };
 use serde_json::{Value as Json, json};
 
+use crate::bounded_json;
+
 /// Types that a failure's metadata may name.
 const TEMPORAL: &str = "temporal.api.failure.v1.Failure";
 const HANDLER_ERROR: &str = "nexus.HandlerError";
@@ -72,7 +74,7 @@ pub fn of_older_worker(told: &nexus::Failure) -> Option<Failure> {
             json["metadata"] = json!(told.metadata);
         }
         if !told.details.is_empty() {
-            json["details"] = serde_json::from_slice(&told.details).ok()?;
+            json["details"] = bounded_json::parse(&told.details).ok()?;
         }
         if let Some(cause) = &told.cause {
             json["cause"] = to_json(cause)?;
@@ -217,7 +219,7 @@ fn foreign(json: &Json) -> FailureInfo {
 
 fn encoded_attributes(encoded: &Json) -> Option<Payload> {
     let text = URL_SAFE_NO_PAD.decode(encoded.as_str()?).ok()?;
-    message_from_json(&serde_json::from_slice(&text).ok()?)
+    message_from_json(&bounded_json::parse(&text).ok()?)
 }
 
 fn message_to_json<M: Message + Name>(message: &M) -> Option<Json> {

@@ -3,6 +3,7 @@
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
+mod bounded_json;
 pub mod completion;
 mod content;
 pub mod failure;

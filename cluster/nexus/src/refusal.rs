@@ -191,7 +191,7 @@ pub fn read(response: &Response<Bytes>) -> Failure {
 }
 
 pub(crate) fn json_of(response: &Response<Bytes>) -> Option<Json> {
-    header::is_json(response.headers()).then(|| serde_json::from_slice(response.body()).ok())?
+    header::is_json(response.headers()).then(|| crate::bounded_json::parse(response.body()).ok())?
 }
 
 pub(crate) fn json_response(status: u16, body: &Json) -> Response<Bytes> {

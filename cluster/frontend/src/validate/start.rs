@@ -156,9 +156,6 @@ pub(crate) fn search_attributes(
     let Some(given) = attributes else {
         return Ok(());
     };
-    if let Err(text) = attributes::check(given, aliases, limits.namespace()) {
-        return refuse(text);
-    }
     let (count, most) = (
         given.indexed_fields.len(),
         limits.get(&limits::SEARCH_ATTRIBUTES),
@@ -176,6 +173,10 @@ pub(crate) fn search_attributes(
                 "search attribute {name} value size {size} exceeds size limit {most}"
             ));
         }
+    }
+    // After the size check, because parsing a value takes many times its size.
+    if let Err(text) = attributes::check(given, aliases, limits.namespace()) {
+        return refuse(text);
     }
     aliases.to_fields(given);
     let (size, most) = (
