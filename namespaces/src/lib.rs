@@ -25,7 +25,7 @@ pub use manager::{Changed, Manager, ManagerOptions};
 pub use message::{MessageError, Outbox, QUEUE};
 pub use namespace::{Archival, Deletion, Namespace, TaskQueueConfigs};
 pub use record::RecordError;
-pub use registry::{REFRESH_INTERVAL, Registry};
+pub use registry::{PacedWatch, REFRESH_INTERVAL, Registry};
 
 /// The live settings that the registry and the directory obey.
 pub static SETTINGS: &[&dyn cluster_runtime::AnyKey] =

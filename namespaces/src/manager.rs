@@ -302,7 +302,7 @@ impl Manager {
                 }
             };
             match written {
-                Ok(()) => return Ok(self.written(change.namespace).await),
+                Ok(()) => return Ok(self.written(change.namespace, version).await),
                 Err(StoreError::Conflict(_)) => {}
                 Err(error) => return Err(error.into()),
             }
@@ -382,11 +382,17 @@ impl Manager {
         Err(Refusal::NamespaceExists)
     }
 
-    async fn written(&self, namespace: Namespace) -> Changed {
+    async fn written(&self, namespace: Namespace, version: i64) -> Changed {
         tracing::info!(namespace = %namespace.name, active_cluster = %namespace.active_cluster,
             failover_version = %namespace.failover_version, config_version = namespace.config_version,
             handover = namespace.handover, "namespace stored");
-        self.refresh().await;
+        let record = NamespaceRecord {
+            notification_version: version,
+            ..namespace.to_record()
+        };
+        if let Err(error) = self.0.registry.apply_write(&record, version).await {
+            tracing::warn!(%error, "cannot refresh the namespace registry after a write");
+        }
         Changed::Written(Arc::new(namespace))
     }
 

@@ -322,10 +322,9 @@ impl Outbox {
     async fn trim(&self, at_most: i64) -> Result<(), MessageError> {
         let mut least = at_most;
         let current = self.clusters.current_name();
-        let namespaces = self.registry.all();
         let has_copy = |c: &ClusterInfo| {
-            let mut all = namespaces.iter();
-            c.connection_enabled || all.any(|n| n.is_replicated() && n.lives_in(&c.name))
+            c.connection_enabled
+                || (self.registry.all().iter()).any(|n| n.is_replicated() && n.lives_in(&c.name))
         };
         let all = self.clusters.all().into_iter();
         for remote in all.filter(|c| c.name != current && has_copy(c)) {

@@ -1,11 +1,13 @@
 //! Every host's view of the namespaces: a cache that a periodic look at the store's counter keeps fresh,
-//! and that a local write refreshes at once. Reading takes no lock. What it says may be old by one
+//! and that a local write updates at once. Reading never waits for the store. What it says may be old by one
 //! refresh interval; writers check again where it matters.
+
+mod paced;
 
 use std::{fmt, sync::Arc, time::Duration};
 
-use arc_swap::ArcSwap;
 use cluster_runtime::{Key, Settings, TaskKind, Tasks};
+use parking_lot::RwLock;
 use proto_ids::{ClusterName, NamespaceId, NamespaceName, maps::HashMap};
 use proto_messages::temporal::api::nexus::v1::EndpointSpec;
 use schema_store::{
@@ -14,6 +16,7 @@ use schema_store::{
 };
 use tokio::sync::{Mutex, watch};
 
+pub use self::paced::PacedWatch;
 use crate::{again::Again, namespace::Namespace, rules::Endpoints};
 
 /// How often the counter is looked at.
@@ -35,14 +38,16 @@ pub struct Registry(Arc<RegistryInner>);
 
 struct RegistryInner {
     store: Option<Arc<dyn NamespaceStore>>,
-    current: ArcSwap<Snapshot>,
+    current: RwLock<Snapshot>,
     changed: watch::Sender<u64>,
+    /// Like `changed`, but silent when namespaces were only added.
+    updated: watch::Sender<()>,
     /// Held while the snapshot is replaced, so that an older reading cannot overtake a newer one.
     refreshing: Mutex<i64>,
     again: Again,
 }
 
-#[derive(Clone, Default)]
+#[derive(Default)]
 struct Snapshot {
     by_id: HashMap<NamespaceId, Arc<Namespace>>,
     by_name: HashMap<NamespaceName, Arc<Namespace>>,
@@ -73,7 +78,8 @@ impl Registry {
     fn of(store: Option<Arc<dyn NamespaceStore>>, snapshot: Snapshot) -> Self {
         Self(Arc::new(RegistryInner {
             store,
-            current: ArcSwap::from_pointee(snapshot),
+            current: RwLock::new(snapshot),
+            updated: watch::Sender::new(()),
             changed: watch::Sender::new(0),
             refreshing: Mutex::new(-1),
             again: Again::default(),
@@ -82,12 +88,12 @@ impl Registry {
 
     /// The namespace with this id, as far as this host knows.
     pub fn by_id(&self, id: &NamespaceId) -> Option<Arc<Namespace>> {
-        self.0.current.load().by_id.get(id).cloned()
+        self.0.current.read().by_id.get(id).cloned()
     }
 
     /// The namespace with this name, as far as this host knows.
     pub fn by_name(&self, name: &NamespaceName) -> Option<Arc<Namespace>> {
-        self.0.current.load().by_name.get(name).cloned()
+        self.0.current.read().by_name.get(name).cloned()
     }
 
     /// The namespace with this name; asks the store about a name it does not know.
@@ -119,7 +125,7 @@ impl Registry {
 
     /// All of them, by name.
     pub fn all(&self) -> Vec<Arc<Namespace>> {
-        let mut all: Vec<_> = self.0.current.load().by_id.values().cloned().collect();
+        let mut all: Vec<_> = self.0.current.read().by_id.values().cloned().collect();
         all.sort_by(|a, b| a.name.cmp(&b.name));
         all
     }
@@ -127,6 +133,39 @@ impl Registry {
     /// Changes whenever any namespace changed, for this host.
     pub fn watch(&self) -> watch::Receiver<u64> {
         self.0.changed.subscribe()
+    }
+
+    /// Subscribes a task that scans all namespaces after each change.
+    pub fn watch_paced(&self) -> PacedWatch {
+        PacedWatch::new(self)
+    }
+
+    /// Returns the number of namespaces.
+    pub fn count(&self) -> usize {
+        self.0.current.read().by_id.len()
+    }
+
+    /// Adds a record that this host has just stored under the counter's value `version`.
+    ///
+    /// Reads all rows only if this is an update and other writes are missing, since an update can
+    /// depend on them. The periodic check finds the writes that precede a new namespace.
+    pub(crate) async fn apply_write(
+        &self,
+        record: &NamespaceRecord,
+        version: i64,
+    ) -> Result<(), StoreError> {
+        let mut seen = self.0.refreshing.lock().await;
+        if *seen < version && self.by_id(&record.id).is_some() {
+            drop(seen);
+            return self.refresh().await;
+        }
+        if *seen <= version {
+            self.put_if_newer(decode(record)?);
+        }
+        if *seen == version {
+            *seen += 1;
+        }
+        Ok(())
     }
 
     /// Reads all rows now.
@@ -218,27 +257,40 @@ impl Registry {
         let Some(record) = found else {
             return Ok(None);
         };
-        let namespace = Namespace::from_record(&record)
-            .map(Arc::new)
-            .map_err(|e| StoreError::Corrupt(e.to_string()))?;
+        let namespace = decode(&record)?;
         let _order = self.0.refreshing.lock().await;
-        let mut snapshot = (**self.0.current.load()).clone();
-        if let Some(known) = snapshot.by_id.get(&namespace.id)
-            && known.notification_version >= namespace.notification_version
-        {
-            return Ok(Some(known.clone()));
+        Ok(Some(self.put_if_newer(namespace)))
+    }
+
+    /// Returns the newer of this namespace and the cached one. The caller holds `refreshing`.
+    fn put_if_newer(&self, namespace: Arc<Namespace>) -> Arc<Namespace> {
+        match self.by_id(&namespace.id) {
+            Some(known) if known.notification_version >= namespace.notification_version => known,
+            known => {
+                self.0.current.write().put(namespace.clone());
+                self.notify(known.is_some());
+                namespace
+            }
         }
-        snapshot.put(namespace.clone());
-        self.publish(snapshot);
-        Ok(Some(namespace))
     }
 
     fn publish(&self, snapshot: Snapshot) {
-        let differs = self.0.current.load().by_id != snapshot.by_id;
-        self.0.current.store(Arc::new(snapshot));
+        let current = self.0.current.read();
+        let is_update = (current.by_id.iter()).any(|(id, old)| snapshot.by_id.get(id) != Some(old));
+        let differs = is_update || current.by_id.len() != snapshot.by_id.len();
+        drop(current);
+        // The old snapshot is freed after the lock is released.
+        let _old = std::mem::replace(&mut *self.0.current.write(), snapshot);
         if differs {
-            self.0.changed.send_modify(|n| *n += 1);
+            self.notify(is_update);
         }
+    }
+
+    fn notify(&self, is_update: bool) {
+        if is_update {
+            self.0.updated.send_replace(());
+        }
+        self.0.changed.send_modify(|n| *n += 1);
     }
 }
 
@@ -254,6 +306,7 @@ impl Snapshot {
     fn put(&mut self, namespace: Arc<Namespace>) {
         if let Some(before) = self.by_id.insert(namespace.id.clone(), namespace.clone())
             && before.name != namespace.name
+            && (self.by_name.get(&before.name)).is_some_and(|holder| holder.id == before.id)
         {
             self.by_name.remove(&before.name);
         }
@@ -263,12 +316,15 @@ impl Snapshot {
 
 impl fmt::Debug for Registry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "Registry({} namespaces)",
-            self.0.current.load().by_id.len()
-        )
+        write!(f, "Registry({} namespaces)", self.count())
     }
+}
+
+fn decode(record: &NamespaceRecord) -> Result<Arc<Namespace>, StoreError> {
+    let namespace = Namespace::from_record(record);
+    namespace
+        .map(Arc::new)
+        .map_err(|error| StoreError::Corrupt(error.to_string()))
 }
 
 /// One unreadable row must not hide the others.

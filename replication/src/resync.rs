@@ -131,7 +131,7 @@ pub fn start(deps: ResyncDeps) {
 async fn reconcile_for_ever(resync: Arc<Resync>) {
     let deps = &resync.deps;
     let mut ring = deps.membership.watch(Role::Worker);
-    let mut namespaces = deps.registry.watch();
+    let mut namespaces = deps.registry.watch_paced();
     let mut running: BTreeMap<Replica, Running> = BTreeMap::new();
     loop {
         let wanted = resync.wanted();
@@ -148,7 +148,7 @@ async fn reconcile_for_ever(resync: Arc<Resync>) {
         tokio::select! {
             biased;
             _ = ring.changed() => {}
-            _ = namespaces.changed() => {}
+            () = namespaces.changed() => {}
             () = tokio::time::sleep(RECONCILE_EVERY) => {}
         }
     }

@@ -448,10 +448,9 @@ impl Shards {
     /// Wakes waiting tasks of namespaces that may have become active or standby here.
     async fn follow_namespaces(self) {
         let registry = self.0.host.deps.registry.clone();
-        let mut changed = registry.watch();
+        let mut changed = registry.watch_paced();
         let mut known: HashMap<NamespaceId, (FailoverVersion, bool)> = HashMap::default();
         loop {
-            changed.borrow_and_update();
             let now: HashMap<_, _> = registry
                 .all()
                 .into_iter()
@@ -462,9 +461,7 @@ impl Shards {
             }
             self.time_out_predecessors(&known, &now);
             known = now;
-            if changed.changed().await.is_err() {
-                return;
-            }
+            changed.changed().await;
         }
     }
 }

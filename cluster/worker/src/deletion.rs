@@ -33,7 +33,7 @@ const AT_ONCE: usize = 16;
 
 /// Runs until dropped.
 pub(crate) async fn run(deps: WorkerDeps) {
-    let mut changed = deps.registry.watch();
+    let mut changed = deps.registry.watch_paced();
     loop {
         let mut pause = IDLE;
         for namespace in deps.registry.all() {
@@ -45,10 +45,7 @@ pub(crate) async fn run(deps: WorkerDeps) {
                 }));
             }
         }
-        let woken = tokio::time::timeout(pause, changed.changed()).await;
-        if matches!(woken, Ok(Err(_))) {
-            return;
-        }
+        let _ = tokio::time::timeout(pause, changed.changed()).await;
     }
 }
 

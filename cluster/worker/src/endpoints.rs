@@ -12,7 +12,7 @@ const AGAIN_AFTER: Duration = Duration::from_secs(1);
 
 /// Runs until dropped.
 pub(crate) async fn run(deps: WorkerDeps) {
-    let mut changed = deps.registry.watch();
+    let mut changed = deps.registry.watch_paced();
     let mut reported = Vec::new();
     loop {
         let endpoints = Endpoints::of(deps.registry.all(), &deps.clusters.current_name());
@@ -29,8 +29,8 @@ pub(crate) async fn run(deps: WorkerDeps) {
         {
             tracing::warn!(%error, "cannot remove a moved Nexus endpoint from its previous namespace; retrying");
             tokio::time::sleep(AGAIN_AFTER).await;
-        } else if changed.changed().await.is_err() {
-            return;
+        } else {
+            changed.changed().await;
         }
     }
 }

@@ -16,13 +16,10 @@ const PERIOD: Duration = Duration::from_secs(1);
 
 /// Runs until dropped.
 pub(crate) async fn run(deps: WorkerDeps) {
-    let mut changed = deps.registry.watch();
+    let mut changed = deps.registry.watch_paced();
     loop {
         let pause = reconcile(&deps).await;
-        let woken = tokio::time::timeout(pause, changed.changed()).await;
-        if matches!(woken, Ok(Err(_))) {
-            return;
-        }
+        let _ = tokio::time::timeout(pause, changed.changed()).await;
     }
 }
 

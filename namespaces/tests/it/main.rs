@@ -2,6 +2,7 @@
 
 mod dying;
 mod partial;
+mod registration_cost;
 
 use std::time::Duration;
 

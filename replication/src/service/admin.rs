@@ -157,7 +157,7 @@ impl AdminService for ReplicationHost {
             self.shard(shard_id).await?;
         }
         let owned = self.deps.shards.owned();
-        let namespaces = self.deps.registry.all().len() as i64;
+        let namespaces = self.deps.registry.count() as i64;
         Ok(Response::new(DescribeHistoryHostResponse {
             shards_number: owned.len() as i32,
             shard_ids: owned.iter().map(|shard| shard.id().get()).collect(),

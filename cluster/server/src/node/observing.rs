@@ -256,10 +256,9 @@ struct NamespaceMetrics {
 
 impl NamespaceMetrics {
     async fn follow(&self, registry: &Registry, clusters: &Clusters) {
-        let mut changed = registry.watch();
+        let mut changed = registry.watch_paced();
         let mut since = HashMap::default();
         loop {
-            changed.borrow_and_update();
             let here = clusters.current_name();
             for namespace in registry.all() {
                 let labels = [namespace.name.as_str()];
@@ -277,9 +276,7 @@ impl NamespaceMetrics {
                     self.holds.with_label_values(&labels).observe(seconds);
                 }
             }
-            if changed.changed().await.is_err() {
-                return;
-            }
+            changed.changed().await;
         }
     }
 }

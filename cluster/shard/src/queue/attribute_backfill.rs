@@ -159,10 +159,9 @@ impl<'s> Backfill<'s> {
     /// Returns only when the shard is lost.
     async fn follow_attributes(&self) {
         let registry = &self.shard.0.host.deps.registry;
-        let mut changed = registry.watch();
+        let mut changed = registry.watch_paced();
         let mut checked = Namespaces::default();
         loop {
-            changed.borrow_and_update();
             let mut current = registry.all();
             current.retain(|n| n.custom_search_attribute_aliases.iter().next().is_some());
             let is_changed = |n: &&Arc<Namespace>| {
@@ -178,9 +177,7 @@ impl<'s> Backfill<'s> {
                 return;
             }
             checked = current.into_iter().map(|n| (n.id.clone(), n)).collect();
-            if changed.changed().await.is_err() {
-                return;
-            }
+            changed.changed().await;
         }
     }
 
