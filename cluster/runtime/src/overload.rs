@@ -94,6 +94,8 @@ pub enum Refused {
     Behind,
     /// Calls of the store wait for its rate limit.
     Persistence,
+    /// Work has piled up because the store cannot commit. The load is not the cause.
+    StoreUnavailable,
 }
 
 /// Admission control of one process. Clones are the same. One that was never [started](Self::start) refuses
@@ -112,6 +114,8 @@ struct OverloadInner {
     commit_wait: AtomicU64,
     /// When the commit under way began, in nanoseconds since `epoch`; 0 when there is none.
     commit_since: AtomicU64,
+    /// Whether the commit in flight has failed and is being retried.
+    commit_has_failed: AtomicBool,
     /// Until when new work is refused for the rate limit of the store, in nanoseconds since `epoch`; 0 if it never was.
     throttled_until: AtomicU64,
     epoch: Instant,
@@ -119,7 +123,7 @@ struct OverloadInner {
     asleep: AtomicBool,
     called: AtomicBool,
     wake: Notify,
-    refused: [AtomicU64; 5],
+    refused: [AtomicU64; 6],
     /// The runtime's threads had next to no time to spare lately.
     is_busy: AtomicBool,
     /// Whether the queues of a name are behind, by the name of their owner and theirs.
@@ -177,6 +181,7 @@ impl Refused {
             Self::Deadline => "deadline",
             Self::Behind => "behind",
             Self::Persistence => "persistence",
+            Self::StoreUnavailable => "store_unavailable",
         }
     }
 }
@@ -216,6 +221,7 @@ impl Overload {
             standing: AtomicU64::new(0),
             commit_wait: AtomicU64::new(u64::MAX),
             commit_since: AtomicU64::new(0),
+            commit_has_failed: AtomicBool::new(false),
             throttled_until: AtomicU64::new(0),
             epoch: Instant::now(),
             asleep: AtomicBool::new(false),
@@ -304,6 +310,9 @@ impl Overload {
     }
 
     fn refuse(&self, class: Class, why: Refused) -> Refused {
+        let why = self
+            .store_outage()
+            .map_or(why, |_| Refused::StoreUnavailable);
         let labels = [class.as_str(), why.as_str()];
         self.0.watched.refused.with_label_values(&labels).inc();
         self.0.refused[why as usize].fetch_add(1, Ordering::Relaxed);
@@ -337,6 +346,18 @@ impl Overload {
     /// It has ended.
     pub fn commit_ended(&self) {
         self.0.commit_since.store(0, Ordering::Relaxed);
+        self.0.commit_has_failed.store(false, Ordering::Relaxed);
+    }
+
+    /// Records that the store failed the commit in flight, which will be retried.
+    pub fn commit_failed(&self) {
+        self.0.commit_has_failed.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns the age of the commit in flight if the store has failed it.
+    pub fn store_outage(&self) -> Option<Duration> {
+        let has_failed = self.0.commit_has_failed.load(Ordering::Relaxed);
+        has_failed.then(|| Duration::from_nanos(self.commit_age()))
     }
 
     /// The age of the commit under way, in nanoseconds.

@@ -89,10 +89,11 @@ impl Txn {
     ) -> Result<Self, TxnError<E>> {
         let host = &shard.0.host;
         if !shard.0.lane.has_room() {
-            return Err(TxnError::Busy(format!(
-                "commit lane {} is full",
-                shard.0.lane.name()
-            )));
+            let full = format!("commit lane {} is full", shard.0.lane.name());
+            return Err(match host.deps.overload.store_outage() {
+                Some(_) => TxnError::Shard(ShardError::Unavailable(full)),
+                None => TxnError::Busy(full),
+            });
         }
         let mut namespace = match host.namespace(&key.namespace_id).await {
             // What is left of a deleted namespace can still be deleted.

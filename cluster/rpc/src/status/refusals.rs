@@ -264,6 +264,9 @@ pub fn resource_exhausted(
 /// The status of a call that an overloaded process refuses.
 pub fn overloaded(why: Refused) -> Status {
     let (cause, text) = match why {
+        Refused::StoreUnavailable => {
+            return Status::unavailable("the database is not accepting writes; try again later");
+        }
         Refused::Overloaded => (
             ResourceExhaustedCause::SystemOverloaded,
             "the server is overloaded; try again later",

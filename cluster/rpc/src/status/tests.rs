@@ -73,6 +73,12 @@ fn clients_see_neither_the_inside_nor_shards() {
 }
 
 #[test]
+fn a_call_rejected_during_a_store_outage_is_unavailable() {
+    let status = overloaded(cluster_runtime::overload::Refused::StoreUnavailable);
+    assert_eq!(status.code(), tonic::Code::Unavailable);
+}
+
+#[test]
 fn an_overloaded_process_says_so_in_the_first_detail() {
     for (why, cause) in [
         (

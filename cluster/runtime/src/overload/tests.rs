@@ -98,3 +98,16 @@ fn new_work_is_refused_for_a_queue_that_is_behind_while_the_process_is_overloade
     drop(queue);
     assert_eq!(admit("q"), Ok(()));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_failing_store_is_not_reported_as_overload() {
+    let overload = overload();
+    let start = || overload.admit(Class::Start, Some(Duration::from_secs(1)));
+    overload.commit_begins(Duration::ZERO);
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    assert_eq!(start().unwrap_err(), Refused::Deadline);
+    overload.commit_failed();
+    assert_eq!(start().unwrap_err(), Refused::StoreUnavailable);
+    overload.commit_ended();
+    assert!(start().is_ok());
+}

@@ -288,6 +288,7 @@ impl<S: Owner + Followers> Driver<S> {
             }
             Err(CommitError::Conflict(keys)) => CommitOutcome::Conflict(keys),
             Err(CommitError::Unavailable(text)) => {
+                self.host.deps.overload.commit_failed();
                 let pause = self.pauses.next_pause();
                 tracing::warn!(
                     lane = self.lane.name(),
@@ -302,6 +303,7 @@ impl<S: Owner + Followers> Driver<S> {
                 return CommitOutcome::Again;
             }
             Err(CommitError::Unknown(text)) => {
+                self.host.deps.overload.commit_failed();
                 tracing::warn!(
                     lane = self.lane.name(),
                     seq = self.seq,
