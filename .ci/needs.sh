@@ -56,6 +56,9 @@ need_assertions() { build_optimised "$ASSERTIONS_BIN" --config .ci/assertions.to
 cost postgres 0 1
 need_postgres() { compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || apt_install postgresql; }
 
+cost pgbouncer 0 0
+need_pgbouncer() { [ -x /usr/sbin/pgbouncer ] || apt_install pgbouncer; }
+
 cost shell-tools 0 0
 need_shell_tools() { { command -v curl && command -v jq && command -v pgrep; } >/dev/null || apt_install curl jq procps; }
 

@@ -1,15 +1,37 @@
 //! Which database, from the keys of Temporal's datastores.
 
-use std::path::{Path, PathBuf};
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use schema_sql::{Pem, Postgres, PostgresTls, TlsMode};
 
 use crate::{
     ConfigError,
     file::{self, DatabaseTls, Scalar},
+    parse_duration,
     password::password,
     pem,
 };
+
+/// Connection parameters of libpq and Go's drivers that only tune the client. Meridian has its own
+/// deadlines and statement cache.
+const CLIENT_TUNING: [&str; 13] = [
+    "binary_parameters",
+    "connect_timeout",
+    "default_query_exec_mode",
+    "description_cache_capacity",
+    "fallback_application_name",
+    "keepalives",
+    "keepalives_count",
+    "keepalives_idle",
+    "keepalives_interval",
+    "load_balance_hosts",
+    "sslcompression",
+    "statement-cache-capacity",
+    "statement_cache_capacity",
+];
 
 /// The database.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -107,7 +129,35 @@ pub(super) fn is_ignored_attribute(sql: &file::Sql, name: &str) -> bool {
             name.trim_start_matches('_'),
             "mode" | "cache" | "setup" | "journal_mode" | "synchronous"
         ),
-        _ => matches!(name, "connect_timeout" | "statement-cache-capacity"),
+        _ => {
+            let tls = sql.tls.as_ref().filter(|tls| tls.enabled);
+            let value = sql.connect_attributes.get(name).map(Scalar::to_string);
+            match name {
+                // The `tls` section takes precedence.
+                "sslrootcert" | "ssl-root-cert" | "ssl-ca" => {
+                    tls.is_some_and(|tls| tls.authorities().is_some())
+                }
+                "sslcert" | "ssl-cert" | "sslkey" | "ssl-key" => {
+                    tls.is_some_and(|tls| tls.identity().is_some())
+                }
+                "channel_binding" | "gssencmode" => {
+                    matches!(value.as_deref(), Some("disable" | "prefer"))
+                }
+                _ => CLIENT_TUNING.contains(&name),
+            }
+        }
+    }
+}
+
+/// Whether `maxConnLifetime` is set but has no effect. Earlier releases accepted any value.
+pub(super) fn is_ignored_lifetime(sql: &file::Sql) -> bool {
+    sql.max_conn_lifetime.is_some() && (sql.plugin_name == "sqlite" || lifetime(sql).is_none())
+}
+
+fn lifetime(sql: &file::Sql) -> Option<Duration> {
+    match sql.max_conn_lifetime.as_ref()?.to_string().as_str() {
+        "" | "0" => Some(Duration::ZERO),
+        text => parse_duration(text),
     }
 }
 
@@ -152,26 +202,36 @@ fn sqlite(key: &str, sql: &file::Sql) -> Result<DatastoreConfig, ConfigError> {
 }
 
 fn postgres(key: &str, sql: &file::Sql) -> Result<Postgres, ConfigError> {
-    let (host, port) = place(key, sql)?;
+    let addresses = sql.connect_addr.split(',');
+    let hosts = addresses.map(|address| place(key, sql, address.trim()));
+    let mut other_hosts = hosts.collect::<Result<Vec<_>, _>>()?;
+    let (host, port) = other_hosts.remove(0);
+    let (password, password_source) = password(key, sql)?;
     let mut found = Postgres {
         host,
         port,
+        other_hosts,
         user: sql.user.clone(),
-        password: password(key, sql)?.expose().to_owned(),
+        password,
+        password_source,
         database: sql.database_name.clone(),
-        pool_size: sql.max_conns.unwrap_or(10),
+        pool_size: sql.max_conns.filter(|size| *size > 0).unwrap_or(10),
+        connection_lifetime: lifetime(sql).filter(|lifetime| !lifetime.is_zero()),
         ..Default::default()
     };
     attributes(key, sql, &mut found)?;
     if let Some(tls) = &sql.tls {
         found.tls = database_tls(&format!("{key}.tls"), tls, &found)?;
     }
+    // As in libpq.
+    if found.tls.mode == TlsMode::Required && found.tls.root_ca.is_some() {
+        found.tls.mode = TlsMode::VerifiedCa;
+    }
     Ok(found)
 }
 
 /// The host, or the folder of the socket, and the port; 0 for the default one.
-fn place(key: &str, sql: &file::Sql) -> Result<(String, u16), ConfigError> {
-    let address = &sql.connect_addr;
+fn place(key: &str, sql: &file::Sql, address: &str) -> Result<(String, u16), ConfigError> {
     let wrong = |problem: String| ConfigError::value(format!("{key}.connectAddr"), problem);
     let is_socket = match sql.connect_protocol.as_deref() {
         None | Some("" | "tcp") => address.starts_with('/'),
@@ -197,7 +257,7 @@ fn place(key: &str, sql: &file::Sql) -> Result<(String, u16), ConfigError> {
                 number.map_err(|_| wrong(format!("`{port}` is not a valid port")))?,
             )
         }
-        _ => (address.as_str(), 0),
+        _ => (address, 0),
     };
     let host = host.trim_start_matches('[').trim_end_matches(']');
     if host.is_empty() {
@@ -225,6 +285,36 @@ fn attributes(key: &str, sql: &file::Sql, found: &mut Postgres) -> Result<(), Co
                 return Err(ConfigError::value(
                     key,
                     "is not allowed here; use the keys user, password, connectAddr and databaseName",
+                ));
+            }
+            // Meridian always selects a host that accepts writes.
+            "target_session_attrs" if matches!(&*text, "any" | "read-write" | "primary") => {}
+            "target_session_attrs" => {
+                let problem = format!("`{text}` is not supported; use read-write");
+                return Err(ConfigError::value(key, problem));
+            }
+            "require_auth"
+            | "channel_binding"
+            | "gssencmode"
+            | "gsslib"
+            | "gssdelegation"
+            | "krbsrvname"
+            | "krbspn"
+            | "requirepeer"
+            | "requiressl"
+            | "sslcertmode"
+            | "sslcrl"
+            | "sslcrldir"
+            | "sslinline"
+            | "sslnegotiation"
+            | "sslsni"
+            | "servicefile"
+            | "ssl_min_protocol_version"
+            | "ssl_max_protocol_version" => {
+                return Err(ConfigError::value(
+                    key,
+                    "is not supported; remove the key, and use sslmode: verify-full to \
+                     authenticate the server",
                 ));
             }
             "options" => found.settings.extend(session_options(&key, &text)?),
@@ -312,7 +402,8 @@ fn database_tls(
         }
         return Ok(found.tls.clone());
     }
-    if found.host.starts_with('/') {
+    let hosts = || std::iter::once(&found.host).chain(found.other_hosts.iter().map(|(h, _)| h));
+    if hosts().any(|host| host.starts_with('/')) {
         return value(
             "enabled",
             "TLS is not supported on a unix socket; remove the key",
@@ -321,21 +412,22 @@ fn database_tls(
     if has_cert != has_key {
         return value("certFile", "certFile and keyFile must be set together");
     }
-    if !tls.server_name.is_empty() && tls.server_name != found.host {
+    if !tls.server_name.is_empty() && hosts().any(|host| *host != tls.server_name) {
         return value(
             "serverName",
             "must equal the host of connectAddr, against which the certificate is verified; use that name in \
              connectAddr, or set enableHostVerification to false",
         );
     }
-    let mode = match (tls.enable_host_verification, authorities.is_some()) {
-        (true, _) => TlsMode::VerifiedHost,
-        (false, true) => TlsMode::VerifiedCa,
-        (false, false) => TlsMode::Required,
+    let mode = match tls.enable_host_verification {
+        true => TlsMode::VerifiedHost,
+        false => TlsMode::Required,
     };
+    // Keep what `connectAttributes` asks for, so that enabling TLS here never weakens it.
+    let attributes = found.tls.clone();
     Ok(PostgresTls {
-        mode,
-        root_ca: authorities,
-        certificate: tls.identity(),
+        mode: mode.max(attributes.mode),
+        root_ca: authorities.or(attributes.root_ca),
+        certificate: tls.identity().or(attributes.certificate),
     })
 }

@@ -104,30 +104,32 @@ pub struct Sql {
     pub plugin_name: String,
     /// Database name. For SQLite, the path of the file.
     pub database_name: String,
-    /// `host:port`, or the directory of a unix socket with `connectProtocol: unix`.
+    /// `host:port`, or the directory of a unix socket with `connectProtocol: unix`. Separate
+    /// several hosts with commas; Meridian uses the one that accepts writes.
     pub connect_addr: String,
     /// `tcp` or `unix`. Default: `tcp`.
     pub connect_protocol: Option<String>,
     /// Driver options. PostgreSQL: `sslmode`, `sslrootcert`, `sslcert`, `sslkey`,
-    /// `application_name` and session settings. SQLite: `mode: memory`.
+    /// `target_session_attrs`, `application_name` and session settings. SQLite: `mode: memory`.
     pub connect_attributes: BTreeMap<String, Scalar>,
     /// Database user.
     pub user: String,
     /// Database password.
     pub password: Secret,
-    /// File that contains the password, instead of `password`.
+    /// File that contains the password, instead of `password`. It is read for new connections.
     pub password_file: PathBuf,
     /// Command that prints the password, instead of `password`. It runs when the configuration is
-    /// loaded.
+    /// loaded, and for new connections.
     pub password_command: Option<PasswordCommand>,
-    /// Maximum number of connections to PostgreSQL.
+    /// Maximum number of connections to PostgreSQL per process. 0 means the default.
     pub max_conns: Option<u32>,
     /// TLS for database connections.
     pub tls: Option<DatabaseTls>,
     /// Connections are kept.
     pub max_idle_conns: Unused,
-    /// Connections are kept.
-    pub max_conn_lifetime: Unused,
+    /// Age after which a connection to PostgreSQL is replaced, such as `1h`. If unset or 0,
+    /// connections are kept.
+    pub max_conn_lifetime: Option<Scalar>,
     /// Partitions of a scan.
     pub task_scan_partitions: Unused,
     /// An authentication plugin.
@@ -152,7 +154,7 @@ pub struct PasswordCommand {
 pub struct DatabaseTls {
     /// Whether connections are encrypted.
     pub enabled: bool,
-    /// PEM file of the CAs that verify the database's certificate.
+    /// PEM file of the CAs that verify the database's certificate, instead of the public CAs.
     pub ca_file: PathBuf,
     /// PEM file of the client certificate.
     pub cert_file: PathBuf,

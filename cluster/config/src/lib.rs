@@ -104,6 +104,8 @@ pub fn parse(
 }
 
 #[cfg(test)]
+mod postgres_tests;
+#[cfg(test)]
 mod release_tests;
 #[cfg(test)]
 mod tests;

@@ -1,7 +1,7 @@
 //! Notices of keys without effect. Each is named once, at start and by `--check`.
 
 use crate::{
-    datastore::is_ignored_attribute,
+    datastore::{is_ignored_attribute, is_ignored_lifetime},
     file::{ConfigFile, Unused},
 };
 
@@ -160,7 +160,10 @@ impl ConfigFile {
                     &format!("{prefix}sql."),
                     &[
                         ("maxIdleConns", sql.max_idle_conns),
-                        ("maxConnLifetime", sql.max_conn_lifetime),
+                        (
+                            "maxConnLifetime",
+                            is_ignored_lifetime(sql).then_some(serde::de::IgnoredAny),
+                        ),
                         ("taskScanPartitions", sql.task_scan_partitions),
                         ("authPlugin", sql.auth_plugin),
                     ],

@@ -146,7 +146,12 @@ impl Node {
         let addresses = listeners.addresses();
         let (peer_address, http_address) = (listeners.peer_address(), listeners.http_address());
         health
-            .follow(context.store.cluster.clone(), membership.clone(), tasks)
+            .follow(
+                context.store.cluster.clone(),
+                membership.clone(),
+                context.overload.clone(),
+                tasks,
+            )
             .await;
         listeners.serve(&running, &health, tasks);
         if !config.membership.alone {

@@ -13,8 +13,10 @@
 mod lookups;
 mod migrate;
 mod options;
+mod password;
 mod place;
 mod pointers;
+mod pool;
 mod postgres;
 mod search_attributes;
 mod sqlite;
@@ -25,17 +27,28 @@ use schema_store::{Store, StoreError, cluster::MemberRecord, memory::MemoryStore
 
 pub use migrate::{SchemaStatus, latest};
 pub use options::{Options, Pem, Plugin, Postgres, PostgresTls, Sqlite, TlsMode};
+pub use password::PasswordSource;
 pub use sqlite::Copied;
 pub use stats::Stats;
 
 /// Opens the store. An embedded database is set up or upgraded on the way; a PostgreSQL one only if
 /// `auto_setup` says so, and is otherwise refused unless its schema is the one this program knows.
 pub async fn open(options: Options) -> Result<Store, StoreError> {
-    match &options.plugin {
-        Plugin::Sqlite(sqlite) if sqlite.ephemeral => Ok(MemoryStore::new().store()),
-        Plugin::Sqlite(sqlite) => sqlite::open(sqlite, options.stats.clone()).await,
-        Plugin::Postgres(postgres) => postgres::open(postgres, &options).await,
-    }
+    Ok(open_with_counters(options).await?.0)
+}
+
+/// Like [`open`], and also returns a reader of the database's log counters.
+pub async fn open_with_counters(options: Options) -> Result<(Store, WalCounters), StoreError> {
+    let (store, source) = match &options.plugin {
+        Plugin::Sqlite(sqlite) if sqlite.ephemeral => (MemoryStore::new().store(), None),
+        Plugin::Sqlite(sqlite) => (sqlite::open(sqlite, options.stats.clone()).await?, None),
+        Plugin::Postgres(postgres) => {
+            let (store, source) = postgres::open(postgres, &options).await?;
+            (store, Some(source))
+        }
+    };
+    let stats = options.stats;
+    Ok((store, WalCounters { source, stats }))
 }
 
 /// Creates the schema in an empty database. `Invalid` when there is one already.
@@ -103,25 +116,13 @@ pub async fn backup(
     }
 }
 
-/// Reads the database's own counters of its write-ahead log into the stats. Keeps a connection.
+/// Reads the database's own counters of its write-ahead log into the stats. Uses the store's connections.
 pub struct WalCounters {
     source: Option<postgres::WalSource>,
     stats: std::sync::Arc<Stats>,
 }
 
 impl WalCounters {
-    /// For the store that these options open. Connects when first read.
-    pub fn new(options: &Options) -> Result<Self, StoreError> {
-        let source = match &options.plugin {
-            Plugin::Sqlite(_) => None,
-            Plugin::Postgres(postgres) => Some(postgres::WalSource::new(postgres)?),
-        };
-        Ok(Self {
-            source,
-            stats: options.stats.clone(),
-        })
-    }
-
     /// Reads them now. SQLite has none: its syncs are counted as they happen.
     pub async fn read(&self) -> Result<(), StoreError> {
         match &self.source {

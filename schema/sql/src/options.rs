@@ -1,8 +1,8 @@
 //! Which database, and where.
 
-use std::{fmt, path::PathBuf, sync::Arc};
+use std::{fmt, path::PathBuf, sync::Arc, time::Duration};
 
-use crate::stats::Stats;
+use crate::{password::PasswordSource, stats::Stats};
 
 /// The database to open.
 #[derive(Clone, Debug)]
@@ -44,14 +44,20 @@ pub struct Postgres {
     pub host: String,
     /// Port; 0 for the default.
     pub port: u16,
+    /// Further hosts and ports. Connections go to the host that accepts writes.
+    pub other_hosts: Vec<(String, u16)>,
     /// User.
     pub user: String,
     /// Password.
     pub password: String,
+    /// Where to read the password again for new connections.
+    pub password_source: Option<PasswordSource>,
     /// Database.
     pub database: String,
     /// Most connections.
     pub pool_size: u32,
+    /// The age after which a connection is not used again.
+    pub connection_lifetime: Option<Duration>,
     /// Encryption.
     pub tls: PostgresTls,
     /// Settings of every session, by name.
@@ -78,8 +84,8 @@ pub enum Pem {
     Text(Arc<[u8]>),
 }
 
-/// The TLS mode: what is verified of a server before it is trusted.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+/// The TLS mode: what is verified of a server before it is trusted. Stricter modes are greater.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TlsMode {
     /// As the URL or the environment says; otherwise encryption where the server offers it.
     #[default]
@@ -88,7 +94,7 @@ pub enum TlsMode {
     Disabled,
     /// Encryption where the server offers it.
     Preferred,
-    /// Encryption, without verifying the server.
+    /// Encryption. The server is verified only if CAs are configured.
     Required,
     /// A certificate from the CAs, whatever name it has.
     VerifiedCa,
@@ -163,6 +169,9 @@ impl Default for Postgres {
             url: String::new(),
             host: String::new(),
             port: 0,
+            other_hosts: Vec::new(),
+            password_source: None,
+            connection_lifetime: None,
             user: String::new(),
             password: String::new(),
             database: String::new(),
@@ -179,6 +188,7 @@ impl fmt::Debug for Postgres {
         f.debug_struct("Postgres")
             .field("host", &self.host)
             .field("port", &self.port)
+            .field("other_hosts", &self.other_hosts)
             .field("user", &self.user)
             .field("database", &self.database)
             .field("pool_size", &self.pool_size)

@@ -1,8 +1,11 @@
 //! PostgreSQL, 13 or newer. A commit batch is one call of one function, so one round trip and one sync
 //! however many updates it holds; the function is part of the schema, see the migration `0006_commit_batch`.
-//! Lanes have connections of their own, so that reads never make a commit wait for a connection.
+//! Commits, lookups and visibility have pools of their own, so that none waits for another's connections.
 
-use std::sync::Arc;
+use std::{
+    hash::{BuildHasher, RandomState},
+    sync::Arc,
+};
 
 use async_trait::async_trait;
 use proto_ids::{NamespaceId, RunKey, ShardId, TaskId, Timestamp, WorkflowId};
@@ -15,6 +18,7 @@ use schema_store::{
 use crate::{
     migrate::{SchemaStatus, Wish},
     options::{Options as AllOptions, Postgres as Options},
+    pool::{self, Sizes},
     stats::Stats,
     visibility_sql::Dialect,
 };
@@ -26,63 +30,102 @@ mod audit;
 mod cluster;
 mod columns;
 mod commit;
+mod connection;
 mod database;
 #[path = "plain/execution.rs"]
 mod execution;
 #[path = "plain/history.rs"]
 mod history;
-mod lanes;
 mod lookups;
 #[path = "plain/namespace.rs"]
 mod namespace;
 #[path = "plain/queue.rs"]
 mod queue;
+mod server;
+mod session;
 #[path = "plain/shard.rs"]
 mod shard;
 #[path = "plain/task_queue.rs"]
 mod task_queue;
+mod tls;
 #[path = "plain/visibility.rs"]
 mod visibility;
 mod visibility_write;
 
 use database::Database;
-use lanes::Lanes;
 use lookups::Lookups;
+use server::Server;
+use session::Purpose;
 
 /// The driver, under the names that the shared statements use.
 type Driver = sqlx::Postgres;
 type DriverRow = sqlx::postgres::PgRow;
-type Connection = sqlx::PgConnection;
+type Connection = pool::Connection<server::Connector>;
 
 const DIALECT: Dialect = Dialect::Postgres;
-
-/// Connections kept for commit batches.
-const LANES: u32 = 2;
-/// Connections kept for looking up current pointers, which every start does.
-const READERS: u32 = 2;
 
 /// Everything but visibility.
 struct Backend {
     db: Database,
-    lanes: Lanes,
+    commits: Database,
     lookups: Lookups,
+    /// The key of the row in `lane_commit` that this process's health check writes.
+    health_lane: String,
     stats: Arc<Stats>,
 }
 
 /// Visibility.
 struct Visibility {
     db: Database,
+    writes: Database,
 }
 
 /// Connects, and checks the schema or brings it up to date.
-pub(crate) async fn open(options: &Options, all: &AllOptions) -> Result<Store, StoreError> {
-    let size = options.pool_size.max(LANES + READERS + 2);
-    let db = Database::connect(options, size - LANES - READERS, &all.stats).await?;
-    let wish = if all.auto_setup {
-        Wish::Upgrade
-    } else {
-        Wish::Look
+pub(crate) async fn open(
+    options: &Options,
+    all: &AllOptions,
+) -> Result<(Store, WalSource), StoreError> {
+    let server = Server::new(options)?;
+    prepare(&server, all).await?;
+    let sizes = Sizes::of(options.pool_size);
+    let db = Database::new(&server, Purpose::General, sizes.general, &all.stats);
+    let pool = |purpose, size, shared: &Database| match size {
+        0 => shared.clone(),
+        _ => Database::new(&server, purpose, size, &all.stats),
     };
+    let queries = pool(Purpose::VisibilityQueries, sizes.visibility_queries, &db);
+    let visibility = Arc::new(Visibility {
+        writes: pool(Purpose::General, sizes.visibility_writes, &queries),
+        db: queries,
+    });
+    let backend = Arc::new(Backend {
+        commits: pool(Purpose::General, sizes.commits, &db),
+        lookups: Lookups::new(pool(Purpose::Lookups, sizes.lookups, &db)),
+        db: db.clone(),
+        health_lane: format!("health-{:016x}", RandomState::new().hash_one(())),
+        stats: all.stats.clone(),
+    });
+    let store = Store {
+        execution: backend.clone(),
+        history: backend.clone(),
+        shard: backend.clone(),
+        task_queue: backend.clone(),
+        namespace: backend.clone(),
+        cluster: backend.clone(),
+        queue: backend.clone(),
+        audit: backend,
+        visibility,
+    };
+    Ok((store, WalSource(db)))
+}
+
+/// Checks or upgrades the schema, and deletes the rows of lanes that ended long ago.
+async fn prepare(server: &Arc<Server>, all: &AllOptions) -> Result<(), StoreError> {
+    let (purpose, wish) = match all.auto_setup {
+        true => (Purpose::Migration, Wish::Upgrade),
+        false => (Purpose::Startup, Wish::Look),
+    };
+    let db = Database::connect(server, purpose, &all.stats).await?;
     let status = db.migrate(wish).await?;
     if status.version < status.latest {
         let command = if status.version == 0 {
@@ -100,38 +143,23 @@ pub(crate) async fn open(options: &Options, all: &AllOptions) -> Result<Store, S
         .execute(tx.conn())
         .await
         .map_err(fail)?;
-    tx.commit().await?;
-    let lanes = Lanes::new(database::connect_options(options)?, LANES);
-    let lookups = Lookups::new(database::connect_options(options)?, READERS);
-    let visibility = Arc::new(Visibility { db: db.clone() });
-    let backend = Arc::new(Backend {
-        db,
-        lanes,
-        lookups,
-        stats: all.stats.clone(),
-    });
-    Ok(Store {
-        execution: backend.clone(),
-        history: backend.clone(),
-        shard: backend.clone(),
-        task_queue: backend.clone(),
-        namespace: backend.clone(),
-        cluster: backend.clone(),
-        queue: backend.clone(),
-        audit: backend,
-        visibility,
-    })
+    tx.commit().await
 }
 
 /// Looks at the schema, or upgrades it.
 pub(crate) async fn schema(options: &Options, wish: Wish) -> Result<Vec<SchemaStatus>, StoreError> {
-    let db = Database::connect(options, 1, &Arc::default()).await?;
+    let purpose = match wish {
+        Wish::Look => Purpose::Inspection,
+        Wish::Upgrade => Purpose::Migration,
+    };
+    let db = Database::connect(&Server::new(options)?, purpose, &Arc::default()).await?;
     Ok(vec![db.migrate(wish).await?])
 }
 
 /// Reads the member rows without requiring the current schema.
 pub(crate) async fn members(options: &Options) -> Result<Vec<MemberRecord>, StoreError> {
-    let db = Database::connect(options, 1, &Arc::default()).await?;
+    let db =
+        Database::connect(&Server::new(options)?, Purpose::Inspection, &Arc::default()).await?;
     let mut conn = db.read().await?;
     let table = sqlx::query_as("SELECT to_regclass('member') IS NOT NULL").fetch_one(&mut *conn);
     let (exists,): (bool,) = table.await.map_err(fail)?;
@@ -152,10 +180,6 @@ pub(crate) async fn members(options: &Options) -> Result<Vec<MemberRecord>, Stor
 pub(crate) struct WalSource(Database);
 
 impl WalSource {
-    pub(crate) fn new(options: &Options) -> Result<Self, StoreError> {
-        Ok(Self(Database::lazy(options, 1, &Arc::default())?))
-    }
-
     /// Reads what the server counted. Versions differ in where they tell.
     pub(crate) async fn read(&self, stats: &Stats) -> Result<(), StoreError> {
         let version = self.0.server_version().await?;
@@ -203,6 +227,17 @@ impl Backend {
         stretch: history::Stretch<'_>,
     ) -> Result<Vec<history::NodeRow>, StoreError> {
         stretch.read(&mut *self.db.read().await?).await
+    }
+
+    /// Commits a real write. That also fails if the disk is full or a synchronous standby is missing.
+    async fn check_health(&self) -> Result<(), StoreError> {
+        let write = sqlx::query(
+            "INSERT INTO lane_commit (lane, slot, seq) VALUES ($1, 0, 0)
+             ON CONFLICT (lane, slot) DO UPDATE SET written_at = now()",
+        );
+        let conn = self.db.take().await?;
+        let written = conn.write(write.bind(&self.health_lane)).await;
+        written.map(drop).map_err(fail)
     }
 
     /// A restored database looks like any other; its operator has to say so.
@@ -286,8 +321,8 @@ fn code(error: &sqlx::Error) -> Option<String> {
     Some(error.as_database_error()?.code()?.into_owned())
 }
 
-/// Whether the server may have done what was asked although this is its answer: the connection broke, or the
-/// server was told to stop between the commit and the answer.
+/// Whether the server may have done what was asked although this is its answer: the connection broke or timed out,
+/// or the server was told to stop between the commit and the answer.
 fn is_in_doubt(error: &sqlx::Error) -> bool {
     match (code(error), error) {
         (Some(code), _) => code.starts_with("57P") || code.starts_with("08"),
@@ -295,6 +330,14 @@ fn is_in_doubt(error: &sqlx::Error) -> bool {
             false
         }
         (None, _) => true,
+    }
+}
+
+/// Maps the error of a statement that commits.
+fn fail_write(error: sqlx::Error) -> StoreError {
+    match is_in_doubt(&error) {
+        true => StoreError::Unknown(error.to_string()),
+        false => fail(error),
     }
 }
 

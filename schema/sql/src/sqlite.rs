@@ -237,6 +237,12 @@ impl ExecutionStore for Backend {
 }
 
 impl Backend {
+    /// An embedded database cannot fail over, so a read is enough.
+    async fn check_health(&self) -> Result<(), StoreError> {
+        let clusters = schema_store::cluster::ClusterStore::cluster_list(self);
+        clusters.await.map(drop)
+    }
+
     async fn read_restored(&self) -> Result<bool, StoreError> {
         startup::is_copy(&self.db).await
     }

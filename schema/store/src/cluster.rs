@@ -50,6 +50,12 @@ pub trait ClusterStore: Send + Sync + 'static {
     /// Removes a member that leaves. Idempotent.
     async fn member_delete(&self, id: &str) -> Result<(), StoreError>;
 
+    /// Checks that the store can serve. A database server must accept a write, since it can turn
+    /// read-only in a failover.
+    async fn cluster_check_health(&self) -> Result<(), StoreError> {
+        self.cluster_list().await.map(drop)
+    }
+
     /// Whether the database is a copy that was put back, and no conclusion was drawn from that yet. A store that
     /// cannot tell says no.
     async fn cluster_restored(&self) -> Result<bool, StoreError> {

@@ -248,6 +248,7 @@ observe!(ClusterStore, Main, {
     member_put(record: MemberRecord) -> (), StoreError, "UpsertClusterMembership";
     member_list(since: Timestamp) -> Vec<MemberRecord>, StoreError, "GetClusterMembers";
     member_delete(id: &str) -> (), StoreError, "PruneClusterMembership";
+    cluster_check_health() -> (), StoreError, "GetStoreHealth";
     cluster_restored() -> bool, StoreError, "GetClusterMetadata";
     cluster_restored_settle() -> (), StoreError, "SaveClusterMetadata";
 });

@@ -101,7 +101,7 @@ async fn a_frontend_without_owners_or_without_store_lives_and_is_not_ready() {
     history.start();
     tells(&frontend, &READY, "ready").await;
     drop(postgres);
-    tells(&frontend, &LIVE, "the store did not respond within 2 s").await;
+    tells(&frontend, &LIVE, "cannot be reached").await;
     for node in [frontend, history] {
         node.process.expect("runs").kill().await;
     }

@@ -16,7 +16,7 @@ use namespaces::{
     Clusters, Manager, ManagerOptions, Registry, clusters::restored::Restored, rules::OwnCluster,
 };
 use replication::remotes::Remotes;
-use schema_sql::{Options, Plugin, WalCounters};
+use schema_sql::{Options, Plugin};
 use schema_store::Store;
 
 use crate::{
@@ -338,18 +338,7 @@ async fn open_store(
     );
     let (options, name) = store_options(&config.datastore);
     let stats = options.stats.clone();
-    // Without an endpoint nobody asks, and an idle node has one thing less to wake up for.
-    let counters = match config.metrics {
-        Some(_) => {
-            let counters = WalCounters::new(&options);
-            Some(
-                counters
-                    .with_context(|| format!("cannot read the counters of the {name} store"))?,
-            )
-        }
-        None => None,
-    };
-    let mut store = schema_sql::open(options)
+    let (mut store, counters) = schema_sql::open_with_counters(options)
         .await
         .with_context(|| format!("cannot open the {name} store"))?;
     let visibility_name = match &config.visibility {
@@ -365,9 +354,10 @@ async fn open_store(
         }
     };
     let names = [name, visibility_name];
-    let Some(counters) = counters else {
+    // Without an endpoint nobody asks, and an idle node has one thing less to wake up for.
+    if config.metrics.is_none() {
         return Ok((store, names));
-    };
+    }
     observing::log_counters(stats, counters, metrics, tasks);
     let store = schema_store::observed::observed(store, observing::StoreMetrics::new(metrics));
     Ok((store, names))

@@ -1,12 +1,15 @@
 //! Whether the process lives, and whether it can serve. It lives from the moment its ports are served until it
-//! stops; it can serve while the database answers and some history host is available to own shards. The gRPC health
+//! stops; it can serve while the database accepts writes and some history host is available to own shards. The gRPC health
 //! service tells the first as the service without a name, the second for each service; over HTTP they are
 //! `/health/live` and `/health/ready` on the metrics port.
 
 use std::{sync::Arc, time::Duration};
 
 use cluster_membership::{Membership, Role};
-use cluster_runtime::task::{TaskKind, Tasks};
+use cluster_runtime::{
+    Overload,
+    task::{TaskKind, Tasks},
+};
 use schema_store::{StoreError, cluster::ClusterStore};
 use tokio::sync::watch;
 
@@ -62,17 +65,28 @@ impl Health {
         &self,
         store: Arc<dyn ClusterStore>,
         membership: Membership,
+        overload: Overload,
         tasks: &Tasks,
     ) {
-        self.look(store.as_ref(), &membership).await;
+        self.look(store.as_ref(), &membership, &overload).await;
         let health = self.clone();
         tasks.spawn_restarting(TaskKind::Background, "health", move || {
             let (health, store, membership) = (health.clone(), store.clone(), membership.clone());
-            async move { health.keep_looking(store.as_ref(), &membership).await }
+            let overload = overload.clone();
+            async move {
+                health
+                    .keep_looking(store.as_ref(), &membership, &overload)
+                    .await
+            }
         });
     }
 
-    async fn keep_looking(&self, store: &dyn ClusterStore, membership: &Membership) {
+    async fn keep_looking(
+        &self,
+        store: &dyn ClusterStore,
+        membership: &Membership,
+        overload: &Overload,
+    ) {
         let mut hosts = membership.watch(Role::History);
         loop {
             tokio::select! {
@@ -80,13 +94,13 @@ impl Health {
                 _ = hosts.changed() => {}
                 () = tokio::time::sleep(ASK_EVERY) => {}
             }
-            self.look(store, membership).await;
+            self.look(store, membership, overload).await;
         }
     }
 
-    async fn look(&self, store: &dyn ClusterStore, membership: &Membership) {
+    async fn look(&self, store: &dyn ClusterStore, membership: &Membership, overload: &Overload) {
         let mut faults = Vec::new();
-        match tokio::time::timeout(ANSWER_WITHIN, store.cluster_list()).await {
+        match tokio::time::timeout(ANSWER_WITHIN, store.cluster_check_health()).await {
             // A full one, or one that changes under the read, is there.
             Ok(Ok(_) | Err(StoreError::Conflict(_))) => {}
             Ok(Err(error)) => faults.push(error.to_string()),
@@ -94,6 +108,13 @@ impl Health {
                 "the store did not respond within {} s",
                 ANSWER_WITHIN.as_secs()
             )),
+        }
+        if faults.is_empty()
+            && overload
+                .store_outage()
+                .is_some_and(|length| length >= ANSWER_WITHIN)
+        {
+            faults.push("commits to the store are failing".into());
         }
         if membership.ring(Role::History).is_empty() {
             faults.push("no history host is available to own shards".into());
@@ -174,23 +195,46 @@ mod tests {
     #[tokio::test]
     async fn a_process_without_database_or_owners_lives_and_is_not_ready() {
         let (health, database) = (Health::new(), Database::default());
+        let overload = Overload::default();
         assert!(!health.state().is_live && !health.state().is_ready());
         health.set_live(true);
-        health.look(&database, &alone(Role::History)).await;
+        health
+            .look(&database, &alone(Role::History), &overload)
+            .await;
         let state = health.state();
         assert!(state.is_live && !state.is_ready());
         assert!(state.faults[0].contains("PostgreSQL is away"), "{state:?}");
 
         database.0.store(true, Ordering::Relaxed);
-        health.look(&database, &alone(Role::History)).await;
+        health
+            .look(&database, &alone(Role::History), &overload)
+            .await;
         assert!(health.state().is_ready());
-        health.look(&database, &alone(Role::Frontend)).await;
+        health
+            .look(&database, &alone(Role::Frontend), &overload)
+            .await;
         let state = health.state();
         assert!(state.is_live && !state.is_ready());
         assert_eq!(state.faults, ["no history host is available to own shards"]);
 
-        health.look(&database, &alone(Role::History)).await;
+        health
+            .look(&database, &alone(Role::History), &overload)
+            .await;
         health.set_live(false);
         assert!(!health.state().is_ready(), "it stops");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_process_is_not_ready_while_its_commits_fail() {
+        let (health, overload) = (Health::new(), Overload::default());
+        let (database, hosts) = (Database(true.into()), alone(Role::History));
+        overload.commit_begins(Duration::ZERO);
+        overload.commit_failed();
+        tokio::time::sleep(2 * ANSWER_WITHIN).await;
+        health.look(&database, &hosts, &overload).await;
+        assert_eq!(health.state().faults, ["commits to the store are failing"]);
+        overload.commit_ended();
+        health.look(&database, &hosts, &overload).await;
+        assert_eq!(health.state().faults, [""; 0]);
     }
 }

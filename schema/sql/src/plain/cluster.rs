@@ -98,6 +98,10 @@ impl ClusterStore for Backend {
         tx.commit().await
     }
 
+    async fn cluster_check_health(&self) -> Result<(), StoreError> {
+        self.check_health().await
+    }
+
     async fn cluster_restored(&self) -> Result<bool, StoreError> {
         self.read_restored().await
     }

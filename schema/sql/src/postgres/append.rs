@@ -6,7 +6,7 @@ use schema_store::{
     task_queue::{BacklogAppend, fenced},
 };
 
-use super::{Backend, fail, is_in_doubt};
+use super::{Backend, fail, fail_write};
 use crate::stats::Stats;
 
 const APPEND: &str = "WITH wanted AS (
@@ -36,8 +36,7 @@ impl Backend {
                 .flat_map(|append| append.tasks.iter().map(|task| (&append.key, task)))
         };
         let count = tasks().count() as u64;
-        let mut conn = self.db.read().await?;
-        let written = sqlx::query(APPEND)
+        let append = sqlx::query(APPEND)
             .bind(
                 keys()
                     .map(|key| key.namespace_id.as_str())
@@ -71,22 +70,15 @@ impl Backend {
                     .map(|(_, task)| task.task_id.get())
                     .collect::<Vec<_>>(),
             )
-            .bind(tasks().map(|(_, task)| &task.data[..]).collect::<Vec<_>>())
-            .execute(&mut *conn)
-            .await;
-        let written = written.map_err(|error| {
-            let text = error.to_string();
-            if is_in_doubt(&error) {
-                StoreError::Unknown(text)
-            } else {
-                fail(error)
-            }
-        })?;
+            .bind(tasks().map(|(_, task)| &task.data[..]).collect::<Vec<_>>());
+        let written = self.db.take().await?.write(append).await;
+        let written = written.map_err(fail_write)?;
         if count > 0 && written.rows_affected() == count {
             Stats::add(&self.stats.transactions, 1);
             return Ok(());
         }
         // A range never comes back, so what was lost then is lost now.
+        let mut conn = self.db.read().await?;
         for append in &appends {
             let row = sqlx::query_as("SELECT range_id FROM task_queue WHERE namespace_id = $1 AND name = $2 AND kind = $3")
                 .bind(append.key.namespace_id.as_str())

@@ -11,7 +11,7 @@ use super::{
     columns::{Columns, Nodes, Runs},
     is_in_doubt,
 };
-use crate::{pointers::Pointers, stats::Stats};
+use crate::{pointers::Pointers, pool, stats::Stats};
 
 const COMMIT: &str = "SELECT commit_batch(
     $1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17, $18, $19, $20, $21,
@@ -39,10 +39,9 @@ impl Backend {
             .bind(batch.seq.rem_euclid(LANE_COMMITS_KEPT));
         let query = bind_rest(bind_state(query, &columns), &columns);
         // Nothing is sent before there is a connection.
-        let lane = self.lanes.take().await;
-        let mut lane = lane.map_err(|error| CommitError::Unavailable(error.to_string()))?;
-        let Err(error) = query.execute(&mut lane.conn).await else {
-            lane.release();
+        let conn = self.commits.take().await;
+        let conn = conn.map_err(|error| CommitError::Unavailable(pool::reason(error)))?;
+        let Err(error) = conn.write(query).await else {
             self.stats.committed(batch.updates.len());
             Stats::add(&self.stats.transactions, 1);
             return Ok(());
@@ -50,7 +49,6 @@ impl Backend {
         if is_in_doubt(&error) {
             return Err(CommitError::Unknown(error.to_string()));
         }
-        lane.release();
         let refusal = refusal(&batch, error);
         if matches!(refusal, CommitError::Fenced(_) | CommitError::Conflict(_)) {
             Stats::add(&self.stats.commits_refused, 1);

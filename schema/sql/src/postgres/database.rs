@@ -1,19 +1,18 @@
 //! Connections, transactions, schema.
 
-use std::{io, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use proto_ids::ShardId;
 use schema_store::StoreError;
-use sqlx::{
-    ConnectOptions as _, Connection as _, PgConnection, PgPool, Transaction,
-    pool::PoolConnection,
-    postgres::{PgConnectOptions, PgPoolOptions, PgSslMode},
-};
 
-use super::{code, fail, is_in_doubt};
+use super::{
+    Connection, fail, fail_write,
+    server::{Connector, Server},
+    session::{POOLER_UNSUPPORTED, Purpose, Session},
+};
 use crate::{
     migrate::{self, Migration, SchemaStatus, Wish},
-    options::{Pem, Postgres as Options, TlsMode},
+    pool::{Connector as _, Limits, Pool},
     stats::Stats,
 };
 
@@ -23,234 +22,105 @@ const SERVER_VERSION_MIN: i64 = 130_000;
 /// The lock of migrations: any number that no other program uses on this database.
 const MIGRATION_LOCK: i64 = 0x6d65_7269_6469_616e;
 
-/// How long a connection may take.
-const CONNECT_WITHIN: Duration = Duration::from_secs(10);
+/// The initial deadline of most statements. Recovery from silent connections can take two of these
+/// in a row, and has to stay below ten seconds.
+const STATEMENT_WITHIN: Duration = Duration::from_secs(4);
+/// The initial deadline of lists, counts and schema checks.
+const QUERY_WITHIN: Duration = Duration::from_secs(60);
+/// The deadline of a migration step, which may rewrite a large table.
+const MIGRATION_WITHIN: Duration = Duration::from_secs(6 * 3600);
+/// How long a list or count may outlive its caller. Closing its connection then cancels it.
+const CANCEL_AFTER: Duration = Duration::from_millis(100);
 
-/// A server's database.
+/// A server's database, through one pool. Clones share the pool.
 #[derive(Clone)]
 pub(super) struct Database {
     name: String,
-    /// Host and port, or the socket's folder.
-    place: String,
-    pool: PgPool,
+    pool: Arc<Pool<Connector>>,
     stats: Arc<Stats>,
 }
 
 /// A transaction. Dropping it undoes it.
 pub(super) struct Tx<'a> {
-    inner: Transaction<'static, sqlx::Postgres>,
+    conn: Connection,
     stats: &'a Stats,
 }
 
-/// Connections to the database, opened when needed.
-fn pool(options: &Options, size: u32) -> Result<PgPool, StoreError> {
-    Ok(PgPoolOptions::new()
-        .max_connections(size)
-        .acquire_timeout(CONNECT_WITHIN)
-        // A ping would be a second round trip. A connection that died meanwhile fails once.
-        .test_before_acquire(false)
-        .max_lifetime(None)
-        .connect_lazy_with(connect_options(options)?))
-}
-
-/// How to connect.
-pub(super) fn connect_options(options: &Options) -> Result<PgConnectOptions, StoreError> {
-    let mut found: PgConnectOptions = if options.url.is_empty() {
-        PgConnectOptions::new()
-    } else {
-        options.url.parse().map_err(|error: sqlx::Error| {
-            StoreError::Invalid(format!("invalid PostgreSQL URL: {error}"))
-        })?
-    };
-    if options.host.starts_with('/') {
-        found = found.socket(&options.host);
-    } else if !options.host.is_empty() {
-        found = found.host(&options.host);
-    }
-    if options.port != 0 {
-        found = found.port(options.port);
-    }
-    if !options.user.is_empty() {
-        found = found.username(&options.user);
-    }
-    if !options.password.is_empty() {
-        found = found.password(&options.password);
-    }
-    if !options.database.is_empty() {
-        found = found.database(&options.database);
-    }
-    let mode = match options.tls.mode {
-        TlsMode::Unset => found.get_ssl_mode(),
-        TlsMode::Disabled => PgSslMode::Disable,
-        TlsMode::Preferred => PgSslMode::Prefer,
-        TlsMode::Required => PgSslMode::Require,
-        TlsMode::VerifiedCa => PgSslMode::VerifyCa,
-        TlsMode::VerifiedHost => PgSslMode::VerifyFull,
-    };
-    found = found.ssl_mode(mode);
-    found = match &options.tls.root_ca {
-        Some(Pem::File(file)) => found.ssl_root_cert(file),
-        Some(Pem::Text(text)) => found.ssl_root_cert_from_pem(text.to_vec()),
-        None => found,
-    };
-    if let Some((certificate, key)) = &options.tls.certificate {
-        found = match certificate {
-            Pem::File(file) => found.ssl_client_cert(file),
-            Pem::Text(text) => found.ssl_client_cert_from_pem(text),
-        };
-        found = match key {
-            Pem::File(file) => found.ssl_client_key(file),
-            Pem::Text(text) => found.ssl_client_key_from_pem(text),
-        };
-    }
-    // First, so that what the statements rely on wins.
-    for (name, value) in &options.settings {
-        found = match name.as_str() {
-            "application_name" => found.application_name(value),
-            _ => found.options([(name, value)]),
-        };
-    }
-    if !options
-        .settings
-        .iter()
-        .any(|(n, _)| n == "application_name")
-    {
-        found = found.application_name("meridian");
-    }
-    let settings = [
-        ("synchronous_commit", "on"),
-        ("default_transaction_isolation", "read committed"),
-        ("jit", "off"),
-        // A client that hangs in the middle of a transaction must not hold a shard's row for ever.
-        ("idle_in_transaction_session_timeout", "30000"),
-        ("tcp_keepalives_idle", "30"),
-        ("tcp_keepalives_interval", "10"),
-        ("tcp_keepalives_count", "3"),
-    ];
-    Ok(found.options(settings).disable_statement_logging())
-}
-
-/// Connects once and says why not, with the place and what to do: a pool only tells that it waited.
-async fn reach(options: &PgConnectOptions, place: &str) -> Result<(), StoreError> {
-    let answer = tokio::time::timeout(CONNECT_WITHIN, options.connect()).await;
-    match answer {
-        Ok(Ok(conn)) => {
-            // It was only to see whether it can be had.
-            let _ = conn.close().await;
-            Ok(())
-        }
-        Ok(Err(error)) => Err(unreachable(options, place, &error)),
-        Err(_) => Err(StoreError::Unavailable(format!(
-            "PostgreSQL at {place} did not respond within {} s: check that it is running and that no firewall \
-             blocks the connection",
-            CONNECT_WITHIN.as_secs()
-        ))),
-    }
-}
-
-fn unreachable(options: &PgConnectOptions, place: &str, error: &sqlx::Error) -> StoreError {
-    let (user, database) = (
-        options.get_username(),
-        options.get_database().unwrap_or(options.get_username()),
-    );
-    match (code(error).as_deref(), error) {
-        (Some("28P01" | "28000"), _) => StoreError::Invalid(format!(
-            "PostgreSQL at {place} rejected user {user} ({error}): correct the user and password, or allow the \
-             user in pg_hba.conf"
-        )),
-        (Some("3D000"), _) => StoreError::Invalid(format!(
-            "PostgreSQL at {place} has no database {database}: create it (createdb {database}), then run `meridian schema setup`"
-        )),
-        (_, sqlx::Error::Tls(_) | sqlx::Error::Configuration(_)) => StoreError::Invalid(format!(
-            "TLS with PostgreSQL at {place} failed ({}): correct the datastore's tls keys, or enable TLS on the server",
-            chain(error)
-        )),
-        (_, sqlx::Error::Io(cause)) if cause.kind() == io::ErrorKind::InvalidData => {
-            StoreError::Invalid(format!(
-                "TLS with PostgreSQL at {place} failed ({cause}): configure the CAs of its certificate and \
-                 connect to a host name that the certificate lists"
-            ))
-        }
-        (_, sqlx::Error::Io(cause)) => StoreError::Unavailable(format!(
-            "PostgreSQL at {place} cannot be reached ({cause}): check that it is running and that the address is correct"
-        )),
-        _ => fail_at(place, error),
-    }
-}
-
-fn fail_at(place: &str, error: &sqlx::Error) -> StoreError {
-    StoreError::Unavailable(format!("PostgreSQL at {place}: {}", chain(error)))
-}
-
-/// The error with its causes.
-fn chain(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(next) = cause {
-        let next_text = next.to_string();
-        if !text.contains(&next_text) {
-            text = format!("{text}: {next_text}");
-        }
-        cause = next.source();
-    }
-    text
-}
-
 impl Database {
-    /// Connects for the first time, and says why it cannot.
-    pub(super) async fn connect(
-        options: &Options,
+    /// Connects when first used.
+    pub(super) fn new(
+        server: &Arc<Server>,
+        purpose: Purpose,
         size: u32,
         stats: &Arc<Stats>,
+    ) -> Self {
+        let (deadline, drain_within) = match purpose {
+            Purpose::General | Purpose::Lookups => (STATEMENT_WITHIN, STATEMENT_WITHIN),
+            Purpose::VisibilityQueries | Purpose::Inspection | Purpose::Startup => {
+                (QUERY_WITHIN, CANCEL_AFTER)
+            }
+            Purpose::Migration => (MIGRATION_WITHIN, CANCEL_AFTER),
+        };
+        let limits = Limits {
+            size,
+            lifetime: server.lifetime,
+            deadline,
+            drain_within,
+        };
+        let connector = Connector {
+            server: server.clone(),
+            purpose,
+        };
+        Self {
+            name: server.name.clone(),
+            pool: Pool::new(connector, limits, server.generation.clone()),
+            stats: stats.clone(),
+        }
+    }
+
+    /// Returns a database with one connection, after checking that the server can be used. Unlike
+    /// later connections, this reports a wrong configuration as `Invalid`.
+    pub(super) async fn connect(
+        server: &Arc<Server>,
+        purpose: Purpose,
+        stats: &Arc<Stats>,
     ) -> Result<Self, StoreError> {
-        let database = Self::lazy(options, size, stats)?;
-        reach(&connect_options(options)?, &database.place).await?;
+        let database = Self::new(server, purpose, 1, stats);
+        let connector = database.pool.connector();
+        let backend = |session: &Session| session.pooler.as_ref()?.required_backend;
+        let first = connector.connect().await?;
+        if backend(&first).is_some() {
+            // A pooler in transaction mode gives the idle backend to the next client.
+            let second = connector.connect().await?;
+            if backend(&second) == backend(&first) {
+                let text = format!("cannot use {}: {POOLER_UNSUPPORTED}", database.name);
+                return Err(StoreError::Invalid(text));
+            }
+            Connector::close(second).await;
+        }
+        Connector::close(first).await;
         Ok(database)
     }
 
-    /// Connects when first used.
-    pub(super) fn lazy(
-        options: &Options,
-        size: u32,
-        stats: &Arc<Stats>,
-    ) -> Result<Self, StoreError> {
-        let found = connect_options(options)?;
-        let place = match found.get_socket() {
-            Some(socket) => socket.display().to_string(),
-            None => format!("{}:{}", found.get_host(), found.get_port()),
-        };
-        Ok(Self {
-            name: format!(
-                "{} at {place}",
-                found.get_database().unwrap_or(found.get_username())
-            ),
-            place,
-            pool: pool(options, size)?,
-            stats: stats.clone(),
-        })
+    /// Returns a connection for reads, or for one [`Connection::write`].
+    pub(super) async fn take(&self) -> Result<Connection, StoreError> {
+        let mut conn = self.pool.take().await?;
+        if conn.is_behind_pooler() {
+            conn.begin().await.map_err(unavailable)?;
+        }
+        Ok(conn)
     }
 
-    pub(super) async fn read(&self) -> Result<PoolConnection<sqlx::Postgres>, StoreError> {
-        self.pool.acquire().await.map_err(|e| self.refused(e))
+    /// Like [`Self::take`], behind a pointer, as the statements shared with SQLite expect.
+    pub(super) async fn read(&self) -> Result<Box<Connection>, StoreError> {
+        self.take().await.map(Box::new)
     }
 
     pub(super) async fn begin(&self) -> Result<Tx<'_>, StoreError> {
-        Ok(Tx {
-            inner: self.pool.begin().await.map_err(|e| self.refused(e))?,
-            stats: &self.stats,
-        })
-    }
-
-    /// Why no connection could be had.
-    fn refused(&self, error: sqlx::Error) -> StoreError {
-        match error {
-            sqlx::Error::PoolTimedOut => StoreError::Unavailable(format!(
-                "no connection to PostgreSQL at {} within {} s: it cannot be reached, or all connections (maxConns) are in use",
-                self.place,
-                CONNECT_WITHIN.as_secs()
-            )),
-            error => fail(error),
-        }
+        let mut conn = self.pool.take().await?;
+        conn.begin().await.map_err(unavailable)?;
+        let stats = &self.stats;
+        Ok(Tx { conn, stats })
     }
 
     pub(super) fn stats(&self) -> &Stats {
@@ -265,6 +135,14 @@ impl Database {
         Ok(version)
     }
 
+    /// Returns the database's encoding unless it can store all text. SQL_ASCII stores any bytes.
+    async fn unsuitable_encoding(&self) -> Result<Option<String>, StoreError> {
+        let mut conn = self.take().await?;
+        let read = sqlx::query_as("SELECT current_setting('server_encoding')").fetch_one(&mut conn);
+        let (encoding,): (String,) = read.await.map_err(fail)?;
+        Ok(Some(encoding).filter(|name| name != "UTF8" && name != "SQL_ASCII"))
+    }
+
     /// Looks at the schema, or upgrades it. Processes that start together wait for each other.
     pub(super) async fn migrate(&self, wish: Wish) -> Result<SchemaStatus, StoreError> {
         let version = self.server_version().await?;
@@ -275,6 +153,7 @@ impl Database {
                 version / 10_000
             )));
         }
+        let encoding = self.unsuitable_encoding().await?;
         loop {
             let mut tx = self.begin().await?;
             if wish == Wish::Upgrade {
@@ -285,6 +164,13 @@ impl Database {
                     .map_err(fail)?;
             }
             let applied = applied(tx.conn()).await?;
+            if let Some(encoding) = encoding.as_ref().filter(|_| applied.is_empty()) {
+                return Err(StoreError::Invalid(format!(
+                    "{} has the encoding {encoding}, which cannot store all text: create the \
+                     database with `createdb --encoding UTF8 --template template0`",
+                    self.name
+                )));
+            }
             let mut levels = Vec::new();
             if applied.len() > migrate::POSTGRES.len() {
                 let read = sqlx::query_as(migrate::LEVELS).fetch_all(tx.conn());
@@ -303,6 +189,14 @@ impl Database {
                     );
                 }
                 _ => {
+                    if let Some(encoding) = encoding {
+                        tracing::warn!(
+                            database = self.name,
+                            encoding,
+                            "the database's encoding cannot store all text; dump it and restore it \
+                             into a UTF8 database"
+                        );
+                    }
                     let version = applied.last().map_or(0, |(version, _)| *version);
                     let name = self.name.clone();
                     return Ok(migrate::status(name, migrate::POSTGRES, version, &levels));
@@ -312,7 +206,12 @@ impl Database {
     }
 }
 
-async fn applied(conn: &mut PgConnection) -> Result<Vec<(i64, String)>, StoreError> {
+/// A transaction that cannot begin says nothing about the caller's request.
+fn unavailable(error: sqlx::Error) -> StoreError {
+    StoreError::Unavailable(error.to_string())
+}
+
+async fn applied(conn: &mut Connection) -> Result<Vec<(i64, String)>, StoreError> {
     let table =
         sqlx::query_as("SELECT to_regclass('schema_version') IS NOT NULL").fetch_one(&mut *conn);
     let (is_there,): (bool,) = table.await.map_err(fail)?;
@@ -325,7 +224,7 @@ async fn applied(conn: &mut PgConnection) -> Result<Vec<(i64, String)>, StoreErr
         .map_err(fail)
 }
 
-async fn apply(conn: &mut PgConnection, step: &Migration) -> Result<(), StoreError> {
+async fn apply(conn: &mut Connection, step: &Migration) -> Result<(), StoreError> {
     sqlx::raw_sql(migrate::VERSION_TABLE)
         .execute(&mut *conn)
         .await
@@ -351,20 +250,13 @@ async fn apply(conn: &mut PgConnection, step: &Migration) -> Result<(), StoreErr
 }
 
 impl Tx<'_> {
-    pub(super) fn conn(&mut self) -> &mut PgConnection {
-        &mut self.inner
+    pub(super) fn conn(&mut self) -> &mut Connection {
+        &mut self.conn
     }
 
     /// Commits, durably.
-    pub(super) async fn commit(self) -> Result<(), StoreError> {
-        if let Err(error) = self.inner.commit().await {
-            let text = error.to_string();
-            return Err(if is_in_doubt(&error) {
-                StoreError::Unknown(text)
-            } else {
-                fail(error)
-            });
-        }
+    pub(super) async fn commit(mut self) -> Result<(), StoreError> {
+        self.conn.commit().await.map_err(fail_write)?;
         Stats::add(&self.stats.transactions, 1);
         Ok(())
     }

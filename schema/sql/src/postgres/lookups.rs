@@ -2,18 +2,18 @@
 
 use proto_ids::{NamespaceId, ShardId, WorkflowId};
 use schema_store::{StoreError, execution::CurrentRecord};
-use sqlx::postgres::PgConnectOptions;
 
 use super::{
+    Connection,
+    database::Database,
     execution::{self, PointerRow},
     fail,
-    lanes::{Lane, Lanes},
 };
 use crate::lookups::{self, by_position};
 
 /// Lookups that share round trips.
 pub(super) struct Lookups {
-    connections: Lanes,
+    db: Database,
     pointers: lookups::Lookups<Wanted, Vec<PointerRow>>,
 }
 
@@ -22,16 +22,9 @@ type Wanted = (ShardId, NamespaceId, WorkflowId);
 type Row = (i64, String, String, i64, i64, i64, String);
 
 impl Lookups {
-    pub(super) fn new(options: PgConnectOptions, connections: u32) -> Self {
-        // As for commits: a plan that is chosen while the table is small must not scan it later.
-        let by_key = [
-            ("enable_seqscan", "off"),
-            ("enable_hashjoin", "off"),
-            ("enable_mergejoin", "off"),
-            ("plan_cache_mode", "force_generic_plan"),
-        ];
+    pub(super) fn new(db: Database) -> Self {
         Self {
-            connections: Lanes::new(options.options(by_key), connections),
+            db,
             pointers: lookups::Lookups::default(),
         }
     }
@@ -44,13 +37,16 @@ impl Lookups {
         workflow_id: &WorkflowId,
     ) -> Result<Option<CurrentRecord>, StoreError> {
         let wanted = (shard, namespace_id.clone(), workflow_id.clone());
-        let connect = || async { self.connections.take().await.map_err(fail) };
+        let connect = || self.db.take();
         let mut rows = self.pointers.get(wanted, connect, ask).await?;
         rows.pop().map(execution::pointer_of).transpose()
     }
 }
 
-async fn ask(mut lane: Lane<'_>, wanted: Vec<Wanted>) -> Result<Vec<Vec<PointerRow>>, StoreError> {
+async fn ask(
+    mut conn: Connection,
+    wanted: Vec<Wanted>,
+) -> Result<Vec<Vec<PointerRow>>, StoreError> {
     let mut rows: Vec<Row> = Vec::new();
     if !wanted.is_empty() {
         let shards: Vec<_> = wanted.iter().map(|w| i64::from(w.0.get())).collect();
@@ -66,10 +62,10 @@ async fn ask(mut lane: Lane<'_>, wanted: Vec<Wanted>) -> Result<Vec<Vec<PointerR
         .bind(shards)
         .bind(namespaces)
         .bind(workflows)
-        .fetch_all(&mut lane.conn);
+        .fetch_all(&mut conn);
         rows = asked.await.map_err(fail)?;
     }
-    lane.release();
+    drop(conn);
     let rows = rows.into_iter();
     let rows = rows.map(|r| (r.0, (r.1, r.2, r.3, r.4, r.5, r.6)));
     Ok(by_position(wanted.len(), rows))

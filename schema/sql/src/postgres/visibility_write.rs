@@ -5,7 +5,7 @@ use schema_store::{
     visibility::{Position, VisibilityRecord, VisibilityWrite},
 };
 
-use super::{Visibility, fail, is_in_doubt};
+use super::{Visibility, fail, fail_write};
 use crate::{
     search_attributes::to_column,
     stats::Stats,
@@ -56,8 +56,7 @@ impl Visibility {
         let attributes = puts
             .iter()
             .map(|record| to_column(&record.search_attributes));
-        let mut conn = self.db.read().await?;
-        let written = sqlx::query(WRITE)
+        let write = sqlx::query(WRITE)
             .bind(texts(|r| r.namespace_id.as_str()))
             .bind(texts(|r| r.run_id.as_str()))
             .bind(numbers(|r| r.version))
@@ -76,20 +75,15 @@ impl Visibility {
             .bind(texts(|r| &r.root_workflow_id))
             .bind(texts(|r| &r.root_run_id))
             .bind(memos)
-            .bind(attributes.collect::<Vec<_>>())
-            .execute(&mut *conn)
-            .await;
-        if removes && written.is_ok() {
+            .bind(attributes.collect::<Vec<_>>());
+        let written = self.writes.take().await?.write(write).await;
+        written.map_err(fail_write)?;
+        Stats::add(&self.db.stats().transactions, 1);
+        if removes {
             let forget = sqlx::query(FORGET).bind(forgotten_before());
-            forget.execute(&mut *conn).await.map_err(fail)?;
+            let conn = self.writes.take().await?;
+            conn.write(forget).await.map_err(fail)?;
         }
-        match written {
-            Ok(_) => {
-                Stats::add(&self.db.stats().transactions, 1);
-                Ok(())
-            }
-            Err(error) if is_in_doubt(&error) => Err(StoreError::Unknown(error.to_string())),
-            Err(error) => Err(fail(error)),
-        }
+        Ok(())
     }
 }

@@ -1,9 +1,12 @@
 //! The stores on real databases: SQLite in a folder of its own, PostgreSQL in a server of its own.
 
+mod connections;
 mod crash;
 mod cutter;
 mod earlier_rows;
+mod pooler;
 mod postgres;
+mod relay;
 mod server;
 mod sqlite;
 mod tls;

@@ -6,7 +6,7 @@ use std::{
 };
 
 use proto_ids::RunKey;
-use schema_sql::{Options, WalCounters, schema_setup, schema_status, schema_upgrade};
+use schema_sql::{Options, schema_setup, schema_status, schema_upgrade};
 use schema_store::{CommitError, Store};
 use sqlx::{AssertSqlSafe, Connection, PgConnection, Row};
 
@@ -319,7 +319,8 @@ async fn scans(server: &Server) -> Vec<(String, i64)> {
 
 async fn the_log_is_counted(server: &Server) {
     let options = server.options("waiting");
-    let counters = WalCounters::new(&options).expect("counters");
+    let opened = schema_sql::open_with_counters(options.clone()).await;
+    let (_, counters) = opened.expect("open");
     let deadline = Instant::now() + Duration::from_secs(20);
     // Servers before version 14 tell nothing; later ones tell a little late.
     let mut conn = PgConnection::connect(&server.url("waiting"))

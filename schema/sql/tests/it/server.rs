@@ -32,7 +32,7 @@ fn binaries() -> Option<PathBuf> {
 }
 
 /// The server refuses to run as root.
-fn command(program: &Path) -> Command {
+pub(crate) fn command(program: &Path) -> Command {
     let id = Command::new("id").arg("-u").output().expect("id");
     if id.stdout.trim_ascii() != b"0" {
         return Command::new(program);
@@ -163,6 +163,32 @@ impl Server {
             database: database.to_owned(),
             ..Default::default()
         }))
+    }
+
+    pub(crate) async fn connect(&self, database: &str) -> PgConnection {
+        let connected = PgConnection::connect(&self.url(database)).await;
+        connected.expect("connect")
+    }
+
+    /// Returns the only value of a query.
+    pub(crate) async fn value<T>(&self, database: &str, sql: &str) -> T
+    where
+        T: for<'r> sqlx::Decode<'r, sqlx::Postgres> + sqlx::Type<sqlx::Postgres> + Send + Unpin,
+    {
+        let mut conn = self.connect(database).await;
+        let value = sqlx::query_scalar(AssertSqlSafe(sql.to_owned())).fetch_one(&mut conn);
+        let value = value.await.expect(sql);
+        conn.close().await.expect("close");
+        value
+    }
+
+    /// Makes a user log in with SCRAM over TCP.
+    pub(crate) async fn require_password(&self, user: &str) {
+        let file = self.folder.path().join("data/pg_hba.conf");
+        let others = std::fs::read_to_string(&file).expect("read");
+        let rules = format!("host all {user} 127.0.0.1/32 scram-sha-256\n{others}");
+        std::fs::write(file, rules).expect("write");
+        self.run("postgres", "SELECT pg_reload_conf()").await;
     }
 
     /// Runs a statement in a database.

@@ -66,6 +66,17 @@ async fn a_database_that_asks_for_tls_and_a_certificate_gets_both() {
     let fence = acquire(&store).await;
     let committed = store.execution.commit(creation(fence, 1, "w")).await;
     committed.expect("commit over TLS");
+    // Larger than all buffers between the driver and the server.
+    let (mut large, hot) = (creation(fence, 2, "large"), vec![7; 2 << 20]);
+    let key = large.updates[0].key.clone();
+    large.updates[0].row = schema_store::execution::RowWrite::Put {
+        version: 1,
+        hot: hot.clone().into(),
+        start: Some("start".into()),
+    };
+    store.execution.commit(large).await.expect("a large commit");
+    let run = store.execution.run_load(fence.shard, &key).await;
+    assert!(run.expect("load").is_some_and(|run| run.hot == hot));
     // All of the store's connections, not only the first.
     let mut watch = server.watch().await;
     let used = "SELECT count(*), bool_and(ssl AND client_dn = '/CN=meridian') FROM pg_stat_ssl JOIN pg_stat_activity
@@ -95,6 +106,16 @@ async fn a_database_that_asks_for_tls_and_a_certificate_gets_both() {
         (
             "another authority",
             options(named, TlsMode::VerifiedHost, &foreign, Some(&issued)),
+            "configure the CAs of its certificate",
+        ),
+        (
+            "another authority with sslmode require",
+            options(named, TlsMode::Required, &foreign, Some(&issued)),
+            "configure the CAs of its certificate",
+        ),
+        (
+            "another authority without an sslmode",
+            options(named, TlsMode::Unset, &foreign, Some(&issued)),
             "configure the CAs of its certificate",
         ),
         (

@@ -1,0 +1,113 @@
+//! Statement deadlines that grow for statements that keep missing them.
+//!
+//! A client cannot tell a dead connection from a slow statement. A short deadline recovers quickly
+//! from the first, but alone it would make the second fail on every retry.
+
+use std::{collections::BTreeMap, pin::pin, time::Duration};
+
+use parking_lot::Mutex;
+use tokio::time::{Instant, timeout_at};
+
+/// A deadline does not grow beyond this.
+const DEADLINE_MAX: Duration = Duration::from_secs(600);
+/// How long timeouts are remembered after the statement was last slow.
+const REMEMBER_FOR: Duration = Duration::from_secs(900);
+
+/// The deadlines of one pool's statements.
+pub(super) struct Deadlines {
+    initial: Duration,
+    /// By statement text. Read only after a statement has passed the initial deadline.
+    slow: Mutex<BTreeMap<String, Slow>>,
+}
+
+struct Slow {
+    timeouts: u32,
+    last_timeout: Instant,
+    last_slow: Instant,
+}
+
+impl Deadlines {
+    pub(super) fn new(initial: Duration) -> Self {
+        Self {
+            initial,
+            slow: Mutex::default(),
+        }
+    }
+
+    /// Waits for the statement. Returns the deadline as the error if it passes.
+    pub(super) async fn run<F: Future>(&self, sql: &str, work: F) -> Result<F::Output, Duration> {
+        let (begun, mut work) = (Instant::now(), pin!(work));
+        if let Ok(output) = timeout_at(begun + self.initial, &mut work).await {
+            return Ok(output);
+        }
+        let deadline = self.extended(sql);
+        let output = timeout_at(begun + deadline, work).await;
+        output.map_err(|_| {
+            self.record_timeout(sql, begun);
+            deadline
+        })
+    }
+
+    /// The first timeout changes nothing, since every failover causes one. Each further one doubles
+    /// the deadline.
+    fn extended(&self, sql: &str) -> Duration {
+        let mut slow = self.slow.lock();
+        slow.retain(|_, slow| slow.last_slow.elapsed() < REMEMBER_FOR);
+        let Some(slow) = slow.get_mut(sql) else {
+            return self.initial;
+        };
+        slow.last_slow = Instant::now();
+        let factor = 2u32.saturating_pow(slow.timeouts - 1);
+        let doubled = self.initial.saturating_mul(factor);
+        doubled.min(DEADLINE_MAX).max(self.initial)
+    }
+
+    /// Timeouts of concurrent executions count once.
+    fn record_timeout(&self, sql: &str, begun: Instant) {
+        let now = Instant::now();
+        let mut slow = self.slow.lock();
+        let slow = slow.entry(sql.to_owned()).or_insert(Slow {
+            timeouts: 0,
+            last_timeout: begun,
+            last_slow: now,
+        });
+        slow.last_slow = now;
+        if begun >= slow.last_timeout {
+            slow.timeouts += 1;
+            slow.last_timeout = now;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::sleep;
+
+    use super::*;
+
+    async fn run(deadlines: &Deadlines, sql: &str, seconds: u64) -> Result<(), u64> {
+        let ran = deadlines.run(sql, sleep(Duration::from_secs(seconds)));
+        ran.await.map_err(|deadline| deadline.as_secs())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_statement_gets_more_time_until_it_succeeds() {
+        let deadlines = Deadlines::new(Duration::from_secs(4));
+        for expected in [Err(4), Err(4), Err(8), Err(16), Ok(()), Ok(())] {
+            assert_eq!(run(&deadlines, "slow", 20).await, expected);
+            assert_eq!(run(&deadlines, "slow", 1).await, Ok(()));
+        }
+        assert_eq!(run(&deadlines, "other", 20).await, Err(4));
+        sleep(REMEMBER_FOR).await;
+        assert_eq!(run(&deadlines, "slow", 20).await, Err(4));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn one_failover_does_not_slow_down_the_next() {
+        let deadlines = Deadlines::new(Duration::from_secs(4));
+        for _ in 0..2 {
+            let all = [(); 3].map(|()| run(&deadlines, "silent", 1000));
+            assert_eq!(futures::future::join_all(all).await, [Err(4); 3]);
+        }
+    }
+}
