@@ -13,6 +13,7 @@ pub mod sampled;
 pub mod settings;
 pub mod task;
 pub mod telemetry;
+pub mod terminal;
 
 pub use clock::{Clock, ManualClock, SharedClock, SystemClock};
 pub use env::Env;

@@ -6,6 +6,8 @@ use std::fmt::{self, Write};
 use tracing::field::Field;
 use tracing_subscriber::fmt::format::Writer;
 
+use crate::terminal;
+
 /// Longest value of a field, in bytes; the rest is counted.
 const VALUE_BYTES_MAX: usize = 2_000;
 
@@ -47,10 +49,7 @@ impl Write for Bounded<'_> {
                 continue;
             }
             self.left -= length;
-            match c.is_control() && c != '\n' && c != '\t' {
-                true => write!(self.into, "{}", c.escape_default())?,
-                false => self.into.write_char(c)?,
-            }
+            terminal::write_escaped(self.into, c)?;
         }
         Ok(())
     }
@@ -80,5 +79,10 @@ mod tests {
     #[test]
     fn a_terminal_obeys_nothing_that_a_client_sent() {
         assert_eq!(written("a\u{1b}[31mb\u{7}"), "a\\u{1b}[31mb\\u{7}");
+    }
+
+    #[test]
+    fn a_value_cannot_start_a_log_line() {
+        assert_eq!(written("tail\nERROR forged"), "tail\\nERROR forged");
     }
 }
