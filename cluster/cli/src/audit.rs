@@ -12,12 +12,16 @@ use std::{
 use anyhow::{Context, bail, ensure};
 use clap::{Args, Subcommand, ValueEnum};
 use cluster_audit_entry::{Chain, Entry, Mark, Proof};
+use jiff::Timestamp;
 use proto_messages::meridian::audit::v1::ListAuditEntriesRequest;
 use serde::Serialize;
 
 use crate::{GlobalArgs, clusters, connect::Server, inside, output};
 
 mod otlp;
+mod time_bound;
+
+use time_bound::TimeBound;
 
 /// How long another cluster may take to tell its log.
 const OTHERS_WITHIN: Duration = Duration::from_secs(10);
@@ -36,12 +40,14 @@ pub enum AuditCommand {
 /// Chooses entries.
 #[derive(Clone, Debug, Args)]
 pub struct ListArgs {
-    /// Show only entries at or after this UTC time, such as 2026-12-21 or 2026-12-21T08:00.
-    #[arg(long, default_value = "")]
-    pub since: String,
-    /// Show only entries before this UTC time.
-    #[arg(long, default_value = "")]
-    pub until: String,
+    /// Show only entries at or after this time, such as 2026-12-21, "2026-12-21 08:00" or
+    /// 2026-12-21T08:00+02:00. A time without an offset is UTC. A duration such as 24h or 7d means
+    /// that long ago.
+    #[arg(long, default_value = "", hide_default_value = true)]
+    pub since: TimeBound,
+    /// Show only entries before this time. Takes the same forms as --since.
+    #[arg(long, default_value = "", hide_default_value = true)]
+    pub until: TimeBound,
     /// Show only entries whose identity contains this text.
     #[arg(long, default_value = "")]
     pub who: String,
@@ -137,8 +143,8 @@ pub(crate) async fn run(command: AuditCommand) -> anyhow::Result<ExitCode> {
             let server = args.global.connect.connect().await?;
             let write = |line: &str| {
                 match args.format {
-                    Format::Entries => say!("{line}"),
-                    Format::Otlp => say!("{}", otlp::logs(line)?),
+                    Format::Entries => inside::say_json(line),
+                    Format::Otlp => inside::say_json(&otlp::logs(line)?.to_string()),
                 }
                 Ok(())
             };
@@ -196,7 +202,7 @@ async fn read_copy(
             .into_inner();
         if page.entries.is_empty() {
             if seen.is_empty() {
-                eprintln!(
+                tell!(
                     "warning: this cluster has no audit entries of a cluster named {cluster}; check \
                      the name with `meridian cluster list`"
                 );
@@ -224,7 +230,8 @@ async fn list(args: ListArgs) -> anyhow::Result<()> {
         }
         shown.sort_by(|a, b| (&a.at, &a.cluster, a.id).cmp(&(&b.at, &b.cluster, b.id)));
     }
-    shown.retain(|s| args.wants(s));
+    let now = Timestamp::try_from(inside::now())?;
+    shown.retain(|s| args.wants(s, now));
     let shown = &shown[shown.len().saturating_sub(args.limit)..];
     args.global.output.print(&shown, |shown| rows(shown))
 }
@@ -306,14 +313,24 @@ async fn other(args: &ListArgs, address: &str) -> anyhow::Result<(String, Vec<Sh
 }
 
 impl ListArgs {
-    fn wants(&self, shown: &Shown) -> bool {
+    fn wants(&self, shown: &Shown, now: Timestamp) -> bool {
         let has = |text: &str, part: &str| text.to_lowercase().contains(&part.to_lowercase());
-        // The texts of moments are ordered like them, and so are their beginnings.
-        shown.at >= self.since
-            && (self.until.is_empty() || shown.at < self.until)
+        // An entry with a damaged time is shown rather than hidden.
+        let is_in_range = shown.at.parse().ok().is_none_or(|at: Timestamp| {
+            self.since.resolve(now).is_none_or(|since| since <= at)
+                && self.until.resolve(now).is_none_or(|until| at < until)
+        });
+        is_in_range
             && has(&shown.who, &self.who)
             && (has(&shown.what, &self.what) || has(&shown.target, &self.what))
     }
+}
+
+/// Returns the entry in a line of a file, or `None` for a blank line. Editors add byte order marks
+/// and blank lines, and neither is part of the hash chain.
+pub(crate) fn entry_text(line: &str) -> Option<&str> {
+    let line = line.trim_start_matches('\u{feff}');
+    (!line.trim().is_empty()).then_some(line)
 }
 
 async fn verify(args: VerifyArgs) -> anyhow::Result<()> {
@@ -338,7 +355,8 @@ async fn verify(args: VerifyArgs) -> anyhow::Result<()> {
             let file = std::fs::File::open(path);
             let file = file.with_context(|| format!("cannot open {}", path.display()))?;
             for line in std::io::BufReader::new(file).lines() {
-                take(&line.with_context(|| format!("cannot read {}", path.display()))?)?;
+                let line = line.with_context(|| format!("cannot read {}", path.display()))?;
+                entry_text(&line).map(&mut take).transpose()?;
             }
         }
         None => {
@@ -353,10 +371,10 @@ async fn verify(args: VerifyArgs) -> anyhow::Result<()> {
     args.global
         .output
         .print(&Verified { entries, newest }, |v| {
-            format!(
+            vec![format!(
                 "{} entries, none modified, none missing; the newest is {}:{}",
                 v.entries, v.newest.id, v.newest.hash
-            )
+            )]
         })
 }
 
@@ -368,7 +386,7 @@ fn mark(text: &str) -> Result<Mark, String> {
     })
 }
 
-fn rows(shown: &[Shown]) -> String {
+fn rows(shown: &[Shown]) -> Vec<String> {
     let header = [
         "time", "cluster", "id", "who", "what", "target", "result", "why",
     ];
@@ -379,7 +397,7 @@ fn rows(shown: &[Shown]) -> String {
             Proof::None => format!("? {}", s.from),
             _ => s.who.clone(),
         };
-        let cells = [
+        vec![
             time.replace('T', " "),
             s.cluster.clone(),
             s.id.to_string(),
@@ -388,10 +406,7 @@ fn rows(shown: &[Shown]) -> String {
             s.target.clone(),
             s.result.clone(),
             s.why.clone(),
-        ];
-        // Callers chose some of it, and a terminal obeys.
-        let plain = |text: String| text.replace(char::is_control, " ");
-        cells.map(plain).into()
+        ]
     };
     output::table(&header, shown.iter().map(row))
 }

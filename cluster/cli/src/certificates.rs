@@ -11,8 +11,9 @@ use anyhow::Context;
 use certs::Leaf;
 use clap::{Args, Subcommand};
 use cluster_audit_entry::{Chain, Entry};
+use cluster_runtime::terminal::shell_option;
 
-use crate::inside;
+use crate::{audit, inside};
 
 /// The holder of the certificate that belongs to no cluster.
 const OPERATOR: &str = "operator";
@@ -97,7 +98,8 @@ pub(crate) fn run(command: CertsCommand) -> anyhow::Result<ExitCode> {
             let list =
                 list.with_context(|| format!("cannot revoke the certificate of {cluster}"))?;
             say!("revoked  {cluster}  (list {})", list.display());
-            say!("to issue a replacement: meridian certs issue --renew --clusters {cluster}");
+            let clusters = shell_option("--clusters", &cluster);
+            say!("to issue a replacement: meridian certs issue --renew {clusters}");
             by.did(&dir, "RevokeCertificate", &cluster)?;
         }
     }
@@ -129,7 +131,8 @@ fn append(path: &Path, entry: Entry) -> anyhow::Result<()> {
         .open(path)?;
     file.lock()?;
     let mut chain = Chain::default();
-    for line in std::io::read_to_string(&file)?.lines() {
+    let text = std::io::read_to_string(&file)?;
+    for line in text.lines().filter_map(audit::entry_text) {
         chain.add(line)?;
     }
     let newest = chain.end()?;
@@ -138,5 +141,8 @@ fn append(path: &Path, entry: Entry) -> anyhow::Result<()> {
         previous: newest.hash,
         ..entry
     };
-    Ok(file.write_all((entry.line() + "\n").as_bytes())?)
+    // An editor may have removed the last line break.
+    let is_open = !text.is_empty() && !text.ends_with('\n');
+    let separator = if is_open { "\n" } else { "" };
+    Ok(file.write_all(format!("{separator}{}\n", entry.line()).as_bytes())?)
 }

@@ -180,7 +180,7 @@ fn upserted_text(args: &UpsertArgs) -> String {
     }
 }
 
-fn rows(all: &[Shown]) -> String {
+fn rows(all: &[Shown]) -> Vec<String> {
     let header = [
         "cluster",
         "address",

@@ -5,6 +5,7 @@ use std::{process::ExitCode, time::Duration};
 
 use anyhow::{Context, bail};
 use clap::{Args, Subcommand, ValueEnum};
+use cluster_runtime::terminal::shell_option;
 use proto_messages::Wire;
 use proto_messages::temporal::server::api::{
     adminservice::v1::{
@@ -148,7 +149,7 @@ pub(crate) async fn run(command: DlqCommand) -> anyhow::Result<ExitCode> {
     match command {
         DlqCommand::List { global } => list(global).await,
         DlqCommand::Read(args) => {
-            let entries = entries(&args).await?;
+            let entries = entries(&args.connect().await?, &args).await?;
             args.global.output.print(&entries, |found| table(found))?;
             Ok(ExitCode::SUCCESS)
         }
@@ -184,7 +185,7 @@ async fn list(global: GlobalArgs) -> anyhow::Result<ExitCode> {
     }
     global.output.print(&queues, |queues| {
         if queues.is_empty() {
-            return "no dead letters".into();
+            return vec!["no dead letters".into()];
         }
         let rows = queues.iter().map(|q| {
             vec![
@@ -211,7 +212,7 @@ fn flags(queue: &str) -> String {
             let parts: Vec<_> = rest.split('_').collect();
             // Names of clusters may hold the separator, too; then the reader has to tell them apart.
             match parts[..] {
-                [source, _, _] => format!("--source-cluster {source}"),
+                [source, _, _] => shell_option("--source-cluster", source),
                 _ => "--source-cluster NAME".into(),
             }
         }
@@ -221,11 +222,10 @@ fn flags(queue: &str) -> String {
 }
 
 /// The entries of the queue, as far as requested.
-async fn entries(args: &QueueArgs) -> anyhow::Result<Vec<Entry>> {
-    let server = args.global.connect.connect().await?;
+async fn entries(server: &Server, args: &QueueArgs) -> anyhow::Result<Vec<Entry>> {
     let mut entries = match args.kind {
-        Kind::Namespace => namespace_entries(&server, args).await?,
-        _ => task_entries(&server, args).await?,
+        Kind::Namespace => namespace_entries(server, args).await?,
+        _ => task_entries(server, args).await?,
     };
     entries.retain(|entry| entry.message_id <= args.last_message_id);
     entries.retain(|entry| !args.selects_shard() || entry.shard == args.shard);
@@ -311,7 +311,7 @@ async fn namespace_entries(server: &Server, args: &QueueArgs) -> anyhow::Result<
 
 async fn replay(args: QueueArgs) -> anyhow::Result<ExitCode> {
     args.check_shard()?;
-    let server = args.global.connect.connect().await?;
+    let server = args.connect().await?;
     if args.selects_shard() {
         return shard::replay(&server, &args).await;
     }
@@ -354,12 +354,12 @@ async fn replay(args: QueueArgs) -> anyhow::Result<ExitCode> {
 async fn purge(args: PurgeArgs) -> anyhow::Result<ExitCode> {
     let queue = &args.queue;
     queue.check_shard()?;
-    let found = entries(queue).await?.len();
+    let server = queue.connect().await?;
+    let found = entries(&server, queue).await?.len();
     if !args.yes {
         tell!("{found} messages would be deleted permanently; add --yes to delete them");
         return Ok(ExitCode::from(REFUSED));
     }
-    let server = queue.global.connect.connect().await?;
     let mut admin = server.admin();
     let purged = if queue.kind == Kind::Namespace {
         let request = PurgeDlqMessagesRequest {
@@ -401,9 +401,9 @@ async fn job(server: &Server, job_token: bytes::Bytes) -> anyhow::Result<Describ
         .into_inner())
 }
 
-fn table(entries: &[Entry]) -> String {
+fn table(entries: &[Entry]) -> Vec<String> {
     if entries.is_empty() {
-        return "no messages".into();
+        return vec!["no messages".into()];
     }
     let rows = entries.iter().map(|e| {
         vec![
@@ -450,6 +450,7 @@ mod tests {
             ("1_east_east_ee7745a5", "--kind transfer"),
             ("2_east_east_ee7745a5", "--kind timer"),
             ("3_west_east_4f5c596b", "--source-cluster west"),
+            ("3_a b_east_4f5c596b", "--source-cluster 'a b'"),
             ("3_us_west_east_4f5c596b", "--source-cluster NAME"),
             ("4_west_west_cb6a229d", "--kind visibility"),
         ] {

@@ -3,9 +3,8 @@
 
 use std::error::Error;
 
+use cluster_cli_connection::Unreachable;
 use tonic::{Code, Status};
-
-use crate::reach::Unreachable;
 
 /// Library phrases and their replacements. A phrase comes before any phrase that it contains.
 const PHRASES: [(&str, &str); 7] = [

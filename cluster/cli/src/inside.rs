@@ -1,10 +1,10 @@
 //! Commands run by another program instead of a shell: drills in simulated time type what an operator would.
 
-use std::{
-    collections::BTreeMap, ffi::OsString, fmt::Arguments, process::ExitCode, time::SystemTime,
-};
+use std::{collections::BTreeMap, ffi::OsString, process::ExitCode, time::SystemTime};
 
 use clap::Parser;
+use cluster_cli_connection::Environment;
+use cluster_runtime::terminal;
 use futures::future::LocalBoxFuture;
 use tokio::sync::mpsc::UnboundedSender;
 use tonic::transport::Channel;
@@ -48,33 +48,47 @@ pub fn run_inside(
                 Err(error) => error,
             },
             Err(wrong) => {
-                say_error(format_args!("{wrong}"));
+                say_error(&Vec::from_iter(wrong.to_string().lines().map(String::from)));
                 return ExitCode::from(USAGE);
             }
         };
-        say_error(format_args!("error: {}", output::explain(&error)));
+        tell!("error: {}", output::explain(&error));
         ExitCode::from(code_of(&error))
     }))
 }
 
-/// Prints data.
-pub(crate) fn say(text: Arguments<'_>) {
-    if !said_inside(text) {
-        println!("{text}");
+/// Prints lines of data, each escaped.
+pub(crate) fn say(lines: &[String]) {
+    say_json(&terminal::join_lines(lines));
+}
+
+/// Prints JSON exactly as it is. JSON has its own escapes, and the audit chain hashes the bytes.
+pub(crate) fn say_json(json: &str) {
+    if !said_inside(json) {
+        println!("{json}");
     }
 }
 
-/// Prints what is no data.
-pub(crate) fn say_error(text: Arguments<'_>) {
-    if !said_inside(text) {
+/// Prints lines to standard error, each escaped.
+pub(crate) fn say_error(lines: &[String]) {
+    let text = terminal::join_lines(lines);
+    if !said_inside(&text) {
         eprintln!("{text}");
     }
 }
 
-fn said_inside(text: Arguments<'_>) -> bool {
+fn said_inside(text: &str) -> bool {
     // Who does not listen any more does not want to know.
-    let said = INSIDE.try_with(|inside| drop(inside.said.send(text.to_string())));
+    let said = INSIDE.try_with(|inside| drop(inside.said.send(text.to_owned())));
     said.is_ok()
+}
+
+/// The variables of the command. A command inside another program has none.
+pub(crate) fn environment() -> Environment {
+    match is_inside() {
+        true => Environment::default(),
+        false => Environment::of_process(),
+    }
 }
 
 /// The way to an address that was given, if any was.

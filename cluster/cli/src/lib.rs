@@ -5,14 +5,14 @@
 //! 1 refused by a check or by the server, 2 rolled back, 3 refused because a loss cannot be excluded or counted,
 //! 4 the server cannot be reached, 5 done on one side and not yet confirmed by the other, 64 usage.
 
-/// Prints data, wherever the command runs.
+/// Prints one escaped line of data, wherever the command runs.
 macro_rules! say {
-    ($($text:tt)*) => { $crate::inside::say(format_args!($($text)*)) };
+    ($($text:tt)*) => { $crate::inside::say(&[format!($($text)*)]) };
 }
 
-/// Prints what is no data.
+/// Prints one escaped line to standard error.
 macro_rules! tell {
-    ($($text:tt)*) => { $crate::inside::say_error(format_args!($($text)*)) };
+    ($($text:tt)*) => { $crate::inside::say_error(&[format!($($text)*)]) };
 }
 
 mod audit;
@@ -26,18 +26,18 @@ mod help;
 mod inside;
 mod namespaces;
 mod output;
-mod reach;
 mod status;
 
 use std::process::ExitCode;
 
 use clap::Subcommand;
+use cluster_cli_connection::Unreachable;
+use cluster_runtime::terminal;
 use futures::future::LocalBoxFuture;
 
 pub use connect::ConnectArgs;
 pub use inside::{Inside, run_inside};
 pub use output::Format;
-pub use reach::Unreachable;
 
 /// Where and how: options of every command that talks to a server.
 #[derive(Clone, Debug, clap::Args)]
@@ -106,6 +106,15 @@ async fn run_command(command: Command) -> anyhow::Result<ExitCode> {
 
 /// Tells why a command ended, on standard error and in the format its arguments asked for, and with which exit code.
 pub fn fail(error: &anyhow::Error) -> ExitCode {
+    fail_with(error, terminal::escape)
+}
+
+/// Like [`fail`], but keeps line breaks, for errors that show an excerpt of a file.
+pub fn fail_with_excerpt(error: &anyhow::Error) -> ExitCode {
+    fail_with(error, terminal::escape_block)
+}
+
+fn fail_with(error: &anyhow::Error, escape: fn(&str) -> String) -> ExitCode {
     let status = error
         .chain()
         .find_map(|e| e.downcast_ref::<tonic::Status>());
@@ -113,6 +122,7 @@ pub fn fail(error: &anyhow::Error) -> ExitCode {
         &output::explain(error),
         status.map(tonic::Status::code),
         code_of(error),
+        escape,
     )
 }
 
@@ -125,7 +135,7 @@ fn code_of(error: &anyhow::Error) -> u8 {
 
 /// Tells that arguments cannot be understood.
 pub fn fail_usage(message: &str) -> ExitCode {
-    output::fail(message, None, USAGE)
+    output::fail(message, None, USAGE, terminal::escape_block)
 }
 
 /// Whether the format that this process's arguments ask for is JSON, also where they cannot be parsed.

@@ -10,6 +10,7 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use clap::{Args, Subcommand};
+use cluster_cli_connection::{DEFAULT_NAMESPACE, Flag};
 use proto_messages::temporal::api::{
     enums::v1::{NamespaceState, ReplicationState},
     replication::v1::ClusterReplicationConfig,
@@ -74,8 +75,8 @@ pub enum NamespaceCommand {
 #[derive(Clone, Debug, Args)]
 pub struct OneArgs {
     /// Namespace name.
-    #[arg(long, short, env = "TEMPORAL_NAMESPACE", default_value = "default")]
-    pub namespace: String,
+    #[arg(long, short, env = "TEMPORAL_NAMESPACE", default_value = DEFAULT_NAMESPACE)]
+    pub namespace: Flag,
     /// Where and how.
     #[command(flatten)]
     pub global: GlobalArgs,
@@ -123,7 +124,8 @@ struct Shown {
 pub(crate) async fn run(command: NamespaceCommand) -> anyhow::Result<ExitCode> {
     match command {
         NamespaceCommand::List { global } => list(global).await,
-        NamespaceCommand::Describe(args) => {
+        NamespaceCommand::Describe(mut args) => {
+            args.global.connect.resolve_namespace(&mut args.namespace)?;
             let server = args.global.connect.connect().await?;
             show(&server, &args.namespace, args.global.output).await
         }
@@ -157,14 +159,13 @@ async fn list(global: GlobalArgs) -> anyhow::Result<ExitCode> {
 }
 
 async fn register(args: RegisterArgs) -> anyhow::Result<ExitCode> {
+    let seconds = args.retention_days.checked_mul(86_400);
+    let seconds = seconds.context("--retention-days is out of range")?;
     let server = args.global.connect.connect().await?;
     let request = RegisterNamespaceRequest {
         namespace: args.namespace.clone(),
         description: args.description,
-        workflow_execution_retention_period: Some(prost_types::Duration {
-            seconds: args.retention_days * 86_400,
-            nanos: 0,
-        }),
+        workflow_execution_retention_period: Some(prost_types::Duration { seconds, nanos: 0 }),
         is_global_namespace: args.clusters.len() > 1,
         clusters: named(args.clusters),
         active_cluster_name: args.active_cluster,
@@ -208,7 +209,7 @@ async fn show(server: &Server, namespace: &str, output: Format) -> anyhow::Resul
     Ok(ExitCode::SUCCESS)
 }
 
-fn rows(all: &[Shown]) -> String {
+fn rows(all: &[Shown]) -> Vec<String> {
     let header = [
         "namespace",
         "active",

@@ -6,6 +6,7 @@ use std::{
 };
 
 use clap::ValueEnum;
+use cluster_runtime::terminal;
 use comfy_table::{ContentArrangement, Table, presets};
 use serde::Serialize;
 
@@ -21,31 +22,31 @@ pub enum Format {
 }
 
 impl Format {
-    /// Prints `data` as JSON, or what `text` makes of it.
+    /// Prints `data` as JSON, or the lines that `text` returns for it. Each line is escaped.
     pub(crate) fn print<T: Serialize>(
         self,
         data: &T,
-        text: impl FnOnce(&T) -> String,
+        text: impl FnOnce(&T) -> Vec<String>,
     ) -> anyhow::Result<()> {
         match self {
-            Self::Json => say!("{}", serde_json::to_string_pretty(data)?),
-            Self::Text => say!("{}", text(data)),
+            Self::Json => inside::say_json(&serde_json::to_string_pretty(data)?),
+            Self::Text => inside::say(&text(data)),
         }
         Ok(())
     }
 }
 
-/// A table without lines, as wide as the terminal at most.
-pub(crate) fn table(header: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
+/// Returns the lines of a borderless table that fits the terminal. Cells are escaped before layout.
+pub(crate) fn table(header: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> Vec<String> {
     let mut table = Table::new();
     table
         .load_preset(presets::NOTHING)
         .set_content_arrangement(ContentArrangement::Dynamic)
         .set_header(header.iter().map(|h| h.to_uppercase()));
     for row in rows {
-        table.add_row(row);
+        table.add_row(row.iter().map(|cell| terminal::escape(cell)));
     }
-    table.trim_fmt()
+    table.trim_fmt().lines().map(String::from).collect()
 }
 
 /// The chain of causes in one line; a server's refusal by its text, not by its debug form.
@@ -127,7 +128,12 @@ struct Failure<'a> {
 }
 
 /// Prints why a command failed, on standard error.
-pub(crate) fn fail(error: &str, code: Option<tonic::Code>, exit_code: u8) -> ExitCode {
+pub(crate) fn fail(
+    error: &str,
+    code: Option<tonic::Code>,
+    exit_code: u8,
+    escape: fn(&str) -> String,
+) -> ExitCode {
     let failure = Failure {
         error,
         code: code.map(|c| format!("{c:?}")),
@@ -135,7 +141,7 @@ pub(crate) fn fail(error: &str, code: Option<tonic::Code>, exit_code: u8) -> Exi
     };
     match serde_json::to_string(&failure) {
         Ok(json) if is_json_wanted(std::env::args()) => eprintln!("{json}"),
-        _ => eprintln!("error: {error}"),
+        _ => eprintln!("error: {}", escape(error)),
     }
     ExitCode::from(exit_code)
 }

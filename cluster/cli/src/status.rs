@@ -131,7 +131,7 @@ pub(crate) async fn run(command: ReplicationCommand) -> anyhow::Result<ExitCode>
         remotes: summary(status, &complete(&namespaces)),
         namespaces,
     };
-    let with_releases = |status: &Status| text(status) + &status.releases.text();
+    let with_releases = |status: &Status| [text(status), status.releases.text()].concat();
     global.output.print(&shown, with_releases)?;
     let complete = shown
         .namespaces
@@ -230,9 +230,9 @@ impl Remote {
     }
 }
 
-fn text(status: &Status) -> String {
+fn text(status: &Status) -> Vec<String> {
     let mut text = match status.remotes.is_empty() {
-        true => "no other cluster replicates from this one; run `meridian cluster list` to check for disabled connections".into(),
+        true => vec!["no other cluster replicates from this one; run `meridian cluster list` to check for disabled connections".into()],
         false => {
             let header = ["replicating to", "streams", "caught up", "lag", "pending"];
             output::table(
@@ -257,14 +257,14 @@ fn text(status: &Status) -> String {
     };
     for remote in &status.remotes {
         for line in remote.lines() {
-            text.push_str(&format!("\n  {}: {line}", remote.cluster));
+            text.push(format!("  {}: {line}", remote.cluster));
         }
     }
     for refusal in &status.old_copies {
-        text.push_str(&format!("\n  {refusal}"));
+        text.push(format!("  {refusal}"));
     }
     for warning in &status.warnings {
-        text.push_str(&format!("\nwarning: {warning}"));
+        text.push(format!("warning: {warning}"));
     }
     if status.namespaces.is_empty() {
         return text;
@@ -277,8 +277,8 @@ fn text(status: &Status) -> String {
             h.completeness.brief(),
         ]
     });
-    text.push_str("\n\n");
-    text.push_str(&output::table(&header, rows));
+    text.push(String::new());
+    text.extend(output::table(&header, rows));
     for held in &status.namespaces {
         for line in held
             .completeness
@@ -286,10 +286,7 @@ fn text(status: &Status) -> String {
             .into_iter()
             .chain(held.completeness.lines())
         {
-            text.push_str(&format!(
-                "\n  {} in {}: {line}",
-                held.namespace, held.cluster
-            ));
+            text.push(format!("  {} in {}: {line}", held.namespace, held.cluster));
         }
     }
     text
@@ -380,6 +377,7 @@ mod tests {
             ),
             namespaces,
         })
+        .join("\n")
     }
 
     #[test]

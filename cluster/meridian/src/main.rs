@@ -121,10 +121,14 @@ fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
+    let fail = match arguments.command {
+        Command::Operator(_) | Command::Bench(_) => cluster_cli::fail,
+        _ => cluster_cli::fail_with_excerpt,
+    };
     let ended = runtime.block_on(run(arguments.command));
     // Threads of the store's driver may still be closing files; they hold nothing that is not durable.
     runtime.shutdown_timeout(std::time::Duration::from_secs(2));
-    ended.unwrap_or_else(|error| cluster_cli::fail(&error))
+    ended.unwrap_or_else(|error| fail(&error))
 }
 
 async fn run(command: Command) -> anyhow::Result<ExitCode> {

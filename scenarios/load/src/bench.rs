@@ -16,16 +16,14 @@ mod report;
 use std::{process::ExitCode, sync::Arc, time::Duration};
 
 use anyhow::Context;
+use cluster_cli_connection::{Environment, Profile};
+use cluster_runtime::terminal;
 use futures::future::LocalBoxFuture;
 
 pub use args::{BenchArgs, Output, Workload};
 use report::Section;
 
-use crate::{
-    client::Client,
-    connect::{Connections, Target, Tls},
-    measure::Recorder,
-};
+use crate::{client::Client, connect::Connections, measure::Recorder};
 
 /// Runs the workloads asked for, one after the other, and prints what was measured.
 ///
@@ -34,15 +32,20 @@ pub fn run(args: BenchArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>>
     Box::pin(run_bench(args))
 }
 
-async fn run_bench(args: BenchArgs) -> anyhow::Result<ExitCode> {
+async fn run_bench(mut args: BenchArgs) -> anyhow::Result<ExitCode> {
     args.check()?;
-    let connections = Connections::open(target(&args, &args.address))?;
+    let profile = Profile::load(&args.client, &Environment::of_process())?;
+    args.namespace.fall_back_to(&profile.namespace);
+    for address in &mut args.address {
+        address.fall_back_to(&profile.address);
+    }
+    let connections = connect(&args, &profile, &args.addresses()).await?;
     let mut sections = Vec::with_capacity(args.workload.len());
     for workload in &args.workload {
         let queue = format!("bench-{}", uuid::Uuid::new_v4().simple());
         let client = Client::new(connections.clone(), &args.namespace, &queue);
         client.namespace_required().await?;
-        sections.push(measured(&args, *workload, client, &queue).await?);
+        sections.push(measured(&args, &profile, *workload, client, &queue).await?);
     }
     let failed = sections.iter().any(|s| s.workflows == 0);
     report::print(&args, &sections)?;
@@ -53,24 +56,23 @@ async fn run_bench(args: BenchArgs) -> anyhow::Result<ExitCode> {
     })
 }
 
-fn target(args: &BenchArgs, addresses: &[String]) -> Target {
-    let tls = args.tls || args.tls_ca_path.is_some() || args.tls_cert_path.is_some();
-    Target {
-        addresses: addresses.to_vec(),
-        tls: tls.then(|| Tls {
-            ca: args.tls_ca_path.clone(),
-            cert: args.tls_cert_path.clone(),
-            key: args.tls_key_path.clone(),
-            server_name: args.tls_server_name.clone(),
-        }),
-        connections: args.connections,
-        network: None,
-    }
+/// Connects to the frontends of one cluster. The first must respond, and decides on the transport.
+async fn connect(
+    args: &BenchArgs,
+    profile: &Profile,
+    addresses: &[String],
+) -> anyhow::Result<Connections> {
+    let first = addresses.first().context("no frontend address given")?;
+    let first = profile.connect(first).await?;
+    let endpoints = addresses.iter().map(|at| profile.endpoint_like(&first, at));
+    let endpoints = endpoints.collect::<anyhow::Result<_>>()?;
+    Connections::open_endpoints(endpoints, args.connections, profile.metadata.clone())
 }
 
 /// One workload: warm up, measure, drain.
 async fn measured(
     args: &BenchArgs,
+    profile: &Profile,
     workload: Workload,
     client: Client,
     queue: &str,
@@ -82,7 +84,7 @@ async fn measured(
             .standby_address
             .clone()
             .context("workload R1 requires --standby-address, a frontend of the standby cluster")?;
-        let standby = Connections::open(target(args, &[standby]))?;
+        let standby = connect(args, profile, &[standby]).await?;
         let observed = Client::new(standby, &args.namespace, queue);
         let described = observed
             .namespace_required()
@@ -139,8 +141,9 @@ impl Window {
     async fn sample(&self) -> Sample {
         let server = match &self.metrics_url {
             Some(url) => metrics::scrape(url).await.unwrap_or_else(|error| {
+                let error = terminal::escape(&format!("{error:#}"));
                 self.progress
-                    .suspend(|| eprintln!("cannot read metrics: {error:#}"));
+                    .suspend(|| eprintln!("cannot read metrics: {error}"));
                 metrics::Counters::default()
             }),
             None => metrics::Counters::default(),

@@ -99,9 +99,10 @@ impl Client {
             Ok(found) => Ok(found.into_inner()),
             Err(status) if status.code() == Code::NotFound => anyhow::bail!(
                 "namespace {0:?} does not exist at {1}; create it first, for example: \
-                 temporal operator namespace create --namespace {0} --address {1}",
+                 temporal operator namespace create {2} --address {1}",
                 self.namespace,
                 self.connections.addresses(),
+                cluster_runtime::terminal::shell_option("--namespace", &self.namespace),
             ),
             Err(status) => Err(anyhow::Error::new(status).context(format!(
                 "request to {} failed",

@@ -18,7 +18,7 @@ use parking_lot::RwLock;
 use proto_services::temporal::api::workflowservice::v1::workflow_service_client::WorkflowServiceClient;
 use tonic::{
     Request,
-    metadata::MetadataValue,
+    metadata::{MetadataMap, MetadataValue},
     transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity, Uri},
 };
 
@@ -68,14 +68,8 @@ impl Target {
     fn endpoint(&self, address: &str) -> anyhow::Result<Endpoint> {
         let scheme = if self.tls.is_some() { "https" } else { "http" };
         let endpoint = Endpoint::from_shared(format!("{scheme}://{address}"))
-            .with_context(|| format!("invalid address {address}: expected HOST:PORT"))?
-            .tcp_nodelay(true)
-            .connect_timeout(Duration::from_secs(5))
-            .http2_keep_alive_interval(Duration::from_secs(10))
-            .keep_alive_timeout(Duration::from_secs(10))
-            .keep_alive_while_idle(true)
-            .initial_connection_window_size(4 * 1024 * 1024)
-            .initial_stream_window_size(1024 * 1024);
+            .with_context(|| format!("invalid address {address}: expected HOST:PORT"))?;
+        let endpoint = tuned(endpoint);
         match &self.tls {
             Some(tls) => Ok(endpoint.tls_config(tls.config()?)?),
             None => Ok(endpoint),
@@ -105,6 +99,18 @@ impl Tls {
     }
 }
 
+/// Sets the timeouts and windows for load.
+fn tuned(endpoint: Endpoint) -> Endpoint {
+    endpoint
+        .tcp_nodelay(true)
+        .connect_timeout(Duration::from_secs(5))
+        .http2_keep_alive_interval(Duration::from_secs(10))
+        .keep_alive_timeout(Duration::from_secs(10))
+        .keep_alive_while_idle(true)
+        .initial_connection_window_size(4 * 1024 * 1024)
+        .initial_stream_window_size(1024 * 1024)
+}
+
 fn read(path: &Path) -> anyhow::Result<Vec<u8>> {
     std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))
 }
@@ -115,8 +121,12 @@ pub struct Connections {
     shared: Arc<Shared>,
 }
 
+type OpenChannels = Box<dyn Fn() -> anyhow::Result<Vec<Channel>> + Send + Sync>;
+
 struct Shared {
-    target: Target,
+    addresses: String,
+    metadata: MetadataMap,
+    open: OpenChannels,
     channels: RwLock<Vec<Channel>>,
     next: AtomicUsize,
 }
@@ -126,12 +136,39 @@ impl Connections {
     /// down is seen as failing calls and not here.
     pub fn open(target: Target) -> anyhow::Result<Self> {
         anyhow::ensure!(!target.addresses.is_empty(), "no frontend address given");
-        let channels = RwLock::new(channels(&target)?);
+        let addresses = target.addresses.join(", ");
+        Self::new(
+            addresses,
+            MetadataMap::new(),
+            Box::new(move || channels(&target)),
+        )
+    }
+
+    /// Like [`Self::open`], for endpoints whose TLS is already configured. Opens `count`
+    /// connections in all, and sends `metadata` with every call of [`Self::api`].
+    pub fn open_endpoints(
+        endpoints: Vec<Endpoint>,
+        count: usize,
+        metadata: MetadataMap,
+    ) -> anyhow::Result<Self> {
+        anyhow::ensure!(!endpoints.is_empty(), "no frontend address given");
+        let addresses = endpoints.iter().filter_map(|e| e.uri().authority());
+        let addresses = Vec::from_iter(addresses.map(ToString::to_string)).join(", ");
+        let open = move || -> anyhow::Result<Vec<Channel>> {
+            let all = endpoints.iter().cycle().take(count.max(endpoints.len()));
+            Ok(all.map(|e| tuned(e.clone()).connect_lazy()).collect())
+        };
+        Self::new(addresses, metadata, Box::new(open))
+    }
+
+    fn new(addresses: String, metadata: MetadataMap, open: OpenChannels) -> anyhow::Result<Self> {
         Ok(Self {
             shared: Arc::new(Shared {
-                target,
-                channels,
+                channels: RwLock::new(open()?),
                 next: AtomicUsize::new(0),
+                addresses,
+                metadata,
+                open,
             }),
         })
     }
@@ -139,6 +176,7 @@ impl Connections {
     /// A client on the next channel in turn.
     pub fn api(&self) -> Api {
         WorkflowServiceClient::new(self.channel())
+            .metadata(self.shared.metadata.clone())
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
     }
@@ -152,14 +190,14 @@ impl Connections {
 
     /// Replaces all channels by new ones made from the certificate files as they are now.
     pub fn reload(&self) -> anyhow::Result<()> {
-        let fresh = channels(&self.shared.target)?;
+        let fresh = (self.shared.open)()?;
         *self.shared.channels.write() = fresh;
         Ok(())
     }
 
     /// The addresses, for messages.
     pub fn addresses(&self) -> String {
-        self.shared.target.addresses.join(", ")
+        self.shared.addresses.clone()
     }
 }
 

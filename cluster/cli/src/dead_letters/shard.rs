@@ -3,9 +3,9 @@
 
 use std::process::ExitCode;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use proto_messages::temporal::server::api::{
-    adminservice::v1::{MergeDlqMessagesRequest, PurgeDlqMessagesRequest},
+    adminservice::v1::{DescribeClusterRequest, MergeDlqMessagesRequest, PurgeDlqMessagesRequest},
     enums::v1::DeadLetterQueueType,
 };
 
@@ -18,15 +18,32 @@ impl QueueArgs {
         self.shard != 0 && self.kind != Kind::Namespace
     }
 
+    /// Connects, and fails if the cluster does not have the selected shard.
+    pub(super) async fn connect(&self) -> anyhow::Result<Server> {
+        let server = self.global.connect.connect().await?;
+        if self.selects_shard() {
+            let request = DescribeClusterRequest::default();
+            let cluster = server.admin().describe_cluster(request).await;
+            let cluster = cluster.context(server.cannot("read the number of shards"))?;
+            let cluster = cluster.into_inner();
+            ensure!(
+                self.shard <= cluster.history_shard_count,
+                "shard {} does not exist: cluster {} has shards 1 to {}; correct or remove --shard",
+                self.shard,
+                cluster.cluster_name,
+                cluster.history_shard_count
+            );
+        } else if self.shard != 0 {
+            tell!("warning: --shard is ignored, because namespace messages have no shard");
+        }
+        Ok(server)
+    }
+
     /// Fails if the server cannot replay or purge the selected shard by itself.
     pub(super) fn check_shard(&self) -> anyhow::Result<()> {
         match self.kind {
             _ if self.shard == 0 => Ok(()),
-            Kind::Replication => Ok(()),
-            Kind::Namespace => {
-                tell!("warning: --shard is ignored, because namespace messages have no shard");
-                Ok(())
-            }
+            Kind::Replication | Kind::Namespace => Ok(()),
             _ => bail!(
                 "only replication tasks can be replayed or purged by shard; remove --shard, or limit the messages with --last-message-id"
             ),

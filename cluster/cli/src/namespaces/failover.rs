@@ -6,6 +6,7 @@ use std::{process::ExitCode, time::Duration};
 
 use anyhow::Context;
 use clap::Args;
+use cluster_cli_connection::{DEFAULT_NAMESPACE, Flag};
 use proto_messages::temporal::api::{
     enums::v1::ReplicationState, replication::v1::NamespaceReplicationConfig,
     workflowservice::v1::UpdateNamespaceRequest,
@@ -17,7 +18,7 @@ use crate::{
     Format, GlobalArgs, REFUSED, UNCONFIRMED, UNKNOWN,
     completeness::{self, Found},
     connect::Server,
-    grpc_error, output,
+    grpc_error, inside, output,
 };
 
 mod tail;
@@ -40,8 +41,8 @@ const TAIL_SHOWN: usize = 10;
 #[derive(Clone, Debug, Args)]
 pub struct FailoverArgs {
     /// Namespace name.
-    #[arg(long, short, env = "TEMPORAL_NAMESPACE", default_value = "default")]
-    pub namespace: String,
+    #[arg(long, short, env = "TEMPORAL_NAMESPACE", default_value = DEFAULT_NAMESPACE)]
+    pub namespace: Flag,
     /// Cluster to make active.
     #[arg(long)]
     pub to: String,
@@ -90,7 +91,8 @@ struct Report {
     thirds: Vec<Third>,
 }
 
-pub(super) async fn run(args: FailoverArgs) -> anyhow::Result<ExitCode> {
+pub(super) async fn run(mut args: FailoverArgs) -> anyhow::Result<ExitCode> {
+    args.global.connect.resolve_namespace(&mut args.namespace)?;
     let server = args.global.connect.connect().await?;
     let described = super::described(&server, &args.namespace).await?;
     let replication = described.replication_config.unwrap_or_default();
@@ -135,7 +137,7 @@ pub(super) async fn run(args: FailoverArgs) -> anyhow::Result<ExitCode> {
     }
     if args.global.output == Format::Text {
         // What it costs is said before anything is changed.
-        say!("{}", forecast(&report));
+        inside::say(&forecast(&report));
     }
     let version = make_active(&args, &server).await?;
     report.failover_version = Some(version);
@@ -144,8 +146,8 @@ pub(super) async fn run(args: FailoverArgs) -> anyhow::Result<ExitCode> {
     args.global
         .output
         .print(&report, |report| match &confirmed {
-            Ok(()) => done(report),
-            Err(why) => open(report, why),
+            Ok(()) => vec![done(report)],
+            Err(why) => vec![open(report, why)],
         })?;
     Ok(match report.confirmed {
         true => ExitCode::SUCCESS,
@@ -182,7 +184,7 @@ async fn look(
         lacking,
         thirds,
         confirmed: false,
-        namespace: args.namespace.clone(),
+        namespace: args.namespace.to_string(),
         to: args.to.clone(),
         failover_version_before: version,
         failover_version: None,
@@ -218,7 +220,7 @@ async fn release(args: &FailoverArgs, server: &Server) -> anyhow::Result<ExitCod
 /// The change itself; the version it made.
 async fn make_active(args: &FailoverArgs, server: &Server) -> anyhow::Result<i64> {
     let request = UpdateNamespaceRequest {
-        namespace: args.namespace.clone(),
+        namespace: args.namespace.to_string(),
         replication_config: Some(NamespaceReplicationConfig {
             active_cluster_name: args.to.clone(),
             ..Default::default()
@@ -326,7 +328,7 @@ fn open(report: &Report, why: &str) -> String {
     )
 }
 
-fn forecast(report: &Report) -> String {
+fn forecast(report: &Report) -> Vec<String> {
     let mut lines = vec![format!(
         "{}   active {} (version {})   target {}",
         report.namespace, report.from, report.failover_version_before, report.to
@@ -346,19 +348,20 @@ fn forecast(report: &Report) -> String {
                 "  lacking   nothing as of now: {} has every write that {} acknowledged ({} runs compared)",
                 report.to, report.from, lacking.checked_runs
             ));
-            return lines.join("\n");
+            return lines;
         };
         lines.push(format!("  lacking   {loss} in {}:", report.to));
         lines.extend(lacking.lines().iter().map(|l| format!("            {l}")));
-        return lines.join("\n");
+        return lines;
     }
     lines.push(format!("  lacking   unknown: {}", lacking.reason));
     lines.push(format!(
         "            writes that {} acknowledged but did not replicate to {} stay in {} and are \
-         settled when it returns,\n            by conflict resolution. If its database is lost, \
-         these writes are lost",
+         settled when it returns,",
         report.from, report.to, report.from
     ));
+    let rest = "by conflict resolution. If its database is lost, these writes are lost";
+    lines.push(format!("            {rest}"));
     if tail.known && tail.workflows == 0 {
         lines.push(format!(
             "            {} reports no events that {} has not acknowledged, but this does not rule out a loss",
@@ -385,7 +388,7 @@ fn forecast(report: &Report) -> String {
             ));
         }
     }
-    lines.join("\n")
+    lines
 }
 
 fn done(report: &Report) -> String {
@@ -451,7 +454,7 @@ mod tests {
             ..Default::default()
         };
         let report = report(finding.into());
-        let text = forecast(&report);
+        let text = forecast(&report).join("\n");
         assert!(text.contains("INCOMPLETE: 1 of 3 runs in east:"), "{text}");
         assert!(text.contains("order-1 (r) has buffered events"), "{text}");
         let line = ["failover", "--to", "east", "--accept-loss", "0"];

@@ -4,6 +4,7 @@
 use std::{collections::BTreeSet, process::ExitCode};
 
 use clap::Args;
+use cluster_cli_connection::{DEFAULT_NAMESPACE, Flag};
 use futures::{StreamExt, TryStreamExt, stream};
 use serde::Serialize;
 
@@ -24,8 +25,8 @@ const SHOWN: usize = 20;
 #[derive(Clone, Debug, Args)]
 pub struct RejoinArgs {
     /// Namespace name.
-    #[arg(long, short, env = "TEMPORAL_NAMESPACE", default_value = "default")]
-    pub namespace: String,
+    #[arg(long, short, env = "TEMPORAL_NAMESPACE", default_value = DEFAULT_NAMESPACE)]
+    pub namespace: Flag,
     /// Print the plan. Required, because clusters rejoin automatically as soon as they reconnect.
     #[arg(long, required = true)]
     pub plan: bool,
@@ -68,7 +69,8 @@ struct Totals {
     buffered: usize,
 }
 
-pub(super) async fn run(args: RejoinArgs) -> anyhow::Result<ExitCode> {
+pub(super) async fn run(mut args: RejoinArgs) -> anyhow::Result<ExitCode> {
+    args.global.connect.resolve_namespace(&mut args.namespace)?;
     let (connect, namespace) = (&args.global.connect, &args.namespace);
     let other = connect.at(&args.also);
     let (one, other) = tokio::join!(Side::at(connect, namespace), Side::at(&other, namespace));
@@ -83,7 +85,7 @@ pub(super) async fn run(args: RejoinArgs) -> anyhow::Result<ExitCode> {
     let mut runs: Vec<_> = workflows.into_iter().flat_map(|(runs, _)| runs).collect();
     runs.sort_by_key(|run| run.class);
     let plan = Plan {
-        namespace: namespace.clone(),
+        namespace: namespace.to_string(),
         winner: winner.cluster.clone(),
         failover_version: winner.view.failover_version,
         partial: winner.view.is_partial,
@@ -184,7 +186,7 @@ impl Totals {
     }
 }
 
-fn text(plan: &Plan) -> String {
+fn text(plan: &Plan) -> Vec<String> {
     let Plan {
         winner,
         loser,
@@ -231,7 +233,8 @@ fn text(plan: &Plan) -> String {
     if !plan.runs.is_empty() {
         let header = ["workflow", "run", "class", "winner", "events"];
         let rows = plan.runs.iter().take(SHOWN).map(Planned::row);
-        lines.push(format!("\n{}", output::table(&header, rows)));
+        lines.push(String::new());
+        lines.extend(output::table(&header, rows));
     }
     if plan.runs.len() > SHOWN {
         lines.push(format!(
@@ -239,5 +242,5 @@ fn text(plan: &Plan) -> String {
             plan.runs.len() - SHOWN
         ));
     }
-    lines.join("\n")
+    lines
 }

@@ -5,6 +5,7 @@ use std::{process::ExitCode, time::Duration};
 
 use anyhow::Context;
 use clap::Args;
+use cluster_cli_connection::{DEFAULT_NAMESPACE, Flag};
 use proto_messages::meridian::replication::v1::{
     SwitchoverRequest, SwitchoverResult, switchover_progress::Step,
 };
@@ -18,8 +19,8 @@ use crate::{
 #[derive(Clone, Debug, Args)]
 pub struct SwitchoverArgs {
     /// Namespace name.
-    #[arg(long, short, env = "TEMPORAL_NAMESPACE", default_value = "default")]
-    pub namespace: String,
+    #[arg(long, short, env = "TEMPORAL_NAMESPACE", default_value = DEFAULT_NAMESPACE)]
+    pub namespace: Flag,
     /// Cluster to make active.
     #[arg(long)]
     pub to: String,
@@ -70,11 +71,12 @@ struct StepShown {
     detail: String,
 }
 
-pub(super) async fn run(args: SwitchoverArgs) -> anyhow::Result<ExitCode> {
+pub(super) async fn run(mut args: SwitchoverArgs) -> anyhow::Result<ExitCode> {
+    args.global.connect.resolve_namespace(&mut args.namespace)?;
     // Whichever cluster is asked passes it on to the active one.
     let server = args.global.connect.connect().await?;
     let request = SwitchoverRequest {
-        namespace: args.namespace.clone(),
+        namespace: args.namespace.to_string(),
         to_cluster: args.to.clone(),
         max_pause: Some(proto_messages::time::duration_to_proto(args.max_pause)),
         dry_run: args.dry_run,
@@ -112,7 +114,7 @@ pub(super) async fn run(args: SwitchoverArgs) -> anyhow::Result<ExitCode> {
          see which cluster is active",
     )?;
     let report = Report {
-        namespace: args.namespace,
+        namespace: args.namespace.to_string(),
         to: args.to,
         switched: result.switched,
         pause_ms: output::wire_span(result.pause.as_ref()).as_millis(),
@@ -141,8 +143,8 @@ pub(super) async fn run(args: SwitchoverArgs) -> anyhow::Result<ExitCode> {
     })
 }
 
-fn conclusion(report: &Report, dry_run: bool) -> String {
-    if report.switched {
+fn conclusion(report: &Report, dry_run: bool) -> Vec<String> {
+    let line = if report.switched {
         format!(
             "DONE  {} is active in {} (version {})   pause {} ms   loss {}   waited for {} runs",
             report.namespace,
@@ -169,13 +171,14 @@ fn conclusion(report: &Report, dry_run: bool) -> String {
                 .flat_map(Found::lines)
                 .map(|line| format!("      {line}")),
         );
-        lines.join("\n")
+        return lines;
     } else {
         format!(
             "ROLLED BACK  {}; writes were paused for {} ms and the switchover did not take effect",
             report.reason, report.pause_ms
         )
-    }
+    };
+    vec![line]
 }
 
 fn step_name(step: Step) -> &'static str {

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use clap::Args;
+use cluster_cli_connection::{DEFAULT_NAMESPACE, Flag};
 use proto_messages::temporal::api::{
     replication::v1::NamespaceReplicationConfig, workflowservice::v1::UpdateNamespaceRequest,
 };
@@ -15,8 +16,8 @@ use crate::GlobalArgs;
 #[derive(Clone, Debug, Args)]
 pub struct UpdateArgs {
     /// Namespace name.
-    #[arg(long, short, env = "TEMPORAL_NAMESPACE", default_value = "default")]
-    pub namespace: String,
+    #[arg(long, short, env = "TEMPORAL_NAMESPACE", default_value = DEFAULT_NAMESPACE)]
+    pub namespace: Flag,
     /// Complete, comma-separated list of the namespace's clusters. Listing several clusters
     /// promotes a local namespace to a global one, which cannot be undone.
     #[arg(long, value_delimiter = ',', required = true)]
@@ -26,10 +27,11 @@ pub struct UpdateArgs {
     pub global: GlobalArgs,
 }
 
-pub(super) async fn run(args: UpdateArgs) -> anyhow::Result<ExitCode> {
+pub(super) async fn run(mut args: UpdateArgs) -> anyhow::Result<ExitCode> {
+    args.global.connect.resolve_namespace(&mut args.namespace)?;
     let server = args.global.connect.connect().await?;
     let request = UpdateNamespaceRequest {
-        namespace: args.namespace.clone(),
+        namespace: args.namespace.to_string(),
         promote_namespace: args.clusters.len() > 1,
         replication_config: Some(NamespaceReplicationConfig {
             clusters: super::named(args.clusters),

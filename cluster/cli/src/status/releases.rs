@@ -55,13 +55,13 @@ impl Releases {
     }
 
     /// Returns the tables, each after a blank line. The only host of a cluster gets no table.
-    pub(super) fn text(&self) -> String {
-        let mut text = String::new();
+    pub(super) fn text(&self) -> Vec<String> {
+        let mut text = Vec::new();
         if !self.clusters.is_empty() {
             let header = ["cluster", "version", "commit", "format level"];
             let row = |c: &Cluster| c.release.after(vec![c.cluster.clone()]);
-            text += "\n\n";
-            text += &output::table(&header, self.clusters.iter().map(row));
+            text.push(String::new());
+            text.extend(output::table(&header, self.clusters.iter().map(row)));
         }
         if self.hosts.len() > 1 {
             let header = ["host", "services", "version", "commit", "supported level"];
@@ -69,8 +69,8 @@ impl Releases {
                 h.release
                     .after(vec![h.address.clone(), h.services.join(",")])
             };
-            text += "\n\n";
-            text += &output::table(&header, self.hosts.iter().map(row));
+            text.push(String::new());
+            text.extend(output::table(&header, self.hosts.iter().map(row)));
         }
         text
     }

@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use anyhow::Context;
+use cluster_cli_connection::{DEFAULT_NAMESPACE, Flag};
 use proto_messages::temporal::{
     api::{common::v1::WorkflowExecution, workflowservice::v1::ListWorkflowExecutionsRequest},
     server::api::adminservice::v1::GenerateLastHistoryReplicationTasksRequest,
@@ -17,8 +18,8 @@ use crate::{GlobalArgs, completeness, connect::Server};
 #[command(group = clap::ArgGroup::new("what").required(true))]
 pub struct RepairArgs {
     /// Namespace name.
-    #[arg(long, short, env = "TEMPORAL_NAMESPACE", default_value = "default")]
-    pub namespace: String,
+    #[arg(long, short, env = "TEMPORAL_NAMESPACE", default_value = DEFAULT_NAMESPACE)]
+    pub namespace: Flag,
     /// Cluster that is missing runs.
     #[arg(long, group = "what")]
     pub to: Option<String>,
@@ -45,7 +46,8 @@ struct Sent {
     sent_again: u64,
 }
 
-pub(super) async fn run(args: RepairArgs) -> anyhow::Result<ExitCode> {
+pub(super) async fn run(mut args: RepairArgs) -> anyhow::Result<ExitCode> {
+    args.global.connect.resolve_namespace(&mut args.namespace)?;
     let server = args.global.connect.connect().await?;
     let sent_again = match (&args.to, &args.query) {
         (Some(to), _) => return send_lacking(&server, &args, to).await,
@@ -62,7 +64,7 @@ pub(super) async fn run(args: RepairArgs) -> anyhow::Result<ExitCode> {
         }
     };
     args.global.output.print(&Sent { sent_again }, |sent| {
-        format!("runs queued for resending: {}", sent.sent_again)
+        vec![format!("runs queued for resending: {}", sent.sent_again)]
     })?;
     Ok(ExitCode::SUCCESS)
 }
@@ -96,7 +98,7 @@ async fn send_found(server: &Server, namespace: &str, query: &str) -> anyhow::Re
         if page.next_page_token.is_empty() {
             return Ok(sent);
         }
-        eprintln!("{sent} runs queued so far");
+        tell!("{sent} runs queued so far");
         request.next_page_token = page.next_page_token;
     }
 }
@@ -143,7 +145,7 @@ async fn send_lacking(server: &Server, args: &RepairArgs, to: &str) -> anyhow::R
             let text = "to replay dead letters, run `meridian dlq replay` on the cluster that has them";
             lines.push(text.to_owned());
         }
-        lines.join("\n")
+        lines
     })?;
     Ok(match found.known {
         true => ExitCode::SUCCESS,

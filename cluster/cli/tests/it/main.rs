@@ -1,4 +1,5 @@
 //! The commands against a server whose answers the test chooses.
 
+mod escaping;
 mod moves;
 mod server;

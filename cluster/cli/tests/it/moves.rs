@@ -28,7 +28,12 @@ async fn run(server: &Server, verb: &str, options: &[&str]) -> anyhow::Result<Ex
         "--to",
         "east",
     ];
-    let at = ["--address", &server.address];
+    let at = [
+        "--address",
+        &server.address,
+        "--disable-config-file",
+        "--disable-config-env",
+    ];
     let line = Line::try_parse_from([&fixed[..], &at, options].concat())?;
     cluster_cli::run(line.command).await
 }

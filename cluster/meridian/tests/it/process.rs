@@ -40,7 +40,7 @@ impl Process {
 
     /// Starts the binary in a folder, with variables of its own.
     pub(crate) fn start_in(dir: &Path, environment: &[(&str, String)], arguments: &[&str]) -> Self {
-        let mut child = Command::new(env!("CARGO_BIN_EXE_meridian"))
+        let mut child = isolated(env!("CARGO_BIN_EXE_meridian"))
             .args(arguments)
             .current_dir(dir)
             .env_remove("RUST_LOG")
@@ -126,10 +126,24 @@ impl Process {
         (status, self.errors.await.expect("read errors"))
     }
 
+    /// Sends SIGSTOP. The process keeps its sockets, but no longer responds.
+    pub(crate) async fn freeze(&self) {
+        let kill = format!("kill -STOP {}", self.child.id().expect("still running"));
+        let sent = Command::new("sh").args(["-c", &kill]).status().await;
+        assert!(sent.is_ok_and(|s| s.success()), "the signal was not sent");
+    }
+
     /// Whether it still runs.
     pub(crate) fn running(&mut self) -> bool {
         matches!(self.child.try_wait(), Ok(None))
     }
+}
+
+/// Returns a command that does not see the user's `temporal` profiles and variables.
+pub(crate) fn isolated(program: &str) -> Command {
+    let mut command = Command::new(program);
+    cluster_cli_connection::isolate(command.as_std_mut());
+    command
 }
 
 /// Runs the binary to its end: whether it succeeded, its output and its errors.
@@ -158,7 +172,7 @@ pub(crate) async fn code_of(
     environment: &[(&str, String)],
     arguments: &[&str],
 ) -> (Option<i32>, String, String) {
-    let output = Command::new(env!("CARGO_BIN_EXE_meridian"))
+    let output = isolated(env!("CARGO_BIN_EXE_meridian"))
         .args(arguments)
         .current_dir(dir)
         .envs(environment.iter().map(|(name, value)| (*name, value)))

@@ -206,7 +206,7 @@ async fn the_sample_of_two_clusters_serves_and_its_commands_move_a_namespace() {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let folders = [binary.parent().expect("folder").to_owned()];
     let path = std::env::join_paths(folders.into_iter().chain(std::env::split_paths(&path)));
-    let output = Command::new("sh")
+    let output = crate::process::isolated("sh")
         .args(["-e", "commands.sh"])
         .env("PATH", path.expect("a path"))
         .current_dir(dir.path())

@@ -103,7 +103,13 @@ impl Argument {
     }
 
     fn long(&self) -> Option<&str> {
-        self.syntax.split(' ').find(|word| word.starts_with("--"))
+        let mut words = self.required_syntax().split(' ');
+        words.find(|word| word.starts_with("--"))
+    }
+
+    /// The syntax without an optional value: `--tls` for `--tls[=<BOOL>]`.
+    fn required_syntax(&self) -> &str {
+        self.syntax.split("[=").next().unwrap_or_default()
     }
 
     fn row(&self) -> [String; 3] {
@@ -195,7 +201,7 @@ pub fn add_commands(commands: &[Command], surface: &mut Surface) {
                 None => positions.next().is_some() && argument.syntax.starts_with('<'),
             };
             required.extend(is_required.then(|| name.to_owned()));
-            let values = argument.syntax.matches(['<', '[']).count();
+            let values = argument.required_syntax().matches(['<', '[']).count();
             let more = if argument.syntax.ends_with("...") {
                 "+"
             } else {

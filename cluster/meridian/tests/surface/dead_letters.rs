@@ -89,3 +89,15 @@ fn shard_selects_the_messages_to_read_replay_and_purge() {
     assert_eq!(unsupported.code, 1);
     assert!(unsupported.stderr.contains("--shard"), "{unsupported:?}");
 }
+
+#[test]
+fn a_shard_that_does_not_exist_is_rejected() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let east = Program::current().serve(folder.path(), "east", 2);
+    for verb in ["read", "replay", "purge --yes"] {
+        let output = east.run(&format!("dlq {verb} --source-cluster west --shard 3"));
+        assert_eq!(output.code, 1, "{output:?}");
+        let expected = "shard 3 does not exist: cluster east has shards 1 to 2";
+        assert!(output.stderr.contains(expected), "{output:?}");
+    }
+}

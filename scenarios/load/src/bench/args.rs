@@ -1,8 +1,9 @@
 //! The command line of the benchmark.
 
-use std::{path::PathBuf, time::Duration};
+use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use cluster_cli_connection::{ClientFlags, DEFAULT_ADDRESS, DEFAULT_NAMESPACE, Flag};
 
 use crate::script::{Script, Step};
 
@@ -10,11 +11,11 @@ use crate::script::{Script, Step};
 #[derive(Args, Clone, Debug)]
 pub struct BenchArgs {
     /// Frontend to send load to, as HOST:PORT. Repeat for several frontends of one cluster.
-    #[arg(long, default_value = "127.0.0.1:7233", env = "TEMPORAL_ADDRESS")]
-    pub address: Vec<String>,
+    #[arg(long, default_value = DEFAULT_ADDRESS, env = "TEMPORAL_ADDRESS")]
+    pub address: Vec<Flag>,
     /// Namespace to use. It must already exist.
-    #[arg(long, short, default_value = "default", env = "TEMPORAL_NAMESPACE")]
-    pub namespace: String,
+    #[arg(long, short, default_value = DEFAULT_NAMESPACE, env = "TEMPORAL_NAMESPACE")]
+    pub namespace: Flag,
     /// Comma-separated workloads to run, in order.
     #[arg(
         long,
@@ -118,21 +119,9 @@ pub struct BenchArgs {
     /// The server's Prometheus endpoint, such as http://127.0.0.1:9090/metrics.
     #[arg(long)]
     pub metrics_url: Option<String>,
-    /// Use TLS. Implied by the other --tls options.
-    #[arg(long)]
-    pub tls: bool,
-    /// PEM file with the CAs that verify the server's certificate.
-    #[arg(long, env = "TEMPORAL_TLS_SERVER_CA_CERT_PATH")]
-    pub tls_ca_path: Option<PathBuf>,
-    /// PEM file with the client certificate.
-    #[arg(long, env = "TEMPORAL_TLS_CLIENT_CERT_PATH")]
-    pub tls_cert_path: Option<PathBuf>,
-    /// PEM file with the private key of the client certificate.
-    #[arg(long, env = "TEMPORAL_TLS_CLIENT_KEY_PATH")]
-    pub tls_key_path: Option<PathBuf>,
-    /// Name expected in the server's certificate.
-    #[arg(long, env = "TEMPORAL_TLS_SERVER_NAME")]
-    pub tls_server_name: Option<String>,
+    /// Profile, credentials and TLS.
+    #[command(flatten)]
+    pub client: ClientFlags,
     /// Output format.
     #[arg(long, short, value_enum, default_value = "table")]
     pub output: Output,
@@ -227,6 +216,11 @@ impl Workload {
 }
 
 impl BenchArgs {
+    /// The frontends that receive the load.
+    pub(super) fn addresses(&self) -> Vec<String> {
+        self.address.iter().map(Flag::to_string).collect()
+    }
+
     /// Refuses combinations that clap's own rules cannot name.
     pub(super) fn check(&self) -> anyhow::Result<()> {
         anyhow::ensure!(self.in_flight > 0, "--in-flight must be at least 1");
@@ -294,7 +288,7 @@ mod tests {
         ]);
         let args = cli.expect("reads").bench;
         args.check().expect("consistent");
-        assert_eq!(args.address, ["a:1", "b:2"]);
+        assert_eq!(args.addresses(), ["a:1", "b:2"]);
         assert_eq!(args.workload, [Workload::Simple, Workload::Timers]);
         assert_eq!(args.duration, Duration::from_millis(500));
         assert_eq!(

@@ -13,6 +13,7 @@ use std::{
 
 use anyhow::Context;
 use bytes::Bytes;
+use cluster_runtime::terminal;
 use parking_lot::Mutex;
 use proto_messages::temporal::api::{common::v1::Payloads, history::v1::history_event::Attributes};
 use tokio::task::JoinSet;
@@ -77,7 +78,8 @@ pub(super) async fn drive(
     lag.stop.cancel();
     while let Some(ended) = loops.join_next().await {
         if let Err(error) = ended.context("a writer task failed")? {
-            window.progress.suspend(|| eprintln!("{error:#}"));
+            let error = terminal::escape(&format!("{error:#}"));
+            window.progress.suspend(|| eprintln!("{error}"));
         }
     }
     window.progress.finish_and_clear();

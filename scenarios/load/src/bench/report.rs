@@ -111,8 +111,8 @@ pub(super) fn print(args: &BenchArgs, sections: &[Section]) -> anyhow::Result<()
     let mut out = std::io::stdout().lock();
     if args.output == Output::Json {
         let document = serde_json::json!({
-            "address": args.address,
-            "namespace": args.namespace,
+            "address": args.addresses(),
+            "namespace": &*args.namespace,
             "in_flight": args.rate.is_none().then_some(args.in_flight),
             "rate": args.rate,
             "sections": sections,

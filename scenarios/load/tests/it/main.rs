@@ -99,6 +99,8 @@ async fn every_workload_of_one_cluster_completes() {
     for load in ["--in-flight=4", "--rate=50"] {
         let cli = Cli::parse_from([
             "bench",
+            "--disable-config-file",
+            "--disable-config-env",
             "--address",
             &frontend.address,
             "--workload",
@@ -122,7 +124,15 @@ async fn every_workload_of_one_cluster_completes() {
 #[tokio::test]
 async fn a_missing_namespace_is_named_and_not_created() {
     let frontend = Frontend::start(false).await;
-    let cli = Cli::parse_from(["bench", "--address", &frontend.address, "-n", "absent"]);
+    let cli = Cli::parse_from([
+        "bench",
+        "--disable-config-file",
+        "--disable-config-env",
+        "--address",
+        &frontend.address,
+        "-n",
+        "absent",
+    ]);
     let error = bench::run(cli.bench).await.expect_err("refused");
     assert!(
         error.to_string().contains("\"absent\" does not exist"),

@@ -1,6 +1,7 @@
 //! Third clusters, when the active one is gone. Each cluster sends only what it wrote itself, so what a third one has got from the
 //! active one and the target has not does not reach the target by waiting.
 
+use cluster_runtime::terminal::shell_option;
 use futures::future::join_all;
 use serde::Serialize;
 
@@ -120,8 +121,10 @@ impl Third {
         )];
         lines.extend(found.lines().iter().map(|l| format!("            {l}")));
         lines.push(format!(
-            "            to send them, run `meridian replication repair --namespace {namespace} \
-             --from {cluster} --to {to}`"
+            "            to send them, run `meridian replication repair {} {} {}`",
+            shell_option("--namespace", namespace),
+            shell_option("--from", cluster),
+            shell_option("--to", to)
         ));
         lines
     }
@@ -132,7 +135,9 @@ pub(super) fn lines(thirds: &[Third], namespace: &str, to: &str) -> Vec<String> 
     let best = thirds.first().filter(|third| third.lead() > 0);
     let offer = best.map(|Third { cluster, .. }| {
         format!(
-            "  better    {cluster} would lose less: meridian namespace failover --namespace {namespace} --to {cluster}"
+            "  better    {cluster} would lose less: meridian namespace failover {} {}",
+            shell_option("--namespace", namespace),
+            shell_option("--to", cluster)
         )
     });
     let told = thirds.iter().flat_map(|third| third.lines(namespace, to));
@@ -166,5 +171,29 @@ mod tests {
             let told = lines(&third, "orders", "north");
             assert_eq!(told[0].ends_with("--to west"), is_offered, "{told:?}");
         }
+    }
+
+    #[test]
+    fn suggested_commands_quote_names() {
+        let found = |lacking_runs| Found {
+            known: true,
+            lacking_runs,
+            ..Found::default()
+        };
+        let third = Third {
+            cluster: "us west".into(),
+            partial: false,
+            target_lacks: found(3),
+            lacks: found(0),
+        };
+        let text = lines(&[third], "a; b", "east").join("\n");
+        assert!(
+            text.contains("failover --namespace 'a; b' --to 'us west'\n"),
+            "{text}"
+        );
+        assert!(
+            text.ends_with("--namespace 'a; b' --from 'us west' --to east`"),
+            "{text}"
+        );
     }
 }

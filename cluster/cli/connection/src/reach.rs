@@ -1,12 +1,13 @@
 //! Errors of connections, worded so that the next step is plain: which host, what happened, what to do.
 
-use std::{error::Error, fmt, io};
+use std::{error::Error, fmt, io, time::Duration};
 
 /// A server that could not be talked to.
 #[derive(Debug)]
 pub struct Unreachable {
     address: String,
     cause: Cause,
+    suggests_plaintext: bool,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -17,6 +18,8 @@ enum Cause {
     Unresolved,
     /// No answer came in time.
     TimedOut,
+    /// The server accepted the connection, but did not respond within this time.
+    Silent(Duration),
     /// TLS was spoken to a plaintext port.
     NotTls,
     /// The server's certificate does not come from a CA that is trusted here.
@@ -43,11 +46,37 @@ impl Unreachable {
         Self {
             address: address.to_owned(),
             cause: chain(error).find_map(cause_of).unwrap_or(ended),
+            suggests_plaintext: false,
         }
     }
 
+    /// The error for a server that did not respond within `timeout`.
+    pub(crate) fn silent(address: &str, timeout: Duration) -> Self {
+        Self {
+            address: address.to_owned(),
+            cause: Cause::Silent(timeout),
+            suggests_plaintext: false,
+        }
+    }
+
+    /// Records that `error` occurred before the connection was established.
+    pub(crate) fn in_handshake(mut self, error: &(dyn Error + 'static)) -> Self {
+        use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+        let mut errors = chain(error).filter_map(|error| error.downcast_ref::<io::Error>());
+        let is_closed =
+            errors.any(|e| matches!(e.kind(), BrokenPipe | ConnectionReset | UnexpectedEof));
+        self.suggests_plaintext = is_closed || self.cause == Cause::NotTls;
+        self
+    }
+
+    /// True if the server closed a TLS handshake or responded in another protocol, as a plaintext
+    /// port does. False after a certificate error, a TLS alert or a timeout.
+    pub(crate) fn suggests_plaintext(&self) -> bool {
+        self.suggests_plaintext
+    }
+
     /// Whether an error of a call came from the transport, and not from the server.
-    pub(crate) fn is_transport(status: &tonic::Status) -> bool {
+    pub fn is_transport(status: &tonic::Status) -> bool {
         status.source().is_some()
     }
 }
@@ -104,13 +133,19 @@ impl fmt::Display for Unreachable {
                 f,
                 "connection to {at} timed out: check the address, the server and any firewall in between"
             ),
+            Cause::Silent(timeout) => write!(
+                f,
+                "{at} did not respond within {} s: the server may be frozen or overloaded. If the \
+                 cluster is down, point --address at another cluster",
+                timeout.as_secs()
+            ),
             Cause::NotTls => write!(
                 f,
-                "{at} does not use TLS: omit the --tls options, or use the server's TLS port"
+                "{at} does not use TLS: omit the --tls options or pass --tls=false, or use the server's TLS port"
             ),
             Cause::Untrusted => write!(
                 f,
-                "the certificate of {at} was not issued by a CA in --tls-ca-path: pass the CA that issued it"
+                "the certificate of {at} was not issued by a CA in --tls-ca-path (by default, the system's CAs): pass the CA that issued it"
             ),
             Cause::WrongName => write!(
                 f,
@@ -166,6 +201,25 @@ mod tests {
 
     fn tls(error: rustls::Error) -> io::Error {
         io::Error::new(io::ErrorKind::InvalidData, error)
+    }
+
+    #[test]
+    fn only_a_port_without_tls_suggests_plaintext() {
+        use rustls::Error::{AlertReceived, DecryptError, InvalidCertificate};
+        for (error, expected) in [
+            (tls(InvalidMessage::InvalidContentType.into()), true),
+            (io::ErrorKind::UnexpectedEof.into(), true),
+            (tls(InvalidCertificate(CertificateError::Expired)), false),
+            (
+                tls(AlertReceived(AlertDescription::HandshakeFailure)),
+                false,
+            ),
+            (tls(DecryptError), false),
+            (io::ErrorKind::TimedOut.into(), false),
+        ] {
+            let failure = Unreachable::new("west:7233", true, false, &error).in_handshake(&error);
+            assert_eq!(failure.suggests_plaintext(), expected, "{error}");
+        }
     }
 
     #[test]

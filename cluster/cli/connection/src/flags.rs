@@ -1,0 +1,145 @@
+//! The connection flags that every command with a server has.
+
+use std::{ffi::OsStr, fmt, ops::Deref};
+
+use clap::{
+    Arg, Args, Command,
+    builder::{StringValueParser, TypedValueParser, ValueParserFactory},
+    parser::ValueSource,
+};
+
+/// The address if no flag, variable or profile sets one.
+pub const DEFAULT_ADDRESS: &str = "127.0.0.1:7233";
+/// The namespace if no flag, variable or profile sets one.
+pub const DEFAULT_NAMESPACE: &str = "default";
+
+/// Flags for the profile, the credentials and TLS.
+#[derive(Clone, Debug, Args)]
+pub struct ClientFlags {
+    /// Profile to use from the `temporal` CLI's configuration file. Defaults to the profile named
+    /// default, if it exists.
+    #[arg(long, env = "TEMPORAL_PROFILE")]
+    pub(crate) profile: Option<Flag>,
+    /// TOML file with the profiles. Defaults to temporalio/temporal.toml in the user's
+    /// configuration directory.
+    #[arg(long, env = "TEMPORAL_CONFIG_FILE")]
+    pub(crate) config_file: Option<Flag>,
+    /// Do not read a profile.
+    #[arg(long)]
+    pub(crate) disable_config_file: bool,
+    /// Ignore the environment variables for the address, namespace, credentials and TLS.
+    #[arg(long)]
+    pub(crate) disable_config_env: bool,
+    /// Bearer token, for servers that require authentication.
+    #[arg(long, env = "TEMPORAL_API_KEY", hide_env_values = true)]
+    pub(crate) api_key: Option<Flag>,
+    /// Header that carries the token. Must match the server's `authHeaderName`.
+    #[arg(long, default_value = "authorization")]
+    pub(crate) api_key_header: String,
+    /// Require TLS, or plaintext with --tls=false. The variable TEMPORAL_TLS does the same. The
+    /// other TLS options imply TLS. With only an API key, the command tries TLS first, and warns if
+    /// the server supports only plaintext.
+    #[arg(
+        long,
+        value_name = "BOOL",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "true",
+        hide_possible_values = true
+    )]
+    pub(crate) tls: Option<bool>,
+    /// PEM file with the CAs that verify the server's certificate. Defaults to the system's CAs.
+    #[arg(long, env = "TEMPORAL_TLS_SERVER_CA_CERT_PATH")]
+    pub(crate) tls_ca_path: Option<Flag>,
+    /// PEM file with the client certificate.
+    #[arg(long, env = "TEMPORAL_TLS_CLIENT_CERT_PATH")]
+    pub(crate) tls_cert_path: Option<Flag>,
+    /// PEM file with the private key of the client certificate.
+    #[arg(long, env = "TEMPORAL_TLS_CLIENT_KEY_PATH")]
+    pub(crate) tls_key_path: Option<Flag>,
+    /// Name expected in the server's certificate.
+    #[arg(long, env = "TEMPORAL_TLS_SERVER_NAME")]
+    pub(crate) tls_server_name: Option<Flag>,
+}
+
+/// The value of a flag that a profile can also set.
+///
+/// clap fills in the flag's variable or default, which `--help` shows. Only a value from the command
+/// line overrides the [`Profile`](crate::Profile), which reads the variables itself.
+#[derive(Clone, Debug)]
+pub struct Flag {
+    text: String,
+    is_explicit: bool,
+}
+
+/// Records whether a value came from the command line.
+#[derive(Clone)]
+pub struct FlagParser;
+
+impl Flag {
+    /// Returns the value if it was on the command line.
+    pub fn explicit(&self) -> Option<&str> {
+        self.is_explicit.then_some(&self.text)
+    }
+
+    /// Replaces the value unless it was on the command line.
+    pub fn fall_back_to(&mut self, value: &str) {
+        if !self.is_explicit {
+            value.clone_into(&mut self.text);
+        }
+    }
+}
+
+impl Deref for Flag {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        &self.text
+    }
+}
+
+impl fmt::Display for Flag {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&self.text)
+    }
+}
+
+impl ValueParserFactory for Flag {
+    type Parser = FlagParser;
+
+    fn value_parser() -> FlagParser {
+        FlagParser
+    }
+}
+
+impl TypedValueParser for FlagParser {
+    type Value = Flag;
+
+    fn parse_ref(
+        &self,
+        command: &Command,
+        arg: Option<&Arg>,
+        value: &OsStr,
+    ) -> Result<Flag, clap::Error> {
+        self.parse_ref_(command, arg, value, ValueSource::CommandLine)
+    }
+
+    fn parse_ref_(
+        &self,
+        command: &Command,
+        arg: Option<&Arg>,
+        value: &OsStr,
+        source: ValueSource,
+    ) -> Result<Flag, clap::Error> {
+        Ok(Flag {
+            text: StringValueParser::new().parse_ref(command, arg, value)?,
+            is_explicit: source == ValueSource::CommandLine,
+        })
+    }
+}
+
+/// Returns a flag's value if it was on the command line and is not empty.
+pub(crate) fn explicit(flag: Option<&Flag>) -> Option<String> {
+    let value = flag?.explicit().filter(|value| !value.is_empty());
+    value.map(str::to_owned)
+}

@@ -1,0 +1,30 @@
+//! Connects a command to a frontend with the options of the `temporal` CLI. The operator commands
+//! and the benchmark share this crate.
+//!
+//! Flags override environment variables, which override the profile in the configuration file.
+
+mod connect;
+mod environment;
+mod flags;
+mod profile;
+mod reach;
+mod tls;
+
+use std::collections::BTreeSet;
+
+use cluster_runtime::terminal;
+use parking_lot::Mutex;
+
+pub use connect::Connection;
+pub use environment::{Environment, isolate};
+pub use flags::{ClientFlags, DEFAULT_ADDRESS, DEFAULT_NAMESPACE, Flag};
+pub use profile::Profile;
+pub use reach::Unreachable;
+
+/// Prints a warning once per process, because a command may open several connections.
+fn warn(message: &str) {
+    static PRINTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    if PRINTED.lock().insert(message.to_owned()) {
+        eprintln!("warning: {}", terminal::escape(message));
+    }
+}

@@ -1,0 +1,180 @@
+//! Merges the profile, the environment variables and the flags, in rising order of precedence.
+
+mod file;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use anyhow::{Context, bail};
+use tonic::metadata::{AsciiMetadataKey, AsciiMetadataValue, MetadataMap};
+
+use crate::{
+    ClientFlags, DEFAULT_ADDRESS, DEFAULT_NAMESPACE, Environment,
+    flags::explicit,
+    tls::{Pem, TlsOptions},
+};
+
+/// The connection options in effect.
+pub struct Profile {
+    /// The address to use unless `--address` is on the command line.
+    pub address: String,
+    /// The namespace to use unless `--namespace` is on the command line.
+    pub namespace: String,
+    /// The API key and the other headers to send with every call.
+    pub metadata: MetadataMap,
+    pub(crate) transport: Transport,
+    pub(crate) tls: TlsOptions,
+}
+
+/// Whether connections use TLS.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Transport {
+    Plaintext,
+    Tls,
+    /// There is an API key, but no TLS option. Plaintext is used if the server does not speak TLS.
+    TlsFirst,
+}
+
+/// The options from one source.
+#[derive(Default)]
+struct Layer {
+    address: Option<String>,
+    namespace: Option<String>,
+    api_key: Option<String>,
+    /// An empty value removes the header of a lower layer.
+    headers: BTreeMap<String, String>,
+    use_tls: Option<bool>,
+    tls: TlsOptions,
+}
+
+impl Profile {
+    /// Reads the configuration file and applies the variables and flags.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the file or a value is invalid, or if the selected profile does not exist.
+    pub fn load(flags: &ClientFlags, environment: &Environment) -> anyhow::Result<Self> {
+        let mut merged = Layer::default();
+        merged.apply(file::load(flags, environment)?);
+        if !flags.disable_config_env {
+            merged.apply(Layer::of_variables(environment)?);
+        }
+        merged.apply(Layer::of_flags(flags));
+        Ok(Self {
+            metadata: merged.metadata(&flags.api_key_header)?,
+            transport: match (merged.use_tls, &merged.api_key) {
+                (Some(true), _) => Transport::Tls,
+                (None, Some(_)) => Transport::TlsFirst,
+                (Some(false), _) | (None, None) => Transport::Plaintext,
+            },
+            address: merged.address.unwrap_or_else(|| DEFAULT_ADDRESS.into()),
+            namespace: merged.namespace.unwrap_or_else(|| DEFAULT_NAMESPACE.into()),
+            tls: merged.tls,
+        })
+    }
+
+    /// Drops the expected server name, which applies only to the first cluster. TLS stays enabled.
+    pub fn clear_server_name(&mut self) {
+        self.tls.server_name = None;
+    }
+}
+
+impl Layer {
+    fn of_variables(environment: &Environment) -> anyhow::Result<Self> {
+        let pem = |path: &str, data: &str| {
+            Pem::choose((path, environment.get(path)), (data, environment.get(data)))
+        };
+        // As in the `temporal` CLI, the older names override the newer ones.
+        let either = |old: &str, new: &str| -> anyhow::Result<Option<Pem>> {
+            match pem(old, &format!("{old}_DATA"))? {
+                None => pem(&format!("{new}_PATH"), &format!("{new}_DATA")),
+                found => Ok(found),
+            }
+        };
+        Ok(Self {
+            address: environment.get("TEMPORAL_ADDRESS"),
+            namespace: environment.get("TEMPORAL_NAMESPACE"),
+            api_key: environment.get("TEMPORAL_API_KEY"),
+            headers: environment.headers(),
+            use_tls: environment.boolean("TEMPORAL_TLS")?,
+            tls: TlsOptions {
+                ca: either("TEMPORAL_TLS_CA", "TEMPORAL_TLS_SERVER_CA_CERT")?,
+                cert: either("TEMPORAL_TLS_CERT", "TEMPORAL_TLS_CLIENT_CERT")?,
+                key: either("TEMPORAL_TLS_KEY", "TEMPORAL_TLS_CLIENT_KEY")?,
+                server_name: environment.get("TEMPORAL_TLS_SERVER_NAME"),
+                skip_verification: environment.boolean("TEMPORAL_TLS_DISABLE_HOST_VERIFICATION")?,
+            },
+        })
+    }
+
+    fn of_flags(flags: &ClientFlags) -> Self {
+        Self {
+            api_key: explicit(flags.api_key.as_ref()),
+            use_tls: flags.tls,
+            tls: TlsOptions {
+                ca: explicit(flags.tls_ca_path.as_ref()).map(Pem::File),
+                cert: explicit(flags.tls_cert_path.as_ref()).map(Pem::File),
+                key: explicit(flags.tls_key_path.as_ref()).map(Pem::File),
+                server_name: explicit(flags.tls_server_name.as_ref()),
+                skip_verification: None,
+            },
+            ..Self::default()
+        }
+    }
+
+    /// Overrides these options with those that `higher` sets.
+    fn apply(&mut self, higher: Self) {
+        fn set<T>(option: &mut Option<T>, value: Option<T>) {
+            *option = value.or(option.take());
+        }
+        // A TLS option enables TLS, unless its own layer or a higher one disables it.
+        let implied = (higher.tls != TlsOptions::default()).then_some(true);
+        set(&mut self.use_tls, higher.use_tls.or(implied));
+        set(&mut self.address, higher.address);
+        set(&mut self.namespace, higher.namespace);
+        set(&mut self.api_key, higher.api_key);
+        set(&mut self.tls.ca, higher.tls.ca);
+        set(&mut self.tls.cert, higher.tls.cert);
+        set(&mut self.tls.key, higher.tls.key);
+        set(&mut self.tls.server_name, higher.tls.server_name);
+        set(
+            &mut self.tls.skip_verification,
+            higher.tls.skip_verification,
+        );
+        for (name, value) in higher.headers {
+            let name = name.to_ascii_lowercase().replace('_', "-");
+            self.headers.insert(name, value);
+        }
+    }
+
+    /// Errors never include a value, which may be a secret.
+    fn metadata(&self, api_key_header: &str) -> anyhow::Result<MetadataMap> {
+        let mut metadata = MetadataMap::new();
+        for (name, value) in self.headers.iter().filter(|(_, value)| !value.is_empty()) {
+            let (Ok(key), Some(value)) = (name.parse::<AsciiMetadataKey>(), sensitive(value))
+            else {
+                bail!(
+                    "the gRPC header {name} has an invalid name or value; check grpc_meta in the \
+                     profile and the TEMPORAL_GRPC_META_ variables"
+                );
+            };
+            metadata.insert(key, value);
+        }
+        if let Some(key) = &self.api_key {
+            let token = sensitive(&format!("Bearer {key}"))
+                .context("the API key contains characters that are not allowed in a header")?;
+            let header = api_key_header.to_ascii_lowercase();
+            let header = header.parse::<AsciiMetadataKey>();
+            let header = header.context("--api-key-header is not a valid header name")?;
+            metadata.insert(header, token);
+        }
+        Ok(metadata)
+    }
+}
+
+fn sensitive(text: &str) -> Option<AsciiMetadataValue> {
+    let mut value: AsciiMetadataValue = text.parse().ok()?;
+    value.set_sensitive(true);
+    Some(value)
+}

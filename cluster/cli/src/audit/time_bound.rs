@@ -1,0 +1,102 @@
+//! Parses `--since` and `--until`.
+
+use std::{str::FromStr, time::Duration};
+
+use jiff::{Timestamp, civil::DateTime, tz::Offset};
+
+/// One end of a time range.
+#[derive(Clone, Copy, Debug)]
+pub enum TimeBound {
+    /// The flag is absent or empty.
+    Unbounded,
+    /// A point in time.
+    At(Timestamp),
+    /// This long before the command runs.
+    Ago(Duration),
+}
+
+impl TimeBound {
+    pub(super) fn resolve(self, now: Timestamp) -> Option<Timestamp> {
+        match self {
+            Self::Unbounded => None,
+            Self::At(at) => Some(at),
+            Self::Ago(duration) => Some(now.checked_sub(duration).unwrap_or(Timestamp::MIN)),
+        }
+    }
+}
+
+impl FromStr for TimeBound {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let text = text.trim();
+        if text.is_empty() {
+            return Ok(Self::Unbounded);
+        }
+        let has_unit = text.ends_with(char::is_alphabetic);
+        if let Some(duration) = proto_ids::parse_duration(text).filter(|_| has_unit) {
+            return Ok(Self::Ago(duration));
+        }
+        let at = text.parse().ok().or_else(|| utc(text));
+        at.map(Self::At).ok_or(
+            "expected a time such as 2026-12-21, \"2026-12-21 08:00\" or 2026-12-21T08:00+02:00, \
+             or a duration such as 24h",
+        )
+    }
+}
+
+/// Parses a time without an offset. A year or a month stands for its first day.
+fn utc(text: &str) -> Option<Timestamp> {
+    // The parser would accept and ignore a time zone such as `[Europe/Paris]`.
+    if text.contains('[') {
+        return None;
+    }
+    let rest = match text.len() {
+        4 => "-01-01",
+        7 => "-01",
+        _ => "",
+    };
+    let time: DateTime = format!("{text}{rest}").parse().ok()?;
+    Offset::UTC.to_timestamp(time).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_and_durations_are_parsed() {
+        let now = "2026-12-26T18:00:00Z".parse().unwrap();
+        let resolve = |text: &str| text.parse::<TimeBound>().unwrap().resolve(now);
+        for (text, expected) in [
+            ("24h", "2026-12-25T18:00:00Z"),
+            ("1d30m", "2026-12-25T17:30:00Z"),
+            ("2026", "2026-01-01T00:00:00Z"),
+            ("2026-12", "2026-12-01T00:00:00Z"),
+            ("2026-12-21", "2026-12-21T00:00:00Z"),
+            ("2026-12-21T08", "2026-12-21T08:00:00Z"),
+            ("2026-12-26 23:59", "2026-12-26T23:59:00Z"),
+            ("2026-12-26T18:00:00+02:00", "2026-12-26T16:00:00Z"),
+            ("2026-12-26T18:00:00.25Z", "2026-12-26T18:00:00.25Z"),
+        ] {
+            assert_eq!(resolve(text).unwrap().to_string(), expected, "{text}");
+        }
+        assert_eq!(resolve(""), None);
+    }
+
+    #[test]
+    fn other_text_is_rejected() {
+        for text in [
+            "yesterday",
+            "2026-2-1",
+            "2026-02-30",
+            "24",
+            "0",
+            "-1h",
+            "08:00",
+            "2026-12-21T08:00[Europe/Paris]",
+        ] {
+            assert!(text.parse::<TimeBound>().is_err(), "{text}");
+        }
+    }
+}
