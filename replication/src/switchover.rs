@@ -13,7 +13,7 @@ use std::{sync::Arc, time::Duration};
 
 use cluster_audit::Actor;
 use cluster_rpc::{ReplicationClient, origin, status};
-use cluster_runtime::Env;
+use cluster_runtime::{Env, terminal::shell_option};
 use namespaces::{
     Clusters, Manager, Namespace,
     rules::{HANDOVER_MAX, ReplicationChange, Update},
@@ -175,9 +175,11 @@ impl Switchovers {
         if namespace.is_held_since_restore() {
             return Err(status::failed_precondition(format!(
                 "namespace {} is blocked: the database of {here} was restored from a backup, and other \
-                 clusters may have newer writes. To unblock it, run `meridian namespace failover --namespace \
-                 {} --to {to}` against cluster {to}",
-                namespace.name, namespace.name
+                 clusters may have newer writes. To unblock it, run `meridian namespace failover {} {}` \
+                 against cluster {to}",
+                namespace.name,
+                shell_option("--namespace", namespace.name.as_str()),
+                shell_option("--to", to.as_str())
             )));
         }
         if namespace.handover {

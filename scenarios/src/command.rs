@@ -7,6 +7,7 @@ use std::{
 
 use anyhow::Context;
 use clap::{Args, Subcommand, ValueEnum};
+use cluster_runtime::terminal::{escape, escape_block};
 use futures::future::LocalBoxFuture;
 
 use crate::{
@@ -225,10 +226,14 @@ async fn run_drills(args: DrillArgs) -> anyhow::Result<ExitCode> {
             let mut good = true;
             for path in files {
                 match Drill::read(&path) {
-                    Ok(drill) => println!("{}: {} steps, good", path.display(), drill.steps.len()),
+                    Ok(drill) => println!(
+                        "{}: {} steps, good",
+                        escape(&path.to_string_lossy()),
+                        drill.steps.len()
+                    ),
                     Err(error) => {
                         good = false;
-                        eprintln!("{error:#}");
+                        eprintln!("{}", escape_block(&format!("{error:#}")));
                     }
                 }
             }
@@ -252,7 +257,7 @@ async fn run_all(files: &[PathBuf], options: &Options, output: Output) -> anyhow
         if drill.is_simulated_only() {
             eprintln!(
                 "{}: running in simulation, because the drill has steps that cannot run on real processes",
-                drill.name
+                escape(&drill.name)
             );
             let report = simulate::first_seed(&drill, options);
             if output == Output::Table {
@@ -268,7 +273,11 @@ async fn run_all(files: &[PathBuf], options: &Options, output: Output) -> anyhow
                     Some(skipped) => skipped.to_string(),
                     None => format!("{error:#}"),
                 };
-                eprintln!("{}: could not run: {why}", drill.name);
+                eprintln!(
+                    "{}: could not run: {}",
+                    escape(&drill.name),
+                    escape_block(&why)
+                );
                 Report::could_not_run(&drill, options.short, why)
             }
         };
@@ -297,7 +306,7 @@ fn list(folder: &Path, output: Output) -> anyhow::Result<ExitCode> {
     for path in drill_files(folder)? {
         let drill = Drill::read(&path)?;
         if output == Output::Table {
-            println!("{:<28} {}", drill.name, drill.title);
+            println!("{:<28} {}", escape(&drill.name), escape(&drill.title));
         }
         let mut actions = drill.steps.iter().map(|step| &step.action);
         let needs_processes = !drill.workload.worker_command.is_empty()

@@ -7,6 +7,7 @@ mod plot;
 use std::{collections::BTreeMap, fmt::Write, path::Path};
 
 use anyhow::Context;
+use cluster_runtime::terminal::{escape, escape_block};
 use serde::Serialize;
 
 use crate::{
@@ -190,9 +191,11 @@ impl Report {
     /// The report in a few lines.
     pub(crate) fn text(&self) -> String {
         let form = if self.short { " (short form)" } else { "" };
-        let mut text = format!("{} {}{form}", self.verdict.word(), self.drill);
+        let mut text = format!("{} {}{form}", self.verdict.word(), escape(&self.drill));
+        // A finding can quote the output of a command. Its lines stay apart from the verdicts.
+        let indented = |text: &str| escape_block(text).replace('\n', "\n          ");
         if let Some(reason) = &self.reason {
-            let _ = write!(text, "\n  {reason}");
+            let _ = write!(text, "\n  {}", indented(reason));
             return text;
         }
         for judgement in &self.judgements {
@@ -200,11 +203,12 @@ impl Report {
             let _ = write!(
                 text,
                 "\n  {word}  {}: {}",
-                judgement.rule, judgement.finding
+                escape(&judgement.rule),
+                indented(&judgement.finding)
             );
             if !judgement.passed {
                 for line in judgement.evidence.iter().take(5) {
-                    let _ = write!(text, "\n          {line}");
+                    let _ = write!(text, "\n          {}", escape(line));
                 }
             }
         }
@@ -334,6 +338,24 @@ mod tests {
         assert_eq!(json["verdict"], "fail");
         assert_eq!(json["throughput"][2]["failed"], 1);
         assert_eq!(json["measured"]["rpo_ms"], serde_json::Value::Null);
+    }
+
+    #[test]
+    fn text_escapes_names_and_evidence() {
+        let mut report = sample();
+        report.drill = "a\nPASS b".into();
+        report.judgements[0].finding = "c\u{1b}[31m".into();
+        report.judgements[0].evidence = vec!["d\nPASS e".into()];
+        let text = report.text();
+        let lines: Vec<_> = text.lines().map(str::trim).take(3).collect();
+        assert_eq!(
+            lines,
+            [
+                r"FAIL a\nPASS b (short form)",
+                r"FAIL  a rule: c\u{1b}[31m",
+                r"d\nPASS e"
+            ]
+        );
     }
 
     #[test]

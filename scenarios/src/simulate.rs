@@ -15,6 +15,7 @@ use std::{
 };
 
 use anyhow::anyhow;
+use cluster_runtime::terminal::{escape, shell_word};
 use indicatif::{ProgressBar, ProgressStyle};
 use parking_lot::Mutex;
 use scenarios_sim::{BusyLoop, Simulation, TraceDigest};
@@ -81,7 +82,7 @@ impl Ended {
 
     /// Returns the command that reproduces this run.
     fn command(&self, file: &Path) -> String {
-        let (file, seed, less) = (file.display(), self.seed, &self.less);
+        let (file, seed, less) = (shell_word(&file.to_string_lossy()), self.seed, &self.less);
         format!("meridian drill run {file} --simulate --seed {seed}{less}")
     }
 
@@ -197,7 +198,7 @@ fn all(
         }
         let mut ended: Vec<Vec<Ended>> = drills.iter().map(|_| Vec::new()).collect();
         for (nth, drill) in drills.iter().enumerate() {
-            progress.set_message(drill.name.clone());
+            progress.set_message(escape(&drill.name));
             while ended[nth].len() < each
                 && let Ok((of, run)) = arriving.recv()
             {
@@ -335,7 +336,7 @@ fn summary(file: &Path, drill: &Drill, ended: &[Ended]) -> String {
         .collect();
     let mut text = format!(
         "{}: {} of {} seeds passed, {:.0} simulated seconds in {:.1} s of real time",
-        drill.name,
+        escape(&drill.name),
         ended.len() - bad.len(),
         ended.len(),
         simulated.as_secs_f64(),
@@ -348,7 +349,11 @@ fn summary(file: &Path, drill: &Drill, ended: &[Ended]) -> String {
         text.push_str(&format!("\n  trace: {lines} lines, digest {digest:016x}"));
     }
     for run in bad {
-        let (word, why, command) = (run.report.verdict.word(), run.why(), run.command(file));
+        let (word, why, command) = (
+            run.report.verdict.word(),
+            escape(&run.why()),
+            run.command(file),
+        );
         text.push_str(&format!("\n  {word}: {why}\n    {command}"));
     }
     text

@@ -9,6 +9,7 @@ use cluster_membership::Role;
 use cluster_runtime::{
     Env, Random, SystemClock,
     telemetry::{LogFormat, init_logs},
+    terminal::{escape, shell_option},
 };
 use futures::future::LocalBoxFuture;
 use namespaces::clusters::key::{self, KeyStep};
@@ -146,7 +147,7 @@ async fn check(args: &ServerArgs, config: &NodeConfig) -> anyhow::Result<ExitCod
         notes.extend(dynamic::check(dynamic)?);
     }
     for note in notes {
-        println!("note: {note}");
+        println!("note: {}", escape(&note));
     }
     println!(
         "{}: good, cluster {} with {} shards",
@@ -271,9 +272,11 @@ async fn restored(config: &NodeConfig, store: &Store) -> anyhow::Result<ExitCode
     );
     for namespace in done.held {
         println!(
-            "writes to namespace {namespace} are paused until a failover: run `meridian \
-             namespace failover --namespace {namespace} --to CLUSTER` with --address set to \
-             another cluster of the namespace"
+            "writes to namespace {} are paused until a failover: run `meridian \
+             namespace failover {} --to CLUSTER` with --address set to \
+             another cluster of the namespace",
+            escape(namespace.as_ref()),
+            shell_option("--namespace", namespace.as_ref())
         );
     }
     Ok(ExitCode::SUCCESS)
@@ -332,7 +335,7 @@ async fn adopt(config: &NodeConfig, store: &Store) -> anyhow::Result<ExitCode> {
             "the database already belongs to cluster {}",
             config.cluster.name
         ),
-        false => done.iter().for_each(|line| println!("{line}")),
+        false => done.iter().for_each(|line| println!("{}", escape(line))),
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cluster_runtime::terminal::shell_option;
 use proto_messages::{
     meridian::replication::v1::{
         Completeness, FreezeNamespaceRequest, GetShardReplicationStatusRequest,
@@ -179,11 +180,11 @@ impl Run {
         Err(Stop::Refused(Box::new(SwitchoverResult {
             reason: format!(
                 "{} is incomplete: missing data of {}; resend the data with `meridian replication repair \
-                 --namespace {} --to {}`{entries}",
+                 {} {}`{entries}",
                 self.to,
                 completeness::names(&found),
-                self.namespace.name,
-                self.to
+                shell_option("--namespace", self.namespace.name.as_str()),
+                shell_option("--to", self.to.as_str())
             ),
             completeness: Some(found),
             ..Default::default()

@@ -106,6 +106,7 @@ impl Hands<'_> {
     /// This same program with a command for a cluster.
     fn program(&self, at: &str, words: &[&str]) -> anyhow::Result<Command> {
         let mut command = Command::new(self.world.machine.binary()?);
+        cluster_cli_connection::isolate(command.as_std_mut());
         command
             .args(words)
             .arg("--address")

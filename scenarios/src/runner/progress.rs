@@ -2,6 +2,7 @@
 
 use std::{io::IsTerminal, path::Path, time::Duration};
 
+use cluster_runtime::terminal::{escape, escape_block};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use tokio::task::JoinSet;
 
@@ -35,7 +36,7 @@ impl Progress {
             quiet,
             _ticking: ticking,
         };
-        progress.say(&format!("{}: {}", drill.name, drill.title));
+        progress.say(&escape(&format!("{}: {}", drill.name, drill.title)));
         progress
     }
 
@@ -46,7 +47,7 @@ impl Progress {
         }
         let seconds = self.clock.now_ms() as f64 / 1000.0;
         let (good, bad) = self.oracle.counts();
-        for line in text.lines() {
+        for line in escape_block(text).lines() {
             let line = format!("{seconds:7.1} s  {good:>6} ok {bad:>5} failed  {line}");
             if std::io::stderr().is_terminal() {
                 self.bar.println(line);

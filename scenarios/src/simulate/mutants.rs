@@ -65,7 +65,7 @@ pub(crate) fn run(request: &Request, options: &Options) -> anyhow::Result<ExitCo
     } else {
         for outcome in &outcomes {
             match request.drills.is_empty() {
-                true => println!("{}", outcome.text()),
+                true => println!("{}", cluster_runtime::terminal::escape(&outcome.text())),
                 false => println!("{}", outcome.file_entry()),
             }
         }

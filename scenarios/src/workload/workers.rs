@@ -83,6 +83,7 @@ fn program_command(
     world: &World,
 ) -> Command {
     let mut command = Command::new(program);
+    cluster_cli_connection::isolate(command.as_std_mut());
     command
         .args(arguments)
         .stdin(Stdio::null())

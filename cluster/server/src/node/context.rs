@@ -283,9 +283,10 @@ fn tell_restored(own: &OwnCluster, restored: &Restored) {
     tracing::warn!(cluster = %own.name, cluster_id = restored.cluster_id,
         "the database was restored from a backup; other clusters will treat it as a new database");
     for namespace in &restored.held {
+        let option = cluster_runtime::terminal::shell_option("--namespace", namespace.as_ref());
         tracing::error!(%namespace,
             "namespace is blocked: it was active in this cluster, and other clusters may have writes newer \
-             than the backup. Run `meridian namespace failover --namespace {namespace} --to CLUSTER` against \
+             than the backup. Run `meridian namespace failover {option} --to CLUSTER` against \
              another cluster of the namespace to make that cluster active");
     }
 }

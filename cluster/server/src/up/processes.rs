@@ -115,7 +115,9 @@ fn how(ended: Result<io::Result<ExitStatus>, oneshot::error::RecvError>) -> Stri
 fn again(args: &UpArgs, name: &str) -> String {
     let mut words = vec!["meridian".to_owned()];
     for word in arguments(args, name) {
-        words.push(word.to_string_lossy().into_owned());
+        words.push(cluster_runtime::terminal::shell_word(
+            &word.to_string_lossy(),
+        ));
     }
     words.join(" ")
 }

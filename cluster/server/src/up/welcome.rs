@@ -1,6 +1,7 @@
 //! The text that `up` prints once it serves.
 
 use cluster_membership::Role;
+use cluster_runtime::terminal::shell_word;
 
 use super::{DEFAULT_NAMESPACE, UpArgs, join::Joined};
 use crate::config::NodeConfig;
@@ -75,7 +76,7 @@ fn operators_way(args: &UpArgs, configs: &[NodeConfig], frontend: &str) -> Strin
             ("--tls-key-path", Some(&tls.server.key_file)),
         ];
         for (option, file) in files {
-            let file = file.map(|f| f.display().to_string());
+            let file = file.map(|f| shell_word(&f.to_string_lossy()));
             way.push_str(&format!(" {option} {}", file.unwrap_or_default()));
         }
     }

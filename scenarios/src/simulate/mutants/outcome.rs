@@ -103,7 +103,7 @@ impl Outcome {
                 "INVALID {name:<26} the control run without the defect did not pass ({}): \
                  meridian drill run {} --simulate --seed {}",
                 control.summary(),
-                control.drill.display(),
+                cluster_runtime::terminal::shell_word(&control.drill.to_string_lossy()),
                 control.seed
             );
         }
