@@ -13,6 +13,9 @@ export CARGO_HOME="$CACHE/cargo-home" CARGO_TARGET_DIR="$CACHE/target" CARGO_INC
 export GOCACHE="$CACHE/go-build" GOMODCACHE="$CACHE/go-mod" GOFLAGS=-modcacherw
 export PYTHONUNBUFFERED=1
 unset MERIDIAN_BLESS
+# Both CLIs would otherwise connect with the variables and profiles of the user.
+unset TEMPORAL_ADDRESS TEMPORAL_API_KEY TEMPORAL_NAMESPACE TEMPORAL_PROFILE "${!TEMPORAL_TLS@}" "${!TEMPORAL_GRPC_META_@}"
+export TEMPORAL_CONFIG_FILE=/dev/null
 
 fail() {
   echo "error: $*" >&2

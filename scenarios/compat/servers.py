@@ -25,7 +25,10 @@ def lacks(condition, what: str) -> None:
 
 
 def in_environment() -> None:
-    """Goes on in a virtual environment that has the SDK."""
+    """Goes on in a virtual environment that has the SDK, without the user's Temporal profiles and variables."""
+    for name in [name for name in os.environ if name.startswith("TEMPORAL_") and name != "TEMPORAL_CLI"]:
+        del os.environ[name]
+    os.environ["TEMPORAL_CONFIG_FILE"] = os.devnull
     lacks(sys.version_info < (3, 11), f"Python 3.11 or newer, this is {sys.version.split()[0]}")
     try:
         import temporalio  # noqa: F401

@@ -46,6 +46,7 @@ def environment(work: Path, binary: Path) -> dict[str, str]:
     (tools / "python").write_text(f'#!/bin/sh\nexec {shlex.quote(sys.executable)} "$@"\n')
     (tools / "python").chmod(0o755)
     env = {name: value for name, value in os.environ.items() if not name.startswith("TEMPORAL_")}
+    env["TEMPORAL_CONFIG_FILE"] = os.devnull
     return {**env, "PATH": f"{tools}{os.pathsep}{env['PATH']}", "no_proxy": "127.0.0.1,localhost"}
 
 

@@ -43,7 +43,7 @@ async def main() -> None:
         assert await before.execute_update(workflows.Basket.put, "before") == 1
 
     print(f"$ {switchover[0]}", flush=True)
-    await asyncio.to_thread(subprocess.run, shlex.split(switchover[0]), check=True)
+    await asyncio.to_thread(subprocess.run, [*shlex.split(switchover[0]), "--disable-config-file", "--disable-config-env"], check=True)
     namespace = await target.workflow_service.describe_namespace(DescribeNamespaceRequest(namespace=target.namespace))
     active = namespace.replication_config.active_cluster_name
     assert active == target_name, f"{active} is active after the switchover"

@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import itertools
 import json
+import os
 import signal
 import subprocess
 import time
@@ -31,7 +32,9 @@ async def until(description: str, condition: Callable[[], Awaitable[object]]) ->
 async def command(binary: Path, *arguments: str | Path) -> subprocess.CompletedProcess[str]:
     """Runs a command and returns its result, whatever the exit code."""
     line = [binary, *arguments]
-    return await asyncio.to_thread(subprocess.run, line, capture_output=True, text=True, timeout=TIMEOUT, check=False)
+    env = {name: value for name, value in os.environ.items() if not name.startswith("TEMPORAL_")}
+    env["TEMPORAL_CONFIG_FILE"] = os.devnull
+    return await asyncio.to_thread(subprocess.run, line, env=env, capture_output=True, text=True, timeout=TIMEOUT, check=False)
 
 
 async def succeed(binary: Path, *arguments: str | Path) -> str:
