@@ -37,6 +37,25 @@ pub struct Reset {
     pub exclude: Vec<ResetReapplyExcludeType>,
 }
 
+impl Reset {
+    /// Whether the reset reapplies this event of the base run, or of a run that continued it. Events
+    /// about children are not included: they are reapplied only from the base run.
+    pub fn reapplies(&self, event: &HistoryEvent) -> bool {
+        use Attributes as A;
+        let kind = match &event.attributes {
+            Some(A::WorkflowExecutionSignaledEventAttributes(_)) => ResetReapplyExcludeType::Signal,
+            Some(
+                A::WorkflowExecutionUpdateAdmittedEventAttributes(_)
+                | A::WorkflowExecutionUpdateAcceptedEventAttributes(_),
+            ) => ResetReapplyExcludeType::Update,
+            Some(A::WorkflowExecutionOptionsUpdatedEventAttributes(_)) => return true,
+            _ if is_nexus_outcome(event) => ResetReapplyExcludeType::Nexus,
+            _ => return false,
+        };
+        !self.exclude.contains(&kind)
+    }
+}
+
 impl MutableState {
     /// Makes the run that takes the place of `base`. `kept` are the batches before the reset point; `later` are
     /// the events from there on, of `base` and of the runs that continued it, of which those are reapplied that
@@ -86,7 +105,7 @@ impl MutableState {
         let mut in_base = true;
         for event in later.into_iter().chain(buffered) {
             in_base &= event.event_id != 1;
-            reapply(&mut decision, event, in_base, &reset.exclude)?;
+            reapply(&mut decision, event, in_base, reset)?;
         }
         decision.add_workflow_task_scheduled_event()?;
         let transition = decision.finish();
@@ -103,6 +122,12 @@ impl MutableState {
             events: transition.events,
             tasks,
         })
+    }
+
+    /// Whether a reset created this run.
+    pub fn is_reset_run(&self) -> bool {
+        let original = &self.start.original_run_id;
+        !original.is_empty() && *original != self.key.run_id
     }
 
     /// Notes the run that a reset put in the place of this one, whether it is open or closed. `None` when it is known.
@@ -192,39 +217,28 @@ fn reapply(
     decision: &mut Decision<'_>,
     event: HistoryEvent,
     in_base: bool,
-    exclude: &[ResetReapplyExcludeType],
+    reset: &Reset,
 ) -> Result<(), Refusal> {
-    use Attributes as A;
+    if !reset.reapplies(&event) {
+        return match in_base {
+            true => child::reapply(decision, event),
+            false => Ok(()),
+        };
+    }
     match &event.attributes {
-        Some(A::WorkflowExecutionSignaledEventAttributes(_)) => {
-            if !exclude.contains(&ResetReapplyExcludeType::Signal) {
-                reapply_event(decision, event)?;
-            }
-            Ok(())
-        }
-        Some(
-            A::WorkflowExecutionUpdateAdmittedEventAttributes(_)
-            | A::WorkflowExecutionUpdateAcceptedEventAttributes(_),
-        ) => {
-            if !exclude.contains(&ResetReapplyExcludeType::Update) {
-                reapply_event(decision, event)?;
-            }
-            Ok(())
-        }
         // A start that was answered with the old run is known to the new one, too.
-        Some(A::WorkflowExecutionOptionsUpdatedEventAttributes(a)) => {
+        Some(Attributes::WorkflowExecutionOptionsUpdatedEventAttributes(a)) => {
             signal::repeat(decision, a, event.links.clone())
         }
-        Some(a)
-            if nexus::is_report(&event)
-                || matches!(a, A::NexusOperationTimedOutEventAttributes(_)) =>
-        {
-            if !exclude.contains(&ResetReapplyExcludeType::Nexus) {
-                nexus::reapply(decision, event)?;
-            }
-            Ok(())
-        }
-        Some(_) if in_base => child::reapply(decision, event),
-        _ => Ok(()),
+        _ if is_nexus_outcome(&event) => nexus::reapply(decision, event).map(drop),
+        _ => reapply_event(decision, event).map(drop),
     }
+}
+
+fn is_nexus_outcome(event: &HistoryEvent) -> bool {
+    nexus::is_report(event)
+        || matches!(
+            event.attributes,
+            Some(Attributes::NexusOperationTimedOutEventAttributes(_))
+        )
 }

@@ -2,6 +2,9 @@
 //! read first, outside the run's lock; the transaction checks that nothing was added meanwhile, ends the
 //! current run and makes the new one.
 
+use std::collections::BTreeSet;
+
+use prost::Message;
 use proto_ids::{EventId, RunId, RunKey};
 use proto_messages::{
     meridian::history::v1::ResetWorkflowExecutionRequest,
@@ -34,14 +37,16 @@ use crate::{
 
 /// Runs may be written to while their history is read; after so many attempts the caller tries again.
 const ATTEMPTS: usize = 10;
-/// Runs after the base whose events are delivered again.
-const CHAIN_MAX: usize = 100;
+/// Limit on the events that a reset reapplies from the runs after the base. They become one history
+/// batch, which has to fit in one replication message.
+const REAPPLIED_BYTES_MAX: usize = 64 << 20;
 
 /// History as it was read, and how far each run went then.
 struct Found {
     base: RunKey,
     kept: Vec<EventBatch>,
     later: Vec<HistoryEvent>,
+    /// The next event id of the base and, if other runs continued it, of the last of them.
     read: Vec<(RunId, EventId)>,
 }
 
@@ -72,12 +77,8 @@ pub async fn reset(
     )?;
     let shard = engine.shard_of(&key).await?;
     for _ in 0..ATTEMPTS {
-        let found = read(
-            &shard,
-            &key,
-            EventId::new(api_request.workflow_task_finish_event_id),
-        )
-        .await?;
+        let params = reset_params(&api_request, RunId::default());
+        let found = read(&shard, &key, &params).await?;
         let api_request = &api_request;
         let decide = async |txn: &mut Txn| decide(txn, found, api_request).await;
         let ended = shard
@@ -106,8 +107,9 @@ pub async fn reset(
 }
 
 /// Reads what the new run keeps, and what came after, of the base and of the runs that continued it.
-async fn read(shard: &Shard, key: &RunKey, finish: EventId) -> Result<Found, Status> {
-    let mut extent = extent(shard, key).await?;
+async fn read(shard: &Shard, key: &RunKey, reset: &Reset) -> Result<Found, Status> {
+    let finish = reset.finish_event_id;
+    let extent = extent(shard, key).await?;
     let base = extent.key.clone();
     if finish <= EventId::new(1) || finish >= extent.next_event_id {
         let text = "Workflow task finish ID must be > 1 && <= workflow last event ID.";
@@ -125,26 +127,50 @@ async fn read(shard: &Shard, key: &RunKey, finish: EventId) -> Result<Found, Sta
         later: later.into_iter().flatten().collect(),
         read: vec![(extent.key.run_id.clone(), extent.next_event_id)],
     };
-    for _ in 0..CHAIN_MAX {
-        if extent.new_run_id.is_empty() {
-            break;
-        }
-        let next = RunKey {
-            run_id: extent.new_run_id.clone(),
+    read_chain(shard, extent.new_run_id, reset, &mut found).await?;
+    Ok(found)
+}
+
+/// Adds the events to reapply from the run `next` and from every run that continued it.
+async fn read_chain(
+    shard: &Shard,
+    mut next: RunId,
+    reset: &Reset,
+    found: &mut Found,
+) -> Result<(), Status> {
+    // Replicated histories are input, so the chain can contain a cycle.
+    let mut visited = BTreeSet::from([found.base.run_id.clone()]);
+    let (mut last, mut bytes) = (None, 0);
+    while !next.is_empty() && visited.insert(next.clone()) {
+        let key = RunKey {
+            run_id: next,
             ..found.base.clone()
         };
-        extent = match self::extent(shard, &next).await {
+        let extent = match extent(shard, &key).await {
             Ok(extent) => extent,
-            // Retention may have taken it.
+            // A deleted run ends the chain, because only that run names its successor.
             Err(error) if error.code() == tonic::Code::NotFound => break,
             Err(error) => return Err(error),
         };
         let until = extent.next_event_id;
-        let events = events::all(shard, &next, &extent.branch, first, until).await?;
-        found.later.extend(events.into_iter().flatten());
-        found.read.push((extent.key.run_id.clone(), until));
+        let batches = events::all(shard, &key, &extent.branch, EventId::new(1), until).await?;
+        for event in batches.into_iter().flatten().filter(|e| reset.reapplies(e)) {
+            bytes += event.encoded_len();
+            found.later.push(event);
+        }
+        if bytes > REAPPLIED_BYTES_MAX {
+            return Err(status::failed_precondition(format!(
+                "cannot reset to run {}: the runs that continued it have more than {} MiB of events \
+                 to reapply. Reset to a later run, or exclude signals and updates from reapplication.",
+                found.base.run_id,
+                REAPPLIED_BYTES_MAX >> 20
+            )));
+        }
+        last = Some((key.run_id, until));
+        next = extent.new_run_id;
     }
-    Ok(found)
+    found.read.extend(last);
+    Ok(())
 }
 
 async fn extent(shard: &Shard, key: &RunKey) -> Result<Extent, Status> {
@@ -205,12 +231,19 @@ async fn decide(
 async fn make(
     txn: &mut Txn,
     base: RunKey,
-    found: Found,
+    mut found: Found,
     api_request: &public::ResetWorkflowExecutionRequest,
 ) -> Result<NewRun, Stop> {
     let context = txn.decision_context();
     let ctx = context.borrowed();
     let reset = reset_params(api_request, change::new_run_id(&ctx));
+    // The last run's buffered events were acknowledged, but are not in its history yet.
+    if let [_, (last, _)] = &found.read[..]
+        && let Some(ms) = txn.peek(last).await?
+    {
+        let buffered = ms.buffered.iter().filter(|event| reset.reapplies(event));
+        found.later.extend(buffered.cloned());
+    }
     let Some(ms) = txn.run(&base.run_id).await? else {
         return Err(Stop::Stale);
     };
