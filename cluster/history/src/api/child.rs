@@ -1,5 +1,7 @@
 //! Calls between runs on different shards about children.
 
+use std::collections::BTreeSet;
+
 use proto_ids::{EventId, RunId, RunKey};
 use proto_messages::{
     meridian::history::v1::{
@@ -21,9 +23,6 @@ use crate::{
     error::{self, HistoryError},
 };
 
-/// Resets in a row that are followed.
-const RESETS_MAX: usize = 100;
-
 /// A child of one of our runs closed. A parent that was reset since goes on as another run: the report goes
 /// there, when that run still has this very child.
 pub async fn record_completed(
@@ -35,7 +34,9 @@ pub async fn record_completed(
     let event = Box::new(api::required(request.completion_event)?);
     let initiated = EventId::new(request.parent_initiated_event_id);
     let shard = engine.shard_of(&key).await?;
-    for _ in 0..RESETS_MAX {
+    // Resets in two clusters can leave runs that name each other.
+    let mut visited = BTreeSet::new();
+    loop {
         let core_request = ChildClosed {
             initiated_event_id: initiated,
             child: child.clone(),
@@ -49,7 +50,10 @@ pub async fn record_completed(
             UpdateError::Refused(Refusal::Closed(_)) | UpdateError::NotFound
         ) && let Some(next) = taken_over_by(&shard, &key, initiated, &child).await?
         {
-            key.run_id = next;
+            visited.insert(std::mem::replace(&mut key.run_id, next));
+            if visited.contains(&key.run_id) {
+                return Err(error::status(HistoryError::NoRun, &key));
+            }
             continue;
         }
         // The child takes a refusal for final, and an earlier owner of the shard may never have heard of it.
@@ -57,7 +61,6 @@ pub async fn record_completed(
         confirmed.map_err(|e| error::status(HistoryError::Shard(e), &key))?;
         return Err(error::status(error.into(), &key));
     }
-    Err(error::status(HistoryError::NoRun, &key))
 }
 
 /// The run that took the child over from a run that was reset: the one the reset named, else the current run

@@ -37,11 +37,14 @@ impl MutableState {
 }
 
 pub(super) fn pending_tasks(ms: &MutableState, pending: &mut PendingTasks<'_>) {
+    // A child reports its result once. If the parent was closed then and is reset later, the new run
+    // has to request the result again. For a started child, the task does that.
+    let checks_started = ms.is_running() && ms.is_reset_run();
     for child in ms.children.values() {
         let kind = TaskKind::StartChild {
             initiated_event_id: child.initiated_event_id,
         };
-        if is_pending(ms, &kind) {
+        if checks_started || is_pending(ms, &kind) {
             pending.add(child.version, None, kind);
         }
     }

@@ -133,7 +133,7 @@ fn look(ms: &MutableState, id: EventId) -> Option<Wanted> {
             .unwrap_or_else(|| poll::execution(&ms.key)),
         priority: ms.start.priority.clone(),
         is_open: ms.is_running(),
-        is_reset: replaced::is_reset(ms),
+        is_reset: ms.is_reset_run(),
     })
 }
 
@@ -286,30 +286,49 @@ async fn release(
     } else {
         child.namespace_id.clone()
     };
-    let execution = Some(WorkflowExecution {
+    let execution = WorkflowExecution {
         workflow_id: child.workflow_id.clone(),
         run_id: run_id.to_owned(),
-    });
+    };
     let call = ScheduleFirstWorkflowTaskRequest {
         namespace_id: namespace_id.clone(),
-        execution: execution.clone(),
+        execution: Some(execution.clone()),
     };
     match deps.history.schedule_first_workflow_task(call).await {
         Ok(_) => Outcome::Done,
         // It has closed already, or is gone. After a forced failover it may have told its end to a parent that was not
         // here yet, so it tells it again.
         Err(error) if error.code() == Code::NotFound => {
-            let call = RebuildTasksRequest {
-                namespace_id,
-                execution,
-            };
-            match deps.history.rebuild_tasks(call).await {
-                Ok(_) => Outcome::Done,
-                Err(error) if error.code() == Code::NotFound => Outcome::Done,
-                Err(error) => after_call(&error, &task.run),
-            }
+            request_result(deps, task, namespace_id, execution).await
         }
         Err(error) if error.code() == Code::FailedPrecondition => Outcome::Retry(LATER),
         Err(error) => after_call(&error, &task.run),
     }
+}
+
+/// Makes the last run of a child report its result again, if that run is closed.
+async fn request_result(
+    deps: &ExecutorDeps,
+    task: &QueuedTask,
+    namespace_id: String,
+    first: WorkflowExecution,
+) -> Outcome {
+    // Retention deletes the first run of a chain before the last. If the current run belongs to
+    // another chain, rebuilding its tasks has no effect on this parent.
+    let current = WorkflowExecution {
+        workflow_id: first.workflow_id.clone(),
+        run_id: String::new(),
+    };
+    for execution in [first, current] {
+        let call = RebuildTasksRequest {
+            namespace_id: namespace_id.clone(),
+            execution: Some(execution),
+        };
+        match deps.history.rebuild_tasks(call).await {
+            Ok(_) => break,
+            Err(error) if error.code() == Code::NotFound => {}
+            Err(error) => return after_call(&error, &task.run),
+        }
+    }
+    Outcome::Done
 }

@@ -21,11 +21,6 @@ use crate::queue::{
     outcome::{after_call, after_read},
 };
 
-/// Whether the run is one that a reset made: its first history was another's.
-pub fn is_reset(ms: &MutableState) -> bool {
-    !ms.start.original_run_id.is_empty() && ms.start.original_run_id != ms.key.run_id
-}
-
 /// Whether the run that has the child's id was started by a run that `parent` took the place of.
 pub async fn is_of_replaced_parent(
     deps: &ExecutorDeps,
