@@ -296,6 +296,8 @@ pub(crate) struct Write<'t, 'a> {
     pub(crate) completed: i64,
     /// The identity of the worker that completed the workflow task.
     pub(crate) identity: &'t str,
+    /// Whether a command of this completion closes the run.
+    pub(crate) closes_run: bool,
     user_metadata: Option<UserMetadata>,
     markers: Vec<EventGroupMarker>,
     messages: Vec<Message>,

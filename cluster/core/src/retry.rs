@@ -61,7 +61,13 @@ pub fn validate(policy: &RetryPolicy) -> Result<(), String> {
         return Err("MaximumInterval cannot be negative on retry policy.".into());
     }
     let longest = duration_from_proto(policy.maximum_interval.as_ref());
-    if !longest.is_zero() && longest < duration_from_proto(policy.initial_interval.as_ref()) {
+    let initial = duration_from_proto(policy.initial_interval.as_ref());
+    if longest.is_zero() && i64::try_from(initial.as_nanos()).is_err() {
+        let text =
+            "InitialInterval cannot exceed 292 years on a retry policy without MaximumInterval.";
+        return Err(text.into());
+    }
+    if !longest.is_zero() && longest < initial {
         return Err("MaximumInterval cannot be less than InitialInterval on retry policy.".into());
     }
     if policy.maximum_attempts < 0 {

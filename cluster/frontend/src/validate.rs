@@ -27,6 +27,7 @@ pub(crate) use failure::{commands, failure};
 pub(crate) use fairness::task_queue_config;
 pub(crate) use identifier::{Checked, identifier, length, refuse, storable};
 pub(crate) use metadata::{links, user_metadata};
+pub(crate) use policy::jitter;
 pub(crate) use queue::task_queue;
 pub(crate) use schedule::{schedule, schedule_id, schedule_patch};
 pub(crate) use standalone::{standalone_enabled, standalone_end, standalone_run, standalone_start};

@@ -72,7 +72,11 @@ impl Commands {
         completed: i64,
         identity: &str,
     ) -> Result<CommandEffects, Refusal> {
+        let attributes = self.commands.iter().filter_map(|c| c.attributes.as_ref());
+        let mut rules = attributes.filter_map(|a| component::of_command(type_of(a)));
+        let closes_run = rules.any(|rules| rules.closes);
         let mut cx = Write {
+            closes_run,
             decision,
             completed,
             identity,
@@ -82,10 +86,6 @@ impl Commands {
             done: CommandEffects::default(),
         };
         for command in self.commands {
-            if closes(&command) {
-                // Nothing can follow the end.
-                cx.decision.flush_buffered_events();
-            }
             cx.user_metadata = command.user_metadata;
             cx.markers = command.event_group_markers;
             let Some(attributes) = command.attributes else {

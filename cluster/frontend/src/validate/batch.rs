@@ -139,13 +139,19 @@ fn operation(operation: &mut Operation, limits: Limits<'_>) -> Checked {
             None => refuse("activity filter must be set"),
             Some(to_unpause::Activity::Type(name)) if name.is_empty() => refuse(NO_TYPE),
             Some(to_unpause::Activity::MatchAll(false)) => refuse(NO_TYPE),
-            Some(_) => length("Identity", &of.identity, limits),
+            Some(_) => {
+                super::jitter(of.jitter.as_mut())?;
+                length("Identity", &of.identity, limits)
+            }
         },
         Operation::ResetActivitiesOperation(of) => match &of.activity {
             None => refuse("must provide ActivityType or MatchAll"),
             Some(to_reset::Activity::Type(name)) if name.is_empty() => refuse(NO_TYPE),
             Some(to_reset::Activity::MatchAll(false)) => refuse(NO_TYPE),
-            Some(_) => length("Identity", &of.identity, limits),
+            Some(_) => {
+                super::jitter(of.jitter.as_mut())?;
+                length("Identity", &of.identity, limits)
+            }
         },
         Operation::UpdateActivityOptionsOperation(of) => activity_options(of, limits),
         // Refused before: there are no activities without a workflow.
@@ -243,4 +249,37 @@ pub(crate) fn name_of(operation: &Operation) -> String {
         Operation::DeleteActivitiesOperation(_) => "DeleteActivitiesOperation",
     };
     format!("*workflowservice.StartBatchOperationRequest_{name}")
+}
+
+#[cfg(test)]
+mod tests {
+    use cluster_runtime::Settings;
+    use proto_messages::temporal::api::batch::v1::{
+        BatchOperationResetActivities, BatchOperationUnpauseActivities,
+    };
+
+    use super::*;
+
+    #[test]
+    fn a_batch_job_with_a_negative_jitter_is_rejected() {
+        let jitter = Some(prost_types::Duration {
+            seconds: 1,
+            nanos: -1,
+        });
+        let unpause = Operation::UnpauseActivitiesOperation(BatchOperationUnpauseActivities {
+            activity: Some(to_unpause::Activity::MatchAll(true)),
+            jitter,
+            ..Default::default()
+        });
+        let reset = Operation::ResetActivitiesOperation(BatchOperationResetActivities {
+            activity: Some(to_reset::Activity::MatchAll(true)),
+            jitter,
+            ..Default::default()
+        });
+        let settings = Settings::new();
+        for mut bad in [unpause, reset] {
+            let error = operation(&mut bad, Limits::new(&settings, "orders")).unwrap_err();
+            assert_eq!(error.message(), "invalid jitter: negative duration");
+        }
+    }
 }

@@ -41,6 +41,14 @@ pub(super) fn retry(policy: Option<&mut RetryPolicy>) -> Checked {
         policy.backoff_coefficient = COEFFICIENT;
     }
     let maximum = match time::duration_from_proto(policy.maximum_interval.as_ref()) {
+        // The default is a multiple of an interval that 64 bits of nanoseconds cannot hold.
+        Duration::ZERO
+            if policy.maximum_attempts != 1 && i64::try_from(initial.as_nanos()).is_err() =>
+        {
+            return refuse(
+                "InitialInterval cannot exceed 292 years on a retry policy without MaximumInterval.",
+            );
+        }
         Duration::ZERO => initial.saturating_mul(MAXIMUM_OF_INITIAL),
         set => set,
     };
@@ -66,6 +74,18 @@ pub(super) fn retry(policy: Option<&mut RetryPolicy>) -> Checked {
     policy.maximum_interval = Some(time::duration_to_proto(maximum));
     time::cap_duration(policy.initial_interval.as_mut());
     time::cap_duration(policy.maximum_interval.as_mut());
+    Ok(())
+}
+
+/// Rejects a negative jitter, and caps one that is too long.
+pub(crate) fn jitter(jitter: Option<&mut prost_types::Duration>) -> Checked {
+    if jitter
+        .as_ref()
+        .is_some_and(|j| j.seconds < 0 || j.nanos < 0)
+    {
+        return refuse("invalid jitter: negative duration");
+    }
+    time::cap_duration(jitter);
     Ok(())
 }
 
@@ -140,6 +160,18 @@ mod tests {
             (policy.backoff_coefficient, policy.maximum_attempts),
             (2.0, 0)
         );
+    }
+
+    #[test]
+    fn an_initial_interval_out_of_range_needs_a_maximum() {
+        let policy = |initial| RetryPolicy {
+            initial_interval: seconds(initial),
+            ..Default::default()
+        };
+        assert!(retry(Some(&mut policy(9_223_372_036))).is_ok());
+        for initial in [9_223_372_037, 9_200_000_000_000_000_000] {
+            assert!(text(policy(initial)).starts_with("InitialInterval cannot exceed 292 years"));
+        }
     }
 
     #[test]

@@ -194,6 +194,7 @@ fn durations_are_cut_to_a_hundred_years() {
         workflow_start_delay: long,
         retry_policy: Some(RetryPolicy {
             initial_interval: long,
+            maximum_interval: long,
             ..Default::default()
         }),
         ..request()

@@ -15,7 +15,6 @@ use proto_messages::{
             reset_activity_request, unpause_activity_request, update_activity_options_request,
         },
     },
-    time,
 };
 use tonic::Status;
 
@@ -70,7 +69,7 @@ impl Serve for UnpauseActivityRequest {
     }
 
     async fn serve(mut self, host: &Host, call: &Call) -> Result<UnpauseActivityResponse, Status> {
-        check_jitter(self.jitter.as_mut())?;
+        validate::jitter(self.jitter.as_mut())?;
         let execution = self.execution.take();
         operate(host, call, execution, Operation::Unpause(self)).await?;
         Ok(UnpauseActivityResponse {})
@@ -86,7 +85,7 @@ impl Serve for ResetActivityRequest {
     }
 
     async fn serve(mut self, host: &Host, call: &Call) -> Result<ResetActivityResponse, Status> {
-        check_jitter(self.jitter.as_mut())?;
+        validate::jitter(self.jitter.as_mut())?;
         let execution = self.execution.take();
         operate(host, call, execution, Operation::Reset(self)).await?;
         Ok(ResetActivityResponse {})
@@ -117,18 +116,6 @@ impl Serve for UpdateActivityOptionsRequest {
         let execution = self.execution.take();
         operate(host, call, execution, Operation::UpdateOptions(self)).await
     }
-}
-
-/// Refuses a negative jitter, and cuts one that is too long.
-fn check_jitter(jitter: Option<&mut prost_types::Duration>) -> Result<(), Status> {
-    if jitter
-        .as_ref()
-        .is_some_and(|j| j.seconds < 0 || j.nanos < 0)
-    {
-        return validate::refuse("invalid jitter: negative duration");
-    }
-    time::cap_duration(jitter);
-    Ok(())
 }
 
 /// The run of the activity: its workflow's, or its own.

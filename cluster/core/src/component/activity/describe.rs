@@ -23,7 +23,11 @@ pub(super) fn describe(
     now: Timestamp,
     to: &mut DescribeWorkflowExecutionResponse,
 ) {
-    let pending = ms.activities.values();
+    // No event ends an activity that the closing workflow task canceled before it started.
+    let is_canceled = |a: &ActivityInfo| {
+        !ms.is_running() && !a.is_started() && a.cancel_requested_event_id.get() > 0
+    };
+    let pending = ms.activities.values().filter(|a| !is_canceled(a));
     to.pending_activities = pending.map(|a| activity(a, now)).collect();
 }
 
@@ -40,7 +44,7 @@ fn activity(a: &ActivityInfo, now: Timestamp) -> view::PendingActivityInfo {
         last_started_time: time(a.started_time),
         attempt: a.counted_attempt(),
         maximum_attempts: a.retry_policy.as_ref().map_or(0, |p| p.maximum_attempts),
-        scheduled_time: time(a.scheduled_time),
+        scheduled_time: time(a.attempt_scheduled_time),
         expiration_time: time(a.retry_expiration),
         last_failure: a.last_failure.clone(),
         last_worker_identity: last_worker(a).to_owned(),

@@ -82,7 +82,9 @@ pub(super) fn write(
         .activities
         .get(&EventId::new(a.scheduled_event_id))
         .is_some_and(|activity| !activity.is_started());
-    if !waits {
+    // An event between the commands and the close event would make a replay run workflow code that
+    // never ran.
+    if !waits || cx.closes_run {
         return Ok(());
     }
     // After the events of all commands, whose ids the worker counts on.

@@ -449,3 +449,23 @@ fn activity_state_of_another_cluster_is_taken_when_newer() {
     };
     assert!(run.ms.sync_activity(stale, &limits).is_none());
 }
+
+#[test]
+fn an_activity_canceled_by_the_closing_task_gets_no_canceled_event() {
+    let continue_as_new = command(
+        CommandType::ContinueAsNewWorkflowExecution,
+        C::ContinueAsNewWorkflowExecutionCommandAttributes(Default::default()),
+    );
+    for (close, event) in [
+        (finish(), "WorkflowExecutionCompleted"),
+        (continue_as_new, "WorkflowExecutionContinuedAsNew"),
+    ] {
+        let mut run = Run::new();
+        run.poll().complete(vec![schedule(activity("a"))]);
+        run.signal("s")
+            .poll()
+            .complete(vec![cancel_activity(5), close]);
+        assert_eq!(run.names_from(10), ["ActivityTaskCancelRequested", event]);
+        assert_eq!(run.ms.describe(run.now).pending_activities, []);
+    }
+}
