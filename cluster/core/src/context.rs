@@ -153,6 +153,9 @@ pub struct Limits {
     pub workflow_rules: Vec<Rule>,
     /// Whether the namespace replicates to other clusters: replication tasks are derived only then.
     pub replicated: bool,
+    /// Whether runs store the request ids of pauses and unpauses. False below format level 3, whose
+    /// hosts would report them as signals to other clusters.
+    pub stores_pause_request_ids: bool,
 }
 
 /// A namespace in which a run of another one may start children, signal and cancel.
@@ -253,6 +256,7 @@ impl Default for Limits {
             nexus_endpoints: BTreeMap::new(),
             workflow_rules: Vec::new(),
             replicated: false,
+            stores_pause_request_ids: true,
         }
     }
 }

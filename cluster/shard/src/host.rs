@@ -70,7 +70,7 @@ impl Host {
     pub(crate) fn new(options: ShardsOptions, deps: ShardsDeps) -> Self {
         Self {
             meters: Meters::new(&deps.metrics),
-            limits: NamespaceLimits::new(deps.settings.clone()),
+            limits: NamespaceLimits::new(deps.settings.clone(), deps.clusters.clone()),
             background: Background::new(),
             frozen: Frozen::default(),
             lost: tokio::sync::Notify::new(),

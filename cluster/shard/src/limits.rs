@@ -6,9 +6,9 @@ use std::{sync::Arc, time::Duration};
 use cluster_core::Limits;
 use cluster_runtime::{AnyKey, Key, Settings};
 use cluster_shard_state::TailLimit;
-use namespaces::{Namespace, limits};
+use namespaces::{Clusters, Namespace, limits};
 use parking_lot::Mutex;
-use proto_ids::{NamespaceId, maps::HashMap};
+use proto_ids::{FormatLevel, NamespaceId, maps::HashMap};
 use tokio::sync::watch;
 
 use crate::workflow_rules;
@@ -78,6 +78,7 @@ pub(crate) fn tail(settings: &Settings) -> TailLimit {
 /// Limits by namespace.
 pub(crate) struct NamespaceLimits {
     settings: Settings,
+    clusters: Clusters,
     version: watch::Receiver<u64>,
     known: Mutex<HashMap<NamespaceId, Known>>,
 }
@@ -89,10 +90,11 @@ struct Known {
 }
 
 impl NamespaceLimits {
-    pub(crate) fn new(settings: Settings) -> Self {
+    pub(crate) fn new(settings: Settings, clusters: Clusters) -> Self {
         let version = settings.watch();
         Self {
             settings,
+            clusters,
             version,
             known: Mutex::default(),
         }
@@ -104,6 +106,8 @@ impl NamespaceLimits {
         if let Some(found) = known.get(&namespace.id)
             && found.settings == settings
             && Arc::ptr_eq(&found.namespace, namespace)
+            // The format level never falls, so it is read again only until it has reached 3.
+            && (found.limits.stores_pause_request_ids || !self.is_level_3())
         {
             return found.limits.clone();
         }
@@ -115,6 +119,10 @@ impl NamespaceLimits {
         };
         known.insert(namespace.id.clone(), made);
         limits
+    }
+
+    fn is_level_3(&self) -> bool {
+        self.clusters.format_level() >= FormatLevel::V3
     }
 
     fn build(&self, namespace: &Namespace) -> Limits {
@@ -160,6 +168,7 @@ impl NamespaceLimits {
             search_attribute_aliases: namespace.custom_search_attribute_aliases.clone(),
             workflow_rules: workflow_rules::of(namespace),
             replicated: namespace.is_replicated(),
+            stores_pause_request_ids: self.is_level_3(),
             ..Limits::default()
         }
     }

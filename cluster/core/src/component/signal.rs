@@ -3,6 +3,7 @@
 mod apply;
 mod attach;
 mod options;
+mod pause_requests;
 mod record;
 mod request;
 mod state;
@@ -14,7 +15,11 @@ use proto_messages::temporal::{
 
 pub(crate) use self::attach::record_updated;
 pub use self::{
-    attach::Attach, options::UpdateWorkflowOptions, request::Signal, state::SignalRequestIds,
+    attach::Attach,
+    options::UpdateWorkflowOptions,
+    pause_requests::PauseRequest,
+    request::{Signal, SignalWithStart},
+    state::SignalRequestIds,
 };
 pub(crate) use self::{options::repeat, request::signaled};
 use super::Component;
@@ -34,7 +39,9 @@ pub(super) const COMPONENT: Component = Component {
 };
 
 fn replicate(ms: &MutableState, to: &mut WorkflowMutableState) {
-    to.signal_requested_ids = ms.signal_request_ids.0.keys().cloned().collect();
+    let ids = ms.signal_request_ids.0.keys();
+    let ids = ids.filter(|id| !pause_requests::is_pause_key(id));
+    to.signal_requested_ids = ids.cloned().collect();
     let info = to.execution_info.get_or_insert_default();
     info.signal_count = ms.execution_info.signal_count;
 }

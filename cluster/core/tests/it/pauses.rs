@@ -211,3 +211,26 @@ fn a_runs_priority_changes_with_an_event_and_its_task_is_queued_again() {
         Err(Refusal::Invalid(_))
     ));
 }
+
+#[test]
+fn pause_request_ids_are_stored_from_level_3_and_not_sent_as_signals() {
+    use cluster_core::{Limits, component::signal::PauseRequest};
+
+    for stores in [true, false] {
+        let limits = Limits {
+            stores_pause_request_ids: stores,
+            ..Limits::default()
+        };
+        let mut run = Run::with(start_of(start_request()), limits);
+        run.must(pause("a"));
+        assert!(!run.ms.has_pause_request(PauseRequest::Unpause, "a"));
+        run.must(UnpauseWorkflow {
+            request_id: "b".into(),
+            ..unpause()
+        });
+        assert_eq!(run.ms.has_pause_request(PauseRequest::Pause, "a"), stores);
+        assert_eq!(run.ms.has_pause_request(PauseRequest::Unpause, "b"), stores);
+        assert!(run.ms.to_replica().signal_requested_ids.is_empty());
+        run.check_stored();
+    }
+}

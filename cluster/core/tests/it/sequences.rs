@@ -40,6 +40,7 @@ use crate::script::{
 
 mod activities;
 mod chains;
+mod delays;
 mod durations;
 mod sticky;
 

@@ -6,7 +6,13 @@ use proto_messages::meridian::history::v1::{
 };
 use tonic::Status;
 
-use cluster_core::component::pause::{PauseWorkflow, UnpauseWorkflow};
+use cluster_core::{
+    DecisionContext, MutableState, Request, Transition,
+    component::{
+        pause::{PauseWorkflow, UnpauseWorkflow},
+        signal::PauseRequest,
+    },
+};
 
 use crate::{api, engine::Engine};
 
@@ -21,10 +27,10 @@ pub async fn pause(
     let core_request = PauseWorkflow {
         identity: public.identity,
         reason: public.reason,
-        request_id: public.request_id,
+        request_id: public.request_id.clone(),
     };
-    engine.apply_request(&key, core_request.into()).await?;
-    Ok(Empty {})
+    let id = (PauseRequest::Pause, public.request_id);
+    apply_once(engine, &key, id, core_request.into()).await
 }
 
 /// Lets it go on.
@@ -38,8 +44,27 @@ pub async fn unpause(
     let core_request = UnpauseWorkflow {
         identity: public.identity,
         reason: public.reason,
-        request_id: public.request_id,
+        request_id: public.request_id.clone(),
     };
-    engine.apply_request(&key, core_request.into()).await?;
+    let id = (PauseRequest::Unpause, public.request_id);
+    apply_once(engine, &key, id, core_request.into()).await
+}
+
+/// Applies the request unless it is a retry. A retry succeeds even if the run has closed since.
+async fn apply_once(
+    engine: &Engine,
+    key: &RunKey,
+    (kind, request_id): (PauseRequest, String),
+    request: Request,
+) -> Result<Empty, Status> {
+    let decide = move |ms: &mut MutableState, ctx: &DecisionContext<'_>| {
+        let transition = match ms.has_pause_request(kind, &request_id) {
+            true => Transition::default(),
+            false => ms.handle(request, ctx)?,
+        };
+        Ok((transition, ()))
+    };
+    let shard = engine.shard_of(key).await?;
+    engine.update(&shard, key, decide).await?;
     Ok(Empty {})
 }

@@ -26,7 +26,7 @@ use cluster_core::{
     MutableState, Start, VersionItem,
     component::{
         close::Terminate,
-        signal::{Attach, Signal},
+        signal::{Attach, Signal, SignalWithStart},
         start::Parent,
     },
     payload,
@@ -268,7 +268,7 @@ async fn signal_existing(
     params: StartParams,
     current: &CurrentRecord,
 ) -> Result<Started, HistoryError> {
-    let signal = params.signal.unwrap_or_default();
+    let signal = SignalWithStart(params.signal.unwrap_or_default());
     change::apply_in_txn(txn, &current.run_id, signal.into()).await?;
     Ok(Started::existing(current, false))
 }

@@ -11,6 +11,7 @@ use crate::{
     apply::Scope,
     component::{
         activity::{self, Pause},
+        signal::PauseRequest,
         workflow_task::WorkflowTask,
     },
     event::{Attributes, event_time},
@@ -26,8 +27,14 @@ pub(super) fn apply(
 ) -> Result<(), Corrupt> {
     use Attributes as A;
     match attributes {
-        A::WorkflowExecutionPausedEventAttributes(a) => ms.paused(event, a, scope),
-        A::WorkflowExecutionUnpausedEventAttributes(_) => ms.unpaused(event, scope),
+        A::WorkflowExecutionPausedEventAttributes(a) => {
+            ms.add_pause_request(PauseRequest::Pause, &a.request_id, scope);
+            ms.paused(event, a, scope);
+        }
+        A::WorkflowExecutionUnpausedEventAttributes(a) => {
+            ms.add_pause_request(PauseRequest::Unpause, &a.request_id, scope);
+            ms.unpaused(event, scope);
+        }
         _ => {}
     }
     Ok(())

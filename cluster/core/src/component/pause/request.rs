@@ -71,7 +71,7 @@ pub struct UnpauseWorkflow {
     pub identity: String,
     /// The reason.
     pub reason: String,
-    /// Written into the event.
+    /// Dedup id.
     pub request_id: String,
 }
 

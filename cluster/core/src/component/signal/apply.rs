@@ -84,7 +84,7 @@ impl MutableState {
         }
     }
 
-    fn remember_request(&mut self, id: String, event: EventId, scope: &mut Scope<'_>) {
+    pub(super) fn remember_request(&mut self, id: String, event: EventId, scope: &mut Scope<'_>) {
         self.signal_request_ids.0.insert(id.clone(), event);
         scope.touch(ItemKey::text(KIND, id));
     }

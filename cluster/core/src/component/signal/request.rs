@@ -64,6 +64,21 @@ impl Decide for Signal {
     }
 }
 
+/// The signal of a signal-with-start that finds an open run. Unlike a plain signal, it ends the
+/// run's start delay, cron wait or retry backoff.
+#[derive(Clone, Debug)]
+pub struct SignalWithStart(pub Signal);
+
+impl Decide for SignalWithStart {
+    fn decide(self, decision: &mut Decision<'_>) -> Result<(), Refusal> {
+        self.0.decide(decision)?;
+        if matches!(decision.reply, Reply::Duplicate) {
+            return Ok(());
+        }
+        decision.schedule_workflow_task_despite_delay()
+    }
+}
+
 /// A signal's event.
 pub(crate) fn signaled(decision: &Decision<'_>, signal: Signal) -> HistoryEvent {
     let links = signal.links;
