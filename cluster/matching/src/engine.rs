@@ -4,6 +4,7 @@
 mod acquisitions;
 mod owners;
 mod rounds;
+mod sticky;
 
 use std::{sync::Arc, time::Duration};
 
@@ -330,7 +331,10 @@ impl Engine {
         request: AddTaskRequest,
     ) -> Result<AddTaskResponse, Status> {
         if !queue.has_worker() || queue.is_full() {
-            return Err(status::sticky_worker_unavailable());
+            return Err(match queue.has_stopped_worker() {
+                true => status::sticky_worker_stopped(),
+                false => status::sticky_worker_unavailable(),
+            });
         }
         let waits = queue.offer_volatile(Waiting::new(request, Origin::Volatile));
         Ok(AddTaskResponse {
@@ -381,6 +385,8 @@ impl Engine {
         all.retain(|queue| round == Round::All || !queue.is_at_rest());
         self.metrics.backlogs(all.iter().map(Arc::as_ref), round);
         for queue in all {
+            // A task can arrive, or come back from a canceled poll, just after a shutdown.
+            self.return_sticky_tasks(&queue);
             queue.look();
             self.configure(&queue);
             if let Some((range, ack)) = queue.ack_to_write() {

@@ -129,6 +129,14 @@ impl<P, T> Matcher<P, T> {
         self.tasks.contains_key(&place)
     }
 
+    /// Removes and returns the tasks that match the predicate.
+    pub fn remove_tasks(&mut self, matches: impl Fn(&T) -> bool) -> Vec<T> {
+        let tasks = std::mem::take(&mut self.tasks).into_iter();
+        let (removed, kept): (BTreeMap<_, _>, _) = tasks.partition(|(_, task)| matches(task));
+        self.tasks = kept;
+        removed.into_values().collect()
+    }
+
     /// Takes out all tasks.
     pub fn take_tasks(&mut self) -> Vec<T> {
         std::mem::take(&mut self.tasks).into_values().collect()

@@ -109,6 +109,8 @@ struct State {
     traffic: Traffic,
     advised: Pace,
     closed: bool,
+    /// The worker of this sticky queue has shut down, and no poll has arrived since.
+    worker_stopped: bool,
     /// When the normal queue last had nothing that goes before the tasks of this sticky one.
     was_first: Option<Instant>,
     /// When the next pair is tried, while a rate makes both sides wait.
@@ -159,6 +161,7 @@ impl Queue {
                 traffic: Traffic::default(),
                 advised: Pace::default(),
                 closed: false,
+                worker_stopped: false,
                 was_first: None,
                 pumps_at: None,
                 worker_limit: None,
@@ -192,6 +195,7 @@ impl Queue {
             return (0, task);
         }
         state.last_poll = now;
+        state.worker_stopped = false;
         if !identity.is_empty() {
             let per_second = limit.unwrap_or(SYSTEM_LIMIT);
             state.seen.note(identity, now, per_second);

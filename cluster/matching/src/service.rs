@@ -371,6 +371,7 @@ impl matching_service_server::MatchingService for MatchingService {
                     queue.forget_poller(&public.identity);
                 }
             }
+            self.engine.return_sticky_tasks(&queue);
         }
         Ok(Response::new(Empty {}))
     }

@@ -16,8 +16,9 @@ mod updates;
 pub(crate) use masking::cut;
 pub use masking::{Masking, for_clients};
 pub use peers::{
-    current_branch_changed, is_shard_ownership_lost, is_sticky_worker_unavailable,
-    retry_replication, shard_ownership_lost, sticky_worker_unavailable,
+    current_branch_changed, is_shard_ownership_lost, is_sticky_worker_stopped,
+    is_sticky_worker_unavailable, retry_replication, shard_ownership_lost, sticky_worker_stopped,
+    sticky_worker_unavailable,
 };
 pub use proto_services::transport::{name_peer, root_cause, summary};
 pub use refusals::*;

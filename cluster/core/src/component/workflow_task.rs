@@ -26,8 +26,8 @@ pub(crate) use self::{
 pub use self::{
     completion::{CompleteWorkflowTask, OversizedCompletion},
     request::{
-        FailWorkflowTask, FlushBufferedEvents, ResetSticky, ScheduleFirstWorkflowTask,
-        StartWorkflowTask,
+        FailWorkflowTask, FlushBufferedEvents, MoveToNormalQueue, ResetSticky,
+        ScheduleFirstWorkflowTask, StartWorkflowTask,
     },
     state::{Problems, Sticky, WorkflowTask},
 };

@@ -6,6 +6,7 @@ use proto_ids::{Timestamp, maps::HashMap};
 use proto_messages::temporal::api::taskqueue::v1::PollerInfo;
 
 use super::{Part, Poller, Queue};
+use crate::task::{Origin, Waiting};
 
 /// A sticky queue without a poller for this long is taken to have lost its worker.
 const STICKY_POLLER_RECENT: Duration = Duration::from_secs(10);
@@ -72,6 +73,18 @@ impl Queue {
         let mut state = self.state.lock();
         state.last_poll = Timestamp::ZERO;
         state.seen.clear();
+        state.worker_stopped = self.part == Part::Sticky;
+    }
+
+    /// Whether this is the sticky queue of a worker that has shut down.
+    pub(crate) fn has_stopped_worker(&self) -> bool {
+        self.part == Part::Sticky && self.state.lock().worker_stopped
+    }
+
+    /// Removes and returns the workflow tasks of a sticky queue.
+    pub(crate) fn take_sticky_tasks(&self) -> Vec<Waiting> {
+        let is_sticky = |task: &Waiting| matches!(task.origin, Origin::Volatile);
+        self.state.lock().matcher.remove_tasks(is_sticky)
     }
 
     /// Ends the waiting polls of a worker that has stopped. Nobody else polls a sticky queue: it is lost at once.

@@ -56,3 +56,19 @@ pub fn is_sticky_worker_unavailable(status: &Status) -> bool {
     status.code() == Code::FailedPrecondition
         && decode_detail::<StickyWorkerUnavailableFailure>(status).is_some()
 }
+
+/// Metadata key that marks [`sticky_worker_stopped`].
+const WORKER_STOPPED: &str = "meridian-worker-stopped";
+
+/// [`sticky_worker_unavailable`] for a worker that called `ShutdownWorker`.
+pub fn sticky_worker_stopped() -> Status {
+    let mut status = sticky_worker_unavailable();
+    let value = tonic::metadata::MetadataValue::from_static("true");
+    status.metadata_mut().insert(WORKER_STOPPED, value);
+    status
+}
+
+/// Whether the status is [`sticky_worker_stopped`].
+pub fn is_sticky_worker_stopped(status: &Status) -> bool {
+    status.metadata().contains_key(WORKER_STOPPED)
+}

@@ -142,7 +142,8 @@ pub(super) fn fail(decision: &mut Decision<'_>, failed: Failed) -> Result<(), Re
     decision.flush_and_reschedule()
 }
 
-/// Forgets the sticky queue. A task already scheduled there stays there.
+/// Forgets the sticky queue. A task already scheduled there stays there, but is dispatched again:
+/// matching drops the tasks of a worker that has shut down, and then sends this request.
 #[derive(Clone, Copy, Debug)]
 pub struct ResetSticky;
 
@@ -153,6 +154,42 @@ impl Decide for ResetSticky {
         if info.sticky.is_some() && !waits_there {
             info.sticky = None;
             decision.change();
+        }
+        if waits_there && !decision.ms.has_started_workflow_task() {
+            // If this dispatch is lost, the schedule-to-start timeout still moves the task.
+            decision.add_workflow_task();
+            decision.change_in_memory();
+        }
+        Ok(())
+    }
+}
+
+/// Moves a workflow task that waits for a stopped worker to the normal queue. The task does not time
+/// out, so history gets no event.
+#[derive(Clone, Copy, Debug)]
+pub struct MoveToNormalQueue {
+    /// The task's scheduled event.
+    pub scheduled_event_id: EventId,
+}
+
+impl Decide for MoveToNormalQueue {
+    fn decide(self, decision: &mut Decision<'_>) -> Result<(), Refusal> {
+        let info = &mut decision.ms.execution_info.0;
+        let Some(task) = info.workflow_task.as_mut().filter(|task| {
+            task.sticky
+                && task.scheduled_event_id == self.scheduled_event_id
+                && task.started_event_id == EventId::default()
+        }) else {
+            return Ok(());
+        };
+        task.sticky = false;
+        task.task_queue.clone_from(&decision.ms.start.task_queue);
+        // Storing the change turns a speculative task into a normal one, which dispatches it.
+        let needs_dispatch = !task.speculative;
+        info.sticky = None;
+        decision.change();
+        if needs_dispatch {
+            decision.add_workflow_task();
         }
         Ok(())
     }

@@ -1,13 +1,17 @@
 //! Hands a scheduled workflow task to matching: to the worker that has the run in its cache, if there is
 //! one and it lives.
 
+use proto_ids::EventId;
 use proto_messages::{
     meridian::matching::v1::AddTaskRequest,
     time::{duration_to_proto, to_proto},
 };
 use tonic::{Code, Status};
 
-use cluster_core::{MutableState, TaskKind, component::workflow_task::WorkflowTask};
+use cluster_core::{
+    MutableState, TaskKind,
+    component::workflow_task::{MoveToNormalQueue, WorkflowTask},
+};
 use cluster_rpc::status;
 use cluster_shard::{Outcome, QueuedTask, Shard};
 
@@ -15,7 +19,7 @@ use crate::{
     poll,
     queue::{
         ExecutorDeps,
-        outcome::{after_call, after_read},
+        outcome::{after_call, after_read, apply_to_run},
     },
 };
 
@@ -40,6 +44,11 @@ pub async fn dispatch(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask) -> 
     if wanted.sticky {
         match deps.matching.add_workflow_task(request.clone()).await {
             Ok(_) => return Outcome::Done,
+            Err(refused) if status::is_sticky_worker_stopped(&refused) => {
+                let scheduled_event_id = EventId::new(request.scheduled_event_id);
+                let moved = MoveToNormalQueue { scheduled_event_id };
+                return apply_to_run(shard, &task.run, moved.into()).await;
+            }
             Err(refused) if status::is_sticky_worker_unavailable(&refused) => {}
             Err(status) => return ended(&status, task),
         }
