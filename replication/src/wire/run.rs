@@ -14,9 +14,10 @@ use cluster_core::{
 use proto_ids::{RunId, Timestamp};
 use proto_messages::meridian::replication::v1::{self as wire, ReappliedEvents, RunState};
 
-/// Delivered events that are taken over of one run. A run takes in 10,000 signals at most, so a peer that tells
-/// more has counted wrong; what is left out is known by its request id still.
-const REAPPLIED_MAX: usize = 20_000;
+/// Limit on the deduplication keys that a peer sends for one run. A key stands for an event that the run
+/// gained or lost, and a history has at most 51,200 events by default. Beyond the limit, request ids still
+/// deduplicate signals.
+const REAPPLIED_MAX: usize = 200_000;
 
 /// Encodes the state; none when it is empty.
 pub fn non_history_to_wire(run: &MutableState) -> Option<RunState> {
@@ -61,6 +62,14 @@ pub fn non_history_from_wire(state: &RunState) -> NonHistoryState {
         let key = move |id: &i64| (run_id.clone(), *id, events.version);
         events.event_ids.iter().map(key)
     });
+    let count: usize = state.reapplied.iter().map(|e| e.event_ids.len()).sum();
+    if count > REAPPLIED_MAX {
+        tracing::warn!(
+            count,
+            limit = REAPPLIED_MAX,
+            "a peer sent too many deduplication keys for one run; ignoring the rest"
+        );
+    }
     NonHistoryState {
         create_request_id: state.create_request_id.clone(),
         cancel_request_id: state.cancel_request_id.clone(),
@@ -126,5 +135,23 @@ fn callbacks_from_wire(settled: &wire::SettledCallbacks) -> SettledCallbacks {
             version: settled.version.into(),
         },
         callbacks: settled.callbacks.iter().map(callback).collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn deduplication_keys_of_a_full_history_are_all_kept() {
+        let state = RunState {
+            reapplied: vec![ReappliedEvents {
+                run_id: "lost".into(),
+                version: 1,
+                event_ids: (1..=51_200).collect(),
+            }],
+            ..Default::default()
+        };
+        assert_eq!(non_history_from_wire(&state).reapplied.len(), 51_200);
     }
 }
