@@ -25,7 +25,7 @@ async def record(address: str, only: str) -> dict:
     import steps
     from cases import batches, filters, finding, nexus, pausing  # noqa: F401
     from cases import activities, cli, ending, families, looking, schedules, sdk, starting, tasks  # noqa: F401
-    from cases import attempts, chains, resetting, standalone, updating  # noqa: F401
+    from cases import attempts, chains, edges, resetting, standalone, updating  # noqa: F401
 
     # The SDK's worker tells about every failure, and here they are wanted.
     logging.disable()

@@ -5,6 +5,7 @@ mod endpoints;
 mod nexus;
 mod pair;
 mod rejoin;
+mod retries;
 mod runs;
 mod standalone;
 mod time_skipping;

@@ -23,6 +23,7 @@ pub async fn connected() -> (Cluster, Cluster) {
     let folder = tempfile::tempdir().unwrap();
     let values = [
         ("history.workflowIdReuseMinimalInterval", "0s"),
+        ("frontend.WorkflowPauseEnabled", "true"),
         crate::time_skipping::SWITCH,
     ];
     let dynamic = settings(folder.path(), &values);
