@@ -1,5 +1,5 @@
-//! Access control of a listener. The services of peers and operators are served where the caller has
-//! proved who it is, or is on this machine; elsewhere they answer PERMISSION_DENIED with the way out.
+//! Access control of a listener. The admin, replication and audit services and changes to the cluster list are served where the
+//! caller has proved who it is, or is on this machine; elsewhere they answer PERMISSION_DENIED with the way out.
 //!
 //! A handler finds who called as [`AuthenticatedPeer`] among the request's extensions, when the caller showed a
 //! certificate: `request.extensions().get::<AuthenticatedPeer>()`, or [`check_speaks_for`] where the request
@@ -173,9 +173,10 @@ impl GuardLayer {
         let is_guarded = |prefix: &&str| path.trim_start_matches('/').starts_with(prefix);
         if self.callers == Callers::Anybody && GUARDED.iter().any(is_guarded) {
             return Err(Status::permission_denied(
-                "replication and operator services are disabled on this port, because it is reachable from \
-                 other machines and does not authenticate callers. Use the port in \
-                 services.frontend.rpc.peerPort, or set global.tls.frontend.server.requireClientAuth",
+                "the admin, replication and audit services and changes to the cluster list are disabled on \
+                 this port, because it is reachable from other machines and does not authenticate callers. \
+                 Use the port in services.frontend.rpc.peerPort, or set \
+                 global.tls.frontend.server.requireClientAuth",
             ));
         }
         let Some(peer) = peer else { return Ok(()) };
@@ -417,6 +418,27 @@ mod tests {
         }
         let client = answer(Callers::Anybody, CLIENT).await;
         assert_eq!(client.code(), tonic::Code::Unimplemented);
+    }
+
+    /// The security guide lists the same calls.
+    #[tokio::test]
+    async fn an_unauthenticated_port_serves_all_public_rpcs_but_changes_to_the_cluster_list() {
+        let mut rejected = Vec::new();
+        let services = proto_rpcs::SERVICES.iter();
+        for service in services.filter(|s| s.name != proto_rpcs::ADMIN_SERVICE.name) {
+            for rpc in service.rpcs {
+                let path = format!("/{}/{}", service.name, rpc.name);
+                if answer(Callers::Anybody, &path).await.code() == Code::PermissionDenied {
+                    rejected.push(rpc.name);
+                }
+            }
+        }
+        assert_eq!(
+            rejected,
+            ["AddOrUpdateRemoteCluster", "RemoveRemoteCluster"]
+        );
+        let audit = answer(Callers::Anybody, "/meridian.audit.v1.AuditService/Any").await;
+        assert_eq!(audit.code(), Code::PermissionDenied);
     }
 
     #[test]

@@ -86,7 +86,8 @@ impl Listeners {
                     if callers == Callers::Anybody {
                         tracing::warn!(address = %at.grpc,
                             "the frontend port is unauthenticated: any client that reaches it has full \
-                             application access; set global.authorization, or requireClientAuth in \
+                             application access, and can fail over or delete namespaces and change \
+                             Nexus endpoints; set global.authorization, or requireClientAuth in \
                              global.tls.frontend.server (docs/guides/security.md)");
                     }
                     callers
