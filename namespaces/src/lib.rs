@@ -9,6 +9,7 @@
 
 mod again;
 mod brief;
+mod callback_keys;
 pub mod clusters;
 mod error;
 pub mod limits;
@@ -19,6 +20,7 @@ mod record;
 mod registry;
 pub mod rules;
 
+pub use callback_keys::CallbackKeys;
 pub use clusters::{ClusterInfo, Clusters};
 pub use error::Refusal;
 pub use manager::{Changed, Manager, ManagerOptions};

@@ -29,6 +29,7 @@ use crate::{
 };
 
 mod acting;
+mod callback_keys;
 mod endpoints;
 mod merging;
 
@@ -84,6 +85,7 @@ enum Request<'a> {
     DeleteRule(&'a NamespaceName, &'a str),
     Endpoint(&'a str, &'a EndpointChange),
     SettleEndpoint,
+    CallbackKey(&'a NamespaceId),
     Merge(Option<&'a ClusterName>, &'a NamespaceTaskAttributes),
     MergeTaskQueue(&'a ClusterName, &'a TaskQueueUserDataAttributes),
 }
@@ -324,7 +326,8 @@ impl Manager {
                     return Err(Refusal::NamespaceExists);
                 }
                 let (wanted, id) = (wanted.clone(), id.clone());
-                rules::register(&topology, self.is_master(), wanted, id, stamp).map(Write::Create)
+                let change = rules::register(&topology, self.is_master(), wanted, id, stamp)?;
+                Ok(Write::Create(self.with_callback_key(change)))
             }
             Request::Update(name, wanted) => {
                 let before = self.stored(name).await?;
@@ -358,6 +361,7 @@ impl Manager {
                 endpoints.change(id, wanted, stamp).map(Write::Update)
             }
             Request::SettleEndpoint => self.decide_settling(stamp).await,
+            Request::CallbackKey(id) => self.decide_callback_key(id, stamp).await,
             Request::Wiped(id) => {
                 let before = self.get_by_id(id).await?;
                 let change = rules::wiped(&before, stamp);

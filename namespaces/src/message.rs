@@ -126,6 +126,22 @@ pub(crate) fn encode(
     }
 }
 
+/// Every peer pulls every message, but only the namespace's own clusters may have its keys.
+fn hide_foreign_keys(task: &mut ReplicationTask, consumer: &ClusterName) {
+    let Some(Attributes::NamespaceTaskAttributes(namespace)) = &mut task.attributes else {
+        return;
+    };
+    let mut clusters = namespace
+        .replication_config
+        .iter()
+        .flat_map(|config| &config.clusters);
+    if !clusters.any(|cluster| cluster.cluster_name == consumer.as_str())
+        && let Some(nexus) = &mut namespace.nexus_endpoints
+    {
+        nexus.callback_keys.clear();
+    }
+}
+
 fn cluster_configs(namespace: &Namespace) -> Vec<ClusterReplicationConfig> {
     let names = namespace.clusters.iter();
     names
@@ -148,10 +164,12 @@ impl Namespace {
         WorkflowRules { rules }
     }
 
-    /// Its Nexus endpoints, for other clusters.
+    /// Its Nexus endpoints and secret callback keys, for its other clusters.
     pub fn nexus_endpoints_message(&self) -> KeptEndpoints {
-        let by_id = self.nexus_endpoints.clone();
-        KeptEndpoints { by_id }
+        KeptEndpoints {
+            by_id: self.nexus_endpoints.clone(),
+            callback_keys: self.callback_keys.as_slice().to_vec(),
+        }
     }
 
     /// Its clusters, in the form of the public API.
@@ -238,6 +256,7 @@ impl Outbox {
                 }
             })?;
             task.source_task_id = message.id;
+            hide_foreign_keys(&mut task, consumer);
             last = message.id;
             tasks.push(task);
         }

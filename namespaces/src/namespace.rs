@@ -16,6 +16,8 @@ use proto_messages::{
     temporal::server::api::taskqueue::v1::TaskQueueUserData,
 };
 
+use crate::{CallbackKeys, rules::ShadowedEndpoints};
+
 /// A namespace. Its version numbers order changes: `config_version` rises with settings,
 /// `failover_version` with the active cluster, `notification_version` with every write of the row.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -70,6 +72,10 @@ pub struct Namespace {
     pub workflow_rules: Vec<WorkflowRule>,
     /// The Nexus endpoints that it keeps, and tombstones of those that have left, by id; see [`crate::rules::Endpoints`].
     pub nexus_endpoints: BTreeMap<String, KeptEndpoint>,
+    /// Those of its endpoints that yield to other endpoints in this cluster. Not replicated.
+    pub shadowed_endpoints: ShadowedEndpoints,
+    /// The keys that sign the callback tokens of its Nexus operations.
+    pub callback_keys: CallbackKeys,
     /// Set when an operator deleted it: everything that it holds has to go, and then the record itself.
     pub deletion: Option<Deletion>,
     /// The cluster that was active when this one got the namespace late, until this one is found to have what was there

@@ -18,7 +18,7 @@ use schema_store::namespace::NamespaceRecord;
 
 use crate::{
     namespace::{Archival, Deletion, Namespace},
-    rules::task_queue,
+    rules::{ShadowedEndpoints, task_queue},
 };
 
 /// A row that cannot be read.
@@ -65,6 +65,12 @@ struct Row {
     nexus_endpoints: BTreeMap<String, KeptEndpoint>,
     #[prost(string, optional, tag = "16")]
     lacks_past_of: Option<String>,
+    #[prost(string, repeated, tag = "17")]
+    endpoints_shadowed_by_name: Vec<String>,
+    #[prost(string, repeated, tag = "18")]
+    endpoints_shadowed_by_id: Vec<String>,
+    #[prost(bytes = "bytes", repeated, tag = "19")]
+    callback_keys: Vec<Bytes>,
 }
 
 /// Times in nanoseconds since the epoch.
@@ -156,6 +162,9 @@ impl Namespace {
                 .filter(|all| *all != Default::default()),
             workflow_rules: self.workflow_rules.clone(),
             nexus_endpoints: self.nexus_endpoints.clone(),
+            endpoints_shadowed_by_name: Vec::from_iter(self.shadowed_endpoints.by_name.clone()),
+            endpoints_shadowed_by_id: Vec::from_iter(self.shadowed_endpoints.by_id.clone()),
+            callback_keys: self.callback_keys.as_slice().to_vec(),
             lacks_past_of: self.lacks_past_of.as_ref().map(ToString::to_string),
             deletion: self.deletion.map(|deletion| DeletionRow {
                 since: deletion.since.nanos(),
@@ -203,6 +212,11 @@ impl Namespace {
             task_queues: task_queue::from_message(row.task_queues.unwrap_or_default()),
             workflow_rules: row.workflow_rules,
             nexus_endpoints: row.nexus_endpoints,
+            shadowed_endpoints: ShadowedEndpoints {
+                by_name: row.endpoints_shadowed_by_name.into_iter().collect(),
+                by_id: row.endpoints_shadowed_by_id.into_iter().collect(),
+            },
+            callback_keys: row.callback_keys.into_iter().collect(),
             lacks_past_of: row.lacks_past_of.map(ClusterName::from),
             deletion: row.deletion.map(|deletion| Deletion {
                 since: Timestamp::from_nanos(deletion.since),
@@ -266,6 +280,11 @@ mod tests {
             worker_versioning: [("q".to_owned(), Default::default())].into(),
             workflow_rules: vec![WorkflowRule::default()],
             nexus_endpoints: [("e".to_owned(), KeptEndpoint::default())].into(),
+            shadowed_endpoints: ShadowedEndpoints {
+                by_name: ["e".to_owned()].into(),
+                by_id: ["f".to_owned()].into(),
+            },
+            callback_keys: [Bytes::from_static(&[7; 32])].into_iter().collect(),
             lacks_past_of: Some("north".into()),
             deletion: Some(Deletion {
                 since: Timestamp::from_millis(6),

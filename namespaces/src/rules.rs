@@ -24,7 +24,7 @@ pub use directory::{
     OwnCluster, SHARDS_MAX, Topology, boot, check_directory, check_multiples, check_owner,
     check_remote, check_removal,
 };
-pub use endpoint::{Endpoint, EndpointChange, Endpoints};
+pub use endpoint::{Endpoint, EndpointChange, Endpoints, ShadowedEndpoints};
 pub use merge::{Merge, merge};
 pub use partial::filled;
 pub use register::{Registration, register};

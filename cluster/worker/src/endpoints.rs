@@ -13,7 +13,7 @@ const AGAIN_AFTER: Duration = Duration::from_secs(1);
 /// Runs until dropped.
 pub(crate) async fn run(deps: WorkerDeps) {
     let mut changed = deps.registry.watch_paced();
-    let mut reported = Vec::new();
+    let (mut reported, mut reported_shadowed) = (Vec::new(), Vec::new());
     loop {
         let endpoints = Endpoints::of(deps.registry.all(), &deps.clusters.current_name());
         let shared = endpoints.shared_names();
@@ -24,6 +24,15 @@ pub(crate) async fn run(deps: WorkerDeps) {
             );
         }
         reported = shared;
+        let shadowed = endpoints.shadowed();
+        for endpoint in shadowed.iter().filter(|e| !reported_shadowed.contains(*e)) {
+            tracing::warn!(
+                endpoint,
+                "a replicated Nexus endpoint conflicts with an endpoint of this cluster and is not \
+                 used here; rename it, or delete the other endpoint and then update it here"
+            );
+        }
+        reported_shadowed = shadowed;
         if !endpoints.is_settled()
             && let Err(error) = deps.manager.settle_endpoints().await
         {

@@ -5,6 +5,7 @@
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
+mod callback_keys;
 mod deletion;
 mod endpoints;
 mod handover;
@@ -46,6 +47,10 @@ pub fn start(deps: WorkerDeps, tasks: &Tasks) {
     let own = deps.clone();
     tasks.spawn_restarting(TaskKind::Background, "nexus-endpoints", move || {
         endpoints::run(own.clone())
+    });
+    let own = deps.clone();
+    tasks.spawn_restarting(TaskKind::Background, "callback-keys", move || {
+        callback_keys::run(own.clone())
     });
     tasks.spawn_restarting(TaskKind::Background, "namespace-deletion", move || {
         deletion::run(deps.clone())

@@ -91,11 +91,7 @@ impl Manager {
         stamp: Stamp,
     ) -> Result<Write, Refusal> {
         let mut task = task.clone();
-        if let (Some(source), Some(told)) = (source, &mut task.nexus_endpoints)
-            && !told.by_id.is_empty()
-        {
-            self.endpoints().await?.drop_foreign(told, source);
-        }
+        self.screen_nexus(source, &mut task).await?;
         let name = task
             .info
             .as_ref()
@@ -108,36 +104,52 @@ impl Manager {
         trial.name = name.into();
         if let Err(error) = endpoint::merge(&mut trial, task.nexus_endpoints.as_ref()) {
             tracing::warn!(%error, ?source, "cannot merge the Nexus endpoints of a remote cluster");
-            task.nexus_endpoints = None;
+            task.nexus_endpoints.get_or_insert_default().by_id.clear();
         }
         let topology = self.0.clusters.topology();
-        let quiet = |namespace| Change {
-            namespace,
-            publish: None,
+        let (known, named) = (by_id.as_ref(), by_name.as_ref());
+        let mut merged = rules::merge(&topology, source, known, named, &task, stamp)?;
+        if let Merge::Create(namespace) | Merge::Update(namespace) = &mut merged
+            && !namespace.nexus_endpoints.is_empty()
+        {
+            self.endpoints().await?.shadow(namespace);
+        }
+        Ok(match merged {
+            Merge::Create(namespace) => Write::Create(Change {
+                namespace,
+                publish: None,
+            }),
+            Merge::Update(namespace) => {
+                let (told, here) = (task.nexus_endpoints.as_ref(), &topology.current);
+                let is_owed = by_id.is_some_and(|before| {
+                    endpoint::is_owed_to_newcomer(&before, &namespace, told, here)
+                        || endpoint::is_key_owed(&before, &namespace, told)
+                });
+                let publish = is_owed.then_some(NamespaceOperation::Update);
+                Write::Update(Change { namespace, publish })
+            }
+            Merge::Ignored => Write::Nothing(match by_id {
+                Some(known) => Changed::Unchanged(Arc::new(known)),
+                None => Changed::Ignored,
+            }),
+        })
+    }
+
+    /// Removes the endpoints and callback keys that this cluster must not store from a message.
+    async fn screen_nexus(
+        &self,
+        source: Option<&ClusterName>,
+        task: &mut NamespaceTaskAttributes,
+    ) -> Result<(), Refusal> {
+        let Some(told) = &mut task.nexus_endpoints else {
+            return Ok(());
         };
-        Ok(
-            match rules::merge(
-                &topology,
-                source,
-                by_id.as_ref(),
-                by_name.as_ref(),
-                &task,
-                stamp,
-            )? {
-                Merge::Create(namespace) => Write::Create(quiet(namespace)),
-                Merge::Update(namespace) => {
-                    let (told, here) = (task.nexus_endpoints.as_ref(), &topology.current);
-                    let is_owed = by_id.is_some_and(|before| {
-                        endpoint::is_owed_to_newcomer(&before, &namespace, told, here)
-                    });
-                    let publish = is_owed.then_some(NamespaceOperation::Update);
-                    Write::Update(Change { namespace, publish })
-                }
-                Merge::Ignored => Write::Nothing(match by_id {
-                    Some(known) => Changed::Unchanged(Arc::new(known)),
-                    None => Changed::Ignored,
-                }),
-            },
-        )
+        if !self.0.clusters.stores_callback_keys() {
+            told.callback_keys.clear();
+        }
+        if let Some(source) = source.filter(|_| !told.by_id.is_empty()) {
+            self.endpoints().await?.drop_foreign(told, source);
+        }
+        Ok(())
     }
 }

@@ -7,6 +7,11 @@
 //!
 //! A write holds one namespace, so a new target takes two. The first decides: of entries with one id the highest is the
 //! endpoint. The second, [`Endpoints::settle`], is owed for as long as there is another.
+//!
+//! A replicated entry that conflicts with an endpoint that its authors may not change is stored, but shadowed: see
+//! [`ShadowedEndpoints`].
+
+mod shadow;
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -23,6 +28,9 @@ use crate::{
     namespace::Namespace,
     rules::{Change, Stamp, VERSION_MAX},
 };
+
+use shadow::Marks;
+pub use shadow::ShadowedEndpoints;
 
 /// Bytes of the endpoints of one namespace: each message about it has them all.
 const BYTES_MAX: usize = 256 << 10;
@@ -72,7 +80,8 @@ impl Endpoints {
         let mut all = BTreeMap::new();
         for entry in self.0.iter().flat_map(|namespace| entries(namespace)) {
             let best = all.entry(entry.id).or_insert(entry);
-            if best.home.id != entry.home.id && rank(best.kept) < rank(entry.kept) {
+            let order = |entry: &Endpoint<'_>| (!entry.marks().by_id, rank(entry.kept));
+            if best.home.id != entry.home.id && order(best) < order(&entry) {
                 *best = entry;
             }
         }
@@ -82,16 +91,25 @@ impl Endpoints {
     /// The one with this id, or else with this name: an operator may have made it anew in this cluster.
     pub fn find(&self, id: &str, name: &str) -> Option<(String, EndpointSpec)> {
         let all = self.all();
-        let found = all
+        // An entry with both marks claims the id of an endpoint that was local.
+        let by_id = all
             .get(id)
-            .or_else(|| all.values().find(|endpoint| endpoint.spec.name == name))?;
+            .filter(|e| !(e.marks().by_id && e.marks().by_name));
+        let found = by_id.copied().or_else(|| holder(&all, name))?;
         Some((found.id.to_owned(), found.spec.clone()))
+    }
+
+    /// The endpoints whose names do not resolve to them, as [`Endpoint::brief`] describes them.
+    pub fn shadowed(&self) -> Vec<String> {
+        let stored = self.0.iter().flat_map(|namespace| entries(namespace));
+        let shadowed = stored.filter(|endpoint| endpoint.marks().by_name);
+        shadowed.map(|endpoint| endpoint.brief()).collect()
     }
 
     /// Names that several have: they were given in clusters that had not heard of each other's.
     pub fn shared_names(&self) -> Vec<String> {
         let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
-        for endpoint in self.all().into_values() {
+        for endpoint in self.all().into_values().filter(|e| !e.marks().by_name) {
             *counts.entry(&endpoint.spec.name).or_default() += 1;
         }
         counts.retain(|_, count| 1 < *count);
@@ -138,13 +156,20 @@ impl Endpoints {
         };
         // One that shares its name keeps it through other changes.
         let is_new_name = before.is_none_or(|before| before.spec.name != spec.name);
-        if is_new_name && all.values().any(|other| other.spec.name == spec.name) {
+        let is_taken = holder(&all, &spec.name).is_some();
+        if is_new_name && is_taken {
             return Err(Refusal::EndpointExists(format!(
                 "error {doing} Nexus endpoint. Endpoint with name {} already registered",
                 spec.name
             )));
         }
-        put(self.home(spec)?, id, before.map(|b| b.kept), spec, stamp)
+        let mut change = put(self.home(spec)?, id, before.map(|b| b.kept), spec, stamp)?;
+        let marks = Marks {
+            by_name: is_taken && before.is_some_and(|before| before.marks().by_name),
+            by_id: false,
+        };
+        change.namespace.shadowed_endpoints.set(id, marks);
+        Ok(change)
     }
 
     /// Whether no namespace has an endpoint that has gone on to another.
@@ -170,7 +195,11 @@ impl Endpoints {
     fn left_behind(&self) -> Option<Endpoint<'_>> {
         let all = self.all();
         let mut entries = self.0.iter().flat_map(|namespace| entries(namespace));
-        entries.find(|entry| all[entry.id].home.id != entry.home.id)
+        entries.find(|entry| {
+            let best = all[entry.id];
+            // A shadowed entry of a higher rank is still the endpoint in other clusters.
+            best.home.id != entry.home.id && rank(entry.kept) <= rank(best.kept)
+        })
     }
 }
 
@@ -184,6 +213,17 @@ impl Endpoint<'_> {
         let (name, version) = (&self.spec.name, self.kept.version);
         format!("{name} ({}, version {version}) to {target}", self.id)
     }
+}
+
+/// The endpoint that a name resolves to: the oldest that is not shadowed. A local one comes first, because release 0.2.0
+/// stored no marks.
+fn holder<'a>(all: &BTreeMap<&str, Endpoint<'a>>, name: &str) -> Option<Endpoint<'a>> {
+    let named = all
+        .values()
+        .filter(|e| e.spec.name == name && !e.marks().by_name);
+    named
+        .min_by_key(|e| (e.home.is_global, e.kept.created, e.id))
+        .copied()
 }
 
 /// Refuses to delete a namespace that an endpoint leads to.
@@ -217,6 +257,9 @@ pub(crate) fn merge(
             namespace.nexus_endpoints.insert(id.clone(), theirs.clone());
         }
     }
+    if let Some(told) = told {
+        namespace.callback_keys.merge(&told.callback_keys);
+    }
     forget_oldest(namespace);
     let sizes = namespace.nexus_endpoints.iter();
     let bytes: usize = sizes.map(|(id, kept)| id.len() + kept.encoded_len()).sum();
@@ -239,6 +282,18 @@ pub(crate) fn is_owed_to_newcomer(
     after.lives_in(here)
         && after.clusters.iter().any(|c| !before.lives_in(c))
         && !after.nexus_endpoints.iter().all(is_told)
+}
+
+/// Whether a merge added a callback key from a cluster that is missing one of this cluster's keys.
+/// That cluster dropped the key while it ran an earlier release, or has not received it yet.
+pub(crate) fn is_key_owed(
+    before: &Namespace,
+    after: &Namespace,
+    told: Option<&KeptEndpoints>,
+) -> bool {
+    let is_told = |key| told.is_some_and(|told| told.callback_keys.contains(key));
+    before.callback_keys != after.callback_keys
+        && !after.callback_keys.as_slice().iter().all(is_told)
 }
 
 /// The order of entries with one id. Time only chooses among changes that did not know of each other, and the content
@@ -304,6 +359,7 @@ fn remove(entry: Endpoint<'_>, stamp: Stamp) -> Change {
 fn with(before: &Namespace, id: &str, kept: KeptEndpoint, stamp: Stamp) -> Change {
     let mut after = before.clone();
     after.nexus_endpoints.insert(id.to_owned(), kept);
+    after.shadowed_endpoints.set(id, Marks::default());
     forget_oldest(&mut after);
     after.notification_version = stamp.notification_version;
     Change::of(Some(before), after)

@@ -1,6 +1,7 @@
 //! Two clusters on memory stores: what one writes and tells, the other reads and merges.
 
 mod dying;
+mod nexus;
 mod partial;
 mod registration_cost;
 

@@ -65,7 +65,11 @@ impl ServeHere for api::ListNexusEndpointsRequest {
         let all = stored.all().into_values();
         let named = all.filter(|e| self.name.is_empty() || e.spec.name == self.name);
         let mut rest = named.filter(|e| after < e.id.as_bytes());
-        let endpoints: Vec<_> = rest.by_ref().take(size).map(|e| public(&e)).collect();
+        let mut endpoints: Vec<_> = rest.by_ref().take(size).map(|e| public(&e)).collect();
+        // Clients take the first result for a name, which must be the endpoint that gets the calls.
+        if let Some((id, _)) = stored.find("", &self.name) {
+            endpoints.sort_by_key(|endpoint| endpoint.id != id);
+        }
         let next_page_token = match (rest.next(), endpoints.last()) {
             (Some(_), Some(last)) => Bytes::from(last.id.clone()),
             _ => Bytes::new(),

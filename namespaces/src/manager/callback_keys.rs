@@ -1,0 +1,57 @@
+//! Creates the callback keys of namespaces.
+
+use std::sync::Arc;
+
+use proto_ids::NamespaceId;
+
+use super::{Changed, Manager, Request, Write};
+use crate::{
+    CallbackKeys, Namespace,
+    error::Refusal,
+    rules::{Change, Stamp},
+};
+
+impl Manager {
+    /// Gives a key to each namespace that has none, once all its clusters sign callback tokens.
+    /// Such a namespace was registered by an earlier release or by Temporal.
+    pub async fn create_missing_callback_keys(&self) -> Result<(), Refusal> {
+        for namespace in self.0.registry.all() {
+            if self.needs_callback_key(&namespace) {
+                self.write(&Request::CallbackKey(&namespace.id)).await?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn decide_callback_key(
+        &self,
+        id: &NamespaceId,
+        stamp: Stamp,
+    ) -> Result<Write, Refusal> {
+        let before = self.get_by_id(id).await?;
+        if !self.needs_callback_key(&before) {
+            return Ok(Write::Nothing(Changed::Unchanged(before)));
+        }
+        let mut after = Arc::unwrap_or_clone(before.clone());
+        after.notification_version = stamp.notification_version;
+        let change = Change::of(Some(&before), after);
+        Ok(Write::Update(self.with_callback_key(change)))
+    }
+
+    pub(super) fn with_callback_key(&self, mut change: Change) -> Change {
+        if self.0.clusters.stores_callback_keys() {
+            change.namespace.callback_keys = CallbackKeys::generate(&self.0.env.random);
+        }
+        change
+    }
+
+    fn needs_callback_key(&self, namespace: &Namespace) -> bool {
+        let clusters = &self.0.clusters;
+        namespace.callback_keys.is_empty()
+            && !namespace.is_deleted()
+            // A write during a handover would roll the switchover back.
+            && !namespace.handover
+            && (!namespace.is_global || namespace.lives_in(&clusters.current_name()))
+            && clusters.all_sign_callbacks(namespace)
+    }
+}
