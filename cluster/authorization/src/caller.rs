@@ -13,7 +13,7 @@ use proto_rpcs::{ADMIN_SERVICE, Access, Rpc, Scope};
 use tonic::Status;
 
 use crate::{
-    Claims,
+    Authorization, Claims,
     external::External,
     watch::{Reason, Watch, access},
 };
@@ -31,6 +31,8 @@ pub struct Caller {
     /// The way that it came by.
     pub(crate) connection: Option<Arc<Connection>>,
     pub(crate) watch: Arc<Watch>,
+    /// For the name of the token's header.
+    pub(crate) authorization: Authorization,
     /// Decides instead of its roles.
     pub(crate) external: Option<Arc<External>>,
 }
@@ -56,6 +58,13 @@ pub(crate) fn row(service: &str, method: &str) -> &'static Rpc {
     row.unwrap_or(&proto_rpcs::UNKNOWN)
 }
 
+fn service_of(rpc: &Rpc) -> &'static str {
+    let is_own = |row: &Rpc| row.name == rpc.name && row.scope == rpc.scope;
+    let mut services = proto_rpcs::SERVICES.iter();
+    let service = services.find(|s| s.rpcs.iter().any(is_own));
+    service.map_or("", |s| s.name)
+}
+
 impl Caller {
     /// The name that it has proved; empty when it has none.
     pub fn subject(&self) -> &str {
@@ -67,12 +76,24 @@ impl Caller {
         self.is_cluster
     }
 
+    /// The header that this cluster reads tokens from.
+    pub fn token_header(&self) -> &str {
+        self.authorization.header()
+    }
+
     /// Refuses a call that it may not make. `namespace` counts where the RPC is about one.
     pub async fn check(&self, rpc: &Rpc, namespace: &str) -> Result<(), Status> {
-        let is_own = |row: &Rpc| row.name == rpc.name && row.scope == rpc.scope;
-        let mut services = proto_rpcs::SERVICES.iter();
-        let service = services.find(|s| s.rpcs.iter().any(is_own));
-        self.decide(service.map_or("", |s| s.name), rpc, rpc.name, namespace)
+        self.decide(service_of(rpc), rpc, rpc.name, namespace).await
+    }
+
+    /// Rejects the call unless the caller has the RPC's access to the whole cluster. The external
+    /// authorizer receives an empty namespace, as for every cluster operation.
+    pub async fn check_for_cluster(&self, rpc: &Rpc) -> Result<(), Status> {
+        let for_cluster = Rpc {
+            scope: Scope::Cluster,
+            ..*rpc
+        };
+        self.decide(service_of(rpc), &for_cluster, rpc.name, "")
             .await
     }
 

@@ -73,6 +73,7 @@ impl Authorization {
             peer: peer.cloned(),
             connection: parts.extensions.get::<Arc<Connection>>().cloned(),
             watch: self.0.watch.clone(),
+            authorization: self.clone(),
             external: self.0.external.clone(),
         };
         let Some(header) = parts.headers.get(&self.0.options.header) else {

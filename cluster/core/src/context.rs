@@ -149,6 +149,8 @@ pub struct Limits {
     pub other_namespaces: Vec<OtherNamespace>,
     /// Nexus endpoints that commands may name: their ids by their names.
     pub nexus_endpoints: BTreeMap<String, String>,
+    /// Whether new Nexus operations require a signed callback token.
+    pub signs_nexus_callbacks: bool,
     /// The namespace's workflow rules.
     pub workflow_rules: Vec<Rule>,
     /// Whether the namespace replicates to other clusters: replication tasks are derived only then.
@@ -254,6 +256,7 @@ impl Default for Limits {
             search_attribute_aliases: Aliases::default(),
             other_namespaces: Vec::new(),
             nexus_endpoints: BTreeMap::new(),
+            signs_nexus_callbacks: false,
             workflow_rules: Vec::new(),
             replicated: false,
             stores_pause_request_ids: true,

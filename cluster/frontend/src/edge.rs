@@ -114,6 +114,10 @@ impl Host {
             }
             _ => self.authorize(caller, R::ROW, message.namespace()).await?,
         }
+        if let Some(caller) = caller.filter(|_| !is_settled && message.is_for_cluster_admins(self))
+        {
+            Box::pin(caller.check_for_cluster(R::ROW)).await?;
+        }
         self.run_plain(request, |message| message.serve(self)).await
     }
 

@@ -10,7 +10,7 @@
 mod admin_service;
 mod attributes;
 mod audit;
-mod callback_address;
+mod callback_access;
 mod edge;
 mod frontend;
 mod gate;

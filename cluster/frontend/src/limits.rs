@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
+use cluster_rpc::{callback_address, nexus};
 use cluster_runtime::{AnyKey, Key, Settings};
 pub(crate) use namespaces::limits::{
     BLOB_SIZE, CALLBACKS, COMPLETION_PAGES, COMPLETION_SIZE, EAGER_START, ID_LENGTH, MEMO_SIZE,
     PROBLEMS_TO_REPORT, SEARCH_ATTRIBUTE_SIZE, SEARCH_ATTRIBUTES, SEARCH_ATTRIBUTES_SIZE,
 };
-
-use crate::callback_address::CallbackAddress;
 
 pub(crate) static SUMMARY_SIZE: Key<usize> = Key::new(
     "limit.userMetadataSummarySize",
@@ -40,10 +39,10 @@ pub(crate) static CALLBACK_HEADER: Key<usize> = Key::new(
     8 << 10,
     "Maximum total size in bytes of a completion callback's header names and values.",
 );
-pub(crate) static CALLBACK_ADDRESSES: Key<Vec<CallbackAddress>> = Key::new(
-    "callback.allowedAddresses",
-    Vec::new(),
-    "Allowed targets of completion callbacks. Each entry has a `Pattern` for host and port (`*` matches any text) and `AllowInsecure` to permit plain HTTP.",
+pub(crate) static FAILOVER_BY_CLUSTER_ADMIN: Key<bool> = Key::new(
+    "frontend.failoverRequiresClusterAdmin",
+    false,
+    "Whether changing a namespace's active cluster requires `temporal-system:admin`. By default the namespace's `admin` role is enough. Applies with `global.authorization`; set it in every cluster.",
 );
 pub(crate) static UPDATE_CALLBACKS: Key<bool> = Key::new(
     "history.enableUpdateCallbacks",
@@ -198,7 +197,10 @@ pub(crate) static KEYS: &[&dyn AnyKey] = &[
     &LINK_SIZE,
     &CALLBACK_URL,
     &CALLBACK_HEADER,
-    &CALLBACK_ADDRESSES,
+    &callback_address::ALLOWED,
+    &nexus::BLACKLIST,
+    &nexus::ALLOWED_CREDENTIALS,
+    &FAILOVER_BY_CLUSTER_ADMIN,
     &UPDATE_CALLBACKS,
     &VISIBILITY_PAGE,
     &HISTORY_PAGE,
@@ -258,10 +260,9 @@ impl<'a> Limits<'a> {
         self.settings.get_for_namespace(key, self.namespace)
     }
 
-    /// Where completion callbacks may lead.
-    pub(crate) fn callback_addresses(&self) -> Vec<CallbackAddress> {
-        let key = &CALLBACK_ADDRESSES;
-        self.settings.get_for_namespace(key, self.namespace)
+    /// Checks a completion callback's URL against the allow-list.
+    pub(crate) fn check_callback_address(&self, url: &str) -> Result<(), String> {
+        callback_address::check(url, self.settings, self.namespace)
     }
 
     pub(crate) fn get(&self, key: &'static Key<usize>) -> usize {

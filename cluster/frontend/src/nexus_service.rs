@@ -2,8 +2,12 @@
 
 use std::sync::Arc;
 
+use cluster_authorization::Caller;
 use cluster_nexus::token::CallbackToken;
-use cluster_rpc::{nexus::Remote, status};
+use cluster_rpc::{
+    nexus::{HeaderFilter, Remote},
+    status,
+};
 use futures::{FutureExt, future::BoxFuture};
 use prost::Message;
 use proto_messages::{
@@ -36,7 +40,12 @@ impl NexusService for Nexus {
         &self,
         mut request: Request<DispatchNexusTaskRequest>,
     ) -> Result<Response<NexusAnswer>, Status> {
+        let caller = request.extensions().get::<Caller>().cloned();
         let (host, call) = (&self.0, request.get_mut());
+        // Before the call is served or forwarded: the active cluster may not filter headers.
+        if let Some(request) = &mut call.request {
+            header_filter(host, caller.as_ref()).apply(request);
+        }
         // The cluster that this is passed on to may know the endpoint by another id.
         let id = std::mem::take(&mut call.endpoint_id);
         if !id.is_empty() {
@@ -120,23 +129,25 @@ impl Serve for DispatchNexusTaskRequest {
 
     fn forward(
         self,
+        host: &Host,
+        call: &Call,
         to: Remote,
         headers: MetadataMap,
     ) -> BoxFuture<'static, Result<NexusAnswer, Status>> {
-        async move { to.call(self, headers, MetadataMap::new()).await }.boxed()
+        let (public, secret) = header_filter(host, call.caller.as_ref()).split(headers);
+        async move { to.call(self, public, secret).await }.boxed()
     }
 }
 
 impl Serve for CompleteNexusOperationRequest {
     async fn serve(self, host: &Host, call: &Call) -> Result<NexusAnswer, Status> {
-        let CallbackToken {
-            run,
-            request_id,
-            scheduled_event_id,
-            version,
-        } = callback_token(&self)?;
+        let token = callback_token(&self)?;
+        let run = &token.run;
         if run.namespace_id != call.namespace.id {
             return Err(invalid_token());
+        }
+        if host.clusters.peers_sign_callbacks(&call.namespace) {
+            token.verify(call.namespace.callback_keys.as_slice())?;
         }
         let mut completion = self
             .completion
@@ -148,9 +159,9 @@ impl Serve for CompleteNexusOperationRequest {
                 workflow_id: run.workflow_id.to_string(),
                 run_id: run.run_id.to_string(),
             }),
-            request_id,
-            scheduled_event_id: scheduled_event_id.get(),
-            scheduled_version: version.get(),
+            request_id: token.request_id,
+            scheduled_event_id: token.scheduled_event_id.get(),
+            scheduled_version: token.version.get(),
             completion: Some(completion),
         };
         host.history
@@ -161,11 +172,17 @@ impl Serve for CompleteNexusOperationRequest {
 
     fn forward(
         self,
+        _host: &Host,
+        _call: &Call,
         to: Remote,
         headers: MetadataMap,
     ) -> BoxFuture<'static, Result<NexusAnswer, Status>> {
         async move { to.call(self, headers, MetadataMap::new()).await }.boxed()
     }
+}
+
+fn header_filter<'a>(host: &Host, caller: Option<&'a Caller>) -> HeaderFilter<'a> {
+    HeaderFilter::new(&host.settings, caller.map(Caller::token_header))
 }
 
 fn callback_token(request: &CompleteNexusOperationRequest) -> Result<CallbackToken, Status> {

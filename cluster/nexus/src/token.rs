@@ -1,5 +1,9 @@
 //! Callback tokens: what a handler shows with the completion of an operation, so that it finds its workflow. The form is Temporal
 //! Server's, since a namespace may move to one, or come from one, while an operation runs.
+//!
+//! The signature is in an additional JSON field, which Temporal and earlier releases ignore.
+
+mod signature;
 
 use base64::{Engine, engine::general_purpose::URL_SAFE};
 use prost::Message;
@@ -9,6 +13,8 @@ use proto_messages::temporal::server::api::{
     token::v1::NexusOperationCompletion,
 };
 use serde_json::{Value as Json, json};
+
+pub use signature::Signature;
 
 /// The header that has it.
 pub const HEADER: &str = "temporal-callback-token";
@@ -21,12 +27,14 @@ const ID_MAX: usize = 4_096;
 pub struct CallbackToken {
     /// The run that has scheduled it. A reset may have put another in its place.
     pub run: RunKey,
-    /// The request id of its start, which nobody knows who may not read the run's history.
+    /// The request id of its start, which is in the run's history.
     pub request_id: String,
     /// Its scheduled event, by which a Temporal Server finds it; zero when the token does not say.
     pub scheduled_event_id: EventId,
     /// The version of that event.
     pub version: FailoverVersion,
+    /// Proves that a server issued the token.
+    pub signature: Option<Signature>,
 }
 
 impl CallbackToken {
@@ -53,10 +61,14 @@ impl CallbackToken {
             request_id: self.request_id.clone(),
             component_ref: None,
         };
-        json!({ "v": 1, "d": URL_SAFE.encode(completion.encode_to_vec()) }).to_string()
+        let mut json = json!({ "v": 1, "d": URL_SAFE.encode(completion.encode_to_vec()) });
+        if let Some(signature) = &self.signature {
+            json["s"] = signature.to_json();
+        }
+        json.to_string()
     }
 
-    /// `None` for a text that no server has made.
+    /// `None` for a malformed token. [`Self::verify`] checks the signature.
     pub fn read(text: &str) -> Option<Self> {
         let json = serde_json::from_str(text)
             .ok()
@@ -82,6 +94,7 @@ impl CallbackToken {
             request_id: told.request_id,
             scheduled_event_id: EventId::new(id.unwrap_or_default()),
             version: FailoverVersion::new(at.namespace_failover_version),
+            signature: Signature::from_json(&json["s"]),
         })
     }
 }

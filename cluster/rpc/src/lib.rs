@@ -4,6 +4,7 @@
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
+pub mod callback_address;
 pub mod channel;
 mod credentials;
 pub mod deadline;

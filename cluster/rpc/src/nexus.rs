@@ -1,6 +1,8 @@
 //! Nexus calls on their way to the cluster where their namespace is active. A Meridian takes them like every other call; a Temporal
 //! Server, which knows no such service, at its HTTP port.
 
+mod headers;
+
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,6 +14,8 @@ use proto_services::{Caller, Rpc};
 use tonic::{Code, Request, Status, metadata::MetadataMap, transport::Channel};
 
 use crate::{Channels, INTERNAL_MESSAGE_BYTES_MAX, deadline, status};
+
+pub use headers::{ALLOWED_CREDENTIALS, BLACKLIST, HeaderFilter};
 
 /// How long an answer over HTTP is waited for when the caller does not say.
 const HTTP_TIMEOUT: Duration = Duration::from_secs(60);

@@ -10,6 +10,7 @@ pub mod batch;
 mod command;
 mod external;
 mod names;
+pub mod nexus;
 pub mod schedule;
 pub mod standalone;
 pub mod time;

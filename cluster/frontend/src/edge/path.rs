@@ -263,7 +263,7 @@ impl Host {
             headers.insert("grpc-timeout", value.clone());
         }
         let operation = rpc.row().name;
-        let forward = rpc.forward(remote, headers);
+        let forward = rpc.forward(self, call, remote, headers);
         let forward = async {
             let result = forward.await;
             self.metrics.forwarded(operation, cluster.as_str(), &result);

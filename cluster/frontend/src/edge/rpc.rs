@@ -24,6 +24,11 @@ pub(crate) trait ServeHere: Rpc {
         false
     }
 
+    /// Whether this request needs the RPC's access to the whole cluster, beyond its namespace.
+    fn is_for_cluster_admins(&self, _host: &Host) -> bool {
+        false
+    }
+
     /// Validates and answers.
     fn serve(self, host: &Host) -> impl Future<Output = Result<Self::Answer, Status>> + Send;
 }
@@ -53,6 +58,8 @@ pub(crate) trait Serve: Rpc {
     /// Passes it on to another cluster, with these headers.
     fn forward(
         self,
+        _host: &Host,
+        _call: &Call,
         to: Remote,
         headers: MetadataMap,
     ) -> BoxFuture<'static, Result<Self::Answer, Status>> {
@@ -121,6 +128,8 @@ pub(crate) trait ErasedCall: Send + Sync {
     /// Passes a copy on, with these headers.
     fn forward(
         &self,
+        host: &Host,
+        call: &Call,
         to: Remote,
         headers: MetadataMap,
     ) -> BoxFuture<'static, Result<ErasedAnswer, Status>>;
@@ -223,12 +232,14 @@ impl<R: Serve> ErasedCall for TypedCall<R> {
 
     fn forward(
         &self,
+        host: &Host,
+        call: &Call,
         to: Remote,
         headers: MetadataMap,
     ) -> BoxFuture<'static, Result<ErasedAnswer, Status>> {
         self.0
             .clone()
-            .forward(to, headers)
+            .forward(host, call, to, headers)
             .map(|answer| answer.map(ErasedAnswer::of))
             .boxed()
     }

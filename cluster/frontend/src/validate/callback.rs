@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use cluster_rpc::status;
-use http::{HeaderName, HeaderValue, Uri};
+use http::{HeaderName, HeaderValue};
 use proto_messages::temporal::api::common::v1::{
     Callback,
     callback::{Nexus, Variant},
@@ -49,33 +49,7 @@ fn address(url: &str, limits: Limits<'_>) -> Checked {
             "invalid url: url length longer than max length allowed of {most}"
         ));
     }
-    if url == cluster_nexus::SYSTEM_CALLBACK {
-        return Ok(());
-    }
-    let (scheme, rest) = url.split_once("://").unwrap_or_default();
-    let is_secure = scheme.eq_ignore_ascii_case("https");
-    if !is_secure && !scheme.eq_ignore_ascii_case("http") {
-        return refuse(format!("invalid url: unknown scheme: {url}"));
-    }
-    if rest.is_empty() || rest.starts_with(['/', '?', '#']) {
-        return refuse("invalid url: missing host");
-    }
-    let uri: Uri = match url.parse() {
-        Ok(uri) => uri,
-        Err(error) => return refuse(format!("invalid callback url: {error}")),
-    };
-    let authority = uri.authority().map_or("", |authority| authority.as_str());
-    let host = authority.rsplit('@').next().unwrap_or_default();
-    let allowed = limits.callback_addresses();
-    match allowed.iter().find(|address| address.is_of(host)) {
-        Some(address) if is_secure || address.allow_insecure => Ok(()),
-        Some(_) => refuse(format!(
-            "invalid url: callback address does not allow insecure connections: {url}"
-        )),
-        None => refuse(format!(
-            "invalid url: url does not match any configured callback address: {url}"
-        )),
-    }
+    limits.check_callback_address(url).or_else(refuse)
 }
 
 fn headers(nexus: &mut Nexus, limits: Limits<'_>) -> Checked {

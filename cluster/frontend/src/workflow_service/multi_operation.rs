@@ -16,6 +16,7 @@ use tonic::Status;
 
 use super::{start, update};
 use crate::{
+    callback_access,
     edge::{Call, Serve},
     frontend::{Host, Ids},
     limits::Limits,
@@ -136,6 +137,10 @@ impl Serve for ExecuteMultiOperationRequest {
         let mut both = UpdateWithStart::of(self.operations)?;
         let aliases = &call.namespace.custom_search_attribute_aliases;
         both.check(host.limits(call.namespace.name.as_str()), aliases)?;
+        callback_access::check(host, call, &both.start.completion_callbacks).await?;
+        if let Some(update) = &both.update.request {
+            callback_access::check(host, call, &update.completion_callbacks).await?;
+        }
         let request = history::ExecuteMultiOperationRequest {
             namespace_id: call.namespace_id(),
             start: Some(both.start),

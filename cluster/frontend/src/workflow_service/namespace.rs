@@ -146,6 +146,14 @@ impl ServeHere for UpdateNamespaceRequest {
         is_active && *self == announcement
     }
 
+    fn is_for_cluster_admins(&self, host: &Host) -> bool {
+        let replication = self.replication_config.as_ref();
+        replication.is_some_and(|config| !config.active_cluster_name.is_empty())
+            && host
+                .limits(&self.namespace)
+                .is_on(&limits::FAILOVER_BY_CLUSTER_ADMIN)
+    }
+
     async fn serve(self, host: &Host) -> Result<UpdateNamespaceResponse, Status> {
         check_name(host, &self.namespace)?;
         if let Some(config) = &self.config {

@@ -11,7 +11,7 @@ use proto_messages::{
 use tonic::Status;
 
 use crate::{
-    attributes,
+    attributes, callback_access,
     edge::{Call, Serve},
     frontend::Host,
     limits::Limits,
@@ -81,6 +81,7 @@ impl Serve for StartWorkflowExecutionRequest {
         let aliases = &call.namespace.custom_search_attribute_aliases;
         let limits = host.limits(call.namespace.name.as_str());
         check(&mut self, limits, aliases)?;
+        callback_access::check(host, call, &self.completion_callbacks).await?;
         if self.request_id.is_empty() {
             self.request_id = host.ids.make();
         }

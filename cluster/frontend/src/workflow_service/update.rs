@@ -15,6 +15,7 @@ use proto_messages::{
 use tonic::{Code, Status};
 
 use crate::{
+    callback_access,
     edge::{Call, Serve},
     frontend::{Host, Ids},
     limits::{Limits, UPDATE_CALLBACKS},
@@ -93,6 +94,9 @@ impl Serve for UpdateWorkflowExecutionRequest {
         call: &Call,
     ) -> Result<UpdateWorkflowExecutionResponse, Status> {
         check(&mut self, host.limits(call.namespace.name.as_str()))?;
+        if let Some(update) = &self.request {
+            callback_access::check(host, call, &update.completion_callbacks).await?;
+        }
         let request = history::UpdateWorkflowExecutionRequest {
             namespace_id: call.namespace_id(),
             request: Some(self),

@@ -13,6 +13,7 @@ use cluster_nexus::{
     SYSTEM_CALLBACK, refusal,
     token::{self, CallbackToken},
 };
+use cluster_rpc::callback_address;
 use cluster_shard::{Outcome, QueuedTask, Shard};
 use proto_ids::{EventId, Timestamp};
 use proto_messages::{
@@ -103,12 +104,16 @@ pub async fn invoke(
         .settings
         .get_for_namespace(&CALLBACK_TIMEOUT, &namespace);
     let is_inside = call.nexus.url == SYSTEM_CALLBACK;
-    let refused = match is_inside {
-        true => tell_workflow(deps, &call.nexus, completion, within).await,
-        false => tell_outside(deps, &call.nexus, completion, within).await,
+    // The callback may come from a peer's history, or the list may have changed since it was attached.
+    let allowed = callback_address::check(&call.nexus.url, &outbound.settings, &namespace);
+    let refused = match &allowed {
+        // Retried, so that an operator who allows the address loses no callback.
+        Err(reason) => Some(refusal::call_error(reason.clone())),
+        Ok(()) if is_inside => tell_workflow(deps, &call.nexus, completion, within).await,
+        Ok(()) => tell_outside(deps, &call.nexus, completion, within).await,
     };
     // One workflow that cannot be told says nothing of the others.
-    turn.end(is_inside || !refused.as_ref().is_some_and(refusal::is_retryable));
+    turn.end(is_inside || allowed.is_err() || !refused.as_ref().is_some_and(refusal::is_retryable));
     let ended = refused.map_or(Invoked::Taken, |refused| {
         let (text, is_final) = (refusal::text(&refused), !refusal::is_retryable(&refused));
         tracing::info!(%run, callback = id, attempt, text, is_final, "completion callback failed");
@@ -151,18 +156,13 @@ async fn tell_workflow(
 ) -> Option<Failure> {
     let header = |name: &str| callback.header.get(name).cloned().unwrap_or_default();
     let callback_token = header(token::HEADER);
-    let Some(CallbackToken {
-        run,
-        request_id,
-        scheduled_event_id,
-        version,
-    }) = CallbackToken::read(&callback_token)
-    else {
+    let Some(token) = CallbackToken::read(&callback_token) else {
         return Some(refusal::handler_error(
             "BAD_REQUEST",
             "invalid callback token",
         ));
     };
+    let run = &token.run;
     let Ok(Some(namespace)) = deps.registry.resolve_id(&run.namespace_id).await else {
         // Not for good: the handler's namespace may come back to a cluster that knows the caller's.
         let text = format!(
@@ -173,12 +173,15 @@ async fn tell_workflow(
     };
     completion.operation_token = header("nexus-operation-token");
     let here = async {
+        if deps.outbound.clusters.peers_sign_callbacks(&namespace) {
+            token.verify(namespace.callback_keys.as_slice())?;
+        }
         let request = internal::CompleteNexusOperationRequest {
             namespace_id: run.namespace_id.to_string(),
-            execution: Some(poll::execution(&run)),
-            request_id,
-            scheduled_event_id: scheduled_event_id.get(),
-            scheduled_version: version.get(),
+            execution: Some(poll::execution(run)),
+            request_id: token.request_id.clone(),
+            scheduled_event_id: token.scheduled_event_id.get(),
+            scheduled_version: token.version.get(),
             completion: Some(completion.clone()),
         };
         deps.history

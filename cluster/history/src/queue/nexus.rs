@@ -12,6 +12,7 @@ use cluster_nexus::{
     OPERATION_TOKEN_MAX, REQUEST_TIMEOUT, SYSTEM_CALLBACK, link, operation, refusal,
     token::{self, CallbackToken},
 };
+use cluster_rpc::nexus::HeaderFilter;
 use cluster_shard::{Outcome, QueuedTask, Shard};
 use proto_ids::{EventId, RunKey, Timestamp};
 use proto_messages::{
@@ -164,9 +165,10 @@ impl Calling<'_> {
         };
         let turn = outbound.targets.enter(&self.namespace, &name);
         let turn = turn.map_err(|wait| Outcome::Retry(wait.max(LATER)))?;
+        let token = self.callback_token(&target)?;
         let request = |callback| Request {
             endpoint: name.clone(),
-            ..self.request(scheduled, callback, now, within)
+            ..self.request(scheduled, (callback, token), now, within)
         };
         let url = match target {
             // Workers that are away cost nothing but a place in their queue, and are given work as soon as they are back.
@@ -195,6 +197,32 @@ impl Calling<'_> {
         Ok(answer)
     }
 
+    /// Returns the token with which the handler at `target` completes the operation.
+    fn callback_token(&self, target: &Target) -> Result<CallbackToken, Outcome> {
+        let mut token = CallbackToken {
+            run: self.run.clone(),
+            request_id: self.operation.request_id.clone(),
+            scheduled_event_id: self.operation.scheduled_event_id,
+            version: self.operation.version,
+            signature: None,
+        };
+        if self.call == NexusCall::Cancel || !token.requires_signature() {
+            return Ok(token);
+        }
+        let namespace = self.deps.registry.by_id(&self.run.namespace_id);
+        let namespace = namespace.ok_or(Outcome::Retry(LATER))?;
+        match (namespace.callback_keys.as_slice().first(), target) {
+            (Some(key), Target::Worker(worker)) => token.sign(key, &worker.namespace),
+            (Some(key), Target::External(_)) => token.sign(key, ""),
+            // The key is in flight, or the worker service is about to create one.
+            (None, _) if self.deps.outbound.clusters.peers_sign_callbacks(&namespace) => {
+                return Err(Outcome::Retry(LATER));
+            }
+            (None, _) => {}
+        }
+        Ok(token)
+    }
+
     /// Where a handler outside tells of an operation's end; `None` when nobody has said.
     fn callback_address(&self) -> Option<String> {
         let template = self.deps.outbound.settings.get(&NEXUS_CALLBACK_TEMPLATE);
@@ -207,7 +235,7 @@ impl Calling<'_> {
     fn request(
         &self,
         scheduled: NexusOperationScheduledEventAttributes,
-        callback: String,
+        (callback, token): (String, CallbackToken),
         now: Timestamp,
         within: Duration,
     ) -> Request {
@@ -238,12 +266,6 @@ impl Calling<'_> {
                         .or_insert(cluster_nexus::duration(left));
                 }
                 let id = operation.scheduled_event_id;
-                let token = CallbackToken {
-                    run: self.run.clone(),
-                    request_id: operation.request_id.clone(),
-                    scheduled_event_id: id,
-                    version: operation.version,
-                };
                 Asked::StartOperation(StartOperationRequest {
                     service: scheduled.service,
                     operation: scheduled.operation,
@@ -271,7 +293,13 @@ impl Calling<'_> {
         }
     }
 
-    async fn call_worker(&self, worker: Worker, request: Request, within: Duration) -> NexusAnswer {
+    async fn call_worker(
+        &self,
+        worker: Worker,
+        mut request: Request,
+        within: Duration,
+    ) -> NexusAnswer {
+        HeaderFilter::new(&self.deps.outbound.settings, None).apply(&mut request);
         let Some(namespace) = self
             .deps
             .registry

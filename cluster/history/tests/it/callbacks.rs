@@ -278,3 +278,31 @@ async fn a_reset_takes_along_the_callbacks_that_came_after_its_point() {
     let states: Vec<_> = before.iter().map(CallbackInfo::state).collect();
     assert_eq!(states, [State::Standby; 2]);
 }
+
+/// The callback bypasses the frontend here, as one in a replicated history does.
+#[tokio::test]
+async fn a_callback_is_not_called_until_its_address_is_allowed() {
+    let mut target = Target::new().await;
+    let world = World::with(vec![allowed_callbacks("other.example")]).await;
+    let request = StartWorkflowExecutionRequest {
+        completion_callbacks: vec![target.callback()],
+        ..start_request("blocked")
+    };
+    world.start_with(request).await.unwrap();
+    let task = world.poll().await;
+    world
+        .complete(&task, complete_workflow("done"))
+        .await
+        .unwrap();
+    let blocked = told(&world, "blocked", State::BackingOff).await;
+    let reason = blocked.last_attempt_failure.unwrap().message;
+    assert!(
+        reason.contains("does not match any configured callback address"),
+        "{reason}"
+    );
+    assert!(target.requests.is_empty());
+
+    let world = world.reopen_with(Vec::new()).await;
+    target.next().await.answer.send("200 OK").unwrap();
+    told(&world, "blocked", State::Succeeded).await;
+}

@@ -48,6 +48,16 @@ pub const STICKY: &str = "sticky";
 /// Settings that differ from those of most tests.
 type Changed = Vec<(&'static str, Value)>;
 
+/// The setting that allows callbacks to the addresses of this pattern.
+pub fn allowed_callbacks(pattern: &str) -> (&'static str, Value) {
+    let address = [
+        ("Pattern".to_owned(), Value::from(pattern)),
+        ("AllowInsecure".to_owned(), Value::from(true)),
+    ];
+    let addresses = Value::List(vec![Value::Map(address.into())]);
+    ("callback.allowedAddresses", addresses)
+}
+
 /// A running cluster.
 pub struct World {
     pub history: HistoryClient,
@@ -172,6 +182,7 @@ impl World {
             ("history.workflowIdReuseMinimalInterval", Value::from("0s")),
             ("history.longPollExpirationInterval", Value::from("2s")),
             ("callback.retryPolicy.initialInterval", Value::from("200ms")),
+            allowed_callbacks("127.0.0.1:*"),
         ];
         let settings = Settings::of(usual.into_iter().chain(changed));
         let registry = Registry::fixed(vec![namespace("here", 1)]);

@@ -2,6 +2,7 @@
 
 use prost::Message;
 use proto_messages::{
+    nexus::require_signature,
     temporal::api::{
         command::v1::ScheduleNexusOperationCommandAttributes,
         enums::v1::WorkflowTaskFailedCause as Cause,
@@ -136,7 +137,10 @@ pub(super) fn write(
             .map(|(name, value)| (name.to_lowercase(), value))
             .collect(),
         workflow_task_completed_event_id: cx.completed,
-        request_id: cx.decision.uuid(),
+        request_id: match limits.signs_nexus_callbacks {
+            true => require_signature(&cx.decision.uuid()),
+            false => cx.decision.uuid(),
+        },
     };
     cx.write(Attributes::NexusOperationScheduledEventAttributes(
         scheduled,

@@ -80,6 +80,8 @@ pub async fn completed(
         let wider = (!other_namespaces.is_empty() || !nexus_endpoints.is_empty()).then(|| Limits {
             other_namespaces,
             nexus_endpoints,
+            signs_nexus_callbacks: !namespace.callback_keys.is_empty()
+                && engine.deps.clusters.all_sign_callbacks(&namespace),
             ..ctx.limits.clone()
         });
         let ctx = &DecisionContext {

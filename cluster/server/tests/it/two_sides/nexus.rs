@@ -266,6 +266,8 @@ async fn a_standby_passes_on_starts_cancellations_and_completions() {
         ("content-type", "application/json"),
         ("nexus-request-id", "once"),
         ("tenant", "7"),
+        ("authorization", "Bearer secret"),
+        ("cookie", "session=secret"),
     ];
     let (answer, task) = tokio::join!(east.post(pay, &headers, "12"), west.handle(running()));
     assert_eq!(
@@ -278,7 +280,12 @@ async fn a_standby_passes_on_starts_cancellations_and_completions() {
         (start.request_id.as_str(), &start.payload.unwrap().data[..]),
         ("once", &b"12"[..])
     );
-    assert_eq!(task.request.unwrap().header["tenant"], "7");
+    let header = task.request.unwrap().header;
+    assert_eq!(header["tenant"], "7");
+    assert!(
+        !header.values().any(|value| value.contains("secret")),
+        "{header:?}"
+    );
     let (id, _) = east
         .node
         .registry()
@@ -313,6 +320,14 @@ async fn a_standby_passes_on_starts_cancellations_and_completions() {
         .unwrap();
     // The completion waits behind a workflow task, which never ends.
     west.task("a").await;
+    let mut unsigned = cluster_nexus::token::CallbackToken::read(&token).unwrap();
+    assert_eq!(unsigned.signature.take().unwrap().handler_namespace, "bank");
+    let unsigned = unsigned.write();
+    let forged = [
+        ("temporal-callback-token", unsigned.as_str()),
+        ("nexus-operation-state", "succeeded"),
+    ];
+    assert_eq!(east.post("/nexus/callback", &forged, "").await.0, 400);
     let headers = [
         ("temporal-callback-token", token.as_str()),
         ("nexus-operation-state", "succeeded"),

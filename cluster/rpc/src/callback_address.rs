@@ -1,14 +1,25 @@
 //! The addresses that the configuration allows for completion callbacks.
 
-use cluster_runtime::settings::{Setting, Value};
+use cluster_runtime::{
+    Key, Settings,
+    settings::{Setting, Value},
+};
+use http::Uri;
+
+/// The allow-list. Frontends check it when a callback is attached, and history before each call.
+pub static ALLOWED: Key<Vec<CallbackAddress>> = Key::new(
+    "callback.allowedAddresses",
+    Vec::new(),
+    "Allowed targets of completion callbacks, checked when a callback is attached and before each call. Each entry has a `Pattern` for host and port (`*` matches any text) and `AllowInsecure` to permit plain HTTP.",
+);
 
 /// Addresses that callbacks may lead to.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct CallbackAddress {
+pub struct CallbackAddress {
     /// Host and port; `*` stands for any text.
     pattern: String,
     /// Whether `http` will do.
-    pub(crate) allow_insecure: bool,
+    allow_insecure: bool,
 }
 
 impl Setting for CallbackAddress {
@@ -33,15 +44,37 @@ impl Setting for CallbackAddress {
     }
 }
 
-impl CallbackAddress {
-    /// Whether this host, with its port, is one of them.
-    pub(crate) fn is_of(&self, host: &str) -> bool {
-        fits(&self.pattern, host)
+/// Checks that a callback of this namespace may call `url`. The error is the reason why not.
+pub fn check(url: &str, settings: &Settings, namespace: &str) -> Result<(), String> {
+    if url == cluster_nexus::SYSTEM_CALLBACK {
+        return Ok(());
+    }
+    let (scheme, rest) = url.split_once("://").unwrap_or_default();
+    let is_secure = scheme.eq_ignore_ascii_case("https");
+    if !is_secure && !scheme.eq_ignore_ascii_case("http") {
+        return Err(format!("invalid url: unknown scheme: {url}"));
+    }
+    if rest.is_empty() || rest.starts_with(['/', '?', '#']) {
+        return Err("invalid url: missing host".to_owned());
+    }
+    let uri = url.parse::<Uri>();
+    let uri = uri.map_err(|error| format!("invalid callback url: {error}"))?;
+    let authority = uri.authority().map_or("", |authority| authority.as_str());
+    let host = authority.rsplit('@').next().unwrap_or_default();
+    let allowed = settings.get_for_namespace(&ALLOWED, namespace);
+    match allowed.iter().find(|address| fits(&address.pattern, host)) {
+        Some(address) if is_secure || address.allow_insecure => Ok(()),
+        Some(_) => Err(format!(
+            "invalid url: callback address does not allow insecure connections: {url}"
+        )),
+        None => Err(format!(
+            "invalid url: url does not match any configured callback address: {url}"
+        )),
     }
 }
 
 /// Whether the text is of the pattern, in which `*` stands for any text.
-fn fits(pattern: &str, text: &str) -> bool {
+pub(crate) fn fits(pattern: &str, text: &str) -> bool {
     let Some((first, rest)) = pattern.split_once('*') else {
         return pattern == text;
     };
