@@ -31,8 +31,9 @@ use key::SharedKeys;
 pub(crate) static REFRESH_INTERVAL: Key<Duration> = Key::new(
     "system.clusterMetadataRefreshInterval",
     Duration::from_secs(10),
-    "How often each host reloads the list of clusters.",
-);
+    "How often each host reloads the list of clusters. 0 means the default.",
+)
+.default_if_zero();
 
 /// Tries of a write that others keep overtaking at start.
 const TRIES: usize = 5;

@@ -14,15 +14,15 @@ pub static ID_LENGTH: Key<usize> = Key::new(
 pub static BLOB_SIZE: Key<usize> = Key::new(
     "limit.blobSize.error",
     2 << 20,
-    "Maximum size in bytes of one field that carries payloads.",
-);
+    "Maximum size in bytes of one field that carries payloads. 0 means 512 KiB, below which Temporal never enforces this limit.",
+).if_not_positive(512 << 10);
 
 /// Bytes of a memo, encoded.
 pub static MEMO_SIZE: Key<usize> = Key::new(
     "limit.memoSize.error",
     2 << 20,
-    "Maximum size in bytes of a memo.",
-);
+    "Maximum size in bytes of a memo. 0 means 2 KiB, below which Temporal never enforces this limit.",
+).if_not_positive(2 << 10);
 
 /// Search attributes of one run, and of one request.
 pub static SEARCH_ATTRIBUTES: Key<usize> = Key::new(
@@ -78,7 +78,7 @@ pub static COMPLETION_SIZE: Key<usize> = Key::new(
     "history.workflowTaskCompletionBufferSizeLimit",
     40 << 20,
     "Total size in bytes of the pages of one workflow task completion at which the run is terminated. 0 means no limit.",
-);
+).if_not_positive(0);
 
 /// All of them.
 pub static SETTINGS: &[&dyn AnyKey] = &[

@@ -23,8 +23,9 @@ use crate::{again::Again, namespace::Namespace, rules::Endpoints};
 pub static REFRESH_INTERVAL: Key<Duration> = Key::new(
     "system.namespaceCacheRefreshInterval",
     Duration::from_secs(2),
-    "How often each host checks for namespace changes.",
-);
+    "How often each host checks for namespace changes. 0 means the default.",
+)
+.default_if_zero();
 
 /// Rows read at once.
 const PAGE: usize = 500;

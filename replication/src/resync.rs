@@ -48,8 +48,8 @@ pub static RUNS_PER_SECOND: Key<u32> = Key::new(
 pub static EVERY: Key<Duration> = Key::new(
     "worker.resyncInterval",
     Duration::from_secs(3_600),
-    "How often a complete replica of a namespace is compared again. The interval grows if a comparison takes long.",
-);
+    "How often a complete replica of a namespace is compared again. The interval grows if a comparison takes long. 0 means the default.",
+).default_if_zero();
 
 /// How often wanted and actual comparisons are compared, and clusters asked for that lost their disk.
 const RECONCILE_EVERY: Duration = Duration::from_secs(10);

@@ -48,15 +48,15 @@ pub use source::{ReaderId, SourceError, TaskSource};
 pub static IDLE_MESSAGE_EVERY: Key<Duration> = Key::new(
     "history.ReplicationStreamSendEmptyTaskDuration",
     Duration::from_secs(60),
-    "How often an idle replication stream sends a keep-alive message with its watermark.",
-);
+    "How often an idle replication stream sends a keep-alive message with its watermark. 0 means the default.",
+).default_if_zero();
 
 /// How often clients acknowledge; a client silent for ten times as long is gone.
 pub static ACK_EVERY: Key<Duration> = Key::new(
     "history.ReplicationStreamSyncStatusDuration",
     Duration::from_secs(1),
-    "Maximum interval between acknowledgements on a replication stream with pending tasks. An idle stream uses four times this interval.",
-);
+    "Maximum interval between acknowledgements on a replication stream with pending tasks. An idle stream uses four times this interval. 0 means the default.",
+).default_if_zero();
 
 /// Tasks per second that one replication stream sends; 0 means no limit.
 pub static TASKS_PER_SECOND: Key<f64> = Key::new(

@@ -34,13 +34,15 @@ use self::refusals::Refusals;
 static RETENTION: Key<Duration> = Key::new(
     "system.auditLogRetention",
     Duration::from_secs(365 * 86_400),
-    "How long audit log entries are kept.",
-);
+    "How long audit log entries are kept. 0 means no limit.",
+)
+.if_zero(Duration::MAX);
 static ENTRIES_MAX: Key<i64> = Key::new(
     "system.auditLogMaxEntries",
     100_000,
-    "Maximum number of audit log entries. The oldest entries are deleted first.",
-);
+    "Maximum number of audit log entries. The oldest entries are deleted first. 0 means no limit.",
+)
+.if_not_positive(i64::MAX);
 static RETENTION_MIN: Key<Duration> = Key::new(
     "system.auditLogMinRetention",
     Duration::from_secs(30 * 86_400),

@@ -75,7 +75,7 @@ impl MutableState {
             reasons.push(SuggestContinueAsNewReason::TooManyHistoryEvents.into());
         }
         let updates = self.updates.len() + self.updates_in_flight.len();
-        if updates > 0 && updates >= (limits.updates_limit * 9).div_ceil(10) {
+        if updates > 0 && updates >= limits.updates_limit.saturating_mul(9).div_ceil(10) {
             reasons.push(SuggestContinueAsNewReason::TooManyUpdates.into());
         }
         reasons

@@ -57,8 +57,9 @@ pub(crate) static VISIBILITY_PAGE: Key<usize> = Key::new(
 pub(crate) static HISTORY_PAGE: Key<usize> = Key::new(
     "frontend.historyMaxPageSize",
     256,
-    "Maximum and default number of event batches in a page of history.",
-);
+    "Maximum and default number of event batches in a page of history. 0 means the default.",
+)
+.default_if_zero();
 pub(crate) static OPEN_ERRORS: Key<bool> = Key::new(
     "frontend.exposeInternalErrors",
     false,

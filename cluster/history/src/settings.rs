@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster_runtime::{AnyKey, Key};
+use cluster_runtime::{AnyKey, Key, settings::FOREVER};
 
 /// Server side of `GetWorkflowExecutionHistory` with `wait_new_event`.
 pub static LONG_POLL: Key<Duration> = Key::new(
@@ -16,21 +16,23 @@ pub static BUFFERED_QUERIES: Key<i64> = Key::new(
     "history.MaxBufferedQueryCount",
     1,
     "Maximum number of queries per run that wait for its workflow task.",
-);
+)
+.if_not_positive(0);
 
 /// A query whose caller set no deadline.
 pub static QUERY_TIMEOUT: Key<Duration> = Key::new(
     "history.queryTimeout",
     Duration::from_secs(30),
-    "How long a query waits for a worker if the caller sets no deadline.",
-);
+    "How long a query waits for a worker if the caller sets no deadline. 0 means the default.",
+)
+.default_if_zero();
 
 /// Memory for completions in pages.
 pub static PAGES_SIZE: Key<usize> = Key::new(
     "history.workflowTaskCompletionBufferTotalSizeLimit",
     1 << 30,
     "Maximum total size in bytes of the pages of all unfinished workflow task completions on a host. 0 means no limit.",
-);
+).if_not_positive(0);
 
 /// One namespace's part of it.
 pub static PAGES_SHARE: Key<f64> = Key::new(
@@ -71,15 +73,16 @@ pub static CALLBACK_TIMEOUT: Key<Duration> = Key::new(
 pub static CALLBACK_RETRY_FIRST: Key<Duration> = Key::new(
     "callback.retryPolicy.initialInterval",
     Duration::from_secs(1),
-    "Backoff after the first failed attempt to invoke a completion callback. It doubles with each attempt.",
-);
+    "Backoff after the first failed attempt to invoke a completion callback. It doubles with each attempt. 0 means the default.",
+).default_if_zero();
 
 /// The longest pause.
 pub static CALLBACK_RETRY_MAX: Key<Duration> = Key::new(
     "callback.retryPolicy.maxInterval",
     Duration::from_secs(3_600),
-    "Maximum backoff between attempts to invoke a completion callback.",
-);
+    "Maximum backoff between attempts to invoke a completion callback. 0 means no limit.",
+)
+.if_zero(FOREVER);
 
 /// The time for one call to a Nexus handler.
 pub static NEXUS_TIMEOUT: Key<Duration> = Key::new(
@@ -92,15 +95,16 @@ pub static NEXUS_TIMEOUT: Key<Duration> = Key::new(
 pub static NEXUS_RETRY_FIRST: Key<Duration> = Key::new(
     "component.nexusoperations.retryPolicy.initialInterval",
     Duration::from_secs(1),
-    "Backoff after the first failed call to a Nexus handler. It doubles with each attempt.",
-);
+    "Backoff after the first failed call to a Nexus handler. It doubles with each attempt. 0 means the default.",
+).default_if_zero();
 
 /// The longest pause.
 pub static NEXUS_RETRY_MAX: Key<Duration> = Key::new(
     "component.nexusoperations.retryPolicy.maxInterval",
     Duration::from_secs(3_600),
-    "Maximum backoff between calls to a Nexus handler.",
-);
+    "Maximum backoff between calls to a Nexus handler. 0 means no limit.",
+)
+.if_zero(FOREVER);
 
 /// The address at which handlers outside reach this server.
 pub static NEXUS_CALLBACK_TEMPLATE: Key<String> = Key::new(

@@ -51,8 +51,8 @@ static DELAY_MAX: Key<Duration> = Key::new(
 static IN_FLIGHT_MAX: Key<i64> = Key::new(
     "system.maxInFlightRequests",
     2_000,
-    "Maximum number of concurrent calls per process, excluding long polls. New work may use half of them.",
-);
+    "Maximum number of concurrent calls per process, excluding long polls. New work may use half of them. 0 means no limit.",
+).if_not_positive(crate::settings::UNLIMITED as i64);
 
 /// The settings of admission control.
 pub static SETTINGS: &[&dyn AnyKey] = &[&DELAY_MAX, &IN_FLIGHT_MAX];

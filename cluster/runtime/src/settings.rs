@@ -7,8 +7,10 @@
 //! narrowest that fits wins. A value of the wrong type counts as absent and is logged once.
 
 use std::{
+    cmp::Ordering,
     collections::{HashMap, HashSet},
     sync::{Arc, OnceLock},
+    time::Duration,
 };
 
 use arc_swap::ArcSwap;
@@ -19,12 +21,20 @@ mod value;
 
 pub use value::{Setting, Value};
 
+/// Stands for "no limit" in a count or size: unreachable in practice, and safe in arithmetic.
+pub const UNLIMITED: usize = i32::MAX as usize;
+/// Stands for "no limit" in a duration, and can be added to any instant.
+pub const FOREVER: Duration = Duration::from_secs(365 * 86_400);
+
 /// A setting: `static RPS: Key<f64> = Key::new("frontend.rps", 2400.0, "Requests per second per host.");`
 #[derive(Debug)]
 pub struct Key<T> {
     name: &'static str,
     default: T,
     doc: &'static str,
+    /// The value that a published 0 stands for, if it is not taken literally.
+    if_zero: Option<T>,
+    negative_is_zero: bool,
     /// The name in lower case, as the published map has it; made at first use.
     folded: OnceLock<String>,
 }
@@ -74,6 +84,8 @@ impl<T> Key<T> {
             name,
             default,
             doc,
+            if_zero: None,
+            negative_is_zero: false,
             folded: OnceLock::new(),
         }
     }
@@ -98,6 +110,29 @@ impl<T> Key<T> {
     }
 }
 
+impl<T: Copy> Key<T> {
+    /// Makes a published 0 stand for `value`, so that no reader needs a special case.
+    #[must_use]
+    pub const fn if_zero(mut self, value: T) -> Self {
+        self.if_zero = Some(value);
+        self
+    }
+
+    /// Like [`Self::if_zero`], and a negative value in the settings file counts as 0.
+    #[must_use]
+    pub const fn if_not_positive(mut self, value: T) -> Self {
+        self.negative_is_zero = true;
+        self.if_zero(value)
+    }
+
+    /// Makes 0 stand for the default, for an interval or timeout that cannot work with 0.
+    #[must_use]
+    pub const fn default_if_zero(self) -> Self {
+        let default = self.default;
+        self.if_zero(default)
+    }
+}
+
 /// A key whatever its type, for the list of all that a process obeys: each crate has one, so that a key in a
 /// file that no crate reads can be refused.
 pub trait AnyKey: Sync {
@@ -111,6 +146,8 @@ pub trait AnyKey: Sync {
     fn kind(&self) -> &'static str;
     /// Whether the value is one of these.
     fn accepts(&self, value: &Value) -> bool;
+    /// Whether the parser of the settings file must publish a negative value as 0.
+    fn negative_is_zero(&self) -> bool;
 }
 
 impl<T: Setting + std::fmt::Debug> AnyKey for Key<T> {
@@ -132,6 +169,10 @@ impl<T: Setting + std::fmt::Debug> AnyKey for Key<T> {
 
     fn accepts(&self, value: &Value) -> bool {
         T::read(value).is_some()
+    }
+
+    fn negative_is_zero(&self) -> bool {
+        self.negative_is_zero
     }
 }
 
@@ -254,6 +295,11 @@ impl Settings {
         let Some((_, scoped)) = best else {
             return key.default.clone();
         };
+        if let Some(meant) = &key.if_zero
+            && scoped.value.sign() == Some(Ordering::Equal)
+        {
+            return meant.clone();
+        }
         T::read(&scoped.value).unwrap_or_else(|| {
             if snapshot.refused.lock().insert(key.name) {
                 tracing::warn!(setting = key.name, value = ?scoped.value,
@@ -328,5 +374,27 @@ mod tests {
             vec![Scoped::everywhere(true)],
         )]));
         assert_eq!(settings.get(&WAIT), Duration::from_secs(60));
+    }
+
+    #[test]
+    fn zero_stands_for_another_value_only_where_the_key_declares_it() {
+        const DEFAULT: Duration = Duration::from_secs(2);
+        static EVERY: Key<Duration> = Key::new("every", DEFAULT, "").default_if_zero();
+        static LIMIT: Key<usize> = Key::new("limit", 5, "").if_zero(UNLIMITED);
+        static LITERAL: Key<usize> = Key::new("literal", 5, "");
+        for zero in [
+            Value::Int(0),
+            0.0.into(),
+            "0s".into(),
+            Duration::ZERO.into(),
+        ] {
+            assert_eq!(Settings::of([("every", zero)]).get(&EVERY), DEFAULT);
+        }
+        let settings = Settings::of([("every", 1), ("limit", 0), ("literal", 0)]);
+        assert_eq!(settings.get(&EVERY), Duration::from_secs(1));
+        assert_eq!(
+            (settings.get(&LIMIT), settings.get(&LITERAL)),
+            (UNLIMITED, 0)
+        );
     }
 }

@@ -4,7 +4,10 @@
 use std::{sync::Arc, time::Duration};
 
 use cluster_core::Limits;
-use cluster_runtime::{AnyKey, Key, Settings};
+use cluster_runtime::{
+    AnyKey, Key, Settings,
+    settings::{FOREVER, UNLIMITED},
+};
 use cluster_shard_state::TailLimit;
 use namespaces::{Clusters, Namespace, limits};
 use parking_lot::Mutex;
@@ -14,8 +17,8 @@ use tokio::sync::watch;
 use crate::workflow_rules;
 
 macro_rules! keys {
-    ($($key:ident: $t:ty = $name:literal, $default:expr, $doc:literal;)*) => {
-        $(static $key: Key<$t> = Key::new($name, $default, $doc);)*
+    ($($key:ident: $t:ty = $name:literal, $default:expr, $doc:literal $(, $zero:ident($($meant:expr)?))?;)*) => {
+        $(static $key: Key<$t> = Key::new($name, $default, $doc)$(.$zero($($meant)?))?;)*
 
         /// The live settings that shards obey.
         pub static SETTINGS: &[&dyn AnyKey] = &[$(&$key,)* &EXTERNAL_PAYLOADS];
@@ -35,22 +38,22 @@ keys! {
     SIZE_ERROR: i64 = "limit.historySize.error", 50 << 20, "History size in bytes at which a run is terminated.";
     SIZE_SUGGEST: i64 = "limit.historySize.suggestContinueAsNew", 4 << 20, "History size in bytes at which continue-as-new is suggested.";
     STATE_SIZE: usize = "limit.mutableStateSize.error", 8 << 20, "Size in bytes of heartbeat details, buffered events and other mutable state at which a run is terminated.";
-    ACTIVITIES: usize = "limit.numPendingActivities.error", 2_000, "Maximum number of pending activities per run.";
-    CHILDREN: usize = "limit.numPendingChildExecutions.error", 2_000, "Maximum number of pending child workflows per run.";
-    SIGNALS_SENT: usize = "limit.numPendingSignals.error", 2_000, "Maximum number of pending signals per run to other workflows.";
-    CANCELS: usize = "limit.numPendingCancelRequests.error", 2_000, "Maximum number of pending requests per run to cancel other workflows.";
+    ACTIVITIES: usize = "limit.numPendingActivities.error", 2_000, "Maximum number of pending activities per run. 0 means no limit.", if_not_positive(UNLIMITED);
+    CHILDREN: usize = "limit.numPendingChildExecutions.error", 2_000, "Maximum number of pending child workflows per run. 0 means no limit.", if_not_positive(UNLIMITED);
+    SIGNALS_SENT: usize = "limit.numPendingSignals.error", 2_000, "Maximum number of pending signals per run to other workflows. 0 means no limit.", if_not_positive(UNLIMITED);
+    CANCELS: usize = "limit.numPendingCancelRequests.error", 2_000, "Maximum number of pending requests per run to cancel other workflows. 0 means no limit.", if_not_positive(UNLIMITED);
     OPERATIONS: usize = "component.nexusoperations.limit.operation.concurrency", 30, "Maximum number of pending Nexus operations per run.";
     FAILURE_SIZE: usize = "limit.mutableStateActivityFailureSize.error", 4 << 10, "Maximum size in bytes of the failure that is stored while an activity is retried.";
     BUFFERED_SIZE: usize = "history.maximumBufferedEventsSizeInBytes", 2 << 20, "Maximum total size in bytes of a run's buffered events.";
-    SIGNALS: i64 = "history.maximumSignalsPerExecution", 10_000, "Maximum number of signals per run.";
+    SIGNALS: i64 = "history.maximumSignalsPerExecution", 10_000, "Maximum number of signals per run. 0 means no limit.", if_not_positive(i64::MAX);
     BUFFERED: usize = "history.maximumBufferedEventsBatch", 100, "Maximum number of buffered events per run.";
-    UPDATES: usize = "history.maxTotalUpdates", 2_000, "Maximum number of updates per run. Continue-as-new is suggested at 90% of it.";
-    UPDATES_IN_FLIGHT: usize = "history.maxInFlightUpdates", 10, "Maximum number of in-flight updates per run.";
-    UPDATES_IN_FLIGHT_SIZE: usize = "history.maxInFlightUpdatePayloads", 20 << 20, "Maximum total size in bytes of a run's updates that its worker has not accepted yet.";
+    UPDATES: usize = "history.maxTotalUpdates", 2_000, "Maximum number of updates per run. Continue-as-new is suggested at 90% of it. 0 means no limit.", if_zero(UNLIMITED);
+    UPDATES_IN_FLIGHT: usize = "history.maxInFlightUpdates", 10, "Maximum number of in-flight updates per run. 0 means no limit.", if_zero(UNLIMITED);
+    UPDATES_IN_FLIGHT_SIZE: usize = "history.maxInFlightUpdatePayloads", 20 << 20, "Maximum total size in bytes of a run's updates that its worker has not accepted yet. 0 means no limit.", if_zero(UNLIMITED);
     UPDATE_CALLBACKS: usize = "system.maxCallbacksPerUpdateID", 32, "Maximum number of completion callbacks per update.";
-    TASK_TIMEOUT: Duration = "history.defaultWorkflowTaskTimeout", Duration::from_secs(10), "Workflow task timeout for requests that set none.";
+    TASK_TIMEOUT: Duration = "history.defaultWorkflowTaskTimeout", Duration::from_secs(10), "Workflow task timeout for requests that set none. 0 means the default.", default_if_zero();
     TASK_HEARTBEAT: Duration = "history.workflowTaskHeartbeatTimeout", Duration::from_secs(1_800), "How long a workflow task may be extended by heartbeats alone.";
-    TASK_RETRY_MAX: Duration = "history.workflowTaskRetryMaxInterval", Duration::from_secs(600), "Maximum backoff before a failed workflow task is retried.";
+    TASK_RETRY_MAX: Duration = "history.workflowTaskRetryMaxInterval", Duration::from_secs(600), "Maximum backoff before a failed workflow task is retried. 0 means no limit.", if_zero(FOREVER);
     RESET_POINTS: usize = "history.historyMaxAutoResetPoints", 20, "Maximum number of reset points kept per run.";
     MIN_INTERVAL: Duration = "history.workflowIdReuseMinimalInterval", Duration::from_secs(1), "Minimum time between consecutive runs of a workflow that continues as new.";
     TASKS_KEPT: usize = "history.replicationTasksKeptMax", 1_000_000, "Maximum number of unacknowledged replication tasks that a shard retains. A cluster that falls further behind is compared and sent the missing runs.";

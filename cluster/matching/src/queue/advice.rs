@@ -44,7 +44,7 @@ impl Pace {
         if from >= now || per_second <= 0.0 {
             return false;
         }
-        self.0 = from.plus(Duration::from_secs_f64(per_second.recip()));
+        self.0 = from.plus(Duration::from_secs_f64(per_second.recip().min(86_400.0)));
         true
     }
 }

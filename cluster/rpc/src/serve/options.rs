@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster_runtime::{AnyKey, Key, Settings};
+use cluster_runtime::{AnyKey, Key, Settings, settings::UNLIMITED};
 
 use super::PUBLIC_MESSAGE_BYTES_MAX;
 
@@ -12,44 +12,44 @@ const NEVER: Duration = Duration::from_secs(365 * 86_400);
 static IDLE: Key<Duration> = Key::new(
     "frontend.keepAliveMaxConnectionIdle",
     Duration::from_secs(120),
-    "How long a connection may have no calls before the server asks the client to close it.",
+    "How long a connection may have no calls before the server asks the client to close it. 0 means no limit.",
 );
 static AGE: Key<Duration> = Key::new(
     "frontend.keepAliveMaxConnectionAge",
     Duration::from_secs(300),
-    "Age at which the server asks a client to reconnect, which rebalances load.",
+    "Age at which the server asks a client to reconnect, which rebalances load. 0 means no limit.",
 );
 static AGE_GRACE: Key<Duration> = Key::new(
     "frontend.keepAliveMaxConnectionAgeGrace",
     // A full poll fits in.
     Duration::from_secs(70),
-    "How long calls may continue on a connection after the server asked the client to reconnect.",
-);
+    "How long calls may continue on a connection after the server asked the client to reconnect. 0 means no limit.",
+).if_zero(NEVER);
 static PING_EVERY: Key<Duration> = Key::new(
     "frontend.keepAliveTime",
     Duration::from_secs(60),
-    "How long a connection may be silent before the server pings it.",
-);
+    "How long a connection may be silent before the server pings it. 0 means gRPC's default of 2 hours.",
+).if_zero(Duration::from_secs(2 * 3_600));
 static PING_TIMEOUT: Key<Duration> = Key::new(
     "frontend.keepAliveTimeout",
     Duration::from_secs(10),
-    "How long the server waits for the response to a ping before it closes the connection.",
-);
+    "How long the server waits for the response to a ping before it closes the connection. 0 means gRPC's default of 20 seconds.",
+).if_zero(Duration::from_secs(20));
 static CONNECTIONS: Key<i64> = Key::new(
     "frontend.maxConnections",
     4_096,
-    "Maximum number of connections per listener. Further connections are closed immediately.",
-);
+    "Maximum number of connections per listener. Further connections are closed immediately. 0 means no limit.",
+).if_not_positive(UNLIMITED as i64);
 static STREAMS: Key<i64> = Key::new(
     "frontend.maxConcurrentStreams",
     2_000,
-    "Maximum number of concurrent calls per connection. Clients queue further calls.",
-);
+    "Maximum number of concurrent calls per connection. Clients queue further calls. 0 means no limit.",
+).if_not_positive(UNLIMITED as i64);
 static OF_ADDRESS: Key<i64> = Key::new(
     "frontend.maxConnectionsPerAddress",
     1_024,
-    "Maximum number of connections per listener from one client address (for IPv6, one /64). Further connections are closed immediately. Raise it if clients share a proxy.",
-);
+    "Maximum number of connections per listener from one client address (for IPv6, one /64). Further connections are closed immediately. Raise it if clients share a proxy. 0 means no limit.",
+).if_not_positive(UNLIMITED as i64);
 static UNREAD: Key<Duration> = Key::new(
     "frontend.unreadAnswerTimeout",
     Duration::from_secs(60),

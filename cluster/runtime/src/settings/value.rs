@@ -1,6 +1,6 @@
 //! A setting's value after a file was parsed, and how typed keys read it.
 
-use std::{borrow::Cow, collections::BTreeMap, time::Duration};
+use std::{borrow::Cow, cmp::Ordering, collections::BTreeMap, time::Duration};
 
 /// A parsed value.
 #[derive(Clone, Debug, PartialEq)]
@@ -28,6 +28,19 @@ pub trait Setting: Clone + Send + Sync + 'static {
 
     /// Reads the value; `None` when it is of another type or out of range.
     fn read(value: &Value) -> Option<Self>;
+}
+
+impl Value {
+    /// Compares a number or duration with 0. Returns `None` for other values.
+    pub fn sign(&self) -> Option<Ordering> {
+        match self {
+            Self::Int(n) => Some(n.cmp(&0)),
+            Self::Float(f) => f.partial_cmp(&0.0),
+            Self::Duration(d) => Some(d.cmp(&Duration::ZERO)),
+            Self::Text(text) => Some(proto_ids::parse_go_duration_or_days(text.trim())?.cmp(&0)),
+            Self::Bool(_) | Self::List(_) | Self::Map(_) => None,
+        }
+    }
 }
 
 impl Setting for Value {
@@ -122,7 +135,8 @@ impl Setting for Cow<'static, str> {
 }
 
 impl<T: Setting> Setting for Vec<T> {
-    const KIND: &'static str = "a list";
+    const KIND: &'static str =
+        "a list whose items have the right type (quote numbers that are names)";
 
     fn read(value: &Value) -> Option<Self> {
         match value {

@@ -33,3 +33,4 @@ mod time_skipping;
 mod two_sides;
 mod workers;
 mod workflow_rules;
+mod zero_limits;

@@ -188,9 +188,6 @@ impl MutableState {
         if points.iter().any(|p| p.build_id == build_id) {
             return;
         }
-        if points.len() >= limits.reset_points_limit {
-            points.remove(0);
-        }
         points.push(ResetPointInfo {
             build_id: build_id.to_owned(),
             run_id: self.key.run_id.as_str().to_owned(),
@@ -199,6 +196,7 @@ impl MutableState {
             resettable,
             ..Default::default()
         });
+        points.drain(..points.len().saturating_sub(limits.reset_points_limit));
     }
 
     fn task_failed(
