@@ -47,7 +47,7 @@ def in_environment() -> None:
 def temporal_server(release: str = "1.32") -> str:
     """The published server, built once for each of its releases and each version of the program around it."""
     module = HERE / "temporal"
-    sources = hashlib.sha256(b"".join(file.read_bytes() for file in sorted(module.iterdir())))
+    sources = hashlib.sha256(b"".join(file.read_bytes() for file in sorted(module.glob("*.*"))))
     binary = CACHE / f"temporal-server-{release}-{sources.hexdigest()[:12]}"
     if not binary.exists():
         lacks(shutil.which("go") is None, "Go, to build the published Temporal Server")

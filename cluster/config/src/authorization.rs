@@ -7,7 +7,7 @@ use cluster_authorization::{CertificateRule, ExternalOptions, Options};
 use crate::{
     ConfigError, TlsGroup,
     file::{self, ExternalAuthorizer},
-    node::duration,
+    node::{duration, positive_duration},
     trust,
 };
 
@@ -124,9 +124,11 @@ fn external(server: &ExternalAuthorizer) -> Result<ExternalOptions, ConfigError>
         let given = duration(&format!("{KEY}.external.{key}"), text.as_deref())?;
         Ok(given.unwrap_or(otherwise))
     };
+    let timeout_key = format!("{KEY}.external.timeout");
+    let timeout = positive_duration(&timeout_key, server.timeout.as_deref())?;
     Ok(ExternalOptions {
         address: server.address.clone(),
-        timeout: time("timeout", &server.timeout, Duration::from_secs(1))?,
+        timeout: timeout.unwrap_or(Duration::from_secs(1)),
         remember: time("cacheTime", &server.cache_time, Duration::from_secs(10))?,
     })
 }

@@ -114,6 +114,10 @@ fn datastore(
         "postgres12" | "postgres12_pgx" => {
             Ok(DatastoreConfig::Postgres(Box::new(postgres(&key, sql)?)))
         }
+        "" => Err(ConfigError::value(
+            format!("{key}.pluginName"),
+            "is missing; use sqlite, postgres12 or postgres12_pgx",
+        )),
         other => Err(ConfigError::value(
             format!("{key}.pluginName"),
             format!("`{other}` is not supported; use sqlite, postgres12 or postgres12_pgx"),

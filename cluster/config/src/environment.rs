@@ -1,139 +1,255 @@
-//! `${NAME}` and `${NAME:-default}` in the configuration text, and the values that no message may repeat.
+//! Expands `${NAME}`, `${NAME:-default}`, `$$` and template actions in the configuration.
+//!
+//! Each reference becomes a placeholder before the YAML is parsed, and gets its value afterwards.
+//! YAML therefore never interprets a value's characters, and a reference in a comment has no effect.
 
-/// The text with every reference replaced.
-#[derive(Default)]
-pub(super) struct Expanded {
-    pub(super) text: String,
-    /// Values from the environment: what to print instead, and the value.
-    hidden: Vec<(String, String)>,
+use crate::{
+    template::{self, Rendered},
+    yaml::{Content, Node, Problem, child_key, is_within},
+};
+
+/// A placeholder is an index between these two private-use characters.
+const OPEN: char = '\u{e000}';
+const CLOSE: char = '\u{e001}';
+
+const UNRENDERED: &str = "`{{ ... }}` is a template action, but the file is not marked as a template; render the \
+    file first, or start it with `# enable-template` and write `{{ env \"NAME\" }}`";
+
+/// Returns the value of an environment variable.
+pub(crate) type Environment<'a> = dyn Fn(&str) -> Option<String> + 'a;
+
+/// The parsed configuration with all references expanded.
+pub(crate) struct Expanded {
+    pub(crate) root: Node,
+    /// Warnings about text that may not mean what its author intended.
+    pub(crate) notices: Vec<String>,
+    /// The dotted key, variable name and value of each use of the environment.
+    uses: Vec<(String, String, String)>,
 }
 
-/// Values shorter than this are hidden only where a message quotes them as a whole: a `1` is everywhere.
-const SHORT: usize = 4;
+/// What a placeholder stands for.
+enum Reference {
+    Variable {
+        name: String,
+        value: String,
+    },
+    Literal(String),
+    /// `$$`.
+    Dollar,
+    /// The start of a template action in a file that is not a template.
+    Unrendered,
+    Invalid(String),
+}
 
-/// Replaces every reference; one without a value and without a default is an error that names it. `$$` is
-/// a plain dollar sign. A value that stands alone is text whatever characters it has.
-pub(super) fn substitute(
-    text: &str,
-    value_of: &dyn Fn(&str) -> Option<String>,
-) -> Result<Expanded, String> {
-    let mut expanded = Expanded::default();
-    let out = &mut expanded.text;
-    let mut rest = text;
-    while let Some(at) = rest.find('$') {
-        out.push_str(&rest[..at]);
-        rest = &rest[at + 1..];
-        if let Some(after) = rest.strip_prefix('$') {
-            out.push('$');
-            rest = after;
-        } else if let Some(inside) = rest.strip_prefix('{') {
-            let end = inside
-                .find('}')
-                .ok_or("an environment variable reference starts with ${ but has no closing }")?;
-            let (name, default) = match inside[..end].split_once(":-") {
-                Some((name, default)) => (name, Some(default)),
-                None => (&inside[..end], None),
-            };
-            rest = &inside[end + 1..];
-            match value_of(name).filter(|v| !v.is_empty()) {
-                Some(value) => {
-                    match begins_scalar(out) && ends_scalar(rest) && !is_plain(&value) {
-                        true => quote(out, &value),
-                        false => out.push_str(&value),
-                    }
-                    expanded.hidden.push((format!("${{{name}}}"), value));
-                }
-                None => out.push_str(default.ok_or_else(|| {
-                    format!(
-                        "the environment variable {name} is not set; set it, or give a default with ${{{name}:-...}}"
-                    )
-                })?),
-            }
-        } else {
-            out.push('$');
-        }
-    }
-    out.push_str(rest);
-    Ok(expanded)
+/// The text with placeholders.
+#[derive(Default)]
+struct Scanned {
+    text: String,
+    references: Vec<Reference>,
+}
+
+struct Resolver<'a> {
+    references: &'a [Reference],
+    notices: Vec<String>,
+    uses: Vec<(String, String, String)>,
 }
 
 impl Expanded {
-    /// The message without passwords and without values from the environment; those are shown by name.
-    pub(super) fn redact(&self, message: &str) -> String {
-        let passwords = passwords(&self.text).map(|p| ("[redacted]".to_owned(), p));
-        let mut hidden: Vec<_> = self.hidden.iter().cloned().chain(passwords).collect();
-        hidden.sort_by_key(|(_, value)| std::cmp::Reverse(value.len()));
-        let mut message = message.to_owned();
-        for (shown, value) in hidden {
-            let escaped: String = value.escape_debug().collect();
-            for value in [escaped, value] {
-                if value.len() >= SHORT {
-                    message = message.replace(&value, &shown);
-                    continue;
+    pub(crate) fn parse(text: &str, environment: &Environment<'_>) -> Result<Self, Problem> {
+        let scanned = Scanned::of(text.trim_start_matches('\u{feff}'), environment)?;
+        let references = &scanned.references;
+        let mut root = Node::parse(&scanned.text).map_err(|mut problem| {
+            if references
+                .iter()
+                .any(|r| matches!(r, Reference::Unrendered))
+            {
+                problem.text = format!("{}. {UNRENDERED}", problem.text);
+            }
+            problem
+        })?;
+        let mut resolver = Resolver {
+            references,
+            notices: Vec::new(),
+            uses: Vec::new(),
+        };
+        resolver.node(&mut root, "")?;
+        Ok(Self {
+            root,
+            notices: resolver.notices,
+            uses: resolver.uses,
+        })
+    }
+
+    /// If the error quotes a value that its key took from the environment, shows the variable's
+    /// name instead. Other text is never changed: a gap in a known message would reveal the value.
+    pub(crate) fn redact(&self, mut problem: Problem) -> Problem {
+        let uses = self.uses.iter();
+        for (_, name, value) in uses.filter(|(key, ..)| is_within(key, &problem.key)) {
+            let text = &problem.text;
+            let whole = text.contains(&format!("`{value}`")).then_some(&**value);
+            let overlaps = |quoted: &&str| {
+                let (quoted, value) = (quoted.to_lowercase(), value.to_lowercase());
+                quoted.contains(&value) || value.contains(&quoted)
+            };
+            if let Some(quoted) = whole.or(text.split('`').nth(1).filter(overlaps)) {
+                problem.text = text.replacen(&format!("`{quoted}`"), &format!("`${{{name}}}`"), 1);
+            }
+        }
+        problem
+    }
+}
+
+impl Scanned {
+    fn of(text: &str, environment: &Environment<'_>) -> Result<Self, Problem> {
+        let is_template = template::is_enabled(text);
+        let (mut scanned, mut rest) = (Self::default(), text);
+        while let Some(next) = rest.chars().next() {
+            if let Some(after) = rest.strip_prefix("$$") {
+                scanned.push(Reference::Dollar);
+                rest = after;
+            } else if let Some(after) = rest.strip_prefix("${") {
+                rest = scanned.variable(after, environment);
+            } else if let Some(after) = rest.strip_prefix("{{").filter(|_| is_template) {
+                let before = &text[..text.len() - rest.len()];
+                rest = scanned.action(after, environment).map_err(|problem| {
+                    Problem::new(before.matches('\n').count() + 1, "", problem)
+                })?;
+            } else {
+                if rest
+                    .strip_prefix("{{")
+                    .is_some_and(template::reads_environment)
+                {
+                    scanned.push(Reference::Unrendered);
                 }
-                for quote in ["\"", "`", "'"] {
-                    let quoted = |inner: &str| format!("{quote}{inner}{quote}");
-                    message = message.replace(&quoted(&value), &quoted(&shown));
+                match next {
+                    OPEN => scanned.push(Reference::Literal(OPEN.into())),
+                    _ => scanned.text.push(next),
+                }
+                rest = &rest[next.len_utf8()..];
+            }
+        }
+        Ok(scanned)
+    }
+
+    fn push(&mut self, reference: Reference) {
+        self.text += &format!("{OPEN}{}{CLOSE}", self.references.len());
+        self.references.push(reference);
+    }
+
+    fn push_variable(&mut self, name: &str, value: String) {
+        // In the place of a key, the variable holds a piece of YAML rather than one value.
+        let before = self.text.trim_end_matches([' ', '\t']);
+        if before.is_empty() || before.ends_with(['\n', '{']) {
+            self.text += &value;
+        } else {
+            let name = name.to_owned();
+            self.push(Reference::Variable { name, value });
+        }
+    }
+
+    /// Expands the reference that follows `${`, and returns the remaining text.
+    fn variable<'a>(&mut self, text: &'a str, environment: &Environment<'_>) -> &'a str {
+        let end = text.find(['}', '\n']);
+        let Some(end) = end.filter(|end| text[*end..].starts_with('}')) else {
+            let problem = "`${` has no closing `}`; write `$${` for these two characters";
+            self.push(Reference::Invalid(problem.to_owned()));
+            return text;
+        };
+        let (name, default) = match text[..end].split_once(":-") {
+            Some((name, default)) => (name, Some(default)),
+            None => (&text[..end], None),
+        };
+        match (environment(name).filter(|value| !value.is_empty()), default) {
+            (Some(value), _) => self.push_variable(name, value),
+            (None, Some(default)) => self.text += default,
+            (None, None) => self.push(Reference::Invalid(format!(
+                "the environment variable {name} is not set; set it, or give a default with ${{{name}:-...}}"
+            ))),
+        }
+        &text[end + 1..]
+    }
+
+    /// Renders the action that follows `{{`, and returns the remaining text.
+    fn action<'a>(
+        &mut self,
+        text: &'a str,
+        environment: &Environment<'_>,
+    ) -> Result<&'a str, String> {
+        let (rendered, rest) = template::render(text, environment)?;
+        match rendered {
+            Rendered::Variable { name, value } => self.push_variable(&name, value),
+            Rendered::Quoted(text) => self.push(Reference::Literal(text)),
+            Rendered::Yaml(text) => self.text += &text,
+        }
+        Ok(rest)
+    }
+}
+
+impl Resolver<'_> {
+    fn node(&mut self, node: &mut Node, key: &str) -> Result<(), Problem> {
+        match &mut node.content {
+            Content::Null => {}
+            Content::Text { text, is_plain } => {
+                *text = self.text(text, *is_plain, node.line, key)?
+            }
+            Content::List(items) => {
+                for item in items {
+                    self.node(item, key)?;
+                }
+            }
+            Content::Map(entries) => {
+                for entry in entries {
+                    entry.key = self.text(&entry.key, true, entry.line, key)?;
+                    self.node(&mut entry.value, &child_key(key, &entry.key))?;
                 }
             }
         }
-        message
+        Ok(())
     }
-}
 
-/// Whether what comes next begins a value.
-fn begins_scalar(before: &str) -> bool {
-    let trimmed = before.trim_end_matches(' ');
-    let has_space = trimmed.len() < before.len();
-    match trimmed.chars().next_back() {
-        Some(':' | '-') => has_space,
-        Some('[' | ',') => true,
-        _ => false,
-    }
-}
-
-/// Whether a value ends here.
-fn ends_scalar(after: &str) -> bool {
-    let trimmed = after.trim_start_matches([' ', '\t']);
-    match trimmed.chars().next() {
-        None | Some('\n' | '\r' | ',' | ']' | '}') => true,
-        Some('#') => trimmed.len() < after.len(),
-        _ => false,
-    }
-}
-
-/// Whether YAML reads the value as it is.
-fn is_plain(value: &str) -> bool {
-    let begins = value.starts_with(|c: char| c.is_ascii_alphanumeric() || "/._".contains(c));
-    let plain = |c: char| c.is_ascii_alphanumeric() || "/._:-".contains(c);
-    begins && !value.ends_with(':') && value.chars().all(plain)
-}
-
-fn quote(out: &mut String, value: &str) {
-    out.push('"');
-    for c in value.chars() {
-        match c {
-            '"' | '\\' => out.extend(['\\', c]),
-            '\n' => out.push_str("\\n"),
-            '\r' => out.push_str("\\r"),
-            '\t' => out.push_str("\\t"),
-            _ => out.push(c),
-        }
-    }
-    out.push('"');
-}
-
-/// The values of all keys that are passwords.
-fn passwords(text: &str) -> impl Iterator<Item = String> {
-    text.lines().flat_map(|line| {
-        line.match_indices("assword").filter_map(move |(at, word)| {
-            let after = line[at + word.len()..].trim_start_matches(['"', '\'', ' ']);
-            let value = after.strip_prefix(':')?.trim();
-            let value = match value.chars().next()? {
-                quote @ ('"' | '\'') => value[1..].split(quote).next()?,
-                _ => value.split([',', '}', '#']).next()?.trim(),
+    fn text(
+        &mut self,
+        text: &str,
+        is_plain: bool,
+        line: usize,
+        key: &str,
+    ) -> Result<String, Problem> {
+        let at = |text: &str| Problem::new(line, key, text);
+        let mut pieces = text.split(OPEN);
+        let mut resolved = pieces.next().unwrap_or_default().to_owned();
+        for piece in pieces {
+            let found = piece.split_once(CLOSE).and_then(|(index, after)| {
+                Some((self.references.get(index.parse::<usize>().ok()?)?, after))
+            });
+            let Some((reference, after)) = found else {
+                resolved.push(OPEN);
+                resolved += piece;
+                continue;
             };
-            (!value.is_empty()).then(|| value.to_owned())
-        })
-    })
+            match reference {
+                Reference::Variable { name, value } => {
+                    resolved += value;
+                    let used = (key.to_owned(), name.clone(), value.clone());
+                    self.uses.push(used);
+                }
+                Reference::Literal(text) => resolved += text,
+                Reference::Dollar => {
+                    resolved.push('$');
+                    let notice = "`$$` is read as one `$`; write `$$$$` for two";
+                    self.notices.push(at(notice).to_string());
+                }
+                Reference::Unrendered if is_plain && resolved.is_empty() => {
+                    return Err(at(UNRENDERED));
+                }
+                Reference::Unrendered => {
+                    let notice = format!("the value is used as written. {UNRENDERED}");
+                    self.notices.push(at(&notice).to_string());
+                }
+                Reference::Invalid(problem) => return Err(at(problem)),
+            }
+            resolved += after;
+        }
+        self.notices.dedup();
+        Ok(resolved)
+    }
 }

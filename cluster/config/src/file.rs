@@ -25,6 +25,7 @@ pub struct ConfigFile {
     /// Settings that all services share.
     pub global: Global,
     /// Ports of each service. NAME is `frontend`, `history`, `matching` or `worker`.
+    /// Temporal's `internal-frontend` is ignored.
     pub services: BTreeMap<String, Service>,
     /// The identity of this cluster.
     pub cluster_metadata: ClusterMetadata,
@@ -40,6 +41,8 @@ pub struct ConfigFile {
     pub public_client: Unused,
     /// OpenTelemetry exporters.
     pub otel: Unused,
+    /// Numbers of custom search attributes in SQL visibility.
+    pub visibility: Unused,
 }
 
 /// Logging.
@@ -134,6 +137,10 @@ pub struct Sql {
     pub task_scan_partitions: Unused,
     /// An authentication plugin.
     pub auth_plugin: Unused,
+    /// Written by Temporal's Helm chart; Temporal ignores it too.
+    pub driver_name: Unused,
+    /// Written by Temporal's Helm chart; Temporal ignores it too.
+    pub secret_name: Unused,
 }
 
 /// A program that prints a password.
@@ -225,10 +232,13 @@ pub struct Global {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Membership {
-    /// How long a starting process waits to join the other processes.
+    /// How long a starting process waits to join the other processes. 0 means the default.
     pub max_join_duration: Option<String>,
-    /// IP address at which the other processes reach this process.
+    /// IP address at which the other processes reach this process. If unset, each service
+    /// announces its `bindOnIP`, or 127.0.0.1 if that is 0.0.0.0.
     pub broadcast_address: Option<String>,
+    /// Written by Temporal's Helm chart; Temporal ignores it too.
+    pub name: Unused,
 }
 
 /// Metrics.
@@ -247,14 +257,22 @@ pub struct Metrics {
     pub prefix: Unused,
     /// Buckets of histograms.
     pub per_unit_histogram_boundaries: Unused,
+    /// Omits units from metric names.
+    pub without_unit_suffix: Unused,
+    /// Omits `_total` from counter names.
+    pub without_counter_suffix: Unused,
+    /// The unit of timers.
+    pub record_timer_in_seconds: Unused,
+    /// Size of the cache of tags.
+    pub tags_cache_max_size: Unused,
 }
 
 /// The Prometheus endpoint.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Prometheus {
-    /// Address that serves `/metrics`, `/health/live` and `/health/ready`, such as `127.0.0.1:9090`
-    /// or `:9090`.
+    /// Address that serves `/metrics`, `/health/live` and `/health/ready`, such as `127.0.0.1:9090`,
+    /// `localhost:9090` or `:9090`.
     pub listen_address: String,
     /// Timers are histograms.
     pub timer_type: Unused,
@@ -269,6 +287,14 @@ pub struct Prometheus {
     pub logger_rps: Unused,
     /// How names are made fit.
     pub sanitize_options: Unused,
+    /// Buckets of histograms.
+    pub default_histogram_boundaries: Unused,
+    /// Buckets of histograms, in an older form.
+    pub default_histogram_buckets: Unused,
+    /// Quantiles of summaries.
+    pub default_summary_objectives: Unused,
+    /// How errors of the metrics library are reported.
+    pub on_error: Unused,
 }
 
 /// TLS, by who talks to whom.
@@ -307,7 +333,7 @@ pub struct ExpirationChecks {
 }
 
 /// One direction of TLS.
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct TlsGroup {
     /// Settings for accepting connections.
@@ -320,7 +346,7 @@ pub struct TlsGroup {
 }
 
 /// The serving side.
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct TlsServer {
     /// PEM file of the certificate chain.
@@ -342,7 +368,7 @@ pub struct TlsServer {
 }
 
 /// The dialling side.
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct TlsClient {
     /// Name expected in the server's certificate. If unset, the host of the address.
@@ -417,6 +443,8 @@ pub struct ClusterMetadata {
     /// Clusters by name. Only this cluster's entry is used; add the others with `meridian cluster
     /// upsert`.
     pub cluster_information: BTreeMap<String, ClusterInformation>,
+    /// Labels of this cluster.
+    pub tags: Unused,
 }
 
 /// One cluster.
@@ -472,6 +500,6 @@ pub enum DcRedirectionPolicyName {
 pub struct DynamicConfigClient {
     /// Path of the file of live settings.
     pub filepath: PathBuf,
-    /// How often the file is checked for changes.
+    /// How often the file is checked for changes. 0 means the default.
     pub poll_interval: Option<String>,
 }

@@ -1,10 +1,12 @@
-//! The configuration file: Temporal's YAML keys where the idea is the same. Unknown keys are errors that
-//! name the nearest known one; `${NAME}` and `${NAME:-default}` are replaced from the environment before
-//! parsing, and so are Temporal's template actions that do the same. A crate of its own, since what reads each key is much code that runs once: it is hardly optimised.
+//! The configuration file, with Temporal's YAML keys wherever the feature is the same.
+//!
+//! An unknown key is an error, a blank value is absent, and a Temporal key without effect is
+//! reported. This is a separate crate because its code runs once and needs little optimisation.
 
 mod authorization;
 mod datastore;
 mod dynamic;
+mod encoding;
 mod environment;
 mod file;
 mod nearest;
@@ -16,12 +18,15 @@ mod ports;
 mod secret;
 mod template;
 mod trust;
+mod unused_tls;
+mod yaml;
 
 use std::path::{Path, PathBuf};
 
 pub use authorization::ClusterTokenConfig;
 pub use datastore::{DatastoreConfig, VisibilityConfig};
 pub use dynamic::{DynamicEntry, dynamic_entries};
+pub use encoding::read_text;
 pub use file::{ConfigFile, DcRedirectionPolicyName};
 pub use nearest::distance;
 pub use node::{
@@ -71,7 +76,7 @@ impl ConfigError {
 
 /// Reads and validates a configuration file. Relative paths in it are taken from the working directory.
 pub fn load(path: &Path) -> Result<NodeConfig, ConfigError> {
-    let text = std::fs::read_to_string(path).map_err(|source| ConfigError::Read {
+    let text = read_text(path).map_err(|source| ConfigError::Read {
         path: path.to_owned(),
         source,
     })?;
@@ -84,28 +89,30 @@ pub fn parse(
     path: &Path,
     environment: &dyn Fn(&str) -> Option<String>,
 ) -> Result<NodeConfig, ConfigError> {
-    let wrong = |problem| ConfigError::Parse {
+    let wrong = |problem: yaml::Problem| ConfigError::Parse {
         path: path.to_owned(),
-        problem,
+        problem: problem.explained(text).to_string(),
     };
-    let text = template::without_actions(text).map_err(wrong)?;
-    let expanded = environment::substitute(&text, environment).map_err(wrong)?;
-    // A piece of the text in the message would show whatever stands near the mistake.
-    let options = serde_saphyr::options! { strict_booleans: true, with_snippet: false };
-    let file: ConfigFile = serde_saphyr::from_str_with_options(&expanded.text, options)
-        .map_err(|e| wrong(expanded.redact(&nearest::explain(&e.to_string()))))?;
-    NodeConfig::from_file(file).map_err(|error| match error {
-        ConfigError::Value { key, problem } => ConfigError::Value {
-            problem: expanded.redact(&problem),
-            key,
-        },
+    let expanded = environment::Expanded::parse(text, environment).map_err(wrong)?;
+    let (file, ignored) = yaml::read(&expanded.root).map_err(|p| wrong(expanded.redact(p)))?;
+    let mut config = NodeConfig::from_file(file, ignored).map_err(|error| match error {
+        ConfigError::Value { key, problem } => {
+            let line = expanded.root.line_of(&key).unwrap_or(0);
+            wrong(expanded.redact(yaml::Problem::new(line, &key, problem)))
+        }
         other => other,
-    })
+    })?;
+    config.notices.extend(expanded.notices);
+    Ok(config)
 }
 
+#[cfg(test)]
+mod input_tests;
 #[cfg(test)]
 mod postgres_tests;
 #[cfg(test)]
 mod release_tests;
+#[cfg(test)]
+mod temporal_tests;
 #[cfg(test)]
 mod tests;

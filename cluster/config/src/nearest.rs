@@ -1,31 +1,31 @@
 //! Suggestions for unknown keys.
 
-/// Adds the nearest known key to the parser's message about an unknown one.
-pub(super) fn explain(message: &str) -> String {
-    let Some(unknown) = between(message, "unknown field `", "`") else {
-        return message.to_owned();
-    };
-    let listed = ["expected one of ", "expected "]
-        .into_iter()
-        .find_map(|before| {
-            between(message, before, " at line").or_else(|| between(message, before, "\n"))
-        })
-        .unwrap_or_default();
-    let known = listed
-        .split([',', ' '])
-        .map(|k| k.trim_matches('`'))
-        .filter(|k| !k.is_empty() && *k != "or");
-    let nearest = known.min_by_key(|k| distance(&k.to_lowercase(), &unknown.to_lowercase()));
-    match nearest {
-        Some(nearest) => format!("unknown key `{unknown}`; did you mean `{nearest}`?\n{message}"),
-        None => format!("unknown key `{unknown}`: this section takes no keys\n{message}"),
+/// Describes an unknown key, with the known key that was probably meant.
+pub(crate) fn unknown_key(key: &str, known: &[&str]) -> String {
+    // Without a space after the colon, YAML makes the value part of the key.
+    if let Some((name, _)) = key.split_once([':', '=', ' ']) {
+        return format!("unknown key that starts with `{name}`; write `key: value`");
+    }
+    match nearest(key, known) {
+        Some(meant) => format!("unknown key `{key}`; did you mean `{meant}`?"),
+        None => format!(
+            "unknown key `{key}`; the keys here are {}",
+            known.join(", ")
+        ),
     }
 }
 
-fn between<'a>(text: &'a str, before: &str, after: &str) -> Option<&'a str> {
-    let begin = text.find(before)? + before.len();
-    let end = text[begin..].find(after)? + begin;
-    Some(&text[begin..end])
+/// The known word that differs from `word` in about a third of its letters at most, or that
+/// starts with it.
+pub(crate) fn nearest<'a>(word: &str, known: &[&'a str]) -> Option<&'a str> {
+    let word = word.to_lowercase();
+    let close = known.iter().filter_map(|known| {
+        let folded = known.to_lowercase();
+        let edits = distance(&folded, &word);
+        let is_prefix = word.len() >= 4 && folded.starts_with(&word);
+        (edits <= (folded.len() + 1) / 3 || is_prefix).then_some((edits, *known))
+    });
+    close.min().map(|(_, known)| known)
 }
 
 /// Edit distance: insertions, deletions and replacements.

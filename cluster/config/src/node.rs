@@ -18,6 +18,9 @@ pub use crate::file::{
     DcRedirectionPolicyName as RedirectionPolicy, TlsClient, TlsGroup, TlsServer,
 };
 
+/// A Temporal service that Meridian does not need: its system workers do not call the frontend.
+pub(crate) const INTERNAL_FRONTEND: &str = "internal-frontend";
+
 /// Everything a node needs to know.
 #[derive(Clone, Debug)]
 pub struct NodeConfig {
@@ -101,8 +104,8 @@ pub struct HttpConfig {
 /// Gossip.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MembershipConfig {
-    /// The address others reach this node at.
-    pub broadcast: IpAddr,
+    /// The configured address at which other processes reach this node.
+    pub broadcast: Option<IpAddr>,
     /// How long a node waits for the others at start.
     pub join_within: Duration,
     /// The whole cluster is this one process: no gossip.
@@ -162,6 +165,27 @@ impl RoleAddress {
     }
 }
 
+impl MembershipConfig {
+    /// The address that other processes dial to reach a listener bound to `bound`.
+    pub fn announced(&self, bound: SocketAddr) -> SocketAddr {
+        let own = match bound.ip().is_unspecified() {
+            true => Ipv4Addr::LOCALHOST.into(),
+            false => bound.ip(),
+        };
+        SocketAddr::new(self.broadcast.unwrap_or(own), bound.port())
+    }
+
+    /// Warns if only processes on this machine can reach a service that listens on all addresses.
+    fn notice(&self, roles: &BTreeMap<Role, RoleAddress>) -> Option<String> {
+        let listens_on_all = roles.values().any(|at| at.grpc.ip().is_unspecified());
+        (listens_on_all && self.broadcast.is_none() && !self.alone).then(|| {
+            "global.membership.broadcastAddress is not set, so services that listen on all \
+             addresses announce 127.0.0.1; set it if the cluster runs on several machines"
+                .to_owned()
+        })
+    }
+}
+
 impl NodeConfig {
     /// All SQL databases.
     pub fn datastores(&self) -> impl Iterator<Item = &DatastoreConfig> {
@@ -173,18 +197,25 @@ impl NodeConfig {
     }
 
     /// Validates what the file says and fills in defaults.
-    pub(super) fn from_file(file: file::ConfigFile) -> Result<Self, ConfigError> {
+    pub(super) fn from_file(
+        mut file: file::ConfigFile,
+        unused: Vec<String>,
+    ) -> Result<Self, ConfigError> {
+        let mut notices = file.notices(unused);
+        notices.extend(file.global.tls.iter_mut().flat_map(|t| t.remove_unused()));
         let roles = roles(&file.services)?;
         let shards = file.persistence.num_history_shards.unwrap_or(4);
         if !(1..=16_384).contains(&shards) {
             return Err(ConfigError::value(
                 "persistence.numHistoryShards",
-                format!("{shards} is not between 1 and 16384"),
+                format!("`{shards}` is not between 1 and 16384"),
             ));
         }
         let cluster = cluster(&file.cluster_metadata, shards, &roles)?;
         let (datastore, visibility) = datastores(&file.persistence)?;
         let alone = datastore.is_of_one_process() || visibility.is_of_one_process();
+        let membership = membership(&file.global.membership, alone)?;
+        notices.extend(membership.notice(&roles));
         let authorization = file.global.authorization.as_ref();
         let is_secured = file
             .global
@@ -196,12 +227,12 @@ impl NodeConfig {
             cluster_token: cluster_token(authorization, is_secured)?,
             http: http(&file.services, &roles),
             authorization: crate::authorization::authorization(authorization)?,
-            notices: file.notices(),
+            notices,
             memory_budget_mib: file.global.memory_budget_mib.filter(|mib| *mib > 0),
             proxy_remote_clusters: file.global.proxy_remote_clusters,
             log_filter: log_filter(file.log.level.as_deref())?,
             log_json: json_logs(file.log.format.as_deref())?,
-            membership: membership(&file.global.membership, alone)?,
+            membership,
             datastore,
             visibility,
             cluster,
@@ -252,7 +283,7 @@ fn json_logs(format: Option<&str>) -> Result<bool, ConfigError> {
 fn roles(
     services: &BTreeMap<String, file::Service>,
 ) -> Result<BTreeMap<Role, RoleAddress>, ConfigError> {
-    for name in services.keys() {
+    for name in services.keys().filter(|name| *name != INTERNAL_FRONTEND) {
         name.parse::<Role>()
             .map_err(|e| ConfigError::value(format!("services.{name}"), e.to_string()))?;
     }
@@ -366,17 +397,16 @@ fn cluster(
 }
 
 fn membership(membership: &file::Membership, alone: bool) -> Result<MembershipConfig, ConfigError> {
-    let broadcast = membership
-        .broadcast_address
-        .as_deref()
-        .unwrap_or("127.0.0.1");
-    let broadcast = broadcast.parse().map_err(|_| {
-        ConfigError::value(
-            "global.membership.broadcastAddress",
-            format!("`{broadcast}` is not an IP address"),
-        )
-    })?;
-    let join_within = duration(
+    let broadcast = membership.broadcast_address.as_deref().map(|text| {
+        text.parse().map_err(|_| {
+            ConfigError::value(
+                "global.membership.broadcastAddress",
+                format!("`{text}` is not an IP address"),
+            )
+        })
+    });
+    let broadcast = broadcast.transpose()?;
+    let join_within = positive_duration(
         "global.membership.maxJoinDuration",
         membership.max_join_duration.as_deref(),
     )?;
@@ -388,14 +418,15 @@ fn membership(membership: &file::Membership, alone: bool) -> Result<MembershipCo
 }
 
 fn metrics(metrics: Option<&file::Metrics>) -> Result<Option<SocketAddr>, ConfigError> {
-    let Some(prometheus) = metrics.and_then(|m| m.prometheus.as_ref()) else {
+    let prometheus = metrics.and_then(|m| m.prometheus.as_ref());
+    let text = prometheus.map(|p| &p.listen_address);
+    let Some(text) = text.filter(|text| !text.is_empty()) else {
         return Ok(None);
     };
-    let text = &prometheus.listen_address;
-    // Temporal's files often name a port only.
-    let full = match text.strip_prefix(':') {
-        Some(port) => format!("0.0.0.0:{port}"),
-        None => text.clone(),
+    let full = match text.split_once(':') {
+        Some(("", port)) => format!("0.0.0.0:{port}"),
+        Some(("localhost", port)) => format!("127.0.0.1:{port}"),
+        _ => text.clone(),
     };
     full.parse().map(Some).map_err(|_| {
         ConfigError::value(
@@ -411,7 +442,7 @@ fn dynamic(
     let Some(client) = client else {
         return Ok(None);
     };
-    let interval = duration(
+    let interval = positive_duration(
         "dynamicConfigClient.pollInterval",
         client.poll_interval.as_deref(),
     )?;
@@ -425,6 +456,14 @@ fn dynamic(
         path: client.filepath,
         interval: interval.unwrap_or(Duration::from_secs(10)),
     }))
+}
+
+/// Like [`duration`], but 0 counts as absent, so that the default applies.
+pub(super) fn positive_duration(
+    key: &str,
+    text: Option<&str>,
+) -> Result<Option<Duration>, ConfigError> {
+    Ok(duration(key, text)?.filter(|duration| !duration.is_zero()))
 }
 
 pub(super) fn duration(key: &str, text: Option<&str>) -> Result<Option<Duration>, ConfigError> {

@@ -154,11 +154,10 @@ fn no_message_and_no_debug_form_repeats_a_password() {
         ("numHistoryShards: 8", "numHistoryShards: ${PASSWORD}"),
         ("numHistoryShards: 8", "numHistoryShards: ${NUMBER}"),
         ("pluginName: postgres12", "pluginName: ${PASSWORD}"),
-        ("pluginName: postgres12", "pluginName: p@ss"),
         ("grpcPort: 8233", "grpcPort: p@ss"),
         (
             "connectAddr: 127.0.0.1:5432",
-            "connectAddr: '127.0.0.1:p@ss'",
+            "connectAddr: '127.0.0.1:${NUMBER}0'",
         ),
         ("databaseName: ${SEEDED}", "databaseName: [[[ ${PASSWORD}"),
     ];

@@ -29,7 +29,6 @@ pub(super) fn tls(
     }
     if let Some(group) = &tls.frontend {
         server("global.tls.frontend.server", &group.server)?;
-        client("global.tls.frontend.client", &group.client)?;
         for (host, other) in &group.host_overrides {
             let key = format!("global.tls.frontend.hostOverrides.{host}");
             server(&key, other)?;

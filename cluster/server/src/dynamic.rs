@@ -2,7 +2,7 @@
 //! is looked at every few seconds; one that cannot be used leaves the values as they were. A value of the
 //! wrong type is an error, an unknown key is named.
 
-use std::{collections::BTreeMap, path::Path, time::SystemTime};
+use std::{cmp::Ordering, collections::BTreeMap, path::Path, time::SystemTime};
 
 use anyhow::Context;
 use cluster_runtime::{
@@ -11,19 +11,30 @@ use cluster_runtime::{
     task::{TaskKind, Tasks},
 };
 
-use crate::config::{DynamicConfig, DynamicEntry, distance, dynamic_entries, parse_duration};
+use crate::config::{
+    DynamicConfig, DynamicEntry, distance, dynamic_entries, parse_duration, read_text,
+};
 
 /// An unknown key this close to a known one is taken for a slip.
 const SLIP: usize = 3;
 
+/// Temporal's constraints that Meridian cannot evaluate, in lower case.
+const UNSUPPORTED_CONSTRAINTS: [&str; 5] = [
+    "chasmtasktype",
+    "destination",
+    "historytasktype",
+    "namespaceid",
+    "shardid",
+];
+
 /// The content of a file.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Read {
     values: Published,
     /// Unknown keys.
     unknown: Vec<String>,
-    /// Keys that have a `taskType` constraint.
-    by_task_type: Vec<String>,
+    /// Warnings about entries that are partly or wholly ignored.
+    warnings: Vec<String>,
 }
 
 /// Every setting that some part of the server obeys.
@@ -103,13 +114,14 @@ pub(crate) fn check(config: &DynamicConfig) -> anyhow::Result<Vec<String>> {
     Ok(notes(&read(&config.path)?))
 }
 
+/// Validates the text of a settings file, and describes the parts that have no effect.
+pub fn check_settings(text: &str) -> anyhow::Result<Vec<String>> {
+    Ok(notes(&parse(text)?))
+}
+
 /// Describes the parts of a file that have no effect.
 fn notes(found: &Read) -> Vec<String> {
-    let by_task_type = found.by_task_type.iter().map(|key| {
-        format!("{key}: the constraint taskType is ignored; the value applies to all task types")
-    });
-    let unknown = remarks(&found.unknown);
-    unknown.into_iter().chain(by_task_type).collect()
+    [remarks(&found.unknown), found.warnings.clone()].concat()
 }
 
 fn log_notes(path: &Path, found: &Read) {
@@ -152,7 +164,7 @@ fn modified(path: &Path) -> Option<(SystemTime, u64)> {
 }
 
 fn read(path: &Path) -> anyhow::Result<Read> {
-    let text = std::fs::read_to_string(path).with_context(|| {
+    let text = read_text(path).with_context(|| {
         format!(
             "cannot read {} (dynamicConfigClient.filepath)",
             path.display()
@@ -167,79 +179,97 @@ fn parse(text: &str) -> anyhow::Result<Read> {
         .into_iter()
         .map(|key| (key.name().to_lowercase(), key))
         .collect();
-    let mut found = Read {
-        values: Published::default(),
-        unknown: Vec::new(),
-        by_task_type: Vec::new(),
-    };
-    for (key, entries) in file {
-        let Some(setting) = known.get(&key.to_lowercase()) else {
-            found.unknown.push(key);
+    let mut found = Read::default();
+    for entry in file {
+        let Some(setting) = known.get(&entry.key.to_lowercase()) else {
+            found.unknown.push(entry.key);
             continue;
         };
-        let mut constraints = entries.iter().flat_map(|e| &e.constraints).flatten();
-        if constraints.any(|(name, _)| name.eq_ignore_ascii_case("taskType")) {
-            found.by_task_type.push(key.clone());
+        let place = format!("line {}: {}", entry.line, entry.key);
+        let mut warn = |text: &str| found.warnings.push(format!("{place}: {text}"));
+        let scoped = scoped(*setting, entry, &mut warn).with_context(|| place.clone())?;
+        if let Some(scoped) = scoped {
+            let values = found.values.entry(setting.name().to_owned());
+            values.or_default().push(scoped);
         }
-        let scopes = entries.into_iter().map(|e| scoped(*setting, e));
-        let scopes: anyhow::Result<_> = scopes.collect();
-        found.values.insert(key.clone(), scopes.context(key)?);
     }
+    found.unknown.dedup();
     Ok(found)
 }
 
-fn scoped(setting: &dyn AnyKey, entry: DynamicEntry) -> anyhow::Result<Scoped> {
+/// Returns `None` for an entry that is skipped.
+fn scoped(
+    setting: &dyn AnyKey,
+    entry: DynamicEntry,
+    warn: &mut dyn FnMut(&str),
+) -> anyhow::Result<Option<Scoped>> {
     let mut scope = Scope::default();
-    for (name, constraint) in entry.constraints.unwrap_or_default() {
-        let text = match constraint {
-            serde_json::Value::Null => continue,
-            serde_json::Value::String(text) => Some(text),
-            serde_json::Value::Array(_) | serde_json::Value::Object(_) => None,
-            scalar => Some(scalar.to_string()),
-        };
-        let text = text.with_context(|| format!("constraint {name} must be a string"))?;
+    for (name, text) in entry.constraints {
         match name.to_lowercase().as_str() {
             "namespace" => scope.namespace = Some(text),
             "taskqueuename" => scope.task_queue = Some(text),
-            // No setting differs by task type. `notes` reports the constraint.
-            "tasktype" => {}
-            _ => {
-                anyhow::bail!("constraint {name} is not supported; use namespace or taskQueueName")
+            // No setting differs by task type.
+            "tasktype" => {
+                warn("the constraint taskType is ignored; the value applies to all task types");
             }
+            folded if UNSUPPORTED_CONSTRAINTS.contains(&folded) => {
+                warn(&format!(
+                    "the entry is skipped, because the constraint {name} is not supported"
+                ));
+                return Ok(None);
+            }
+            _ => anyhow::bail!("unknown constraint {name}; use namespace or taskQueueName"),
         }
     }
-    let shown = entry.value.to_string();
-    let value = value(entry.value)?;
-    anyhow::ensure!(
-        setting.accepts(&value),
-        "{shown} is not {}; the default is {}",
-        setting.kind(),
-        setting.default_text()
-    );
-    Ok(Scoped { scope, value })
+    for name in &entry.ignored_fields {
+        warn(&format!("the field {name} is ignored"));
+    }
+    let Some(value) = typed(setting, entry.value)? else {
+        warn("the entry is skipped, because it has no value");
+        return Ok(None);
+    };
+    Ok(Some(Scoped { scope, value }))
 }
 
-fn value(json: serde_json::Value) -> anyhow::Result<Value> {
-    Ok(match json {
+/// Converts a value to the setting's type. Returns `None` if the value is blank.
+fn typed(setting: &dyn AnyKey, json: serde_json::Value) -> anyhow::Result<Option<Value>> {
+    let (shown, is_empty) = (json.to_string(), json == "");
+    // Parse a duration once here, rather than each time the setting is read.
+    let duration = json.as_str().and_then(parse_duration).map(Value::Duration);
+    let value = duration.filter(|d| setting.accepts(d)).or(value(json));
+    match value {
+        Some(value) if setting.negative_is_zero() && value.sign() == Some(Ordering::Less) => {
+            Ok(Some(Value::Int(0)))
+        }
+        Some(value) if !setting.accepts(&value) => {
+            let (kind, default) = (setting.kind(), setting.default_text());
+            anyhow::ensure!(is_empty, "{shown} is not {kind}; the default is {default}");
+            Ok(None)
+        }
+        value => Ok(value),
+    }
+}
+
+/// Returns `None` for null, and leaves nulls out of lists and maps.
+fn value(json: serde_json::Value) -> Option<Value> {
+    Some(match json {
         serde_json::Value::Bool(b) => Value::Bool(b),
         serde_json::Value::Number(n) => match n.as_i64() {
             Some(i) => Value::Int(i),
-            None => Value::Float(n.as_f64().context("the number is out of range")?),
+            None => Value::Float(n.as_f64()?),
         },
-        serde_json::Value::String(s) => match parse_duration(&s) {
-            Some(d) => Value::Duration(d),
-            None => Value::Text(s),
-        },
-        serde_json::Value::Array(list) => {
-            Value::List(list.into_iter().map(value).collect::<anyhow::Result<_>>()?)
-        }
+        serde_json::Value::String(s) => Value::Text(s),
+        serde_json::Value::Array(list) => Value::List(list.into_iter().filter_map(value).collect()),
         serde_json::Value::Object(map) => {
-            let entries = map.into_iter().map(|(k, v)| Ok((k, value(v)?)));
-            Value::Map(entries.collect::<anyhow::Result<_>>()?)
+            let entries = map.into_iter().filter_map(|(k, v)| Some((k, value(v)?)));
+            Value::Map(entries.collect())
         }
-        serde_json::Value::Null => anyhow::bail!("has no value"),
+        serde_json::Value::Null => return None,
     })
 }
+
+#[cfg(test)]
+mod input_tests;
 
 #[cfg(test)]
 mod tests {
@@ -257,10 +287,9 @@ mod tests {
                 "history.queryTimeout: [{ value: soon }]",
                 "a duration such as 10s",
             ),
-            ("frontend.rps: [{ value: }]", "has no value"),
             (
-                "frontend.rps: [{ value: 1, constraints: { shardID: 1 } }]",
-                "shardID is not supported",
+                "\nfrontend.rps: [{ value: 1, constraints: { region: 1 } }]",
+                "line 2: frontend.rps: unknown constraint region",
             ),
         ] {
             let message = format!("{:#}", parse(text).expect_err(text));
@@ -281,8 +310,8 @@ frontend.namespaceRPS:
             [Scoped::everywhere(50), Scoped::in_namespace("2024", 60)]
         );
         let notes = notes(&found);
-        assert_eq!(notes.len(), 1, "{notes:?}");
-        assert!(notes[0].starts_with("frontend.namespaceRPS: the constraint taskType"));
+        assert_eq!(notes.len(), 2, "{notes:?}");
+        assert!(notes[0].starts_with("line 3: frontend.namespaceRPS: the constraint taskType"));
     }
 
     #[test]

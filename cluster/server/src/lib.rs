@@ -23,7 +23,7 @@ pub use cluster_config as config;
 pub use cluster_membership::Role;
 pub use cluster_runtime::Env;
 pub use commands::{SchemaArgs, SchemaCommand, ServerArgs, schema, server};
-pub use dynamic::known_settings;
+pub use dynamic::{check_settings, known_settings};
 pub use legacy_metrics::{LEGACY_METRICS, LegacyMetric};
 pub use node::{Node, NodeStore, is_dead_letters};
 pub use proto_ids::Release;

@@ -21,9 +21,11 @@ Keys match Temporal's wherever the feature is the same, and an unknown key is an
 you choose. Start from the [samples](../samples). For values that change without a restart, see [live settings](settings.md).
 
 - Durations are written like `500ms`, `1m30s` or `3d`. Relative paths start at the working directory.
-- `${VARIABLE}` and `${VARIABLE:-default}` are replaced with environment variables, also in comments and passwords.
-  Write `$$` for a literal `$`.
-- A key without a default is unset or empty unless you set it.
+- `${VARIABLE}` and `${VARIABLE:-default}` are replaced with environment variables, except in comments. A variable's
+  value is used exactly, without escaping. Write `$$` for a literal `$`; the server reports each use.
+- If a comment near the top contains `enable-template`, template actions such as `{{ env \"NAME\" | quote }}` work too.
+  The functions are `env`, `default`, `quote`, `lower` and `upper`. Render a template with conditions or variables first.
+- A blank value is the same as a missing key. A key without a default is unset or empty unless you set it.
 
 ";
 
@@ -105,7 +107,8 @@ dynamicConfigClient: { filepath: settings.yaml }";
         "persistence.datastores.NAME.sql.maxConns",
         &postgres.pool_size,
     );
-    add("global.membership.broadcastAddress", &membership.broadcast);
+    let announced = membership.announced(node.roles[&Role::Frontend].grpc);
+    add("global.membership.broadcastAddress", &announced.ip());
     add("clusterMetadata.currentClusterName", &cluster.name);
     add(
         "clusterMetadata.enableGlobalNamespace",

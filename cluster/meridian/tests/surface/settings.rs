@@ -21,7 +21,10 @@ frontend.namespaceRPS:
 ```
 
 - The constraints are `namespace` and `taskQueueName`. The most specific matching value wins; among equals, the first.
-  `taskType` is accepted and ignored with a warning, so the value applies to all task types.
+  `taskType` is accepted and ignored with a warning, so the value applies to all task types. An entry with another of
+  Temporal's constraints, such as `shardID`, or without a value is skipped with a warning.
+- A limit of 0 allows nothing, unless its description gives 0 another meaning. Where Temporal treats a negative
+  value like 0, so does Meridian. A rate limit of 0 means no limit, whereas Temporal then rejects every call.
 - Keys are case-insensitive. An unknown key is logged and ignored.
 - A value of the wrong type or outside its range invalidates the whole file. The server then refuses to start or, if it
   is running, keeps the previous values.

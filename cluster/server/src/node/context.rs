@@ -226,7 +226,7 @@ impl NodeContext {
         listeners: &Listeners,
         tasks: &Tasks,
     ) -> anyhow::Result<Membership> {
-        let reached = |at: SocketAddr| SocketAddr::new(config.membership.broadcast, at.port());
+        let reached = |at: SocketAddr| config.membership.announced(at);
         let bind = roles
             .iter()
             .next()

@@ -72,7 +72,7 @@ pub(super) fn configs(args: &UpArgs) -> anyhow::Result<Vec<NodeConfig>> {
                     headers: Vec::new(),
                 }),
                 membership: MembershipConfig {
-                    broadcast: Ipv4Addr::LOCALHOST.into(),
+                    broadcast: Some(Ipv4Addr::LOCALHOST.into()),
                     join_within: Duration::ZERO,
                     alone: true,
                 },

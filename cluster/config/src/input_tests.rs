@@ -1,0 +1,248 @@
+//! Blank values, references, templates, encodings and the places that errors name.
+
+use std::time::Duration;
+
+use cluster_membership::Role;
+
+use super::*;
+use crate::environment::Expanded;
+
+const STORE: &str = "persistence:
+  datastores:
+    default:
+      sql: { pluginName: postgres12, connectAddr: db }
+";
+const AWKWARD: &str = "a\\tb \"c\" 'd' #e: $$ ${F} {{";
+
+fn environment(name: &str) -> Option<String> {
+    let value = match name {
+        "AWKWARD" => AWKWARD,
+        "NULL" => "null",
+        "WORD" => "postgres",
+        "YAML" => "v: spliced",
+        _ => return None,
+    };
+    Some(value.to_owned())
+}
+
+fn load_text(text: &str) -> Result<NodeConfig, String> {
+    parse(text, Path::new("f"), &environment).map_err(|error| error.to_string())
+}
+
+fn with(rest: &str) -> Result<NodeConfig, String> {
+    load_text(&format!("{STORE}{rest}"))
+}
+
+/// The value of the key `v`, and the notices.
+fn expand(text: &str) -> Result<(String, String), String> {
+    let expanded = Expanded::parse(text, &environment).map_err(|p| p.to_string())?;
+    let (map, _): (std::collections::BTreeMap<String, String>, _) =
+        yaml::read(&expanded.root).map_err(|p| p.to_string())?;
+    let value = map.get("v").cloned().unwrap_or_default();
+    Ok((value, expanded.notices.join("\n")))
+}
+
+#[test]
+fn a_blank_value_is_absent() {
+    let absent = format!("{:?}", with("").expect("valid"));
+    for blank in ["", "''", "~", "null", "${UNSET:-}"] {
+        let text = "
+log: { format: BLANK, level: BLANK }
+dcRedirectionPolicy: { policy: BLANK }
+clusterMetadata: { currentClusterName: BLANK, enableGlobalNamespace: BLANK }
+dynamicConfigClient: BLANK
+services: { history: { rpc: { bindOnIP: BLANK, grpcPort: BLANK } }, worker: BLANK }
+global:
+  membership: { broadcastAddress: BLANK, maxJoinDuration: BLANK }
+  metrics: { prometheus: { listenAddress: BLANK } }
+  pprof: BLANK
+";
+        let config = with(&text.replace("BLANK", blank)).expect(blank);
+        assert_eq!(format!("{config:?}"), absent, "{blank}");
+    }
+}
+
+#[test]
+fn blank_list_items_are_dropped_except_for_arguments() {
+    let text = "persistence: { datastores: { d: { sql: { passwordCommand: { args: [a, ''] } } } } }
+global: { tls: { frontend: { server: { clientCaFiles: [a, '', ~] } } } }";
+    let root = yaml::Node::parse(text).expect("YAML");
+    let (file, _): (ConfigFile, _) = yaml::read(&root).expect("valid");
+    let frontend = file.global.tls.and_then(|tls| tls.frontend).expect("TLS");
+    assert_eq!(frontend.server.client_ca_files, [Path::new("a")]);
+    let sql = file.persistence.datastores["d"].sql.clone().expect("SQL");
+    assert_eq!(sql.password_command.expect("a command").args, ["a", ""]);
+}
+
+#[test]
+fn values_keep_their_exact_text() {
+    let within = format!("<{AWKWARD}>");
+    for (text, expected) in [
+        ("v: ${AWKWARD}", AWKWARD),
+        ("v: \"${AWKWARD}\"", AWKWARD),
+        ("v: '${AWKWARD}'", AWKWARD),
+        ("v: <${AWKWARD}> # ${UNSET} ${", &within),
+        ("v: ${NULL}", "null"),
+        ("v: 0123", "0123"),
+        ("v: 1e3", "1e3"),
+        ("v: a$b\u{e000}0\u{e001}", "a$b\u{e000}0\u{e001}"),
+        ("v: ${UNSET:-'x y'}", "x y"),
+        ("${YAML}", "spliced"),
+        ("v: '{{ .Name }}'", "{{ .Name }}"),
+        ("<<: [{ v: first }, { v: second }]", "first"),
+        ("<<: { v: merged }\nv: own", "own"),
+        ("\u{feff}---\r\nv: x\r\n---\r\n", "x"),
+    ] {
+        assert_eq!(expand(text), Ok((expected.into(), String::new())), "{text}");
+    }
+}
+
+#[test]
+fn text_that_may_be_misread_is_reported() {
+    let (value, notice) = expand("# $$\nv: a$$b").expect("valid");
+    assert_eq!(value, "a$b");
+    assert_eq!(
+        notice,
+        "line 2: v: `$$` is read as one `$`; write `$$$$` for two"
+    );
+    let (value, notice) = expand("v: '{{ .Env.SECRET }}'").expect("valid");
+    assert_eq!(value, "{{ .Env.SECRET }}");
+    assert!(notice.contains("render the file first"), "{notice}");
+    for text in ["v: {{ .Env.SECRET }}", "{ v: {{ env \"A\" }} }"] {
+        let message = expand(text).expect_err(text);
+        assert!(message.contains("render the file first"), "{message}");
+    }
+    let message = expand("v: !s3cret").expect_err("a tag");
+    assert!(message.contains("quote the value"), "{message}");
+}
+
+#[test]
+fn templates_read_the_environment() {
+    for (action, expected) in [
+        ("{{ env \"AWKWARD\" | quote }}", AWKWARD),
+        ("\"{{ env \"AWKWARD\" }}\"", AWKWARD),
+        ("{{ env \"UNSET\" | quote }}", ""),
+        ("{{ env \"UNSET\" | default \"a}} #b\" | quote }}", "a}} #b"),
+        ("{{- env \"WORD\" | default \"x\" | upper -}}", "POSTGRES"),
+        (
+            "{{ default (default 4 (env \"A\")) (env \"B\") }}{{/* c */}}",
+            "4",
+        ),
+    ] {
+        let (value, _) = expand(&format!("\u{feff}# enable-template\nv: {action}")).expect(action);
+        assert_eq!(value, expected, "{action}");
+    }
+    for action in ["{{ if true }}", "{{ $a := 1 }}", "{{ .Env.A }}", "{{ env"] {
+        let message = expand(&format!("# enable-template\nv: {action}")).expect_err(action);
+        assert!(
+            message.starts_with("line 2: this template action"),
+            "{message}"
+        );
+    }
+}
+
+#[test]
+fn errors_name_the_line_and_the_key() {
+    for (rest, expected) in [
+        (
+            "log:\n  format: xml",
+            "f: line 6: log.format: `xml` is neither",
+        ),
+        ("log:\n  level: [a]", "f: line 6: log.level: must be text"),
+        (
+            "log:\n  level: ${UNSET}",
+            "f: line 6: log.level: the environment variable UNSET",
+        ),
+        (
+            "log:\n  levle: info",
+            "f: line 6: log: unknown key `levle`; did you mean `level`?",
+        ),
+        (
+            "kafka: {}",
+            "f: line 5: unknown key `kafka`; the keys here are log, ",
+        ),
+        ("log: {}\nlog: {}", "f: line 6: duplicate key `log`"),
+        ("log: {}\n---\nlog: {}", "f: line 7: a second YAML document"),
+        (
+            "services:\n  worker:\n    rpc:\n      grpcPort: 70000",
+            "f: line 8: services.worker.rpc.grpcPort: must be a whole number from 0 to 65535",
+        ),
+        (
+            "global:\n  tls:\n    remoteClusters:\n      a.b:\n        client: {}",
+            "f: line 9: global.tls.remoteClusters.a.b.client.rootCaFiles: ",
+        ),
+    ] {
+        let message = with(rest).expect_err(rest);
+        assert!(message.starts_with(expected), "{rest}: {message}");
+    }
+}
+
+#[test]
+fn an_error_mentions_a_no_break_space() {
+    let message = with("log:\n  level:\u{a0}info").expect_err("not a map");
+    assert!(message.contains("line 6 has a no-break space"), "{message}");
+}
+
+#[test]
+fn an_error_does_not_depend_on_the_password() {
+    let error = |password: &str| {
+        let keys = format!("postgres, password: {password}");
+        load_text(&STORE.replace("postgres12", &keys)).expect_err("an old plugin")
+    };
+    assert!(error("x").contains("`postgres` is not supported; use sqlite, postgres12"));
+    assert_eq!(error("postgres"), error("x"));
+    assert_eq!(error("${WORD}"), error("x"));
+    let joined = load_text(&STORE.replace("db }", "db, password:s3cret }")).expect_err("no space");
+    assert!(!joined.contains("s3cret"), "{joined}");
+}
+
+#[test]
+fn a_zero_interval_means_the_default() {
+    let config = with(
+        "dynamicConfigClient: { filepath: a, pollInterval: 0s }
+global:
+  membership: { maxJoinDuration: 0 }",
+    );
+    let config = config.expect("valid");
+    let poll = config.dynamic.expect("settings").interval;
+    assert_eq!(poll, Duration::from_secs(10));
+    assert_eq!(config.membership.join_within, Duration::from_secs(30));
+}
+
+#[test]
+fn a_service_announces_its_bound_address_unless_one_is_configured() {
+    for (bound, broadcast, announced, is_reported) in [
+        ("10.0.0.2", "", "10.0.0.2:7234", false),
+        ("10.0.0.2", "10.0.0.9", "10.0.0.9:7234", false),
+        ("0.0.0.0", "10.0.0.9", "10.0.0.9:7234", false),
+        ("0.0.0.0", "", "127.0.0.1:7234", true),
+    ] {
+        let config = with(&format!(
+            "services: {{ history: {{ rpc: {{ bindOnIP: {bound} }} }} }}
+global: {{ membership: {{ broadcastAddress: '{broadcast}' }} }}"
+        ));
+        let config = config.expect("valid");
+        let at = config
+            .membership
+            .announced(config.roles[&Role::History].grpc);
+        assert_eq!(at.to_string(), announced);
+        let notices = config.notices.join("\n");
+        assert_eq!(notices.contains("broadcastAddress"), is_reported);
+    }
+}
+
+#[test]
+fn files_are_utf_8_or_utf_16() {
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    let read = |bytes: &[u8]| {
+        std::fs::write(&file, bytes).expect("write");
+        read_text(file.path()).map_err(|error| error.to_string())
+    };
+    assert_eq!(read(b"\xff\xfea\0\xe9\0"), Ok("a\u{e9}".into()));
+    assert_eq!(read(b"\xfe\xff\0a\0\xe9"), Ok("a\u{e9}".into()));
+    let message = read(b"a: 1\n# caf\xe9").expect_err("Latin-1");
+    assert!(
+        message.starts_with("line 2 is not valid UTF-8"),
+        "{message}"
+    );
+}
