@@ -225,7 +225,12 @@ async fn run_drills(args: DrillArgs) -> anyhow::Result<ExitCode> {
         Verb::Check { files } => {
             let mut good = true;
             for path in files {
-                match Drill::read(&path) {
+                let checked = Drill::read(&path).and_then(|drill| {
+                    let invalid = || format!("invalid drill file {}", path.display());
+                    drill.check_settings().with_context(invalid)?;
+                    Ok(drill)
+                });
+                match checked {
                     Ok(drill) => println!(
                         "{}: {} steps, good",
                         escape(&path.to_string_lossy()),

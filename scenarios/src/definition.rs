@@ -5,6 +5,7 @@
 mod span;
 mod step;
 mod suggest;
+mod values;
 
 use std::{collections::BTreeMap, path::Path};
 
@@ -313,6 +314,7 @@ impl Drill {
         let drill: Self = toml::from_str(text)
             .map_err(|error| anyhow::anyhow!("{}", suggest::with_nearest(&error.to_string())))?;
         drill.check()?;
+        drill.check_values()?;
         Ok(drill)
     }
 
@@ -509,6 +511,9 @@ mod tests {
             for entry in std::fs::read_dir(folder).expect("a folder of drills") {
                 let path = entry.expect("entry").path();
                 let drill = Drill::read(&path).unwrap_or_else(|e| panic!("{e:#}"));
+                drill
+                    .check_settings()
+                    .unwrap_or_else(|e| panic!("{path:?}: {e:#}"));
                 let file = path.file_stem().and_then(|s| s.to_str());
                 assert_eq!(file, Some(&*drill.name), "a drill's file has its name");
                 drills.push(drill.name);

@@ -20,7 +20,7 @@ use anyhow::Context;
 
 pub(crate) use certificates::Certificates;
 pub(crate) use cluster::Cluster;
-pub(crate) use config::VERSION_INCREMENT;
+pub(crate) use config::{VERSION_INCREMENT, live_settings};
 pub(crate) use machine::{Machine, not_simulated, only_simulated};
 pub(crate) use proxy::{Link, Mode};
 pub(crate) use setup::{add_endpoint, add_keyword, describe, fail_over, update_namespace};

@@ -25,6 +25,7 @@ use tokio::time::Instant;
 
 pub use audit::{Audited, at_rest, audit};
 pub use clock::HostClock;
+pub use cluster_server::check_settings;
 pub use logs::log_to;
 pub use network::{Link, Way};
 pub use panics::panics;

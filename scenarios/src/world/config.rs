@@ -134,7 +134,7 @@ fn tls(files: &Files) -> Value {
 }
 
 /// Live settings in the form of a dynamic configuration file.
-pub(super) fn live_settings(settings: &std::collections::BTreeMap<String, toml::Value>) -> String {
+pub(crate) fn live_settings(settings: &std::collections::BTreeMap<String, toml::Value>) -> String {
     settings
         .iter()
         .map(|(key, value)| {
