@@ -241,6 +241,11 @@ impl<'a> Stored<'a> {
         match wanted.kind {
             // Nothing in the state tells that parents and children know; visibility is looked at itself.
             TaskKind::Close | TaskKind::Visibility => true,
+            // A reset run requests the results of its started children, which changes no state.
+            TaskKind::StartChild { initiated_event_id } => {
+                let child = run.children.get(&initiated_event_id);
+                is_stored(&wanted.kind) || child.is_some_and(|c| c.started_event_id.get() > 0)
+            }
             TaskKind::WorkflowTask {
                 scheduled_event_id,
                 attempt,

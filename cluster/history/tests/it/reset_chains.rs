@@ -179,6 +179,30 @@ async fn a_reset_parent_gets_the_result_of_a_child_whose_first_run_was_deleted()
 }
 
 #[tokio::test]
+async fn a_reset_parent_gets_the_result_of_a_child_that_was_reset_to_its_first_run() {
+    let world = World::new().await;
+    let child = parent_with_child(&world).await;
+    world.complete(&child, continue_as_new()).await.unwrap();
+    world.complete(&world.poll().await, vec![]).await.unwrap();
+    let call = history::ResetWorkflowExecutionRequest {
+        namespace_id: NS.into(),
+        request: Some(api::ResetWorkflowExecutionRequest {
+            workflow_execution: child.workflow_execution,
+            workflow_task_finish_event_id: 4,
+            ..Default::default()
+        }),
+    };
+    world.history.reset_workflow_execution(call).await.unwrap();
+    world
+        .complete(&world.poll().await, complete_workflow("result"))
+        .await
+        .unwrap();
+    all_wait().await;
+    let run = reset_workflow(&world, "parent", 9, "r").await.unwrap();
+    assert_parent_gets_result(&world, &run).await;
+}
+
+#[tokio::test]
 async fn a_child_reports_to_a_parent_that_was_reset_over_a_hundred_times() {
     let world = World::new().await;
     let mut child = parent_with_child(&world).await;

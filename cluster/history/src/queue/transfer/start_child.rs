@@ -313,8 +313,9 @@ async fn request_result(
     namespace_id: String,
     first: WorkflowExecution,
 ) -> Outcome {
-    // Retention deletes the first run of a chain before the last. If the current run belongs to
-    // another chain, rebuilding its tasks has no effect on this parent.
+    // The first run does not lead to the last if retention deleted it, or if the child was reset to
+    // a run that had continued. If the current run belongs to another chain, rebuilding its tasks
+    // has no effect on this parent.
     let current = WorkflowExecution {
         workflow_id: first.workflow_id.clone(),
         run_id: String::new(),
@@ -325,7 +326,7 @@ async fn request_result(
             execution: Some(execution),
         };
         match deps.history.rebuild_tasks(call).await {
-            Ok(_) => break,
+            Ok(_) => {}
             Err(error) if error.code() == Code::NotFound => {}
             Err(error) => return after_call(&error, &task.run),
         }
