@@ -3,11 +3,17 @@
 use std::time::Duration;
 
 use proto_messages::{
-    meridian::matching::v1 as matching,
-    temporal::api::{enums::v1::EventType as E, workflowservice::v1 as api},
+    meridian::{history::v1 as history, matching::v1 as matching},
+    temporal::api::{
+        enums::v1::{EventType as E, UpdateWorkflowExecutionLifecycleStage as Stage},
+        workflowservice::v1 as api,
+    },
 };
 
-use crate::world::*;
+use crate::{
+    updates::{accept, update_request},
+    world::*,
+};
 
 /// Starts a run whose tasks go to the sticky queue. Its worker polled that queue, and is busy now.
 async fn start_sticky_run(world: &World) {
@@ -79,4 +85,34 @@ async fn a_moved_sticky_task_survives_a_failover() {
     tokio::time::sleep(Duration::from_secs(20)).await;
     world.fail_over("here", 11);
     assert_task_moved(&world).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_shutdown_moves_a_speculative_task_with_its_update() {
+    let world = World::in_paused_time().await;
+    start_sticky_run(&world).await;
+    let update = world
+        .history
+        .update_workflow_execution(history::UpdateWorkflowExecutionRequest {
+            namespace_id: NS.into(),
+            request: Some(update_request("run", "u", Stage::Accepted)),
+        });
+    let worker = async {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        shut_down(&world).await;
+        let task = world.poll().await;
+        let expected = [
+            E::WorkflowTaskCompleted,
+            E::WorkflowTaskScheduled,
+            E::WorkflowTaskStarted,
+        ];
+        assert_eq!(in_task(&task)[3..], expected);
+        let request = api::RespondWorkflowTaskCompletedRequest {
+            messages: vec![accept(&task.messages[0])],
+            ..completion(&task, vec![])
+        };
+        world.complete_with(request).await.unwrap();
+    };
+    let (updated, ()) = tokio::join!(update, worker);
+    assert_eq!(updated.unwrap().stage(), Stage::Accepted);
 }
