@@ -7,10 +7,18 @@
 use std::fmt;
 
 use bytes::Bytes;
-use cluster_runtime::Random;
+use cluster_runtime::{Key, Random, Settings};
 use proto_ids::FormatLevel;
 
 use crate::{Clusters, Namespace};
+
+pub(crate) static ACCEPT_UNSIGNED: Key<bool> = Key::new(
+    "system.acceptUnsignedCallbackTokens",
+    false,
+    "Whether Nexus operations complete without a valid signature in their callback token. Set it \
+     in every cluster before a rollback to 0.2.0, which does not sign, and remove it when the \
+     operations that were pending then have ended.",
+);
 
 const KEY_BYTES: usize = 32;
 
@@ -67,7 +75,7 @@ impl Clusters {
 
     /// Whether every other cluster of the namespace signs callback tokens. If one does not, it can
     /// start any pending operation after a failover, with an unsigned token.
-    pub fn peers_sign_callbacks(&self, namespace: &Namespace) -> bool {
+    fn peers_sign_callbacks(&self, namespace: &Namespace) -> bool {
         let here = self.current_name();
         let mut peers = namespace.clusters.iter().filter(|name| **name != here);
         peers.all(|name| {
@@ -81,5 +89,19 @@ impl Clusters {
     /// Whether every host of every cluster of the namespace signs callback tokens.
     pub fn all_sign_callbacks(&self, namespace: &Namespace) -> bool {
         self.stores_callback_keys() && self.peers_sign_callbacks(namespace)
+    }
+
+    /// Returns the keys whose operations require a signed token. There are none while a host may
+    /// issue unsigned tokens.
+    pub fn enforced_callback_keys<'a>(
+        &self,
+        namespace: &'a Namespace,
+        settings: &Settings,
+    ) -> &'a [Bytes] {
+        let is_waived = settings.get_for_namespace(&ACCEPT_UNSIGNED, namespace.name.as_str());
+        match !is_waived && self.all_sign_callbacks(namespace) {
+            true => namespace.callback_keys.as_slice(),
+            false => &[],
+        }
     }
 }

@@ -30,8 +30,11 @@ pub use record::RecordError;
 pub use registry::{PacedWatch, REFRESH_INTERVAL, Registry};
 
 /// The live settings that the registry and the directory obey.
-pub static SETTINGS: &[&dyn cluster_runtime::AnyKey] =
-    &[&clusters::REFRESH_INTERVAL, &registry::REFRESH_INTERVAL];
+pub static SETTINGS: &[&dyn cluster_runtime::AnyKey] = &[
+    &clusters::REFRESH_INTERVAL,
+    &callback_keys::ACCEPT_UNSIGNED,
+    &registry::REFRESH_INTERVAL,
+];
 
 /// The name of the namespace that belongs to the server itself.
 pub const SYSTEM_NAMESPACE: &str = "temporal-system";

@@ -166,9 +166,14 @@ impl Namespace {
 
     /// Its Nexus endpoints and secret callback keys, for its other clusters.
     pub fn nexus_endpoints_message(&self) -> KeptEndpoints {
+        let keys = self.callback_keys.as_slice();
         KeptEndpoints {
             by_id: self.nexus_endpoints.clone(),
-            callback_keys: self.callback_keys.as_slice().to_vec(),
+            callback_keys: if self.is_replicated() {
+                keys.to_vec()
+            } else {
+                Vec::new()
+            },
         }
     }
 

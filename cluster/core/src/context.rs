@@ -149,8 +149,8 @@ pub struct Limits {
     pub other_namespaces: Vec<OtherNamespace>,
     /// Nexus endpoints that commands may name: their ids by their names.
     pub nexus_endpoints: BTreeMap<String, String>,
-    /// Whether new Nexus operations require a signed callback token.
-    pub signs_nexus_callbacks: bool,
+    /// The id of the key that signs the callback tokens of new Nexus operations: eight hex digits.
+    pub callback_key_id: Option<String>,
     /// The namespace's workflow rules.
     pub workflow_rules: Vec<Rule>,
     /// Whether the namespace replicates to other clusters: replication tasks are derived only then.
@@ -256,7 +256,7 @@ impl Default for Limits {
             search_attribute_aliases: Aliases::default(),
             other_namespaces: Vec::new(),
             nexus_endpoints: BTreeMap::new(),
-            signs_nexus_callbacks: false,
+            callback_key_id: None,
             workflow_rules: Vec::new(),
             replicated: false,
             stores_pause_request_ids: true,

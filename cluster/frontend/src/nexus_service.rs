@@ -146,9 +146,10 @@ impl Serve for CompleteNexusOperationRequest {
         if run.namespace_id != call.namespace.id {
             return Err(invalid_token());
         }
-        if host.clusters.peers_sign_callbacks(&call.namespace) {
-            token.verify(call.namespace.callback_keys.as_slice())?;
-        }
+        token.verify(
+            host.clusters
+                .enforced_callback_keys(&call.namespace, &host.settings),
+        )?;
         let mut completion = self
             .completion
             .ok_or_else(|| status::invalid_argument("Completion is not set."))?;

@@ -14,7 +14,7 @@ use proto_messages::temporal::server::api::{
 };
 use serde_json::{Value as Json, json};
 
-pub use signature::Signature;
+pub use signature::{Signature, key_id};
 
 /// The header that has it.
 pub const HEADER: &str = "temporal-callback-token";

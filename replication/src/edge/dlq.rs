@@ -15,7 +15,7 @@ use proto_messages::temporal::server::api::{
     common::v1::{HistoryDlqKey, HistoryDlqTaskMetadata},
     enums::v1::{DeadLetterQueueType, DlqOperationState, DlqOperationType},
     persistence::v1 as persistence,
-    replication::v1::ReplicationTaskInfo,
+    replication::v1::{ReplicationTaskInfo, replication_task::Attributes},
 };
 use proto_services::temporal::server::api::adminservice::v1::admin_service_server::AdminService;
 use schema_store::queue::QueueStore;
@@ -265,6 +265,13 @@ impl AdminService for DlqService {
                 let tasks = page.into_iter().filter(|l| l.id <= through).map(|entry| {
                     let mut task = entry.task;
                     task.source_task_id = entry.id;
+                    // Operators print these messages, and the keys are secret.
+                    if let Some(Attributes::NamespaceTaskAttributes(namespace)) =
+                        &mut task.attributes
+                        && let Some(nexus) = &mut namespace.nexus_endpoints
+                    {
+                        nexus.callback_keys.clear();
+                    }
                     task
                 });
                 answer.replication_tasks = tasks.collect();

@@ -173,9 +173,8 @@ async fn tell_workflow(
     };
     completion.operation_token = header("nexus-operation-token");
     let here = async {
-        if deps.outbound.clusters.peers_sign_callbacks(&namespace) {
-            token.verify(namespace.callback_keys.as_slice())?;
-        }
+        let (clusters, settings) = (&deps.outbound.clusters, &deps.outbound.settings);
+        token.verify(clusters.enforced_callback_keys(&namespace, settings))?;
         let request = internal::CompleteNexusOperationRequest {
             namespace_id: run.namespace_id.to_string(),
             execution: Some(poll::execution(run)),

@@ -211,11 +211,12 @@ impl Calling<'_> {
         }
         let namespace = self.deps.registry.by_id(&self.run.namespace_id);
         let namespace = namespace.ok_or(Outcome::Retry(LATER))?;
-        match (namespace.callback_keys.as_slice().first(), target) {
+        let keys = namespace.callback_keys.as_slice();
+        match (token.operation_key(keys).or(keys.first()), target) {
             (Some(key), Target::Worker(worker)) => token.sign(key, &worker.namespace),
             (Some(key), Target::External(_)) => token.sign(key, ""),
             // The key is in flight, or the worker service is about to create one.
-            (None, _) if self.deps.outbound.clusters.peers_sign_callbacks(&namespace) => {
+            (None, _) if self.deps.outbound.clusters.all_sign_callbacks(&namespace) => {
                 return Err(Outcome::Retry(LATER));
             }
             (None, _) => {}

@@ -1,4 +1,8 @@
 //! The signature of a callback token: an HMAC-SHA256 of the operation and its handler's namespace.
+//!
+//! An operation's request id starts with the id of a key. Only a cluster that has this key requires
+//! a signature, so losing a key never blocks an operation. Release 0.2.0 drops the keys when it
+//! rewrites a namespace. A forger cannot use this, because the request id selects the operation.
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD as BASE64};
 use bytes::Bytes;
@@ -8,8 +12,6 @@ use serde_json::{Value as Json, json};
 use tonic::Status;
 
 use super::CallbackToken;
-
-const KEY_ID_BYTES: usize = 6;
 
 /// Binds a token to the handler that received it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,33 +46,42 @@ impl CallbackToken {
         requires_signature(&self.request_id)
     }
 
+    /// Returns the key that the operation was scheduled with, if it is among `keys`.
+    pub fn operation_key<'a>(&self, keys: &'a [Bytes]) -> Option<&'a Bytes> {
+        let is_named = |key: &&Bytes| self.request_id.starts_with(&key_id(key));
+        keys.iter()
+            .find(is_named)
+            .filter(|_| self.requires_signature())
+    }
+
     /// Signs the token for a handler in this namespace, with a key of the caller's namespace.
     pub fn sign(&mut self, key: &[u8], handler_namespace: &str) {
-        let key = Key::new(HMAC_SHA256, key);
-        let tag = hmac::sign(&key, self.signed_text(handler_namespace).as_bytes());
+        let text = self.signed_text(handler_namespace);
+        let tag = hmac::sign(&Key::new(HMAC_SHA256, key), text.as_bytes());
         self.signature = Some(Signature {
             handler_namespace: handler_namespace.to_owned(),
-            key_id: key_id(&key),
+            key_id: key_id(key),
             tag: tag.as_ref().to_vec(),
         });
     }
 
-    /// Checks the signature against the keys of the caller's namespace, if the operation requires one.
+    /// Checks the signature against the keys of the caller's namespace, if they include the
+    /// operation's key.
     ///
     /// # Errors
     ///
     /// Returns INVALID_ARGUMENT for a missing or wrong signature. Returns UNAVAILABLE for an unknown
     /// key, because a completion can overtake the replication of its key.
     pub fn verify(&self, keys: &[Bytes]) -> Result<(), Status> {
-        if !self.requires_signature() {
+        if self.operation_key(keys).is_none() {
             return Ok(());
         }
         let invalid = || {
             Status::invalid_argument("invalid callback token: the signature is missing or wrong")
         };
         let signature = self.signature.as_ref().ok_or_else(invalid)?;
-        let mut keys = keys.iter().map(|key| Key::new(HMAC_SHA256, key));
         let key = keys
+            .iter()
             .find(|key| key_id(key) == signature.key_id)
             .ok_or_else(|| {
                 Status::unavailable(
@@ -78,7 +89,8 @@ impl CallbackToken {
                 )
             })?;
         let text = self.signed_text(&signature.handler_namespace);
-        hmac::verify(&key, text.as_bytes(), &signature.tag).map_err(|_| invalid())
+        hmac::verify(&Key::new(HMAC_SHA256, key), text.as_bytes(), &signature.tag)
+            .map_err(|_| invalid())
     }
 
     /// A JSON array, so that the boundaries between the values are signed too.
@@ -96,8 +108,14 @@ impl CallbackToken {
     }
 }
 
-fn key_id(key: &Key) -> String {
-    BASE64.encode(&hmac::sign(key, b"key id").as_ref()[..KEY_ID_BYTES])
+/// Returns the public id of a key: eight hex digits, like the first group of a UUID.
+pub fn key_id(key: &[u8]) -> String {
+    let tag = hmac::sign(&Key::new(HMAC_SHA256, key), b"key id");
+    let tag = tag.as_ref();
+    format!(
+        "{:08x}",
+        u32::from_be_bytes([tag[0], tag[1], tag[2], tag[3]])
+    )
 }
 
 #[cfg(test)]
@@ -109,6 +127,12 @@ mod tests {
     use super::*;
 
     const UUID: &str = "0b1c2d3e-4f50-4a6b-8c7d-9e0f1a2b3c4d";
+
+    static KEYS: [Bytes; 2] = [Bytes::from_static(&[1; 32]), Bytes::from_static(&[2; 32])];
+
+    fn scheduled_with(key: &[u8]) -> CallbackToken {
+        token(key_id(key) + &require_signature(UUID)[8..])
+    }
 
     fn token(request_id: String) -> CallbackToken {
         CallbackToken {
@@ -127,15 +151,23 @@ mod tests {
 
     #[test]
     fn only_operations_of_earlier_releases_accept_unsigned_tokens() {
-        assert_eq!(verified(&token(UUID.into()), &[]), Ok(()));
-        let unsigned = token(require_signature(UUID));
-        assert_eq!(verified(&unsigned, &[]), Err(Code::InvalidArgument));
+        assert_eq!(verified(&token(UUID.into()), &KEYS), Ok(()));
+        let unsigned = scheduled_with(&KEYS[1]);
+        assert_eq!(verified(&unsigned, &KEYS), Err(Code::InvalidArgument));
+    }
+
+    #[test]
+    fn an_operation_completes_after_its_key_was_lost() {
+        let mut signed = scheduled_with(&KEYS[0]);
+        signed.sign(&KEYS[0], "bank");
+        assert_eq!(verified(&signed, &[]), Ok(()));
+        assert_eq!(verified(&signed, &KEYS[1..]), Ok(()));
     }
 
     #[test]
     fn a_signature_covers_the_operation_and_the_handler() {
-        let keys = [Bytes::from_static(&[1; 32]), Bytes::from_static(&[2; 32])];
-        let mut signed = token(require_signature(UUID));
+        let keys = KEYS.clone();
+        let mut signed = scheduled_with(&keys[0]);
         signed.sign(&keys[1], "bank");
         assert_eq!(verified(&signed, &keys), Ok(()));
         assert_eq!(verified(&signed, &keys[..1]), Err(Code::Unavailable));

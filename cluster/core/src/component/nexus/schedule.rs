@@ -137,9 +137,12 @@ pub(super) fn write(
             .map(|(name, value)| (name.to_lowercase(), value))
             .collect(),
         workflow_task_completed_event_id: cx.completed,
-        request_id: match limits.signs_nexus_callbacks {
-            true => require_signature(&cx.decision.uuid()),
-            false => cx.decision.uuid(),
+        request_id: match &limits.callback_key_id {
+            // The id starts with the key's, so that a cluster that has lost the key can detect it.
+            Some(key_id) => {
+                key_id.clone() + &require_signature(&cx.decision.uuid())[key_id.len()..]
+            }
+            None => cx.decision.uuid(),
         },
     };
     cx.write(Attributes::NexusOperationScheduledEventAttributes(

@@ -80,8 +80,9 @@ pub async fn completed(
         let wider = (!other_namespaces.is_empty() || !nexus_endpoints.is_empty()).then(|| Limits {
             other_namespaces,
             nexus_endpoints,
-            signs_nexus_callbacks: !namespace.callback_keys.is_empty()
-                && engine.deps.clusters.all_sign_callbacks(&namespace),
+            callback_key_id: (namespace.callback_keys.as_slice().first())
+                .filter(|_| engine.deps.clusters.all_sign_callbacks(&namespace))
+                .map(|key| cluster_nexus::token::key_id(key)),
             ..ctx.limits.clone()
         });
         let ctx = &DecisionContext {
