@@ -4,7 +4,7 @@ use bytes::Bytes;
 use cluster_nexus::token::{self, CallbackToken};
 use cluster_rpc::web::WebClient;
 use cluster_runtime::network::SystemNetwork;
-use namespaces::rules::EndpointChange;
+use namespaces::{Namespace, rules::EndpointChange};
 use proto_messages::temporal::api::{
     command::v1::{Command, ScheduleNexusOperationCommandAttributes, command::Attributes},
     common::v1::{Callback, WorkflowExecution, callback},
@@ -13,6 +13,15 @@ use proto_messages::temporal::api::{
     taskqueue::v1::TaskQueue,
     update::v1 as update,
     workflowservice::v1::{self as api, execute_multi_operation_request as multi},
+};
+use proto_messages::{
+    Wire,
+    meridian::record::v1::KeptEndpoints,
+    temporal::server::api::{
+        adminservice::v1 as admin,
+        enums::v1::DeadLetterQueueType,
+        replication::v1::{NamespaceTaskAttributes, ReplicationTask, replication_task},
+    },
 };
 use tempfile::TempDir;
 use tonic::{Code, Request};
@@ -276,6 +285,100 @@ async fn unsigned_tokens_of_format_level_2_work_only_for_handlers() {
         (Ok(CallbackState::Succeeded), 0)
     );
     stop([site.cluster]).await;
+}
+
+#[tokio::test]
+async fn an_operation_completes_after_release_0_2_0_dropped_its_key() {
+    let site = Site::new(&[]).await;
+    let (_, token) = site.schedule(&[]).await;
+    assert!(token.signature.is_some());
+    let (node, store) = (&site.cluster.node, &site.cluster.store.namespace);
+    let orders = node.manager().get(&"orders".into()).await.unwrap();
+    let version = store.namespace_version().await.unwrap();
+    let rewritten = Namespace {
+        callback_keys: Default::default(),
+        notification_version: version,
+        ..Namespace::clone(&orders)
+    };
+    let written = store.namespace_update(rewritten.to_record(), version, None);
+    written.await.unwrap();
+    node.registry().refresh().await.unwrap();
+    node.manager().create_missing_callback_keys().await.unwrap();
+    let keys = &node.registry().by_id(&orders.id).unwrap().callback_keys;
+    assert!(!keys.is_empty() && *keys != orders.callback_keys);
+
+    let ended = site.call_back("guest", "orders:read", &token).await;
+    assert_eq!(ended, Err(Code::PermissionDenied));
+    let ended = site.call_back("bank", "bank:read", &token).await;
+    assert_eq!(
+        (ended, site.pending().await),
+        (Ok(CallbackState::Succeeded), 0)
+    );
+    stop([site.cluster]).await;
+}
+
+#[tokio::test]
+async fn a_setting_accepts_the_unsigned_tokens_of_a_rollback() {
+    let site = Site::new(&[("system.acceptUnsignedCallbackTokens", "true")]).await;
+    let (_, mut token) = site.schedule(&[]).await;
+    assert!(token.signature.take().is_some());
+    let ended = site.call_back("bank", "bank:read", &token).await;
+    assert_eq!(
+        (ended, site.pending().await),
+        (Ok(CallbackState::Succeeded), 0)
+    );
+    stop([site.cluster]).await;
+}
+
+#[tokio::test]
+async fn admin_tools_receive_no_keys_of_local_namespaces_or_dead_letters() {
+    let cluster = start("west", |_| {}).await;
+    register(&cluster, "orders", &[]).await;
+    let orders = cluster.node.manager().get(&"orders".into()).await.unwrap();
+    assert!(!orders.callback_keys.is_empty());
+    let attributes = Some(admin::get_namespace_request::Attributes::Namespace(
+        "orders".into(),
+    ));
+    let described = cluster
+        .admin()
+        .get_namespace(admin::GetNamespaceRequest { attributes })
+        .await;
+    let no_keys = Some(KeptEndpoints::default());
+    assert_eq!(described.unwrap().into_inner().nexus_endpoints, no_keys);
+
+    let message = |nexus_endpoints| {
+        let namespace = NamespaceTaskAttributes {
+            nexus_endpoints,
+            ..Default::default()
+        };
+        Some(replication_task::Attributes::NamespaceTaskAttributes(
+            namespace,
+        ))
+    };
+    let task = ReplicationTask {
+        attributes: message(Some(KeptEndpoints {
+            callback_keys: orders.callback_keys.as_slice().to_vec(),
+            ..Default::default()
+        })),
+        ..Default::default()
+    };
+    let queue = replication::namespaces::DEAD_LETTERS;
+    cluster
+        .store
+        .queue
+        .queue_enqueue(queue, task.to_wire())
+        .await
+        .unwrap();
+    let request = admin::GetDlqMessagesRequest {
+        r#type: DeadLetterQueueType::Namespace.into(),
+        ..Default::default()
+    };
+    let page = cluster.admin().get_dlq_messages(request).await.unwrap();
+    assert_eq!(
+        page.get_ref().replication_tasks[0].attributes,
+        message(no_keys)
+    );
+    stop([cluster]).await;
 }
 
 #[tokio::test]
