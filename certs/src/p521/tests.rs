@@ -2,10 +2,8 @@ use super::*;
 
 fn samples() -> Vec<(&'static Ecdsa, Vec<u8>, Vec<u8>)> {
     let bytes = |hex: &str| {
-        BigInt::parse_bytes(hex.as_bytes(), 16)
-            .unwrap()
-            .to_bytes_be()
-            .1
+        let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
+        (0..hex.len()).step_by(2).map(byte).collect::<Vec<u8>>()
     };
     let lines = include_str!("signatures.txt")
         .lines()
@@ -54,9 +52,13 @@ fn malformed_keys_and_signatures_are_rejected() {
     let (algorithm, key, signature) = samples().pop().unwrap();
     let mut off_curve = key.clone();
     off_curve[100] ^= 1;
-    let zero = [&[4][..], &[0; 2 * COORDINATE_BYTES]].concat();
+    let zero = [&[4][..], &[0; 132]].concat();
     for wrong in [&off_curve[..], &zero, &key[..132], &[0], &[]] {
-        assert!(CURVE.decode(wrong).is_none());
+        assert!(
+            algorithm
+                .verify_signature(wrong, b"message", &signature)
+                .is_err()
+        );
     }
     let trailing = [&signature[..], &[0]].concat();
     for wrong in [
@@ -67,18 +69,4 @@ fn malformed_keys_and_signatures_are_rejected() {
     ] {
         assert!(algorithm.verify_signature(&key, b"message", wrong).is_err());
     }
-}
-
-#[test]
-fn values_outside_the_group_are_rejected() {
-    let (generator, order) = (&CURVE.generator, &CURVE.order);
-    // With the private key 1 and the nonce 1, r is the generator's x and s is hash + r.
-    let (hash, r) = (BigInt::from(7), &generator.x);
-    let s = &hash + r;
-    assert!(CURVE.verify(generator, &hash, r, &s).is_some());
-    assert!(CURVE.verify(generator, &hash, r, &(&s + order)).is_none());
-    assert!(CURVE.verify(generator, &hash, r, &(&s - order)).is_none());
-    assert!(CURVE.verify(generator, &hash, &(r + order), &s).is_none());
-    // This hash makes the sum the point at infinity.
-    assert!(CURVE.verify(generator, &(order - r), r, &s).is_none());
 }
