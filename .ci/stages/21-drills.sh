@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-stage core 6 'the short form of scenarios/drills, on real processes'
+stage core 9 'the short form of scenarios/drills, on real processes'
 needs postgres debug
 overlaps_builds
 

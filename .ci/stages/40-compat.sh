@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-stage heavy 3 'the same API calls on Temporal Server and Meridian, compared'
+stage heavy 2 'the same API calls on Temporal Server and Meridian, compared'
 needs debug python temporal-server temporal-cli
 covers scenarios/compat cluster/core cluster/frontend cluster/history cluster/matching cluster/worker proto
 

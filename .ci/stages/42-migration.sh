@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-stage heavy 3 'the migration guide, as printed'
+stage heavy 2 'the migration guide, as printed'
 needs release python temporal-server temporal-cli
 covers docs/guides/migrate-from-temporal.md scenarios/interop cluster/cli replication namespaces
 

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-stage heavy 3 'the drills catch every deliberate defect'
+stage heavy 1 'the drills catch every deliberate defect'
 needs assertions
 covers scenarios/src scenarios/sim scenarios/load scenarios/simulated
 

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-stage heavy 3 '210,000 malformed requests'
+stage heavy 7 '210,000 malformed requests'
 needs debug
 covers cluster/server/tests/fuzz cluster/frontend cluster/http cluster/nexus cluster/rpc proto
 
