@@ -40,6 +40,9 @@ pub use replay::Replayed;
 /// The task category of replication, as the tools number it.
 pub const CATEGORY: i32 = 3;
 
+/// The queue of namespace messages that could not be merged.
+pub const NAMESPACE_DEAD_LETTERS: &str = "namespace-replication-dead-letters";
+
 /// Entries that are looked through to count them by namespace.
 const COUNT_MAX: i64 = 10_000;
 
@@ -272,7 +275,7 @@ impl ReplicationDlq {
                 meter.with_label_values(labels).set(entries);
             }
         }
-        let entries = len(crate::namespaces::DEAD_LETTERS);
+        let entries = len(NAMESPACE_DEAD_LETTERS);
         let labels = &["namespace_replication", "", own];
         meter.with_label_values(labels).set(entries);
     }

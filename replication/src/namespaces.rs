@@ -26,12 +26,10 @@ use schema_store::{StoreError, queue::QueueStore};
 use tonic::{Code, Status};
 
 use crate::{
+    dlq::NAMESPACE_DEAD_LETTERS,
     puller::is_worth_a_line,
     remotes::{Remotes, add_store, request},
 };
-
-/// The queue of messages that could not be merged.
-pub const DEAD_LETTERS: &str = "namespace-replication-dead-letters";
 
 /// Pause between two pulls that brought nothing.
 const PULL_EVERY: Duration = Duration::from_millis(300);
@@ -279,7 +277,7 @@ async fn take(
     let Err(refusal) = merged else { return Ok(()) };
     let id = deps
         .queues
-        .queue_enqueue(DEAD_LETTERS, task.to_wire())
+        .queue_enqueue(NAMESPACE_DEAD_LETTERS, task.to_wire())
         .await?;
     tracing::error!(
         remote_cluster = %source,
@@ -325,7 +323,9 @@ pub async fn dlq_entries(
     after: i64,
     limit: usize,
 ) -> Result<Vec<NamespaceDlqEntry>, StoreError> {
-    let stored = queues.queue_read(DEAD_LETTERS, after, limit).await?;
+    let stored = queues
+        .queue_read(NAMESPACE_DEAD_LETTERS, after, limit)
+        .await?;
     stored
         .into_iter()
         .map(|message| {
@@ -341,7 +341,9 @@ pub async fn dlq_entries(
 
 /// Removes messages that could not be merged, up to and including `through`.
 pub async fn purge(queues: &dyn QueueStore, through: i64) -> Result<i64, StoreError> {
-    queues.queue_delete(DEAD_LETTERS, 1, through).await
+    queues
+        .queue_delete(NAMESPACE_DEAD_LETTERS, 1, through)
+        .await
 }
 
 /// Merges messages that could not be merged before, up to and including `through`, in order; stops at the
@@ -365,7 +367,7 @@ pub async fn replay(
                 manager.merge_again(attributes).await?;
             }
             queues
-                .queue_delete(DEAD_LETTERS, id, id)
+                .queue_delete(NAMESPACE_DEAD_LETTERS, id, id)
                 .await
                 .map_err(Refusal::from)?;
             (after, done) = (id, done + 1);

@@ -9,10 +9,8 @@
 
 use std::{sync::Arc, time::Duration};
 
-use parking_lot::Mutex;
-use proto_ids::{ClusterName, maps::HashMap};
+use proto_ids::ClusterName;
 use proto_messages::meridian::replication::v1::{TallyRequest, TallyResponse};
-use schema_store::queue::QueueStore;
 use tokio::time::Instant;
 use tonic::{Code, Status};
 
@@ -20,6 +18,10 @@ use crate::{
     dlq::unavailable,
     remotes::{Remotes, request},
 };
+
+mod state;
+
+pub(crate) use state::{Doubt, OldCopy, Tallies};
 
 /// Positions in a queue without messages, since those never fall: what this store has counted, by the cluster that asks.
 const COUNTED: &str = "tally-counted";
@@ -36,44 +38,6 @@ const GLANCE: Duration = Duration::from_secs(1);
 /// The longest id of a store; a UUID has 36 characters.
 pub(crate) const ID_LENGTH_MAX: usize = 64;
 
-/// A cluster has forgotten what it once told this one.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "cluster {cluster} is refused: its database is an old copy (counter {count}, expected at least {heard}), \
-     probably restored from a backup. Stop it, run `meridian schema restored --config FILE`, then restart it; \
-     the missing runs are then resent. See docs/runbooks/restored-database.md"
-)]
-pub(crate) struct OldCopy {
-    cluster: ClusterName,
-    count: i64,
-    heard: i64,
-}
-
-/// Why a cluster is not admitted.
-#[derive(Clone, Debug, thiserror::Error)]
-pub(crate) enum Doubt {
-    #[error(transparent)]
-    OldCopy(OldCopy),
-    /// It, or the store here, cannot tell now.
-    #[error("{}", cluster_rpc::status::summary(.0))]
-    Unknown(#[from] Status),
-}
-
-/// This cluster's side of the tallies. Cheap to clone.
-#[derive(Clone)]
-pub(crate) struct Tallies {
-    store: Arc<dyn QueueStore>,
-    /// The inner lock is held while a cluster is asked.
-    asked: Arc<Mutex<HashMap<ClusterName, Arc<tokio::sync::Mutex<Asked>>>>>,
-}
-
-/// The last question to a cluster. Its streams all come at once, and share answers.
-#[derive(Default)]
-struct Asked {
-    /// When it was begun, and what came of it.
-    last: Option<(Instant, Result<(), Doubt>)>,
-}
-
 /// What a question does.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Purpose {
@@ -85,24 +49,6 @@ enum Purpose {
 enum Passed {
     Counted,
     KeepsNone,
-}
-
-impl From<Doubt> for Status {
-    fn from(doubt: Doubt) -> Self {
-        match doubt {
-            Doubt::OldCopy(copy) => Self::failed_precondition(copy.to_string()),
-            Doubt::Unknown(status) => status,
-        }
-    }
-}
-
-impl Tallies {
-    pub(crate) fn new(store: Arc<dyn QueueStore>) -> Self {
-        Self {
-            store,
-            asked: Arc::default(),
-        }
-    }
 }
 
 /// Answers another cluster.

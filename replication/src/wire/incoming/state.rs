@@ -33,7 +33,7 @@ use proto_messages::{
     },
 };
 
-use super::{IncomingHistory, absent, at_least_one, current_items, new_run};
+use super::history::{IncomingHistory, absent, at_least_one, current_items, new_run};
 use crate::wire::{
     Malformed, batches_from_blobs, items_from_wire, items_to_wire, non_history_from_wire,
     state::machines,
