@@ -17,14 +17,14 @@ use proto_messages::{
     temporal::server::api::replication::v1::SyncActivityTaskAttributes,
 };
 use replication_ndc::Missing;
-use tonic::Status;
-use tracing::Instrument;
-
-use crate::{
-    namespaces::Refresher,
+use replication_peer::{
     remotes::Remotes,
     wire::{IncomingHistory, IncomingTask, Kind},
 };
+use tonic::Status;
+use tracing::Instrument;
+
+use crate::namespaces::Refresher;
 
 mod absorb;
 mod activity;

@@ -8,10 +8,9 @@ use cluster_rpc::INTERNAL_MESSAGE_BYTES_MAX;
 use proto_ids::ClusterName;
 use proto_messages::meridian::audit::v1::GetAuditReplicationEntriesRequest;
 use proto_services::meridian::audit::v1::audit_service_client::AuditServiceClient;
+use replication_peer::remotes::{Remotes, request};
 use schema_store::StoreError;
 use tonic::{Code, Status};
-
-use crate::remotes::{Remotes, request};
 
 /// Pause between two pages.
 const EVERY: Duration = Duration::from_secs(2);

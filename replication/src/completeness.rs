@@ -20,10 +20,9 @@ use proto_messages::{
     },
     temporal::api::common::v1::WorkflowExecution,
 };
+use replication_peer::remotes::Remotes;
 use tokio::time::Instant;
 use tonic::Status;
-
-use crate::remotes::Remotes;
 
 mod calls;
 mod described;

@@ -1,7 +1,7 @@
 //! Replication between clusters: sending, receiving, applying, repairing, and telling how far it is.
 //!
 //! The wire protocol is Temporal's own, so that a cluster of Temporal Server can be at the other end. Here
-//! are the parts, by where they run; [`route`], [`wire`], [`range`], [`digest`], [`watermark`] and [`keyed_queue`]
+//! are the parts, by where they run; [`range`], [`watermark`] and [`keyed_queue`]
 //! are the small machines under them.
 //!
 //! - **History hosts**: [`service::ReplicationHost`], on the history port. It streams a shard's replication
@@ -11,34 +11,27 @@
 //! - **Worker hosts**: [`puller::Pullers::start`] opens streams to other clusters and has tasks applied;
 //!   [`namespaces::start`] pulls namespace changes; [`resync::start`] sends other clusters what they lack. Each works on what the worker ring gives it.
 //! - **Frontends**: what [`edge`] offers operators and peers beside the admin service: an extension service,
-//!   and the [`dlq`]. Whatever is bound to a shard goes through the client above. [`switchover`]
+//!   and the dead-letter RPCs. Whatever is bound to a shard goes through the client above. [`switchover`]
 //!   moves a namespace without loss; [`completeness`] tells what another cluster lacks of one.
 //!
-//! All of them call other clusters by one [`remotes::Remotes`], and refuse one that runs on an old copy of its store (`tally`).
+//! All of them call other clusters by one [`replication_peer::remotes::Remotes`], and refuse one that runs on an old copy of its store (`tally`).
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
 pub mod apply;
 mod audit;
 pub mod completeness;
-pub mod digest;
-pub mod dlq;
 pub mod edge;
 pub mod keyed_queue;
 mod metrics;
 pub mod namespaces;
 pub mod puller;
 pub mod range;
-pub mod releases;
-pub mod remotes;
 pub mod resync;
-pub mod route;
 pub mod sender;
 pub mod service;
 pub mod switchover;
-mod tally;
 pub mod watermark;
-pub mod wire;
 
 /// The live settings that replication obeys.
 pub static SETTINGS: &[&dyn cluster_runtime::AnyKey] = &[
@@ -52,7 +45,6 @@ pub static SETTINGS: &[&dyn cluster_runtime::AnyKey] = &[
     &sender::STUCK_AFTER,
     &puller::LIFETIME,
     &puller::RETRY_EVERY,
-    &remotes::SEPARATE_FLAG,
     &puller::OUTSTANDING_MAX,
     &puller::APPLY_AT_ONCE,
     &puller::APPLY_TIMEOUT,

@@ -22,14 +22,14 @@ use proto_messages::temporal::server::api::{
         replication_task::Attributes,
     },
 };
+use replication_peer::{
+    dlq::NAMESPACE_DEAD_LETTERS,
+    remotes::{Remotes, add_store, request},
+};
 use schema_store::{StoreError, queue::QueueStore};
 use tonic::{Code, Status};
 
-use crate::{
-    dlq::NAMESPACE_DEAD_LETTERS,
-    puller::is_worth_a_line,
-    remotes::{Remotes, add_store, request},
-};
+use crate::puller::is_worth_a_line;
 
 /// Pause between two pulls that brought nothing.
 const PULL_EVERY: Duration = Duration::from_millis(300);
@@ -142,7 +142,7 @@ impl Running {
             let (cancelled, deps, cluster) = (cancelled.clone(), deps.clone(), cluster.clone());
             async move {
                 let copying = crate::audit::copy(&deps.remotes, &deps.audit_copies, &cluster);
-                let counting = crate::tally::keep(&deps.remotes, &cluster);
+                let counting = replication_peer::tally::keep(&deps.remotes, &cluster);
                 let pulling =
                     futures::future::join3(pull_for_ever(&deps, &cluster), copying, counting);
                 cancelled.run_until_cancelled(pulling).await;

@@ -12,16 +12,15 @@ use cluster_runtime::{
 };
 use parking_lot::Mutex;
 use proto_ids::{ClusterName, ShardId, maps::HashMap};
+use replication_peer::{
+    dlq::ReplicationDlq,
+    remotes::{self, Remotes},
+    route::{self, End, StreamKey},
+};
 use tokio::{sync::watch, time::Instant};
 use tracing::Instrument;
 
-use crate::{
-    dlq::ReplicationDlq,
-    metrics::Received,
-    remotes::{self, Remotes},
-    route::{self, End, StreamKey},
-    watermark::Mark,
-};
+use crate::{metrics::Received, watermark::Mark};
 
 mod applying;
 mod connection;

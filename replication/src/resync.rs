@@ -23,15 +23,13 @@ use namespaces::{Namespace, Registry};
 use parking_lot::Mutex;
 use proto_ids::{ClusterName, NamespaceId, NamespaceName};
 use proto_messages::meridian::replication::v1::GetShardReplicationStatusRequest;
+use replication_peer::remotes::{self, Remotes};
 use tokio::{
     sync::{Semaphore, watch},
     time::Instant,
 };
 
-use crate::{
-    completeness::{Check, ComparisonError, Repaired},
-    remotes::{self, Remotes},
-};
+use crate::completeness::{Check, ComparisonError, Repaired};
 
 mod meters;
 

@@ -21,12 +21,13 @@ use proto_ids::{ClusterName, ShardId, maps::HashMap};
 use proto_messages::temporal::server::api::adminservice::v1::{
     StreamWorkflowReplicationMessagesRequest, StreamWorkflowReplicationMessagesResponse,
 };
+use replication_peer::route::StreamKey;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 use tracing::Instrument;
 
-use crate::{metrics::Sending, route::StreamKey};
+use crate::metrics::Sending;
 
 mod acks;
 mod aside;

@@ -16,14 +16,13 @@ use cluster_shard::{Shard, Shards};
 use namespaces::{Clusters, Namespace, Registry};
 use proto_ids::{NamespaceName, RunKey, ShardId, Timestamp};
 use proto_messages::temporal::api::common::v1::WorkflowExecution;
+use replication_peer::{dlq::ReplicationDlq, remotes::Remotes};
 use tonic::Status;
 
 use crate::{
     apply::{Applier, ApplyDeps, status},
-    dlq::ReplicationDlq,
     metrics::{Sending, Sent},
     namespaces::Refresher,
-    remotes::Remotes,
     sender::{Senders, ShardSource, UnsentRows},
 };
 

@@ -29,14 +29,12 @@ use proto_messages::{
     },
     time,
 };
+use replication_peer::remotes::{self, Remotes};
 use tokio::{sync::mpsc, time::Instant};
 use tonic::Status;
 use tracing::Instrument;
 
-use crate::{
-    completeness::Check,
-    remotes::{self, Remotes},
-};
+use crate::completeness::Check;
 
 mod drain;
 mod forecast;

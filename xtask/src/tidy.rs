@@ -28,6 +28,7 @@ const SIMULATED: &[&str] = &[
     "namespaces",
     "replication",
     "replication/ndc",
+    "replication/peer",
     "schema/store",
 ];
 

@@ -49,6 +49,7 @@ pub fn known_settings() -> Vec<&'static dyn AnyKey> {
         cluster_shard::SETTINGS,
         cluster_history::SETTINGS,
         replication::SETTINGS,
+        replication_peer::SETTINGS,
         crate::node::SETTINGS,
         crate::throttle::SETTINGS,
     ];

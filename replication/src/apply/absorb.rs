@@ -21,9 +21,9 @@ use replication_ndc::{
     Absent, BatchDecision, BranchRole, Broken, Incoming, Missing, Plan, Reappliable, Refused,
     Target, batch_decision::fork_token, reapply,
 };
+use replication_peer::wire::{self, NewRun};
 
 use super::{LocalCluster, again, pointer, rebuild};
-use crate::wire::{self, NewRun};
 
 /// Batches of one branch of one run, on their way into the state.
 #[derive(Clone, Debug)]

@@ -14,9 +14,9 @@ use proto_messages::{
     time,
 };
 use replication_ndc::{Admission, activity};
+use replication_peer::wire;
 
 use super::absorb::{ApplyError, keep_tasks, loaded};
-use crate::wire;
 
 /// The result of syncing an activity's state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -13,14 +13,12 @@ use proto_ids::{ClusterName, FailoverVersion, NamespaceId};
 use proto_messages::temporal::server::api::replication::v1::{
     ReplicationTask, SyncActivityTaskAttributes,
 };
+use replication_peer::wire::{IncomingHistory, IncomingTask, Kind};
 use schema_store::StoreError;
 use tonic::Status;
 
 use super::Applier;
-use crate::{
-    namespaces::Refreshed,
-    wire::{IncomingHistory, IncomingTask, Kind},
-};
+use crate::namespaces::Refreshed;
 
 /// Event ids beyond this are invalid; below it they can be counted with.
 const EVENT_ID_MAX: i64 = 1 << 53;
@@ -121,7 +119,7 @@ impl Claim {
 
     fn activity(&mut self, activity: &SyncActivityTaskAttributes) -> Result<(), Status> {
         let history = activity.version_history.as_ref();
-        let items = history.map(|h| crate::wire::items_from_wire(&h.items));
+        let items = history.map(|h| replication_peer::wire::items_from_wire(&h.items));
         self.items(&items.unwrap_or_default())?;
         self.write(activity.version.into())
     }

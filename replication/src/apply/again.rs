@@ -28,6 +28,7 @@ use proto_messages::{
     },
 };
 use replication_ndc::{Reappliable, Source};
+use replication_peer::{remotes::request, wire};
 use tonic::{Code, Status};
 
 use super::{
@@ -35,7 +36,6 @@ use super::{
     absorb::{ApplyError, loaded},
     pointer, reopen, status,
 };
-use crate::{remotes::request, wire};
 
 /// Bytes of events in one call, below what a peer of Temporal Server takes in one message.
 const CALL_BYTES_MAX: usize = 2 << 20;

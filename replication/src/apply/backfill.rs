@@ -18,10 +18,10 @@ use proto_messages::temporal::{
     },
 };
 use replication_ndc::Missing;
+use replication_peer::{remotes::request, wire};
 use tonic::{Code, Status};
 
 use super::{Applier, ApplyTarget, Progress, absorb::Work};
-use crate::{remotes::request, wire};
 
 /// Batches in one page.
 const PAGE: i32 = 100;

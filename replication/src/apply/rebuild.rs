@@ -8,13 +8,13 @@ use proto_messages::temporal::api::history::v1::HistoryEvent;
 use replication_ndc::{
     Plan, Target, batch_decision::fork_token, branch::losing_range, reapply::is_reappliable,
 };
+use replication_peer::wire;
 use tonic::Status;
 
 use super::{
     absorb::{ApplyError, keep_tasks, loaded},
     status,
 };
-use crate::wire;
 
 /// Batches read at once.
 const PAGE: usize = 1_000;

@@ -14,16 +14,16 @@ use proto_messages::{
         api::common::v1::WorkflowExecution, server::api::adminservice::v1::SyncWorkflowStateRequest,
     },
 };
+use replication_peer::{
+    remotes::request,
+    wire::{self, IncomingHistory},
+};
 use tonic::{Code, Status};
 
 use super::{
     Applier, ApplyTarget, Progress, absorb,
     activity::{self, Taken},
     status,
-};
-use crate::{
-    remotes::request,
-    wire::{self, IncomingHistory},
 };
 
 impl Applier {

@@ -5,10 +5,10 @@ use cluster_shard::Txn;
 use proto_ids::RunKey;
 use proto_messages::meridian::replication::v1::Outcome;
 use replication_ndc::{Missing, branch};
+use replication_peer::wire::IncomingState;
 use tonic::Status;
 
 use super::{Applier, ApplyTarget, Progress, absorb, backfill::Pulled, base, status};
-use crate::wire::IncomingState;
 
 impl Applier {
     pub(super) async fn state(

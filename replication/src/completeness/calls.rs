@@ -15,14 +15,14 @@ use proto_messages::{
         server::api::adminservice::v1::GenerateLastHistoryReplicationTasksRequest,
     },
 };
+use replication_peer::{
+    remotes,
+    tally::{self, Doubt},
+};
 use tokio::time::Instant;
 use tonic::{Code, Status};
 
 use super::{Check, ComparisonError, LOOK_EVERY, Look, PAGE, here, is_complete};
-use crate::{
-    remotes,
-    tally::{self, Doubt},
-};
 
 /// Runs that are sent again at a time.
 const SENT_AT_ONCE: usize = 16;

@@ -18,10 +18,10 @@ use proto_messages::{
 };
 use proto_services::temporal::server::api::adminservice::v1::admin_service_client::AdminServiceClient;
 use replication_ndc::branch;
+use replication_peer::{remotes, wire};
 use tonic::Code;
 
 use super::{Check, ComparisonError};
-use crate::{remotes, wire};
 
 /// Runs that are described at a time.
 const AT_ONCE: usize = 16;

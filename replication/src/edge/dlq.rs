@@ -18,14 +18,15 @@ use proto_messages::temporal::server::api::{
     replication::v1::{ReplicationTaskInfo, replication_task::Attributes},
 };
 use proto_services::temporal::server::api::adminservice::v1::admin_service_server::AdminService;
+use replication_peer::{
+    dlq::{DlqEntry, PAGE_MAX, Replayed, ReplicationDlq, source_of, unavailable},
+    remotes,
+};
 use schema_store::queue::QueueStore;
 use tonic::{Request, Response, Status};
 
 use super::task_dlq;
-use crate::{
-    dlq::{DlqEntry, PAGE_MAX, Replayed, ReplicationDlq, source_of, unavailable},
-    namespaces as messages, puller, remotes, service,
-};
+use crate::{namespaces as messages, puller, service};
 
 /// The dependencies of the service.
 pub struct DlqServiceDeps {

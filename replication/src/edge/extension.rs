@@ -25,6 +25,7 @@ use proto_services::{
         replication_extension_service_server::ReplicationExtensionService,
     },
 };
+use replication_peer::{dlq::ReplicationDlq, releases, remotes, tally};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{
@@ -33,10 +34,7 @@ use tonic::{
     metadata::{AsciiMetadataValue, MetadataMap},
 };
 
-use crate::{
-    dlq::ReplicationDlq, edge::compared::check_completeness, releases, remotes,
-    switchover::Switchovers, tally,
-};
+use crate::{edge::compared::check_completeness, switchover::Switchovers};
 
 mod access;
 mod lacking;
@@ -379,7 +377,7 @@ impl ReplicationExtensionService for Extension {
         let described = described.into_inner();
         let id = NamespaceId::new(described.namespace_info.unwrap_or_default().id);
         let is_partial = match deps.remotes.is_partial(&cluster, &id).await {
-            Err(status) if !crate::tally::is_passing(&status) => false,
+            Err(status) if !replication_peer::tally::is_passing(&status) => false,
             told => told?,
         };
         Ok(Response::new(GetNamespaceViewResponse {

@@ -11,10 +11,9 @@ use proto_messages::{
     },
     time,
 };
+use replication_peer::{dlq::Replayed, wire};
 use schema_store::StoreError;
 use tonic::Request;
-
-use crate::{dlq::Replayed, wire};
 
 /// Entries retried per read.
 const PAGE: usize = 100;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use proto_ids::maps::HashMap;
+use replication_peer::wire;
 use tokio::time::Instant;
 use tonic::Status;
 
@@ -14,7 +15,7 @@ use super::{
     lanes::Lane,
     stream::{PullStream, Waiting, WorkflowKey, is_worth_another_try},
 };
-use crate::{keyed_queue::KeyedQueue, wire};
+use crate::keyed_queue::KeyedQueue;
 
 /// Workflows whose quarantine is remembered.
 const QUARANTINED_MAX: usize = 1_000;

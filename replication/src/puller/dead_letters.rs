@@ -6,10 +6,10 @@ use std::time::Duration;
 use cluster_membership::Role;
 use cluster_runtime::Key;
 use proto_messages::meridian::replication::v1::DeadLetter;
+use replication_peer::remotes;
 use tonic::Code;
 
 use super::PullerDeps;
-use crate::remotes;
 
 /// How often dead letters are tried again.
 pub static RETRY_EVERY: Key<Duration> = Key::new(

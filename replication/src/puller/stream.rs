@@ -16,6 +16,12 @@ use proto_messages::{
     time,
 };
 use proto_services::stream_encoded_replication_messages;
+use replication_peer::{
+    dlq,
+    remotes::{add_store, add_version_headers},
+    route::StreamKey,
+    tally, wire,
+};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Status};
@@ -27,13 +33,7 @@ use super::{
     lanes::Lane,
     received::{Undecoded, Unusable},
 };
-use crate::{
-    dlq,
-    metrics::Received,
-    remotes::{add_store, add_version_headers},
-    route::StreamKey,
-    tally, wire,
-};
+use crate::metrics::Received;
 
 /// Attempts, about ten seconds of them, after which a task that still waits is worth a warning.
 const TELL_AFTER: u32 = 12;

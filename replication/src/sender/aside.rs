@@ -19,11 +19,11 @@ use proto_messages::{
     },
     time,
 };
+use replication_peer::dlq::{CATEGORY, DlqEntry, PAGE_MAX, ReplicationDlq};
 use schema_store::StoreError;
 use tokio::time::Instant;
 
 use super::hydrate;
-use crate::dlq::{CATEGORY, DlqEntry, PAGE_MAX, ReplicationDlq};
 
 /// How long what was read of a queue counts as known.
 const FRESH_FOR: Duration = Duration::from_secs(10);

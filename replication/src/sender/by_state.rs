@@ -32,12 +32,12 @@ use proto_messages::{
     },
 };
 use replication_ndc::branch;
+use replication_peer::wire;
 
 use super::{
     hydrate::{self, present},
     source::SourceError,
 };
-use crate::wire;
 
 /// Batches that go with a state; the receiver fetches what follows them.
 const BATCHES_MAX: usize = 100;

@@ -26,9 +26,9 @@ use proto_messages::{
     time,
 };
 use replication_ndc::branch;
+use replication_peer::wire::{self, state};
 
 use super::source::SourceError;
-use crate::wire::{self, state};
 
 /// Batches one row may stand for.
 const BATCHES_MAX: usize = 100;

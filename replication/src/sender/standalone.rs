@@ -14,12 +14,12 @@ use proto_messages::{
         },
     },
 };
+use replication_peer::wire;
 
 use super::{
     hydrate::{self, present},
     source::SourceError,
 };
-use crate::wire;
 
 /// The message of a row of the activity with this id. Of one that is gone from the active cluster it is the deletion.
 pub(super) async fn message(

@@ -21,6 +21,7 @@ use proto_messages::{
     },
     time,
 };
+use replication_peer::{remotes, route::StreamKey};
 use tokio::{sync::mpsc, time::Instant};
 use tonic::Status;
 
@@ -28,7 +29,7 @@ use super::{
     IDLE_MESSAGE_EVERY, Inbound, MULTIPLE_BATCHES, Outbound, Peer, ReaderId, SourceError,
     TaskSource, behind::Behind, hydrate, lane::Lane, merge::merge,
 };
-use crate::{metrics::Sending, remotes, route::StreamKey, watermark::Mark};
+use crate::{metrics::Sending, watermark::Mark};
 
 /// Rows read at once.
 const PAGE: usize = 1_000;

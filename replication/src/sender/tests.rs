@@ -16,10 +16,10 @@ use proto_messages::temporal::server::api::{
     enums::v1::ReplicationFlowControlCommand::{Pause, Resume},
     replication::v1::{ReplicationState, ReplicationTask, SyncReplicationState},
 };
+use replication_peer::route::End;
 use tokio::sync::watch;
 
 use super::*;
-use crate::route::End;
 
 struct Queue {
     rows: Mutex<BTreeMap<i64, QueuedTask>>,

@@ -18,14 +18,14 @@ use proto_messages::{
     time,
 };
 use proto_services::temporal::server::api::adminservice::v1::admin_service_server::AdminService;
-use tonic::{Request, Response, Status, Streaming, codegen::BoxStream};
-
-use super::{ReplicationHost, run_key};
-use crate::{
-    apply::{rebuild, status},
+use replication_peer::{
     dlq::CATEGORY,
     route::{End, StreamKey},
 };
+use tonic::{Request, Response, Status, Streaming, codegen::BoxStream};
+
+use super::{ReplicationHost, run_key};
+use crate::apply::{rebuild, status};
 
 /// Temporal's numbers of the queues beside that of replication.
 const TRANSFER: i32 = 1;

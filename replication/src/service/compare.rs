@@ -23,11 +23,12 @@ use proto_messages::{
     time,
 };
 use replication_ndc::branch;
+use replication_peer::{digest::Digest, wire};
 use tokio::time::Instant;
 use tonic::Status;
 
 use super::{ReplicationHost, run_key};
-use crate::{apply::status, digest::Digest, wire};
+use crate::apply::status;
 
 /// Runs in one answer.
 const PAGE_MAX: usize = 500;

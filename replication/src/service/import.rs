@@ -6,10 +6,10 @@ use proto_messages::{
     Wire, temporal::server::api::adminservice::v1::ImportWorkflowExecutionRequest,
 };
 use replication_ndc::branch;
+use replication_peer::wire;
 use tonic::Status;
 
 use super::{ReplicationHost, run_key};
-use crate::wire;
 
 impl ReplicationHost {
     /// Takes a page and returns the token for the next call; without a page it writes the run. One branch is imported at a time.

@@ -8,16 +8,16 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use proto_ids::{ClusterName, maps::HashMap};
 use proto_messages::temporal::server::api::adminservice::v1::DescribeClusterRequest;
+use replication_peer::{
+    remotes::{self, CLIENT_STORE},
+    route::{self, StreamKey},
+    tally::{self, Doubt, ID_LENGTH_MAX},
+};
 use tokio::time::Instant;
 use tonic::{Status, metadata::MetadataMap};
 
 use super::ReplicationHost;
-use crate::{
-    remotes::{self, CLIENT_STORE},
-    route::{self, StreamKey},
-    sender::Peer,
-    tally::{self, Doubt, ID_LENGTH_MAX},
-};
+use crate::sender::Peer;
 
 /// How long an id counts that a cluster was asked for. All its streams come at the same time.
 const ASKED_FOR: Duration = Duration::from_secs(10);

@@ -19,14 +19,16 @@ use proto_messages::{
         },
     },
 };
+use replication_peer::{
+    digest::{self, Digest},
+    wire,
+};
 use tonic::Status;
 
 use super::{ReplicationHost, run_key};
 use crate::{
     apply::status,
-    digest::{self, Digest},
     range::{Bounds, Range},
-    wire,
 };
 
 /// Batches in one page, whatever is asked for.

@@ -19,14 +19,16 @@ use proto_messages::temporal::server::api::{
 };
 use proto_messages::{Wire, standalone, time};
 use replication_ndc::branch;
+use replication_peer::{
+    dlq::CATEGORY,
+    wire::{self, state},
+};
 use tonic::Status;
 
 use super::{ReplicationHost, run_key};
 use crate::{
     apply::status,
-    dlq::CATEGORY,
     sender::{BY_STATE, by_state::Snapshot},
-    wire::{self, state},
 };
 
 /// Why a staged change of a run did not happen.

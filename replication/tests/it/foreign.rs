@@ -20,7 +20,8 @@ use proto_messages::{
         },
     },
 };
-use replication::{sender::BY_STATE, wire};
+use replication::sender::BY_STATE;
+use replication_peer::wire;
 use tonic::Code;
 
 use crate::{

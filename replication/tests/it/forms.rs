@@ -24,10 +24,10 @@ use proto_messages::{
         },
     },
 };
-use replication::{
+use replication::sender::{BY_STATE, MULTIPLE_BATCHES};
+use replication_peer::{
     remotes::add_store,
     route::{End, StreamKey},
-    sender::{BY_STATE, MULTIPLE_BATCHES},
 };
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;

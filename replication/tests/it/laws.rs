@@ -32,11 +32,8 @@ use proto_messages::{
         workflowservice::v1::RespondWorkflowTaskCompletedRequest,
     },
 };
-use replication::{
-    digest::same,
-    sender::{BY_STATE, MULTIPLE_BATCHES},
-    wire,
-};
+use replication::sender::{BY_STATE, MULTIPLE_BATCHES};
+use replication_peer::{digest::same, wire};
 
 use crate::{
     forms::Stream,

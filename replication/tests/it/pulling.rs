@@ -32,12 +32,10 @@ use proto_services::{
         AdminService, AdminServiceServer,
     },
 };
-use replication::{
-    dlq::ReplicationDlq,
-    puller::{APPLY_ATTEMPTS_MAX, APPLY_TIMEOUT, LIFETIME, PullerDeps, Pullers, RETRY_EVERY},
-    remotes::Remotes,
-    route::StreamKey,
+use replication::puller::{
+    APPLY_ATTEMPTS_MAX, APPLY_TIMEOUT, LIFETIME, PullerDeps, Pullers, RETRY_EVERY,
 };
+use replication_peer::{dlq::ReplicationDlq, remotes::Remotes, route::StreamKey};
 use schema_store::memory::MemoryStore;
 use tokio::{
     net::TcpListener,

@@ -8,10 +8,8 @@ use cluster_shard::{CurrentChange, ShardError, Txn, TxnError};
 use proto_messages::temporal::server::api::replication::v1::{
     ReplicationTask, replication_task::Attributes,
 };
-use replication::{
-    sender::{BY_STATE, MULTIPLE_BATCHES},
-    wire,
-};
+use replication::sender::{BY_STATE, MULTIPLE_BATCHES};
+use replication_peer::wire;
 
 use crate::{
     forms::{Stream, apply},

@@ -56,7 +56,7 @@ async fn add_unsendable(west: &Cluster, workflow: &str) {
         ..Default::default()
     };
     let task = add_tasks_request::Task {
-        category_id: replication::dlq::CATEGORY,
+        category_id: replication_peer::dlq::CATEGORY,
         blob: Some(DataBlob {
             encoding_type: EncodingType::Proto3 as i32,
             data: raw.to_wire(),

@@ -29,9 +29,10 @@ use proto_messages::{
         },
     },
 };
+use replication_peer::{digest::same, wire};
 
 use futures::FutureExt;
-use replication::{digest::same, sender::BY_STATE, wire};
+use replication::sender::BY_STATE;
 
 use crate::world::{Cluster, NAMESPACE, World, key, outline, until};
 

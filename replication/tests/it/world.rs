@@ -50,15 +50,14 @@ use proto_services::{
 };
 use replication::{
     completeness::Check,
-    dlq::ReplicationDlq,
     edge::{DlqService, DlqServiceDeps, Extension, ExtensionDeps},
     namespaces::Refresher,
     puller::{PullerDeps, Pullers},
-    remotes::Remotes,
     resync::{self, ResyncDeps},
     service::{HostDeps, ReplicationHost},
     switchover::Switchovers,
 };
+use replication_peer::{dlq::ReplicationDlq, remotes::Remotes};
 use schema_store::{conformance::memory_store, shard::ShardStore};
 use tokio::net::TcpListener;
 use tonic::transport::{Server, server::TcpIncoming};

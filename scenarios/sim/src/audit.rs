@@ -22,7 +22,7 @@ use proto_messages::{
     meridian::{matching::v1::AddTaskRequest, replication::v1::DeadLetter},
     temporal::api::common::v1::Memo,
 };
-use replication::wire::run_key;
+use replication_peer::wire::run_key;
 use schema_store::{Store, visibility::VisibilityRecord};
 
 use crate::Disk;

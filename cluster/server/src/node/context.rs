@@ -15,7 +15,7 @@ use cluster_runtime::{Env, Metrics, Overload, Settings, Tasks};
 use namespaces::{
     Clusters, Manager, ManagerOptions, Registry, clusters::restored::Restored, rules::OwnCluster,
 };
-use replication::remotes::Remotes;
+use replication_peer::remotes::Remotes;
 use schema_sql::{Options, Plugin};
 use schema_store::Store;
 

@@ -40,7 +40,6 @@ use proto_services::{
     },
 };
 use replication::{
-    dlq::ReplicationDlq,
     edge::{DlqService, DlqServiceDeps, Extension, ExtensionDeps},
     namespaces::{NamespacePullerDeps, Refresher},
     puller::{PullerDeps, Pullers},
@@ -48,6 +47,7 @@ use replication::{
     service::{HostDeps, ReplicationHost},
     switchover::Switchovers,
 };
+use replication_peer::dlq::ReplicationDlq;
 use tonic::service::RoutesBuilder;
 
 use crate::{
@@ -396,7 +396,7 @@ fn frontend(
         AuditServiceServer::from_arc(frontend.audit_service()),
         INTERNAL_MESSAGE_BYTES_MAX
     ));
-    replication::releases::start(context.remotes(), tasks);
+    replication_peer::releases::start(context.remotes(), tasks);
     let extension = Extension::new(ExtensionDeps {
         roster: context.roster(membership),
         switchovers: Switchovers {

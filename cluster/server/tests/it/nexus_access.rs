@@ -362,7 +362,7 @@ async fn admin_tools_receive_no_keys_of_local_namespaces_or_dead_letters() {
         })),
         ..Default::default()
     };
-    let queue = replication::dlq::NAMESPACE_DEAD_LETTERS;
+    let queue = replication_peer::dlq::NAMESPACE_DEAD_LETTERS;
     cluster
         .store
         .queue

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use cluster_rpc::guard::{AuthenticatedPeer, not_shared};
 use namespaces::Namespace;
+use replication_peer::dlq::unavailable;
 use tonic::{Request, Status};
 
 use super::Extension;
-use crate::dlq::unavailable;
 
 impl Extension {
     /// Whether the caller may ask about the namespace: a cluster only about those that it shares.

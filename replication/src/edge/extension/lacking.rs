@@ -11,10 +11,10 @@ use proto_messages::{
     },
     temporal::api::common::v1::WorkflowExecution,
 };
+use replication_peer::dlq::ReplicationDlq;
 use tonic::{Request, Status};
 
 use super::{Extension, PASSED_ON};
-use crate::dlq::ReplicationDlq;
 
 /// Runs compared at once, per shard.
 const COMPARE_PAGE: usize = 500;
@@ -97,11 +97,15 @@ async fn dead_letters(
     let mut after = 0;
     loop {
         let page = dlq.read(source, after, LETTERS_PAGE).await;
-        let page = page.map_err(crate::dlq::unavailable)?;
+        let page = page.map_err(replication_peer::dlq::unavailable)?;
         let is_last = page.len() < LETTERS_PAGE;
         for entry in page {
             after = entry.id;
-            let run = entry.entry.task.as_ref().map(crate::wire::run_key);
+            let run = entry
+                .entry
+                .task
+                .as_ref()
+                .map(replication_peer::wire::run_key);
             let run = run.unwrap_or_default();
             if run.namespace_id.as_str() != namespace_id {
                 continue;

@@ -19,10 +19,8 @@ use proto_messages::{
         },
     },
 };
-use replication::{
-    namespaces::{Refreshed, Refresher},
-    remotes::Remotes,
-};
+use replication::namespaces::{Refreshed, Refresher};
+use replication_peer::remotes::Remotes;
 use tonic::Code;
 
 use super::pair::*;

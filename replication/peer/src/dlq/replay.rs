@@ -40,7 +40,7 @@ impl ReplicationDlq {
     }
 
     /// The same for entries of any kind.
-    pub(crate) async fn replay_if(
+    pub async fn replay_if(
         &self,
         source: &str,
         is_meant: impl Fn(&DeadLetter) -> bool,

@@ -60,7 +60,7 @@ async fn update(remotes: &Remotes, cluster: &ClusterName) -> Result<(), Status> 
 }
 
 /// Returns the release of this cluster, followed by those of the connected clusters.
-pub(crate) fn of_clusters(clusters: &Clusters, own: &Release) -> Vec<ClusterRelease> {
+pub fn of_clusters(clusters: &Clusters, own: &Release) -> Vec<ClusterRelease> {
     let current = ClusterRelease {
         cluster: clusters.current_name().to_string(),
         release: Some(api::Release {
@@ -76,7 +76,7 @@ pub(crate) fn of_clusters(clusters: &Clusters, own: &Release) -> Vec<ClusterRele
 }
 
 /// Returns the releases of this cluster's hosts, or none if the store does not respond in time.
-pub(crate) async fn of_hosts(roster: &Roster) -> Vec<HostRelease> {
+pub async fn of_hosts(roster: &Roster) -> Vec<HostRelease> {
     let Ok(Ok(hosts)) = tokio::time::timeout(HOSTS_WITHIN, roster.hosts()).await else {
         return Vec::new();
     };

@@ -253,7 +253,7 @@ impl ReplicationDlq {
     }
 
     /// Tells at intervals how many entries there are, from and to each cluster that is known. Never returns.
-    pub(crate) async fn keep_measuring(self, clusters: Clusters, meter: IntGaugeVec) {
+    pub async fn keep_measuring(self, clusters: Clusters, meter: IntGaugeVec) {
         loop {
             match self.queues.queue_list("").await {
                 Ok(queues) => self.measure(&queues, &clusters, &meter),

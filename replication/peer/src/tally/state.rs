@@ -16,7 +16,7 @@ use tonic::Status;
      probably restored from a backup. Stop it, run `meridian schema restored --config FILE`, then restart it; \
      the missing runs are then resent. See docs/runbooks/restored-database.md"
 )]
-pub(crate) struct OldCopy {
+pub struct OldCopy {
     pub(super) cluster: ClusterName,
     pub(super) count: i64,
     pub(super) heard: i64,
@@ -24,7 +24,8 @@ pub(crate) struct OldCopy {
 
 /// Why a cluster is not admitted.
 #[derive(Clone, Debug, thiserror::Error)]
-pub(crate) enum Doubt {
+pub enum Doubt {
+    /// Its database is stale.
     #[error(transparent)]
     OldCopy(OldCopy),
     /// It, or the store here, cannot tell now.

@@ -158,7 +158,7 @@ impl Remotes {
     }
 
     /// The name and address of a cluster, for error messages.
-    pub(crate) fn label(&self, cluster: &ClusterName) -> String {
+    pub fn label(&self, cluster: &ClusterName) -> String {
         match self.clusters.get(cluster) {
             Some(known) => format!("cluster {cluster} at {}", known.address),
             None => format!("cluster {cluster}"),

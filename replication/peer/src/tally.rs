@@ -21,7 +21,8 @@ use crate::{
 
 mod state;
 
-pub(crate) use state::{Doubt, OldCopy, Tallies};
+pub(crate) use state::Tallies;
+pub use state::{Doubt, OldCopy};
 
 /// Positions in a queue without messages, since those never fall: what this store has counted, by the cluster that asks.
 const COUNTED: &str = "tally-counted";
@@ -36,7 +37,7 @@ const WITHOUT_EVERY: Duration = Duration::from_secs(60);
 const GLANCE: Duration = Duration::from_secs(1);
 
 /// The longest id of a store; a UUID has 36 characters.
-pub(crate) const ID_LENGTH_MAX: usize = 64;
+pub const ID_LENGTH_MAX: usize = 64;
 
 /// What a question does.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -52,10 +53,7 @@ enum Passed {
 }
 
 /// Answers another cluster.
-pub(crate) async fn answer(
-    remotes: &Remotes,
-    asked: TallyRequest,
-) -> Result<TallyResponse, Status> {
+pub async fn answer(remotes: &Remotes, asked: TallyRequest) -> Result<TallyResponse, Status> {
     let tallies = remotes.tallies();
     let tallies = tallies.ok_or_else(|| {
         Status::unimplemented("this cluster keeps no counter for detecting stale databases")
@@ -80,12 +78,12 @@ pub(crate) async fn answer(
 }
 
 /// Checks that a cluster is no old copy, as it is now.
-pub(crate) async fn check(remotes: &Remotes, cluster: &ClusterName) -> Result<(), Doubt> {
+pub async fn check(remotes: &Remotes, cluster: &ClusterName) -> Result<(), Doubt> {
     ask(remotes, cluster, Purpose::Look).await.map(drop)
 }
 
 /// The same for many at once: a question that was begun after this call counts for it.
-pub(crate) async fn check_together(remotes: &Remotes, cluster: &ClusterName) -> Result<(), Doubt> {
+pub async fn check_together(remotes: &Remotes, cluster: &ClusterName) -> Result<(), Doubt> {
     let Some(tallies) = remotes.tallies() else {
         return Ok(());
     };
@@ -102,7 +100,7 @@ pub(crate) async fn check_together(remotes: &Remotes, cluster: &ClusterName) -> 
 }
 
 /// That a cluster is an old copy, if it shows at once.
-pub(crate) async fn glance(remotes: &Remotes, cluster: &ClusterName) -> Option<OldCopy> {
+pub async fn glance(remotes: &Remotes, cluster: &ClusterName) -> Option<OldCopy> {
     match tokio::time::timeout(GLANCE, check_together(remotes, cluster)).await {
         Ok(Err(Doubt::OldCopy(copy))) => Some(copy),
         _ => None,
@@ -110,7 +108,7 @@ pub(crate) async fn glance(remotes: &Remotes, cluster: &ClusterName) -> Option<O
 }
 
 /// Has a cluster count for ever, and says once when it turns out to be an old copy.
-pub(crate) async fn keep(remotes: &Remotes, cluster: &ClusterName) {
+pub async fn keep(remotes: &Remotes, cluster: &ClusterName) {
     let mut is_refused = false;
     loop {
         let found = ask(remotes, cluster, Purpose::Advance).await;
@@ -178,7 +176,7 @@ async fn ask(remotes: &Remotes, cluster: &ClusterName, purpose: Purpose) -> Resu
 }
 
 /// Whether a call may succeed later; else the cluster does not offer it.
-pub(crate) fn is_passing(status: &Status) -> bool {
+pub fn is_passing(status: &Status) -> bool {
     // With a source it was made here, of a connection that broke.
     std::error::Error::source(status).is_some()
         || matches!(

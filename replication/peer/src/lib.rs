@@ -1,0 +1,22 @@
+//! What every part of replication needs to work with another cluster. Nothing here touches a shard.
+//!
+//! - [`remotes`]: clients of other clusters.
+//! - [`tally`]: detects a cluster that runs on a stale database.
+//! - [`releases`]: tracks which release each cluster runs.
+//! - [`wire`]: converts and validates the messages of Temporal's replication protocol.
+//! - [`route`]: identifies streams and maps shards between clusters.
+//! - [`digest`]: digests of histories, for comparing two clusters.
+//! - [`dlq`]: the dead-letter queues of replication tasks.
+
+#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
+
+pub mod digest;
+pub mod dlq;
+pub mod releases;
+pub mod remotes;
+pub mod route;
+pub mod tally;
+pub mod wire;
+
+/// The live settings of this crate.
+pub static SETTINGS: &[&dyn cluster_runtime::AnyKey] = &[&remotes::SEPARATE_FLAG];
