@@ -9,10 +9,10 @@
 //!   the shard-bound admin RPCs, and tells how far others are. In its own process it is made known to the
 //!   [`cluster_rpc::ReplicationClient`] by `set_local(host.clone(), host)`.
 //! - **Worker hosts**: [`puller::Pullers::start`] opens streams to other clusters and has tasks applied;
-//!   [`namespaces::start`] pulls namespace changes; [`resync::start`] sends other clusters what they lack. Each works on what the worker ring gives it.
+//!   [`namespaces::start`] pulls namespace changes. Each works on what the worker ring gives it.
 //! - **Frontends**: what [`edge`] offers operators and peers beside the admin service: an extension service,
 //!   and the dead-letter RPCs. Whatever is bound to a shard goes through the client above. [`switchover`]
-//!   moves a namespace without loss; [`completeness`] tells what another cluster lacks of one.
+//!   moves a namespace without loss.
 //!
 //! All of them call other clusters by one [`replication_peer::remotes::Remotes`], and refuse one that runs on an old copy of its store (`tally`).
 
@@ -20,14 +20,12 @@
 
 pub mod apply;
 mod audit;
-pub mod completeness;
 pub mod edge;
 pub mod keyed_queue;
 mod metrics;
 pub mod namespaces;
 pub mod puller;
 pub mod range;
-pub mod resync;
 pub mod sender;
 pub mod service;
 pub mod switchover;
@@ -49,7 +47,5 @@ pub static SETTINGS: &[&dyn cluster_runtime::AnyKey] = &[
     &puller::APPLY_AT_ONCE,
     &puller::APPLY_TIMEOUT,
     &puller::APPLY_ATTEMPTS_MAX,
-    &resync::RUNS_PER_SECOND,
-    &resync::EVERY,
     &service::health::STORE_MILLIS_MAX,
 ];

@@ -2,7 +2,7 @@
 //! active cluster, so that it goes on when the operator's terminal dies.
 //!
 //! That the target has everything is not concluded from acknowledgements but found by comparing runs
-//! ([`crate::completeness`]): all of them before anything is held back, then those that changed meanwhile.
+//! ([`replication_verify::completeness`]): all of them before anything is held back, then those that changed meanwhile.
 //!
 //! Safety does not rest on this task: the hold is a stored state of the namespace with a deadline. Whoever
 //! ends it, by flipping or by undoing, does so with a compare-and-set on the row's version, so exactly one
@@ -30,11 +30,10 @@ use proto_messages::{
     time,
 };
 use replication_peer::remotes::{self, Remotes};
+use replication_verify::completeness::Check;
 use tokio::{sync::mpsc, time::Instant};
 use tonic::Status;
 use tracing::Instrument;
-
-use crate::completeness::Check;
 
 mod drain;
 mod forecast;

@@ -29,6 +29,7 @@ const SIMULATED: &[&str] = &[
     "replication",
     "replication/ndc",
     "replication/peer",
+    "replication/verify",
     "schema/store",
 ];
 

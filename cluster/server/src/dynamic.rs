@@ -50,6 +50,7 @@ pub fn known_settings() -> Vec<&'static dyn AnyKey> {
         cluster_history::SETTINGS,
         replication::SETTINGS,
         replication_peer::SETTINGS,
+        replication_verify::SETTINGS,
         crate::node::SETTINGS,
         crate::throttle::SETTINGS,
     ];

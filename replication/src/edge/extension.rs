@@ -26,6 +26,7 @@ use proto_services::{
     },
 };
 use replication_peer::{dlq::ReplicationDlq, releases, remotes, tally};
+use replication_verify::{compared::check_completeness, lacking::lacking};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{
@@ -34,10 +35,10 @@ use tonic::{
     metadata::{AsciiMetadataValue, MetadataMap},
 };
 
-use crate::{edge::compared::check_completeness, switchover::Switchovers};
+use crate::switchover::Switchovers;
 
 mod access;
-mod lacking;
+mod comparison;
 
 /// Runs in one message of the tail.
 const TAIL_PAGE: i32 = 500;
@@ -307,7 +308,8 @@ impl ReplicationExtensionService for Extension {
             let noted = manager.note_filled(&namespace.id, &filled_by).await;
             noted.map_err(|refusal| status::unavailable(refusal.to_string()))?;
         }
-        let answer = self.lacking(&namespace, request.into_inner()).await;
+        let (shards, dlq) = (&self.0.switchovers.shards, &self.0.dead_letters);
+        let answer = lacking(shards, dlq, &namespace, request.into_inner()).await;
         answer.map(Response::new)
     }
 
@@ -340,7 +342,8 @@ impl ReplicationExtensionService for Extension {
         };
         let (audit, deps) = (self.0.audit.clone(), self.0.switchovers.clone());
         let work = async move {
-            let found = check_completeness(deps, namespace, request, send).await;
+            let (shards, remotes, random) = (deps.shards, deps.remotes, &deps.env.random);
+            let found = check_completeness(shards, remotes, random, namespace, request, send).await;
             if let Some(begun) = begun {
                 let failed = Some(found.unknown.as_str()).filter(|why| !why.is_empty());
                 let after = format!("{} runs were sent again", found.sent_again);

@@ -8,10 +8,10 @@ use proto_messages::{
     },
     time,
 };
+use replication_verify::completeness::{Check, Complete};
 use tokio::time::Instant;
 
 use super::{DEADLINE_SLACK, Run};
-use crate::completeness::{Check, Complete};
 
 /// How often acknowledgements are looked at.
 const LOOK_EVERY: Duration = Duration::from_millis(10);

@@ -12,10 +12,10 @@ use proto_messages::{
     time,
 };
 use replication_peer::{remotes, tally};
+use replication_verify::completeness::{self, Check, ComparisonError};
 use tokio::time::Instant;
 
 use super::{Run, Stop, refused};
-use crate::completeness::{self, Check, ComparisonError};
 
 /// A target that is further behind than this does not get to the hold.
 const LAG_MAX: Duration = Duration::from_secs(10);

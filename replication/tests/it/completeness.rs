@@ -19,7 +19,7 @@ use proto_messages::{
     },
     time,
 };
-use replication::completeness::{self, ComparisonError};
+use replication_verify::completeness::{self, ComparisonError};
 use tokio::time::Instant;
 
 use crate::world::{NAMESPACE, World, namespace, until};

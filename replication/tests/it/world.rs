@@ -49,15 +49,17 @@ use proto_services::{
     temporal::server::api::adminservice::v1::admin_service_server::AdminServiceServer,
 };
 use replication::{
-    completeness::Check,
     edge::{DlqService, DlqServiceDeps, Extension, ExtensionDeps},
     namespaces::Refresher,
     puller::{PullerDeps, Pullers},
-    resync::{self, ResyncDeps},
     service::{HostDeps, ReplicationHost},
     switchover::Switchovers,
 };
 use replication_peer::{dlq::ReplicationDlq, remotes::Remotes};
+use replication_verify::{
+    completeness::Check,
+    resync::{self, ResyncDeps},
+};
 use schema_store::{conformance::memory_store, shard::ShardStore};
 use tokio::net::TcpListener;
 use tonic::transport::{Server, server::TcpIncoming};

@@ -43,11 +43,11 @@ use replication::{
     edge::{DlqService, DlqServiceDeps, Extension, ExtensionDeps},
     namespaces::{NamespacePullerDeps, Refresher},
     puller::{PullerDeps, Pullers},
-    resync::ResyncDeps,
     service::{HostDeps, ReplicationHost},
     switchover::Switchovers,
 };
 use replication_peer::dlq::ReplicationDlq;
+use replication_verify::resync::ResyncDeps;
 use tonic::service::RoutesBuilder;
 
 use crate::{
@@ -310,7 +310,7 @@ fn worker(
         ),
         tasks: tasks.clone(),
     });
-    replication::resync::start(ResyncDeps {
+    replication_verify::resync::start(ResyncDeps {
         remotes: context.remotes(),
         membership: membership.clone(),
         shards: clients.replication.clone(),

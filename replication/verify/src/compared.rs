@@ -2,28 +2,30 @@
 
 use std::sync::Arc;
 
+use cluster_rpc::ReplicationClient;
+use cluster_runtime::Random;
 use namespaces::Namespace;
 use proto_ids::ClusterName;
 use proto_messages::meridian::replication::v1::{
     CheckCompletenessRequest, CheckCompletenessResponse, Completeness,
 };
+use replication_peer::remotes::Remotes;
 use tokio::sync::mpsc;
 use tonic::Status;
 
-use crate::{
-    completeness::{Check, ComparisonError},
-    switchover::Switchovers,
-};
+use crate::completeness::{Check, ComparisonError};
 
 /// Compares a namespace with another cluster and tells how that goes; the last thing told is the answer, too.
-pub(super) async fn check_completeness(
-    deps: Switchovers,
+pub async fn check_completeness(
+    shards: ReplicationClient,
+    remotes: Remotes,
+    random: &Random,
     namespace: Arc<Namespace>,
     request: CheckCompletenessRequest,
     progress: mpsc::Sender<Result<CheckCompletenessResponse, Status>>,
 ) -> Completeness {
     let to = ClusterName::new(&request.to_cluster);
-    let mut check = Check::new(deps.shards, deps.remotes, &namespace, to, &deps.env.random);
+    let mut check = Check::new(shards, remotes, &namespace, to, random);
     let compared = check.all(|checked| {
         let message = CheckCompletenessResponse {
             checked_runs: i64::try_from(checked).unwrap_or(i64::MAX),

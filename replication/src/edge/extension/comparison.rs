@@ -1,0 +1,37 @@
+//! Chooses the cluster that runs a comparison.
+
+use cluster_rpc::status;
+use namespaces::Namespace;
+use proto_ids::ClusterName;
+use proto_messages::meridian::replication::v1::CheckCompletenessRequest;
+use tonic::{Request, Status};
+
+use super::{Extension, PASSED_ON};
+
+impl Extension {
+    /// The cluster that has to make a comparison instead of this one.
+    pub(super) fn compared_by(
+        &self,
+        request: &Request<CheckCompletenessRequest>,
+        namespace: &Namespace,
+    ) -> Result<Option<ClusterName>, Status> {
+        let (name, asked) = (namespace.name.as_str(), request.get_ref());
+        let from = match asked.from_cluster.as_str() {
+            "" => namespace.active_cluster.clone(),
+            named => ClusterName::new(named),
+        };
+        if !namespace.lives_in(&from) {
+            let text = format!("namespace {name} is not replicated to cluster {from}");
+            return Err(status::invalid_argument(text));
+        }
+        let here = self.0.switchovers.clusters.current_name();
+        if from == here || !namespace.is_global {
+            return Ok(None);
+        }
+        if request.metadata().contains_key(PASSED_ON) {
+            let active = namespace.active_cluster.as_str();
+            return Err(status::namespace_not_active(name, here.as_str(), active));
+        }
+        Ok(Some(from))
+    }
+}

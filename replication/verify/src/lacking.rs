@@ -1,0 +1,94 @@
+//! The target's side of a comparison: which of another cluster's runs are missing here.
+
+use std::collections::BTreeMap;
+
+use cluster_rpc::ReplicationClient;
+use namespaces::Namespace;
+use proto_ids::ShardId;
+use proto_messages::{
+    meridian::replication::v1::{CompareRunsRequest, CompareRunsResponse, CompareShardRunsRequest},
+    temporal::api::common::v1::WorkflowExecution,
+};
+use replication_peer::dlq::ReplicationDlq;
+use tonic::Status;
+
+/// Runs compared at once, per shard.
+const COMPARE_PAGE: usize = 500;
+/// Dead letters read at once.
+const LETTERS_PAGE: usize = 100;
+/// Runs of dead letters that are named.
+const LETTER_RUNS_MAX: usize = 20;
+
+/// What is lacking here of the runs that another cluster names.
+pub async fn lacking(
+    shards: &ReplicationClient,
+    dlq: &ReplicationDlq,
+    namespace: &Namespace,
+    request: CompareRunsRequest,
+) -> Result<CompareRunsResponse, Status> {
+    let id = &namespace.id;
+    let mut by_shard: BTreeMap<ShardId, Vec<_>> = BTreeMap::new();
+    for run in request.runs {
+        let workflow_id = run.execution.as_ref().map(|e| e.workflow_id.as_str());
+        let shard = shards.shard_of(id.as_str(), workflow_id.unwrap_or_default());
+        by_shard.entry(shard).or_default().push(run);
+    }
+    let mut answer = CompareRunsResponse {
+        is_partial: namespace.is_partial(),
+        ..Default::default()
+    };
+    for (shard, runs) in by_shard {
+        for page in runs.chunks(COMPARE_PAGE) {
+            let part = CompareShardRunsRequest {
+                shard_id: shard.get(),
+                namespace_id: request.namespace_id.clone(),
+                runs: page.to_vec(),
+            };
+            let part = shards.compare_shard_runs(part).await?;
+            answer.differences.extend(part.differences);
+        }
+    }
+    if !request.dead_letters_of.is_empty() {
+        dead_letters(dlq, &request.dead_letters_of, id.as_str(), &mut answer).await?;
+    }
+    Ok(answer)
+}
+
+/// The summary of dead letters of a namespace from one cluster: how many, and the runs of the first.
+async fn dead_letters(
+    dlq: &ReplicationDlq,
+    source: &str,
+    namespace_id: &str,
+    answer: &mut CompareRunsResponse,
+) -> Result<(), Status> {
+    let mut after = 0;
+    loop {
+        let page = dlq.read(source, after, LETTERS_PAGE).await;
+        let page = page.map_err(replication_peer::dlq::unavailable)?;
+        let is_last = page.len() < LETTERS_PAGE;
+        for entry in page {
+            after = entry.id;
+            let run = entry
+                .entry
+                .task
+                .as_ref()
+                .map(replication_peer::wire::run_key);
+            let run = run.unwrap_or_default();
+            if run.namespace_id.as_str() != namespace_id {
+                continue;
+            }
+            answer.dead_letters += 1;
+            let run = WorkflowExecution {
+                workflow_id: run.workflow_id.to_string(),
+                run_id: run.run_id.to_string(),
+            };
+            let named = &mut answer.dead_letter_runs;
+            if named.len() < LETTER_RUNS_MAX && !named.contains(&run) {
+                named.push(run);
+            }
+        }
+        if is_last {
+            return Ok(());
+        }
+    }
+}
