@@ -1,4 +1,4 @@
-//! Replication between clusters: sending, receiving, applying, repairing, and telling how far it is.
+//! Replication between clusters: sending, receiving, applying, and reporting progress.
 //!
 //! The wire protocol is Temporal's own, so that a cluster of Temporal Server can be at the other end. Here
 //! are the parts, by where they run; [`range`], [`watermark`] and [`keyed_queue`]
@@ -10,11 +10,11 @@
 //!   [`cluster_rpc::ReplicationClient`] by `set_local(host.clone(), host)`.
 //! - **Worker hosts**: [`puller::Pullers::start`] opens streams to other clusters and has tasks applied;
 //!   [`namespaces::start`] pulls namespace changes. Each works on what the worker ring gives it.
-//! - **Frontends**: what [`edge`] offers operators and peers beside the admin service: an extension service,
-//!   and the dead-letter RPCs. Whatever is bound to a shard goes through the client above. [`switchover`]
-//!   moves a namespace without loss.
+//! - **Frontends**: [`edge`] serves the dead-letter RPCs of the admin service. Whatever is bound to a shard goes
+//!   through the client above.
 //!
-//! All of them call other clusters by one [`replication_peer::remotes::Remotes`], and refuse one that runs on an old copy of its store (`tally`).
+//! All of them call other clusters through [`replication_peer`]. Comparing clusters is the job of
+//! `replication-verify`, and switchover that of `replication-failover`.
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
@@ -28,7 +28,6 @@ pub mod puller;
 pub mod range;
 pub mod sender;
 pub mod service;
-pub mod switchover;
 pub mod watermark;
 
 /// The live settings that replication obeys.

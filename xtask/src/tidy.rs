@@ -30,6 +30,7 @@ const SIMULATED: &[&str] = &[
     "replication/ndc",
     "replication/peer",
     "replication/verify",
+    "replication/failover",
     "schema/store",
 ];
 

@@ -49,12 +49,12 @@ use proto_services::{
     temporal::server::api::adminservice::v1::admin_service_server::AdminServiceServer,
 };
 use replication::{
-    edge::{DlqService, DlqServiceDeps, Extension, ExtensionDeps},
+    edge::{DlqService, DlqServiceDeps},
     namespaces::Refresher,
     puller::{PullerDeps, Pullers},
     service::{HostDeps, ReplicationHost},
-    switchover::Switchovers,
 };
+use replication_failover::{Extension, ExtensionDeps, Switchovers};
 use replication_peer::{dlq::ReplicationDlq, remotes::Remotes};
 use replication_verify::{
     completeness::Check,

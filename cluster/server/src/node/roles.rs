@@ -40,12 +40,12 @@ use proto_services::{
     },
 };
 use replication::{
-    edge::{DlqService, DlqServiceDeps, Extension, ExtensionDeps},
+    edge::{DlqService, DlqServiceDeps},
     namespaces::{NamespacePullerDeps, Refresher},
     puller::{PullerDeps, Pullers},
     service::{HostDeps, ReplicationHost},
-    switchover::Switchovers,
 };
+use replication_failover::{Extension, ExtensionDeps, Switchovers};
 use replication_peer::dlq::ReplicationDlq;
 use replication_verify::resync::ResyncDeps;
 use tonic::service::RoutesBuilder;

@@ -97,7 +97,7 @@ fn drain_within(max_pause: Duration, hold_took: Duration) -> Duration {
 impl Switchovers {
     /// Checks the request and returns the work, to be spawned; messages go to `progress`, the last one with
     /// the result, which the work ends with, too. A receiver that went away does not stop it.
-    pub async fn prepare(
+    pub(crate) async fn prepare(
         &self,
         request: SwitchoverRequest,
         actor: Actor,
