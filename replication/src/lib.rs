@@ -46,5 +46,4 @@ pub static SETTINGS: &[&dyn cluster_runtime::AnyKey] = &[
     &puller::APPLY_AT_ONCE,
     &puller::APPLY_TIMEOUT,
     &puller::APPLY_ATTEMPTS_MAX,
-    &service::health::STORE_MILLIS_MAX,
 ];

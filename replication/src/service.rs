@@ -16,6 +16,7 @@ use cluster_shard::{Shard, Shards};
 use namespaces::{Clusters, Namespace, Registry};
 use proto_ids::{NamespaceName, RunKey, ShardId, Timestamp};
 use proto_messages::temporal::api::common::v1::WorkflowExecution;
+use proto_services::temporal::server::api::adminservice::v1::admin_service_server::AdminService;
 use replication_peer::{dlq::ReplicationDlq, remotes::Remotes};
 use tonic::Status;
 
@@ -29,7 +30,6 @@ use crate::{
 mod admin;
 mod aside;
 mod compare;
-pub(crate) mod health;
 mod import;
 mod internal;
 mod pace;
@@ -68,6 +68,8 @@ pub struct HostDeps {
     pub tasks: Tasks,
     /// This process, as the tools name it.
     pub address: String,
+    /// Serves the shard and host admin RPCs that are unrelated to replication.
+    pub host_admin: Arc<dyn AdminService>,
 }
 
 /// Replication's services of a history host. Always in an `Arc`.

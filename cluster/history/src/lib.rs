@@ -7,6 +7,7 @@
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
+mod admin;
 mod api;
 mod attempts;
 mod change;
@@ -23,6 +24,7 @@ mod service;
 mod settings;
 mod token;
 
+pub use admin::HostAdmin;
 pub use engine::HistoryDeps;
 pub use queue::{Batches, ExecutorDeps, Outbound, OutboundDeps, ScheduledStarts, executors};
 pub use service::HistoryService;

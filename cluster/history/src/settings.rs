@@ -148,6 +148,13 @@ pub static SIGNAL_LINKS: Key<bool> = Key::new(
     "Whether DescribeWorkflowExecution returns the event of each signal's request ID. It then reads the history of runs that have signals.",
 );
 
+/// The latency of the store beyond which a host is not healthy.
+pub static STORE_MILLIS_MAX: Key<f64> = Key::new(
+    "history.healthPersistenceLatencyFailure",
+    500.0,
+    "Milliseconds that a read and the queued writes of a history host may take before DeepHealthCheck reports it as not serving.",
+);
+
 /// All of them.
 pub static SETTINGS: &[&dyn AnyKey] = &[
     &HOST_RATE,
@@ -170,4 +177,5 @@ pub static SETTINGS: &[&dyn AnyKey] = &[
     &NEXUS_RETRY_FIRST,
     &NEXUS_RETRY_MAX,
     &NEXUS_CALLBACK_TEMPLATE,
+    &STORE_MILLIS_MAX,
 ];

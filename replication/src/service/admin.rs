@@ -1,16 +1,14 @@
-//! The shard-bound part of the admin service.
+//! The shard-bound part of the admin service. A port serves one admin service, so the RPCs that are
+//! unrelated to replication arrive here too and are forwarded to the history service.
 
 use std::sync::Arc;
 
 use cluster_rpc::status as statuses;
-use cluster_shard::Removal;
-use proto_ids::{TaskId, Timestamp};
+use proto_ids::TaskId;
 use proto_messages::{
     temporal::server::api::{
         adminservice::v1::*,
         enums::v1::TaskType,
-        health::v1::ServiceHealthDetail,
-        namespace::v1::NamespaceCacheInfo,
         persistence::v1::{
             QueueReaderState, QueueSliceRange, QueueSliceScope, QueueState, ShardInfo, TaskKey,
         },
@@ -26,11 +24,6 @@ use tonic::{Request, Response, Status, Streaming, codegen::BoxStream};
 
 use super::{ReplicationHost, run_key};
 use crate::apply::{rebuild, status};
-
-/// Temporal's numbers of the queues beside that of replication.
-const TRANSFER: i32 = 1;
-const TIMER: i32 = 2;
-const VISIBILITY: i32 = 4;
 
 #[tonic::async_trait]
 impl AdminService for ReplicationHost {
@@ -142,88 +135,28 @@ impl AdminService for ReplicationHost {
         &self,
         request: Request<CloseShardRequest>,
     ) -> Result<Response<CloseShardResponse>, Status> {
-        let shard = self.shard(request.into_inner().shard_id).await?;
-        self.deps.shards.close(shard).await;
-        Ok(Response::new(CloseShardResponse {}))
+        self.deps.host_admin.close_shard(request).await
     }
 
     async fn describe_history_host(
         &self,
         request: Request<DescribeHistoryHostRequest>,
     ) -> Result<Response<DescribeHistoryHostResponse>, Status> {
-        let shard_id = request.into_inner().shard_id;
-        if shard_id != 0 {
-            // Who does not own it sends the caller on.
-            self.shard(shard_id).await?;
-        }
-        let owned = self.deps.shards.owned();
-        let namespaces = self.deps.registry.count() as i64;
-        Ok(Response::new(DescribeHistoryHostResponse {
-            shards_number: owned.len() as i32,
-            shard_ids: owned.iter().map(|shard| shard.id().get()).collect(),
-            namespace_cache: Some(NamespaceCacheInfo {
-                items_in_cache_by_id_count: namespaces,
-                items_in_cache_by_name_count: namespaces,
-            }),
-            address: self.deps.address.clone(),
-        }))
+        self.deps.host_admin.describe_history_host(request).await
     }
 
     async fn deep_health_check(
         &self,
-        _: Request<DeepHealthCheckRequest>,
+        request: Request<DeepHealthCheckRequest>,
     ) -> Result<Response<DeepHealthCheckResponse>, Status> {
-        let host = self.health().await;
-        Ok(Response::new(DeepHealthCheckResponse {
-            state: host.state,
-            services: vec![ServiceHealthDetail {
-                hosts: vec![host],
-                ..ServiceHealthDetail::default()
-            }],
-        }))
+        self.deps.host_admin.deep_health_check(request).await
     }
 
     async fn remove_task(
         &self,
         request: Request<RemoveTaskRequest>,
     ) -> Result<Response<RemoveTaskResponse>, Status> {
-        let request = request.into_inner();
-        let due = request.visibility_time.as_ref();
-        let due = due.map_or(Timestamp::ZERO, time::from_proto);
-        if request.task_id < 0 || due < Timestamp::ZERO {
-            return Err(statuses::invalid_argument(
-                "Invalid task key: the task ID and time must not be negative",
-            ));
-        }
-        let (shard, id) = (
-            self.shard(request.shard_id).await?,
-            TaskId::new(request.task_id),
-        );
-        let removal = match request.category {
-            TRANSFER => shard.remove_transfer_task(id),
-            TIMER if due.is_zero() => {
-                return Err(statuses::invalid_argument(
-                    "Invalid task key: a timer requires a task ID and a visibility time",
-                ));
-            }
-            TIMER => shard.remove_timer_task(id, due),
-            CATEGORY | VISIBILITY => {
-                return Err(statuses::unimplemented(
-                    "replication and visibility tasks cannot be removed; tasks that keep failing move to the \
-                     DLQ automatically",
-                ));
-            }
-            other => {
-                let text = format!("Invalid task category ID: {other}");
-                return Err(statuses::invalid_argument(text));
-            }
-        };
-        match removal.map_err(status::shard)? {
-            Removal::Gone => Ok(Response::new(RemoveTaskResponse {})),
-            Removal::NotNear => Err(statuses::failed_precondition(
-                "a timer can be removed only when it is nearly due, or overdue",
-            )),
-        }
+        self.deps.host_admin.remove_task(request).await
     }
 
     async fn get_shard(

@@ -22,6 +22,7 @@ use cluster_core::{
         workflow_task::{CompleteWorkflowTask, StartWorkflowTask},
     },
 };
+use cluster_history::HostAdmin;
 use cluster_membership::{Member, Membership, Role, Roster};
 use cluster_rpc::{ChannelOptions, Channels, ReplicationClient, Security};
 use cluster_runtime::{
@@ -209,6 +210,13 @@ async fn cluster(
         metrics: Metrics::new(),
         tasks: tasks.clone(),
         address: at.to_string(),
+        host_admin: Arc::new(HostAdmin {
+            shards: shards.clone(),
+            registry: registry.clone(),
+            clusters: clusters.clone(),
+            settings: settings.clone(),
+            address: at.to_string(),
+        }),
     });
     let client = ReplicationClient::local(shard_count);
     client.set_local(host.clone(), host.clone());

@@ -10,7 +10,8 @@ use cluster_frontend::{
     About, Delegates, ForwardingPolicy, Frontend, FrontendDeps, Readiness, RemoteFrontends,
 };
 use cluster_history::{
-    Batches, ExecutorDeps, HistoryDeps, HistoryService, Outbound, OutboundDeps, ScheduledStarts,
+    Batches, ExecutorDeps, HistoryDeps, HistoryService, HostAdmin, Outbound, OutboundDeps,
+    ScheduledStarts,
 };
 use cluster_matching::{MatchingDeps, MatchingService};
 use cluster_membership::{Membership, Role};
@@ -200,6 +201,7 @@ fn history(
         tasks: tasks.clone(),
     });
     clients.history.set_local(service.clone());
+    let host_admin = host_admin(context, &shards, membership);
     let host = ReplicationHost::new(HostDeps {
         shards: shards.clone(),
         registry: context.registry.clone(),
@@ -214,11 +216,8 @@ fn history(
         settings: context.settings.clone(),
         metrics: context.metrics.clone(),
         tasks,
-        address: membership
-            .me()
-            .rpc(Role::History)
-            .map(|at| at.to_string())
-            .unwrap_or_default(),
+        address: host_admin.address.clone(),
+        host_admin,
     });
     clients.replication.set_local(host.clone(), host.clone());
     shards.run_queues(cluster_history::executors(ExecutorDeps {
@@ -249,6 +248,17 @@ fn history(
     ));
     running.routes.insert(Role::History, mount);
     running.shards = Some(shards);
+}
+
+fn host_admin(context: &NodeContext, shards: &Shards, membership: &Membership) -> Arc<HostAdmin> {
+    let address = membership.me().rpc(Role::History);
+    Arc::new(HostAdmin {
+        shards: shards.clone(),
+        registry: context.registry.clone(),
+        clusters: context.clusters.clone(),
+        settings: context.settings.clone(),
+        address: address.map(|at| at.to_string()).unwrap_or_default(),
+    })
 }
 
 fn outbound(context: &NodeContext) -> Outbound {

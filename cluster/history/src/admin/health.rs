@@ -3,31 +3,24 @@
 
 use std::time::Duration;
 
-use cluster_runtime::Key;
 use proto_messages::temporal::server::api::{
     enums::v1::HealthState,
     health::v1::{HealthCheck, HostHealthDetail},
 };
 use tokio::time::Instant;
 
-use super::ReplicationHost;
-
-/// The latency of the store beyond which a host is not healthy.
-pub(crate) static STORE_MILLIS_MAX: Key<f64> = Key::new(
-    "history.healthPersistenceLatencyFailure",
-    500.0,
-    "Milliseconds that a read and the queued writes of a history host may take before DeepHealthCheck reports it as not serving.",
-);
+use super::HostAdmin;
+use crate::settings::STORE_MILLIS_MAX;
 
 /// How long the store is waited for.
 const ANSWER_WITHIN: Duration = Duration::from_secs(3);
 
-impl ReplicationHost {
+impl HostAdmin {
     /// Looks at the store and at the shards.
     pub(super) async fn health(&self) -> HostHealthDetail {
         let (store, shards) = (self.store_check().await, self.shards_check());
         HostHealthDetail {
-            address: self.deps.address.clone(),
+            address: self.address.clone(),
             // Shards that are missing because the store is away are a failure, and no start.
             state: match store.state() {
                 HealthState::Serving => shards.state,
@@ -38,9 +31,9 @@ impl ReplicationHost {
     }
 
     async fn store_check(&self) -> HealthCheck {
-        let threshold = self.deps.settings.get(&STORE_MILLIS_MAX);
+        let threshold = self.settings.get(&STORE_MILLIS_MAX);
         let begun = Instant::now();
-        let probed = tokio::time::timeout(ANSWER_WITHIN, self.deps.shards.probe_store()).await;
+        let probed = tokio::time::timeout(ANSWER_WITHIN, self.shards.probe_store()).await;
         let value = begun.elapsed().as_secs_f64() * 1_000.0;
         let fault = match probed {
             Ok(Ok(())) => (value > threshold).then(|| "the store is slow".to_owned()),
@@ -61,7 +54,7 @@ impl ReplicationHost {
     }
 
     fn shards_check(&self) -> HealthCheck {
-        let missing = self.deps.shards.missing().len();
+        let missing = self.shards.missing().len();
         let state = match missing {
             0 => HealthState::Serving,
             _ => HealthState::DeclinedServing,
