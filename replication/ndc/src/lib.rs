@@ -5,7 +5,8 @@
 //! the events of it up to the shorter one. From that alone follow: where two branches part ([`branch`]),
 //! what a batch of events means for a run and which branch is current then ([`batch_decision`]), which of several
 //! runs of one workflow id is current ([`runs`]), what of an activity in flight is taken over ([`activity`]),
-//! and what of a losing branch is delivered again ([`reapply`]).
+//! and what of a losing branch is delivered again ([`reapply`]). [`rejoin`] predicts the outcome before two
+//! clusters reconnect.
 //!
 //! Law, a property test: any arrival order of the same branches ends with equal version histories and the
 //! same current branch. No I/O, no clock, no randomness; nothing here knows where events came from.
@@ -16,6 +17,7 @@ pub mod activity;
 pub mod batch_decision;
 pub mod branch;
 pub mod reapply;
+pub mod rejoin;
 pub mod runs;
 
 pub use activity::Admission;

@@ -6,14 +6,15 @@ use std::{collections::BTreeSet, process::ExitCode};
 use clap::Args;
 use cluster_cli_connection::{DEFAULT_NAMESPACE, Flag};
 use futures::{StreamExt, TryStreamExt, stream};
+use replication_ndc::rejoin::{self, Class, Fate, Receiver};
 use serde::Serialize;
 
 use crate::{GlobalArgs, output};
 
-mod fate;
+mod planned;
 mod side;
 
-use fate::{Class, Fate, Planned, Receiver};
+use planned::Planned;
 use side::Side;
 
 /// Workflows that are read at a time.
@@ -155,7 +156,7 @@ async fn of_workflow(
     let mut planned = Vec::new();
     for run in &runs {
         let there = winner.run(&workflow_id, &run.run_id).await?;
-        for lacking in fate::lacking(run, there.as_ref(), current.as_ref()) {
+        for lacking in rejoin::lacking(run, there.as_ref(), current.as_ref()) {
             planned.push(match lacking.loses {
                 true => {
                     let events = loser.events(run, &lacking).await?;

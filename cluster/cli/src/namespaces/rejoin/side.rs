@@ -18,9 +18,9 @@ use proto_messages::{
         },
     },
 };
+use replication_ndc::rejoin::{Lacking, Run};
 use tonic::Code;
 
-use super::fate::{Lacking, Run};
 use crate::{ConnectArgs, clusters, connect::Server, namespaces::described};
 
 /// Batches of events in one answer.

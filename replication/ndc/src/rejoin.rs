@@ -1,4 +1,4 @@
-//! What servers will do with events that the winning side lacks. Pure. These are the rules of `replication/ndc` and
+//! What servers will do with events that the winning side lacks. Pure. These are the rules of this crate and
 //! `replication/src/apply`, as far as two descriptions tell; `the_plan_of_a_rejoin_is_what_happens` holds the two together.
 
 use std::collections::BTreeSet;
@@ -10,21 +10,24 @@ use proto_messages::temporal::{
     },
     server::api::persistence::v1::WorkflowMutableState,
 };
-use serde::Serialize;
 
 /// The identities under which a server terminates runs by itself.
 const SERVERS_OWN: [&str; 2] = ["history-service", "history-resetter"];
 
 /// An event on a branch; a branch is the last one of each of its versions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Item {
+pub struct Item {
+    /// The event id.
     pub event_id: i64,
+    /// The failover version.
     pub version: i64,
 }
 
 /// A run as one cluster has it.
-pub(super) struct Run {
+pub struct Run {
+    /// The workflow id.
     pub workflow_id: String,
+    /// The run id.
     pub run_id: String,
     /// The first run of its chain.
     first_run_id: String,
@@ -35,7 +38,8 @@ pub(super) struct Run {
     door: Door,
     /// What it would not take a second time.
     taken: BTreeSet<Request>,
-    buffered: usize,
+    /// The number of buffered events.
+    pub buffered: usize,
 }
 
 /// Whether a run takes events.
@@ -62,63 +66,62 @@ enum Request {
 }
 
 /// How the two sides stand with a run; the least harmful last.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub(super) enum Class {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Class {
+    /// The branches differ, and only one side has closed the run.
     ClosedOnOneSide,
+    /// Each side started its own run under the workflow id.
     StartedOnBoth,
+    /// Both sides wrote different events.
     Diverged,
+    /// The winning side is only missing events.
     Behind,
 }
 
 /// What becomes of a lost event that came from outside, unless it stays on the side branch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub(super) enum Fate {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fate {
+    /// The event is reapplied.
     DeliveredAgain,
     /// That depends on which events travel together.
     PerhapsDeliveredAgain,
 }
 
 /// The end of a branch that the winning side does not have.
-pub(super) struct Lacking {
+pub struct Lacking {
     /// The last event that it has; zero for none.
     pub shared: Item,
+    /// The last event of the branch.
     pub last: Item,
     /// Whether another branch or run counts instead.
     pub loses: bool,
-    class: Class,
+    /// The kind of conflict.
+    pub class: Class,
 }
 
 /// The current run of the winning side, as it takes lost events one after the other.
-pub(super) struct Receiver {
+pub struct Receiver {
     door: Door,
     taken: BTreeSet<Request>,
 }
 
-/// A line of the plan.
-#[derive(Debug, Serialize)]
-pub(super) struct Planned {
-    workflow_id: String,
-    run_id: String,
-    pub class: Class,
-    /// The cluster whose history the workflow goes on with.
-    wins: String,
-    first_event_id: i64,
-    next_event_id: i64,
-    pub kept: i64,
-    again: Vec<Again>,
-    pub side_branch_only: i64,
-    /// Whether a run that has ended on the winning side goes on as a new one.
-    reopens: bool,
-    pub buffered: usize,
+/// The predicted effect of a losing branch on the current run.
+pub struct Received {
+    /// The events that are reapplied, or may be.
+    pub again: Vec<Again>,
+    /// Whether a signal reopens the closed workflow as a new run.
+    pub reopens: bool,
 }
 
-#[derive(Debug, Serialize)]
-struct Again {
-    event_id: i64,
-    what: &'static str,
-    fate: Fate,
+/// A lost event that is reapplied, or may be.
+#[derive(Debug)]
+pub struct Again {
+    /// The event's id on the losing branch.
+    pub event_id: i64,
+    /// The kind of event, such as "signal".
+    pub what: &'static str,
+    /// Whether it is certain to be reapplied.
+    pub fate: Fate,
 }
 
 impl From<WorkflowMutableState> for Run {
@@ -161,7 +164,7 @@ impl From<WorkflowMutableState> for Run {
 
 impl Run {
     /// Its place among the runs of its workflow id, oldest first.
-    pub(super) fn order(&self) -> (i64, i64) {
+    pub fn order(&self) -> (i64, i64) {
         (self.last().version, self.clock)
     }
 
@@ -186,7 +189,7 @@ fn shared(one: &[Item], other: &[Item]) -> Option<Item> {
 }
 
 /// What the winning side lacks of a run of the losing one. It has that run as `there`, and `current` under the workflow id.
-pub(super) fn lacking(run: &Run, there: Option<&Run>, current: Option<&Run>) -> Vec<Lacking> {
+pub fn lacking(run: &Run, there: Option<&Run>, current: Option<&Run>) -> Vec<Lacking> {
     let of_branch = |branch: &Vec<Item>| {
         let last = *branch.last()?;
         let held = there.iter().flat_map(|there| &there.branches);
@@ -274,10 +277,32 @@ impl Request {
 
 impl Receiver {
     /// Before it has taken anything.
-    pub(super) fn of(current: Option<&Run>) -> Self {
+    pub fn of(current: Option<&Run>) -> Self {
         Self {
             door: current.map_or(Door::Shut, |run| run.door),
             taken: current.map(|run| run.taken.clone()).unwrap_or_default(),
+        }
+    }
+
+    /// Predicts which events of a losing branch are reapplied. Call it for each branch in order.
+    pub fn receive(&mut self, events: &[HistoryEvent]) -> Received {
+        let requests = events
+            .iter()
+            .filter_map(|event| Some((event.event_id, Request::of(event)?)));
+        let signals = requests
+            .clone()
+            .any(|(_, request)| matches!(request, Request::Signal(_)));
+        let reopens = signals && self.door == Door::Ajar;
+        let again = requests.filter_map(|(event_id, request)| {
+            Some(Again {
+                event_id,
+                what: request.name(),
+                fate: self.take(&request, signals)?,
+            })
+        });
+        Received {
+            again: again.collect(),
+            reopens,
         }
     }
 
@@ -299,103 +324,5 @@ impl Receiver {
         }
         let has_no_id = [Request::Signal(String::new()), Request::Callback].contains(request);
         (has_no_id || self.taken.insert(request.clone())).then_some(fate)
-    }
-}
-
-impl Planned {
-    /// Of events that become history as they are.
-    pub(super) fn kept(run: &Run, lacking: &Lacking, wins: &str) -> Self {
-        Self {
-            workflow_id: run.workflow_id.clone(),
-            run_id: run.run_id.clone(),
-            class: lacking.class,
-            wins: wins.to_owned(),
-            first_event_id: lacking.shared.event_id + 1,
-            next_event_id: lacking.last.event_id + 1,
-            kept: lacking.last.event_id - lacking.shared.event_id,
-            again: Vec::new(),
-            side_branch_only: 0,
-            reopens: false,
-            buffered: run.buffered,
-        }
-    }
-
-    /// Of events that lose.
-    pub(super) fn lost(
-        run: &Run,
-        lacking: &Lacking,
-        wins: &str,
-        events: &[HistoryEvent],
-        receiver: &mut Receiver,
-    ) -> Self {
-        let requests = events
-            .iter()
-            .filter_map(|event| Some((event.event_id, Request::of(event)?)));
-        let signals = requests
-            .clone()
-            .any(|(_, request)| matches!(request, Request::Signal(_)));
-        let reopens = signals && receiver.door == Door::Ajar;
-        let again = requests.filter_map(|(event_id, request)| {
-            Some(Again {
-                event_id,
-                what: request.name(),
-                fate: receiver.take(&request, signals)?,
-            })
-        });
-        let again: Vec<_> = again.collect();
-        let all = Self::kept(run, lacking, wins);
-        Self {
-            kept: 0,
-            side_branch_only: all.kept - again.len() as i64,
-            again,
-            reopens,
-            ..all
-        }
-    }
-
-    /// How many of its events have this fate.
-    pub(super) fn count(&self, fate: Fate) -> usize {
-        self.again.iter().filter(|again| again.fate == fate).count()
-    }
-
-    /// In a table.
-    pub(super) fn row(&self) -> Vec<String> {
-        let class = match self.class {
-            Class::Behind => "only behind",
-            Class::Diverged => "diverged",
-            Class::StartedOnBoth => "started on both sides",
-            Class::ClosedOnOneSide => "closed on one side",
-        };
-        let kinds: BTreeSet<_> = self.again.iter().map(|again| again.what).collect();
-        let kinds = Vec::from_iter(kinds).join(", ");
-        let fates = [
-            (self.kept, "kept".to_owned()),
-            (
-                self.count(Fate::DeliveredAgain) as i64,
-                format!("delivered again ({kinds})"),
-            ),
-            (
-                self.count(Fate::PerhapsDeliveredAgain) as i64,
-                "possibly reapplied".to_owned(),
-            ),
-            (self.side_branch_only, "on a side branch only".to_owned()),
-        ];
-        let fates = fates.iter().filter(|(count, _)| *count > 0);
-        let mut fates: Vec<_> = fates
-            .map(|(count, fate)| format!("{count} {fate}"))
-            .collect();
-        fates.extend(self.reopens.then(|| "the workflow is reopened".to_owned()));
-        vec![
-            self.workflow_id.clone(),
-            self.run_id.clone(),
-            class.to_owned(),
-            self.wins.clone(),
-            format!(
-                "{}..{}: {}",
-                self.first_event_id,
-                self.next_event_id - 1,
-                fates.join(", ")
-            ),
-        ]
     }
 }
