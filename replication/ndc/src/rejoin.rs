@@ -3,6 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use cluster_core::VersionItem;
+use proto_ids::FailoverVersion;
 use proto_messages::temporal::{
     api::{
         enums::v1::WorkflowExecutionStatus as Status,
@@ -11,17 +13,7 @@ use proto_messages::temporal::{
     server::api::persistence::v1::WorkflowMutableState,
 };
 
-/// The identities under which a server terminates runs by itself.
-const SERVERS_OWN: [&str; 2] = ["history-service", "history-resetter"];
-
-/// An event on a branch; a branch is the last one of each of its versions.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Item {
-    /// The event id.
-    pub event_id: i64,
-    /// The failover version.
-    pub version: i64,
-}
+use crate::{branch::lowest_common_ancestor, reapply::is_reappliable};
 
 /// A run as one cluster has it.
 pub struct Run {
@@ -32,7 +24,7 @@ pub struct Run {
     /// The first run of its chain.
     first_run_id: String,
     /// The current one first.
-    branches: Vec<Vec<Item>>,
+    branches: Vec<Vec<VersionItem>>,
     /// Orders the runs of one version.
     clock: i64,
     door: Door,
@@ -90,9 +82,9 @@ pub enum Fate {
 /// The end of a branch that the winning side does not have.
 pub struct Lacking {
     /// The last event that it has; zero for none.
-    pub shared: Item,
+    pub shared: VersionItem,
     /// The last event of the branch.
-    pub last: Item,
+    pub last: VersionItem,
     /// Whether another branch or run counts instead.
     pub loses: bool,
     /// The kind of conflict.
@@ -131,9 +123,9 @@ impl From<WorkflowMutableState> for Run {
         let histories = info.version_histories.unwrap_or_default();
         let mut branches = Vec::new();
         for (index, history) in (0..).zip(histories.histories) {
-            let items = history.items.iter().map(|item| Item {
-                event_id: item.event_id,
-                version: item.version,
+            let items = history.items.iter().map(|item| VersionItem {
+                event_id: item.event_id.into(),
+                version: item.version.into(),
             });
             match index == histories.current_version_history_index {
                 true => branches.insert(0, items.collect()),
@@ -164,39 +156,29 @@ impl From<WorkflowMutableState> for Run {
 
 impl Run {
     /// Its place among the runs of its workflow id, oldest first.
-    pub fn order(&self) -> (i64, i64) {
+    pub fn order(&self) -> (FailoverVersion, i64) {
         (self.last().version, self.clock)
     }
 
-    fn items(&self) -> &[Item] {
+    fn items(&self) -> &[VersionItem] {
         self.branches.first().map_or(&[], Vec::as_slice)
     }
 
-    fn last(&self) -> Item {
+    fn last(&self) -> VersionItem {
         self.items().last().copied().unwrap_or_default()
     }
 }
 
-/// The last event that two branches share.
-fn shared(one: &[Item], other: &[Item]) -> Option<Item> {
-    one.iter().rev().find_map(|item| {
-        let same = other.iter().find(|same| same.version == item.version)?;
-        Some(Item {
-            event_id: item.event_id.min(same.event_id),
-            version: item.version,
-        })
-    })
-}
-
 /// What the winning side lacks of a run of the losing one. It has that run as `there`, and `current` under the workflow id.
 pub fn lacking(run: &Run, there: Option<&Run>, current: Option<&Run>) -> Vec<Lacking> {
-    let of_branch = |branch: &Vec<Item>| {
+    let of_branch = |branch: &Vec<VersionItem>| {
         let last = *branch.last()?;
         let held = there.iter().flat_map(|there| &there.branches);
-        let held = held.filter_map(|held| shared(held, branch));
+        let held = held.filter_map(|held| lowest_common_ancestor(held, branch));
         let held = held.max_by_key(|item| item.event_id).unwrap_or_default();
         let is_later = |other: &&Run| last.version < other.last().version;
-        let forked = there.filter(|there| shared(there.items(), branch) != Some(there.last()));
+        let forked = there
+            .filter(|there| lowest_common_ancestor(there.items(), branch) != Some(there.last()));
         let rival = current
             .filter(|current| current.run_id != run.run_id)
             .filter(is_later);
@@ -227,6 +209,9 @@ pub fn lacking(run: &Run, there: Option<&Run>, current: Option<&Run>) -> Vec<Lac
 
 impl Request {
     fn of(event: &HistoryEvent) -> Option<Self> {
+        if !is_reappliable(event) {
+            return None;
+        }
         let update = match event.attributes.as_ref()? {
             Attributes::WorkflowExecutionSignaledEventAttributes(a) => {
                 return Some(Self::Signal(a.request_id.clone()));
@@ -234,13 +219,11 @@ impl Request {
             Attributes::WorkflowExecutionCancelRequestedEventAttributes(_) => {
                 return Some(Self::Cancel);
             }
-            Attributes::WorkflowExecutionTerminatedEventAttributes(a) => {
-                return (!SERVERS_OWN.contains(&a.identity.as_str())).then_some(Self::Termination);
+            Attributes::WorkflowExecutionTerminatedEventAttributes(_) => {
+                return Some(Self::Termination);
             }
-            Attributes::WorkflowExecutionOptionsUpdatedEventAttributes(a) => {
-                let attaches =
-                    !a.attached_request_id.is_empty() || !a.workflow_update_options.is_empty();
-                return attaches.then_some(Self::Callback);
+            Attributes::WorkflowExecutionOptionsUpdatedEventAttributes(_) => {
+                return Some(Self::Callback);
             }
             Attributes::NexusOperationStartedEventAttributes(a) => {
                 return Some(Self::Report(a.scheduled_event_id));

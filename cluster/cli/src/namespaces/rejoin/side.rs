@@ -118,10 +118,10 @@ impl Side {
         let mut request = GetWorkflowExecutionRawHistoryV2Request {
             namespace_id: self.namespace_id.clone(),
             execution: execution(&run.workflow_id, &run.run_id),
-            start_event_id: lacking.shared.event_id,
-            start_event_version: lacking.shared.version,
-            end_event_id: lacking.last.event_id + 1,
-            end_event_version: lacking.last.version,
+            start_event_id: lacking.shared.event_id.get(),
+            start_event_version: lacking.shared.version.get(),
+            end_event_id: lacking.last.event_id.get() + 1,
+            end_event_version: lacking.last.version.get(),
             maximum_page_size: PAGE,
             ..Default::default()
         };
@@ -138,7 +138,7 @@ impl Side {
                 events.extend(
                     batch
                         .into_iter()
-                        .filter(|event| event.event_id > lacking.shared.event_id),
+                        .filter(|event| event.event_id > lacking.shared.event_id.get()),
                 );
             }
             if page.next_page_token.is_empty() {
