@@ -8,23 +8,16 @@
 use std::sync::Arc;
 
 use cluster_core::{Task, TaskKind};
-use cluster_runtime::SharedClock;
-use cluster_shard::{Shard, Shards, Txn};
-use namespaces::{Clusters, Namespace, Registry};
-use proto_ids::{ClusterName, FailoverVersion, RunKey};
+use cluster_shard::Txn;
+use proto_ids::{ClusterName, RunKey};
 use proto_messages::{
     meridian::replication::v1::{ApplyRequest, ApplyResponse, Outcome},
     temporal::server::api::replication::v1::SyncActivityTaskAttributes,
 };
 use replication_ndc::Missing;
-use replication_peer::{
-    remotes::Remotes,
-    wire::{IncomingHistory, IncomingTask, Kind},
-};
+use replication_peer::wire::{IncomingHistory, IncomingTask, Kind};
 use tonic::Status;
 use tracing::Instrument;
-
-use crate::namespaces::Refresher;
 
 mod absorb;
 mod activity;
@@ -32,52 +25,29 @@ mod admission;
 mod again;
 mod backfill;
 mod base;
+mod context;
 mod deleted;
+mod error;
 mod pointer;
 pub(crate) mod rebuild;
 mod reopen;
 mod standalone;
 mod state;
 pub(crate) mod status;
+mod transaction;
 
-use absorb::{ApplyError, Work};
+pub use context::{Applier, ApplyDeps};
+
+use absorb::Work;
 use activity::Taken;
 use admission::{Admission, Claim};
 use backfill::Pulled;
+use context::{ApplyTarget, LocalCluster, Progress};
+use error::{ApplyError, gap_to_wire};
 
 /// Transactions one task may need: each pull of a gap, each branch that wins in the middle, and each write
 /// of the local side in between costs one.
 const ROUNDS_MAX: usize = 64;
-
-/// The dependencies of the applying side.
-#[derive(Clone)]
-pub struct ApplyDeps {
-    /// The shards of this process.
-    pub shards: Shards,
-    /// Namespaces.
-    pub registry: Registry,
-    /// The cluster directory.
-    pub clusters: Clusters,
-    /// Clients of remote clusters.
-    pub remotes: Remotes,
-    /// Fetches namespaces that are not known or old.
-    pub refresher: Refresher,
-    /// The time.
-    pub clock: SharedClock,
-}
-
-/// Applies tasks of other clusters. Cheap to clone.
-#[derive(Clone)]
-pub struct Applier(Arc<ApplyDeps>);
-
-/// The effects of a task so far.
-#[derive(Debug, Default)]
-pub(crate) struct Progress {
-    /// Events written.
-    events: usize,
-    /// The gap pulled last; the same gap again means that pulling does not close it.
-    gap: Option<Missing>,
-}
 
 impl Applier {
     /// Over the shards of this process.
@@ -318,7 +288,7 @@ impl Applier {
                 Round::Done => return Ok(()),
                 Round::More => {}
                 Round::Gap(missing) => {
-                    let wire = backfill::to_wire(&work.key, &missing);
+                    let wire = gap_to_wire(&work.key, &missing);
                     let text = "events are missing before the fetched events";
                     return Err(cluster_rpc::status::retry_replication(text, &wire));
                 }
@@ -395,27 +365,6 @@ async fn take_over_deletion(txn: &mut Txn, key: &RunKey) -> Result<Outcome, Appl
     };
     txn.add_tasks(&key.run_id, vec![task])?;
     Ok(Outcome::Applied)
-}
-
-/// The target of an incoming task: the shard and the namespace it is applied to.
-pub(crate) struct ApplyTarget {
-    source: ClusterName,
-    namespace: Arc<Namespace>,
-    shard: Shard,
-}
-
-/// The local cluster, as the rules see it.
-pub(crate) struct LocalCluster {
-    name: ClusterName,
-    initial_version: i64,
-    increment: i64,
-}
-
-impl LocalCluster {
-    /// Whether a version is one of this cluster's own.
-    fn wrote(&self, version: FailoverVersion) -> bool {
-        version.get() != 0 && (version.get() - self.initial_version) % self.increment == 0
-    }
 }
 
 /// How a transaction ended.

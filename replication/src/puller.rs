@@ -5,35 +5,35 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use cluster_membership::{Membership, Ring, Role};
-use cluster_rpc::ReplicationClient;
-use cluster_runtime::{
-    CancellationToken, Key, Metrics, Settings, SharedClock, TaskKind, Tasks, retry, task::Task,
-};
+use cluster_membership::{Ring, Role};
+use cluster_runtime::{CancellationToken, TaskKind, retry, task::Task};
 use parking_lot::Mutex;
 use proto_ids::{ClusterName, ShardId, maps::HashMap};
 use replication_peer::{
-    dlq::ReplicationDlq,
-    remotes::{self, Remotes},
+    remotes,
     route::{self, End, StreamKey},
 };
-use tokio::{sync::watch, time::Instant};
+use tokio::time::Instant;
 use tracing::Instrument;
 
-use crate::{metrics::Received, watermark::Mark};
+use crate::metrics::Received;
 
 mod applying;
 mod connection;
+mod context;
 mod dead_letters;
 mod failing;
 mod lanes;
 mod received;
 mod reconnects;
+mod settings;
 mod stream;
 
+pub use context::{PullStatus, PullerDeps};
 pub use dead_letters::RETRY_EVERY;
 pub(crate) use dead_letters::was_denied;
 pub use lanes::{Lanes, Mode};
+pub use settings::{APPLY_AT_ONCE, APPLY_ATTEMPTS_MAX, APPLY_TIMEOUT, LIFETIME, OUTSTANDING_MAX};
 
 use reconnects::Reconnects;
 
@@ -45,84 +45,6 @@ const RECONNECT: retry::Policy =
 
 /// A stream that held this long begins its next pauses from the shortest.
 const HELD_LONG: Duration = Duration::from_secs(10);
-
-/// Tasks of one stream that are waiting or being applied, beyond which the stream is not read.
-pub static OUTSTANDING_MAX: Key<usize> = Key::new(
-    "history.ReplicationReceiverMaxOutstandingTaskCount",
-    500,
-    "Maximum number of outstanding tasks per replication stream. At the limit, the receiver stops reading the stream or pauses the lane. 0 counts as 1.",
-).if_not_positive(1);
-
-/// Tasks of one stream that are applied side by side; those of one workflow id never are.
-pub static APPLY_AT_ONCE: Key<usize> = Key::new(
-    "history.ReplicationProcessorSchedulerWorkerCount",
-    64,
-    "Number of tasks per replication stream that are applied concurrently.",
-);
-
-/// How long applying one task may take before it is tried again.
-pub static APPLY_TIMEOUT: Key<Duration> = Key::new(
-    "history.ReplicationTaskApplyTimeout",
-    Duration::from_secs(20),
-    "Timeout for applying one replication task, after which it is retried. 0 means the default.",
-)
-.default_if_zero();
-
-/// Attempts to apply one task before it becomes a dead letter.
-pub static APPLY_ATTEMPTS_MAX: Key<u32> = Key::new(
-    "history.ReplicationTaskProcessorErrorRetryMaxAttempts",
-    80,
-    "Number of attempts to apply a replication task before it moves to the dead-letter queue. 0 means that only the time spent is limited.",
-).if_zero(u32::MAX);
-
-/// How long a stream is kept open.
-pub static LIFETIME: Key<Duration> = Key::new(
-    "history.ReplicationStreamMaxLifetime",
-    Duration::ZERO,
-    "Age at which a replication stream is closed gracefully and reopened, so that proxies can drain. 0 means never.",
-).if_not_positive(Duration::ZERO);
-
-/// The dependencies of pullers.
-#[derive(Clone)]
-pub struct PullerDeps {
-    /// Clients of remote clusters, and the directory.
-    pub remotes: Remotes,
-    /// The membership of this cluster.
-    pub membership: Membership,
-    /// Ids of worker hosts that take no connections, though they are members still. Their streams are the others' meanwhile.
-    pub unreachable: watch::Receiver<BTreeSet<String>>,
-    /// The applying side, on the hosts that own the shards.
-    pub replication: ReplicationClient,
-    /// Where tasks go that cannot be applied.
-    pub dead_letters: ReplicationDlq,
-    /// The time.
-    pub clock: SharedClock,
-    /// Live settings.
-    pub settings: Settings,
-    /// Where metrics are registered.
-    pub metrics: Metrics,
-    /// The group whose tasks the streams are.
-    pub tasks: Tasks,
-}
-
-/// How one stream stands, for status and tests.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PullStatus {
-    /// The remote cluster.
-    pub cluster: ClusterName,
-    /// Both ends.
-    pub key: StreamKey,
-    /// Whether messages have come over the connection of the moment.
-    pub connected: bool,
-    /// Everything below is done here.
-    pub low: Option<Mark>,
-    /// Everything below was sent.
-    pub high: Option<Mark>,
-    /// Tasks waiting or being applied.
-    pub pending: usize,
-    /// Why the last connection ended.
-    pub last_error: Option<String>,
-}
 
 /// A handle on the pullers of this host. Cheap to clone.
 #[derive(Clone)]

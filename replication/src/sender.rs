@@ -11,20 +11,16 @@
 //! Nothing is believed that cannot be true: an acknowledgement counts up to what was sent, and for the store
 //! that it was sent to. A row that cannot be sent becomes a dead letter and is logged, not passed over.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
-use cluster_runtime::{CancellationToken, Key, Metrics, Settings, SharedClock, TaskKind, Tasks};
+use cluster_runtime::{CancellationToken, Metrics, Settings, SharedClock, TaskKind, Tasks};
 use futures::{Stream, StreamExt, stream::BoxStream};
 use namespaces::Clusters;
 use parking_lot::Mutex;
 use proto_ids::{ClusterName, ShardId, maps::HashMap};
-use proto_messages::temporal::server::api::adminservice::v1::{
-    StreamWorkflowReplicationMessagesRequest, StreamWorkflowReplicationMessagesResponse,
-};
 use replication_peer::route::StreamKey;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::Status;
 use tracing::Instrument;
 
 use crate::metrics::Sending;
@@ -36,94 +32,27 @@ pub(crate) mod by_state;
 mod hydrate;
 mod lane;
 mod merge;
+mod peer;
+mod settings;
 mod shard;
 mod source;
 mod standalone;
 mod stream;
 
 pub use aside::UnsentRows;
+pub use peer::{Inbound, Outbound, Peer};
+pub use settings::{
+    ACK_EVERY, BY_STATE, IDLE_MESSAGE_EVERY, LOW_TASKS_PER_SECOND, MULTIPLE_BATCHES, STUCK_AFTER,
+    TASKS_PER_SECOND, TIERED,
+};
 pub use shard::ShardSource;
 pub use source::{ReaderId, SourceError, TaskSource};
-
-/// How often an idle stream repeats where it stands.
-pub static IDLE_MESSAGE_EVERY: Key<Duration> = Key::new(
-    "history.ReplicationStreamSendEmptyTaskDuration",
-    Duration::from_secs(60),
-    "How often an idle replication stream sends a keep-alive message with its watermark. 0 means the default.",
-).default_if_zero();
-
-/// How often clients acknowledge; a client silent for ten times as long is gone.
-pub static ACK_EVERY: Key<Duration> = Key::new(
-    "history.ReplicationStreamSyncStatusDuration",
-    Duration::from_secs(1),
-    "Maximum interval between acknowledgements on a replication stream with pending tasks. An idle stream uses four times this interval. 0 means the default.",
-).default_if_zero();
-
-/// Tasks per second that one replication stream sends; 0 means no limit.
-pub static TASKS_PER_SECOND: Key<f64> = Key::new(
-    "history.ReplicationStreamSenderHighPriorityQPS",
-    0.0,
-    "Tasks per second that one replication stream sends. 0 means no limit.",
-);
-
-/// The same for its lane of low priority.
-pub static LOW_TASKS_PER_SECOND: Key<f64> = Key::new(
-    "history.ReplicationStreamSenderLowPriorityQPS",
-    0.0,
-    "Tasks per second that the low-priority lane of one replication stream sends. 0 means no limit.",
-);
-
-/// Whether streams have two lanes.
-pub static TIERED: Key<bool> = Key::new(
-    "history.EnableReplicationTaskTieredProcessing",
-    false,
-    "Whether resent closed runs use a low-priority replication lane, and receivers may pause either lane.",
-);
-
-/// Whether rows of a run are sent together.
-pub static MULTIPLE_BATCHES: Key<bool> = Key::new(
-    "history.ReplicationMultipleBatches",
-    true,
-    "Whether consecutive event batches of a run are sent to a Meridian cluster as one task, which it applies in one commit.",
-);
-
-/// Whether state is sent.
-pub static BY_STATE: Key<bool> = Key::new(
-    "history.enableTransitionHistory",
-    false,
-    "Whether replication sends a run's state with its events, so that a Temporal cluster can take the run over. Both forms are always accepted.",
-);
-
-/// How long a stream may stand still. Longer than receivers try one task, or none would ever become a dead letter.
-pub static STUCK_AFTER: Key<Duration> = Key::new(
-    "history.replicationStreamStuckAfter",
-    Duration::from_secs(900),
-    "How long a replication stream with pending tasks may make no progress before it is closed and reopened. 0 means no limit.",
-);
 
 /// Missed acknowledgements after which a client counts as gone.
 pub const MISSED_ACKS_MAX: u32 = 10;
 
 /// Messages that may wait for a slow connection; behind them the queue waits where it is durable.
 const MESSAGES_IN_FLIGHT_MAX: usize = 64;
-
-/// The cluster at the other end.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Peer {
-    /// Its name.
-    pub name: ClusterName,
-    /// The cluster id (UUID) of its store; empty when it could not be learned.
-    pub incarnation: String,
-    /// How many shards it has; tasks are sent to the one of them that the workflow belongs to.
-    pub shard_count: i32,
-    /// Whether it is a Temporal Server, which takes all of a task for a duplicate that begins with the start of a run that it has.
-    pub is_temporal: bool,
-}
-
-/// A message to the client, or why the stream ends.
-pub type Outbound = Result<StreamWorkflowReplicationMessagesResponse, Status>;
-/// A message from the client.
-pub type Inbound = Result<StreamWorkflowReplicationMessagesRequest, Status>;
 
 /// The streams of this host. Cheap to clone.
 #[derive(Clone)]

@@ -9,9 +9,9 @@
 //!       .add_service(AdminServiceServer::from_arc(host));    // on the history port, not the frontend's
 //! ```
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
-use cluster_runtime::{Metrics, Settings, SharedClock, TaskKind, Tasks};
+use cluster_runtime::{Metrics, Settings, SharedClock, Tasks};
 use cluster_shard::{Shard, Shards};
 use namespaces::{Clusters, Namespace, Registry};
 use proto_ids::{NamespaceName, RunKey, ShardId, Timestamp};
@@ -21,8 +21,7 @@ use replication_peer::{dlq::ReplicationDlq, remotes::Remotes};
 use tonic::Status;
 
 use crate::{
-    apply::{Applier, ApplyDeps, status},
-    metrics::{Sending, Sent},
+    apply::{Applier, status},
     namespaces::Refresher,
     sender::{Senders, ShardSource, UnsentRows},
 };
@@ -37,11 +36,10 @@ mod peer;
 mod raw_history;
 mod runs;
 mod standing;
+mod start;
+mod stores;
 
 pub(crate) use aside::AGAIN_EVERY as UNSENT_AGAIN_EVERY;
-
-/// How often the standing of other clusters is counted.
-const COUNT_EVERY: Duration = Duration::from_secs(5);
 
 /// The dependencies of the services.
 #[derive(Clone)]
@@ -78,58 +76,11 @@ pub struct ReplicationHost {
     applier: Applier,
     senders: Senders,
     aside: UnsentRows,
-    stores: peer::Stores,
+    stores: stores::Stores,
     sent_again: pace::Pace,
 }
 
 impl ReplicationHost {
-    /// The services over the shards of this process.
-    pub fn new(deps: HostDeps) -> Arc<Self> {
-        let applier = Applier::new(ApplyDeps {
-            shards: deps.shards.clone(),
-            registry: deps.registry.clone(),
-            clusters: deps.clusters.clone(),
-            remotes: deps.remotes.clone(),
-            refresher: deps.refresher.clone(),
-            clock: deps.clock.clone(),
-        });
-        let senders = Senders::new(
-            deps.clock.clone(),
-            deps.settings.clone(),
-            deps.clusters.clone(),
-            &deps.metrics,
-            &deps.tasks,
-        );
-        let own = deps.clusters.current_name();
-        let aside = UnsentRows::new(deps.dead_letters.clone(), own, deps.clock.clone());
-        let tasks = deps.tasks.clone();
-        tasks.count_restarts(&deps.metrics);
-        let meters = Sent::new(&deps.metrics);
-        let host = Arc::new(Self {
-            deps,
-            applier,
-            senders,
-            aside,
-            stores: peer::Stores::default(),
-            sent_again: pace::Pace::new(),
-        });
-        let counted = host.clone();
-        tasks.spawn_restarting(TaskKind::Background, "replication-standing", move || {
-            let (counted, meters) = (counted.clone(), meters.clone());
-            async move {
-                loop {
-                    tokio::time::sleep(COUNT_EVERY).await;
-                    standing::count(&counted, &meters).await;
-                }
-            }
-        });
-        let (tried, meters) = (host.clone(), Sending::new(&host.deps.metrics));
-        tasks.spawn_restarting(TaskKind::Background, "replication-set-aside", move || {
-            aside::keep_trying(tried.clone(), meters.clone())
-        });
-        host
-    }
-
     fn source(&self, shard: Shard) -> ShardSource {
         let HostDeps {
             registry,

@@ -12,7 +12,7 @@
 use std::{sync::Arc, time::Duration};
 
 use cluster_audit::Actor;
-use cluster_rpc::{ReplicationClient, origin, status};
+use cluster_rpc::{ReplicationClient, status};
 use cluster_runtime::{Env, terminal::shell_option};
 use namespaces::{
     Clusters, Manager, Namespace,
@@ -24,21 +24,17 @@ use proto_messages::{
         SwitchoverProgress, SwitchoverRequest, SwitchoverResult, UnfreezeNamespaceRequest,
         switchover_progress::Step,
     },
-    temporal::api::{
-        replication::v1::NamespaceReplicationConfig, workflowservice::v1::UpdateNamespaceRequest,
-    },
     time,
 };
-use replication_peer::remotes::{self, Remotes};
+use replication_peer::remotes::Remotes;
 use replication_verify::completeness::Check;
 use tokio::{sync::mpsc, time::Instant};
 use tonic::Status;
 use tracing::Instrument;
 
 mod drain;
+mod flip;
 mod forecast;
-
-use drain::Drained;
 
 /// Most of the hold that is kept back for the flip itself.
 const FLIP_RESERVE_MAX: Duration = Duration::from_millis(250);
@@ -322,50 +318,6 @@ impl Run {
                 }
                 _ => return Err(refused(refusal.to_string())),
             };
-        }
-    }
-
-    /// Makes the target active, unless the hold was ended meanwhile.
-    async fn flip(&self, held: &Namespace, _: Drained) -> Result<Arc<Namespace>, String> {
-        let wanted = Update {
-            replication: ReplicationChange {
-                active_cluster: self.to.clone(),
-                expected_version: Some(held.notification_version),
-                ..Default::default()
-            },
-            ..Default::default()
-        };
-        let flipped = self.deps.manager.update(&self.namespace.name, wanted).await;
-        flipped.map_err(|refusal| format!("cannot change the active cluster: {refusal}"))
-    }
-
-    /// Tells the target at once. The same update there gives the same version, so the message that comes
-    /// through the namespace queue afterwards changes nothing.
-    async fn announce(&self) -> String {
-        let request = UpdateNamespaceRequest {
-            namespace: self.namespace.name.to_string(),
-            replication_config: Some(NamespaceReplicationConfig {
-                active_cluster_name: self.to.to_string(),
-                ..Default::default()
-            }),
-            ..Default::default()
-        };
-        let mut request = remotes::request(request);
-        origin::tell(&self.actor, request.metadata_mut());
-        let published = match self.deps.remotes.workflows(&self.to) {
-            Ok(mut client) => client.update_namespace(request).await.map(|_| ()),
-            Err(status) => Err(status),
-        };
-        match published {
-            Ok(()) => format!(
-                "both clusters confirmed the change; calls are forwarded to {}",
-                self.to
-            ),
-            Err(status) => format!(
-                "{} has not confirmed the change and will receive it through namespace replication ({})",
-                self.to,
-                status.message()
-            ),
         }
     }
 

@@ -3,12 +3,11 @@
 //! back from the store, so everything before it has to be there first.
 
 use cluster_core::{
-    Corrupt, Durability, EventBatch, MutableState, NonHistoryState, Transition, VersionItem,
+    Durability, EventBatch, MutableState, NonHistoryState, Transition, VersionItem,
     component::workflow_task::{FailWorkflowTask, WorkflowTask},
-    task::{Category, Task, TaskKind},
     version::BranchToken,
 };
-use cluster_shard::{CurrentChange, OwnedDecisionContext, ShardError, Txn};
+use cluster_shard::{CurrentChange, OwnedDecisionContext, Txn};
 use proto_ids::{
     EventId, RunId, RunKey,
     mutant::{self, Mutant},
@@ -18,12 +17,18 @@ use proto_messages::temporal::api::{
     history::v1::{HistoryEvent, history_event::Attributes},
 };
 use replication_ndc::{
-    Absent, BatchDecision, BranchRole, Broken, Incoming, Missing, Plan, Reappliable, Refused,
-    Target, batch_decision::fork_token, reapply,
+    Absent, BatchDecision, BranchRole, Incoming, Plan, Reappliable, Target,
+    batch_decision::fork_token, reapply,
 };
 use replication_peer::wire::{self, NewRun};
 
-use super::{LocalCluster, again, pointer, rebuild};
+use super::{
+    again,
+    context::LocalCluster,
+    error::ApplyError,
+    pointer, rebuild,
+    transaction::{keep_tasks, loaded},
+};
 
 /// Batches of one branch of one run, on their way into the state.
 #[derive(Clone, Debug)]
@@ -52,32 +57,6 @@ pub(super) struct Absorbed {
     pub lost: Vec<HistoryEvent>,
     /// The same of other runs, which were terminated for this one.
     pub displaced: Vec<Reappliable>,
-}
-
-/// The reason why a transaction was given up.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum ApplyError {
-    /// Events are missing first.
-    #[error("events are missing before {}", .0.before.event_id)]
-    Gap(Missing),
-    /// No history explains the batch.
-    #[error(transparent)]
-    Refused(#[from] Refused),
-    /// The events do not fit the state they meet.
-    #[error(transparent)]
-    Corrupt(#[from] Corrupt),
-    /// The rules refused what had to be done first.
-    #[error("{0}")]
-    Blocked(String),
-    /// The kernel.
-    #[error(transparent)]
-    Shard(#[from] ShardError),
-}
-
-impl From<Broken> for ApplyError {
-    fn from(broken: Broken) -> Self {
-        Self::Refused(Refused::Malformed(broken))
-    }
 }
 
 impl Work {
@@ -325,16 +304,6 @@ fn reappliable(batch: &EventBatch) -> impl Iterator<Item = HistoryEvent> + '_ {
         .cloned()
 }
 
-/// Tasks that replicated events lead to. They are verified here while another cluster is active and
-/// executed when this one is; nothing is sent on, since every cluster reads from the one that wrote.
-pub(super) fn keep_tasks(run: &MutableState, tasks: &mut Vec<Task>) {
-    tasks.retain(|task| {
-        task.kind.category() != Category::Replication
-            && (!run.execution_info.zombie
-                || matches!(task.kind, TaskKind::Retention | TaskKind::Visibility))
-    });
-}
-
 fn create(txn: &mut Txn, key: RunKey, batch: EventBatch) -> Result<(), ApplyError> {
     let context = txn.decision_context();
     let ctx = context.borrowed();
@@ -443,14 +412,4 @@ async fn flush_buffered_events(txn: &mut Txn, run_id: &RunId) -> Result<(), Appl
             )))
         }
     }
-}
-
-/// A run that was found before in this transaction.
-pub(super) async fn loaded<'a>(
-    txn: &'a mut Txn,
-    run_id: &RunId,
-) -> Result<&'a mut MutableState, ShardError> {
-    txn.run(run_id).await?.ok_or_else(|| {
-        ShardError::Corrupt(format!("run {run_id} disappeared during a transaction"))
-    })
 }

@@ -16,7 +16,10 @@ use proto_messages::{
 use replication_ndc::{Admission, activity};
 use replication_peer::wire;
 
-use super::absorb::{ApplyError, keep_tasks, loaded};
+use super::{
+    error::ApplyError,
+    transaction::{keep_tasks, loaded},
+};
 
 /// The result of syncing an activity's state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -17,7 +17,7 @@ use replication_peer::wire::{IncomingHistory, IncomingTask, Kind};
 use schema_store::StoreError;
 use tonic::Status;
 
-use super::Applier;
+use super::context::Applier;
 use crate::namespaces::Refreshed;
 
 /// Event ids beyond this are invalid; below it they can be counted with.

@@ -32,9 +32,10 @@ use replication_peer::{remotes::request, wire};
 use tonic::{Code, Status};
 
 use super::{
-    Applier, ApplyTarget, LocalCluster,
-    absorb::{ApplyError, loaded},
+    context::{Applier, ApplyTarget, LocalCluster},
+    error::ApplyError,
     pointer, reopen, status,
+    transaction::loaded,
 };
 
 /// Bytes of events in one call, below what a peer of Temporal Server takes in one message.

@@ -10,18 +10,18 @@ use namespaces::Namespace;
 use proto_ids::{ClusterName, RunKey};
 use proto_messages::temporal::{
     api::common::v1::WorkflowExecution,
-    server::api::{
-        adminservice::v1::{
-            GetWorkflowExecutionRawHistoryV2Request, GetWorkflowExecutionRawHistoryV2Response,
-        },
-        errordetails::v1::RetryReplicationFailure,
+    server::api::adminservice::v1::{
+        GetWorkflowExecutionRawHistoryV2Request, GetWorkflowExecutionRawHistoryV2Response,
     },
 };
 use replication_ndc::Missing;
 use replication_peer::{remotes::request, wire};
 use tonic::{Code, Status};
 
-use super::{Applier, ApplyTarget, Progress, absorb::Work};
+use super::{
+    absorb::Work,
+    context::{Applier, ApplyTarget, Progress},
+};
 
 /// Batches in one page.
 const PAGE: i32 = 100;
@@ -170,17 +170,4 @@ fn work_of(
             .map(wire::non_history_from_wire)
             .unwrap_or_default(),
     }))
-}
-
-/// A gap in the form for peers.
-pub(super) fn to_wire(key: &RunKey, missing: &Missing) -> RetryReplicationFailure {
-    RetryReplicationFailure {
-        namespace_id: key.namespace_id.to_string(),
-        workflow_id: key.workflow_id.to_string(),
-        run_id: key.run_id.to_string(),
-        start_event_id: missing.after.map_or(0, |item| item.event_id.get()),
-        start_event_version: missing.after.map_or(0, |item| item.version.get()),
-        end_event_id: missing.before.event_id.get(),
-        end_event_version: missing.before.version.get(),
-    }
 }

@@ -7,11 +7,7 @@ use proto_ids::{EventId, RunKey};
 use replication_ndc::branch;
 use tonic::Status;
 
-use super::{
-    ApplyTarget,
-    absorb::{ApplyError, keep_tasks},
-    rebuild, status,
-};
+use super::{context::ApplyTarget, error::ApplyError, rebuild, status, transaction::keep_tasks};
 
 /// Makes a run that is not here yet as far as it equals its base. `items` are its branch at the source. Returns whether it did.
 pub(super) async fn share(

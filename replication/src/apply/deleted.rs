@@ -5,7 +5,7 @@ use cluster_shard::Txn;
 use proto_ids::{FailoverVersion, RunKey};
 use tonic::Status;
 
-use super::{ApplyTarget, absorb::ApplyError, status};
+use super::{context::ApplyTarget, error::ApplyError, status};
 
 /// Whether a task that tells of a run up to `version` comes too late for it.
 pub(super) async fn is_too_late(

@@ -13,9 +13,10 @@ use replication_ndc::{
 };
 
 use super::{
-    LocalCluster,
-    absorb::{ApplyError, keep_tasks, loaded},
+    context::LocalCluster,
+    error::ApplyError,
     rebuild,
+    transaction::{keep_tasks, loaded},
 };
 
 /// Lets the run take the current place, keep it, or become a zombie beside it. Returns what a run that was terminated for it had

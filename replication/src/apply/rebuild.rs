@@ -12,8 +12,9 @@ use replication_peer::wire;
 use tonic::Status;
 
 use super::{
-    absorb::{ApplyError, keep_tasks, loaded},
+    error::ApplyError,
     status,
+    transaction::{keep_tasks, loaded},
 };
 
 /// Batches read at once.

@@ -10,10 +10,7 @@ use proto_messages::temporal::api::{
 };
 use replication_ndc::Reappliable;
 
-use super::{
-    absorb::{ApplyError, loaded},
-    rebuild,
-};
+use super::{error::ApplyError, rebuild, transaction::loaded};
 
 /// Why the run was reset, as Temporal words it.
 const REASON: &str = "events-reapplication";

@@ -21,8 +21,9 @@ use replication_peer::{
 use tonic::{Code, Status};
 
 use super::{
-    Applier, ApplyTarget, Progress, absorb,
+    absorb,
     activity::{self, Taken},
+    context::{Applier, ApplyTarget, Progress},
     status,
 };
 

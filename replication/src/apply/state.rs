@@ -8,7 +8,13 @@ use replication_ndc::{Missing, branch};
 use replication_peer::wire::IncomingState;
 use tonic::Status;
 
-use super::{Applier, ApplyTarget, Progress, absorb, backfill::Pulled, base, status};
+use super::{
+    absorb,
+    backfill::Pulled,
+    base,
+    context::{Applier, ApplyTarget, Progress},
+    status,
+};
 
 impl Applier {
     pub(super) async fn state(

@@ -6,7 +6,7 @@ use cluster_shard::{ReadError, ShardError, TxnError};
 use proto_ids::RunKey;
 use tonic::Status;
 
-use super::{absorb::ApplyError, backfill};
+use super::error::{ApplyError, gap_to_wire};
 
 /// Of the kernel.
 pub(crate) fn shard(error: ShardError) -> Status {
@@ -43,7 +43,7 @@ pub(super) fn txn(error: TxnError<ApplyError>, key: &RunKey) -> Status {
 fn decided(fault: ApplyError, key: &RunKey) -> Status {
     match fault {
         ApplyError::Gap(missing) => {
-            statuses::retry_replication("events are missing", &backfill::to_wire(key, &missing))
+            statuses::retry_replication("events are missing", &gap_to_wire(key, &missing))
         }
         ApplyError::Refused(refused) => statuses::invalid_argument(refused.to_string()),
         ApplyError::Corrupt(corrupt) => Status::data_loss(corrupt.to_string()),

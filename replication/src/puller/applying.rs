@@ -10,9 +10,9 @@ use tokio::time::Instant;
 use tonic::Status;
 
 use super::{
-    APPLY_AT_ONCE, APPLY_ATTEMPTS_MAX, APPLY_TIMEOUT, OUTSTANDING_MAX,
     failing::{Around, Failing},
     lanes::Lane,
+    settings::{APPLY_AT_ONCE, APPLY_ATTEMPTS_MAX, APPLY_TIMEOUT, OUTSTANDING_MAX},
     stream::{PullStream, Waiting, WorkflowKey, is_worth_another_try},
 };
 use crate::keyed_queue::KeyedQueue;

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use cluster_rpc::INTERNAL_MESSAGE_BYTES_MAX;
 use proto_ids::{
     TaskId,
     mutant::{self, Mutant},
@@ -17,15 +18,23 @@ use proto_messages::{
         replication::v1::SyncReplicationState,
     },
 };
+use proto_services::stream_encoded_replication_messages;
+use replication_peer::{
+    remotes::{add_store, add_version_headers},
+    tally,
+};
 use tokio::{
     sync::mpsc,
     time::{Instant, MissedTickBehavior},
 };
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Request, Status};
 
 use super::{
-    LIFETIME, Lanes, OUTSTANDING_MAX,
+    Lanes,
     applying::Applying,
     received,
+    settings::{LIFETIME, OUTSTANDING_MAX},
     stream::{Ended, PullStream, Waiting},
 };
 use crate::{sender, watermark::Reception};
@@ -47,6 +56,33 @@ pub(super) struct Connection<'a> {
     acks: mpsc::Sender<StreamWorkflowReplicationMessagesRequest>,
     acked: Option<SyncReplicationState>,
     acked_at: Instant,
+}
+
+impl PullStream {
+    /// Opens the stream and works until it ends.
+    pub async fn run(&self) -> Ended {
+        match self.connect_and_work().await {
+            Ok(never) => match never {},
+            Err(ended) => ended,
+        }
+    }
+
+    async fn connect_and_work(&self) -> Result<std::convert::Infallible, Ended> {
+        let channel = self.deps.remotes.channel_to(&self.cluster)?;
+        let (acks, outbound) = mpsc::channel(8);
+        let mut request = Request::new(ReceiverStream::new(outbound));
+        *request.metadata_mut() = self.deps.remotes.token()?;
+        self.key.to_headers(request.metadata_mut());
+        add_version_headers(&mut request);
+        add_store(&mut request, self.deps.remotes.clusters());
+        let opened =
+            stream_encoded_replication_messages(channel, INTERNAL_MESSAGE_BYTES_MAX, request);
+        let messages = opened.await?.into_inner();
+        // An old copy may write a second history under a version of the first. Asked only now, so that it is about who answered.
+        let admitted = Box::pin(tally::check_together(&self.deps.remotes, &self.cluster));
+        admitted.await.map_err(Status::from)?;
+        Connection::new(self, acks).work(messages).await
+    }
 }
 
 impl<'a> Connection<'a> {

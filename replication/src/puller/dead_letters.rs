@@ -9,7 +9,7 @@ use proto_messages::meridian::replication::v1::DeadLetter;
 use replication_peer::remotes;
 use tonic::Code;
 
-use super::PullerDeps;
+use super::context::PullerDeps;
 
 /// How often dead letters are tried again.
 pub static RETRY_EVERY: Key<Duration> = Key::new(

@@ -1,4 +1,4 @@
-//! One stream as its receiver sees it: how it is opened, and what becomes of each task.
+//! One stream as its receiver sees it: what becomes of each task.
 //!
 //! Invariant: a task counts as done only when its effect is durable here, or it is safe among the dead
 //! letters.
@@ -6,7 +6,7 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use cluster_rpc::{INTERNAL_MESSAGE_BYTES_MAX, status::summary};
+use cluster_rpc::status::summary;
 use cluster_runtime::retry;
 use parking_lot::Mutex;
 use proto_ids::{ClusterName, NamespaceId, Timestamp, WorkflowId};
@@ -15,23 +15,15 @@ use proto_messages::{
     temporal::server::api::{common::v1::HistoryDlqKey, replication::v1::ReplicationTask},
     time,
 };
-use proto_services::stream_encoded_replication_messages;
-use replication_peer::{
-    dlq,
-    remotes::{add_store, add_version_headers},
-    route::StreamKey,
-    tally, wire,
-};
-use tokio::sync::mpsc;
-use tokio_stream::wrappers::ReceiverStream;
+use replication_peer::{dlq, route::StreamKey, wire};
 use tonic::{Code, Request, Status};
 
 use super::{
-    APPLY_TIMEOUT, PullStatus, PullerDeps,
-    connection::Connection,
+    context::{PullStatus, PullerDeps},
     failing::Failures,
     lanes::Lane,
     received::{Undecoded, Unusable},
+    settings::APPLY_TIMEOUT,
 };
 use crate::metrics::Received;
 
@@ -87,31 +79,6 @@ pub(super) struct Waiting {
 }
 
 impl PullStream {
-    /// Opens the stream and works until it ends.
-    pub async fn run(&self) -> Ended {
-        match self.connect_and_work().await {
-            Ok(never) => match never {},
-            Err(ended) => ended,
-        }
-    }
-
-    async fn connect_and_work(&self) -> Result<std::convert::Infallible, Ended> {
-        let channel = self.deps.remotes.channel_to(&self.cluster)?;
-        let (acks, outbound) = mpsc::channel(8);
-        let mut request = Request::new(ReceiverStream::new(outbound));
-        *request.metadata_mut() = self.deps.remotes.token()?;
-        self.key.to_headers(request.metadata_mut());
-        add_version_headers(&mut request);
-        add_store(&mut request, self.deps.remotes.clusters());
-        let opened =
-            stream_encoded_replication_messages(channel, INTERNAL_MESSAGE_BYTES_MAX, request);
-        let messages = opened.await?.into_inner();
-        // An old copy may write a second history under a version of the first. Asked only now, so that it is about who answered.
-        let admitted = Box::pin(tally::check_together(&self.deps.remotes, &self.cluster));
-        admitted.await.map_err(Status::from)?;
-        Connection::new(self, acks).work(messages).await
-    }
-
     /// One attempt, which says why it failed once that has happened for some time.
     pub async fn attempt(&self, waiting: &Waiting, nth: u32) -> Result<(), Status> {
         if let Some(Undecoded { reason, .. }) = &waiting.undecoded {

@@ -15,8 +15,10 @@ use tokio::time::Instant;
 use tonic::Status;
 
 use super::{
-    ACK_EVERY, Inbound, MISSED_ACKS_MAX, STUCK_AFTER, TIERED,
+    MISSED_ACKS_MAX,
     lane::Lane,
+    peer::Inbound,
+    settings::{ACK_EVERY, STUCK_AFTER, TIERED},
     stream::{End, SendStream},
 };
 

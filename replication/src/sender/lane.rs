@@ -15,7 +15,7 @@ use proto_messages::temporal::server::api::enums::v1::{
 };
 use tokio::sync::watch;
 
-use super::{LOW_TASKS_PER_SECOND, TASKS_PER_SECOND, TIERED};
+use super::settings::{LOW_TASKS_PER_SECOND, TASKS_PER_SECOND, TIERED};
 
 /// A lane.
 #[derive(Default)]

@@ -8,10 +8,11 @@ use proto_ids::{ClusterName, ShardId, TaskId};
 use proto_messages::temporal::server::api::replication::v1::ReplicationTask;
 
 use super::{
-    BY_STATE, Peer,
     aside::UnsentRows,
     by_state::{self, Progress},
     hydrate,
+    peer::Peer,
+    settings::BY_STATE,
     source::{ReaderId, SourceError, TaskSource},
     standalone,
 };

@@ -26,8 +26,13 @@ use tokio::{sync::mpsc, time::Instant};
 use tonic::Status;
 
 use super::{
-    IDLE_MESSAGE_EVERY, Inbound, MULTIPLE_BATCHES, Outbound, Peer, ReaderId, SourceError,
-    TaskSource, behind::Behind, hydrate, lane::Lane, merge::merge,
+    ReaderId, SourceError, TaskSource,
+    behind::Behind,
+    hydrate,
+    lane::Lane,
+    merge::merge,
+    peer::{Inbound, Outbound, Peer},
+    settings::{IDLE_MESSAGE_EVERY, MULTIPLE_BATCHES},
 };
 use crate::{metrics::Sending, watermark::Mark};
 

@@ -1,6 +1,6 @@
 //! The sequence of a stream, against a queue in memory.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use async_trait::async_trait;
 use cluster_core::{Task, TaskKind};
@@ -10,6 +10,7 @@ use namespaces::{ClusterInfo, rules::OwnCluster};
 use proto_ids::{RunKey, TaskId, Timestamp};
 use proto_messages::temporal::server::api::{
     adminservice::v1::{
+        StreamWorkflowReplicationMessagesRequest,
         stream_workflow_replication_messages_request::Attributes as Ack,
         stream_workflow_replication_messages_response::Attributes,
     },
@@ -18,6 +19,7 @@ use proto_messages::temporal::server::api::{
 };
 use replication_peer::route::End;
 use tokio::sync::watch;
+use tonic::Status;
 
 use super::*;
 

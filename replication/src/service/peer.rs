@@ -5,8 +5,7 @@
 
 use std::time::Duration;
 
-use parking_lot::Mutex;
-use proto_ids::{ClusterName, maps::HashMap};
+use proto_ids::ClusterName;
 use proto_messages::temporal::server::api::adminservice::v1::DescribeClusterRequest;
 use replication_peer::{
     remotes::{self, CLIENT_STORE},
@@ -21,14 +20,6 @@ use crate::sender::Peer;
 
 /// How long an id counts that a cluster was asked for. All its streams come at the same time.
 const ASKED_FOR: Duration = Duration::from_secs(10);
-
-/// The stores at the other ends, as far as they were learned.
-#[derive(Default)]
-pub(super) struct Stores {
-    known: Mutex<HashMap<ClusterName, String>>,
-    /// Held while one asks; the others of the same cluster wait for its answer.
-    looked_up: tokio::sync::Mutex<HashMap<ClusterName, (Instant, String)>>,
-}
 
 impl ReplicationHost {
     /// Checks both ends of a stream, and learns whose they are.

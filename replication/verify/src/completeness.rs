@@ -27,10 +27,11 @@ use tonic::Status;
 mod calls;
 mod described;
 mod repair;
+mod summary;
 mod told;
 
 pub use repair::{Repaired, Runs};
-pub use told::{is_complete, names};
+pub use summary::{is_complete, names};
 
 /// Runs compared in one call.
 const PAGE: usize = 500;
@@ -203,7 +204,7 @@ impl Check {
         let page = self.shards.list_shard_runs(page).await;
         let page = page.map_err(|s| here(place.shard_id, &s))?;
         self.checked += page.runs.len() as u64;
-        self.checked_closed += told::closed(&page.runs);
+        self.checked_closed += summary::closed(&page.runs);
         self.take(page.runs).await?;
         place.after = page.next;
         place.after_namespace_id = page.next_namespace_id;
@@ -420,7 +421,7 @@ impl Check {
             self.open.insert(key, open);
         } else {
             self.more_open += 1;
-            self.more_closed += told::closed([&open.standing]);
+            self.more_closed += summary::closed([&open.standing]);
         }
     }
 

@@ -5,7 +5,7 @@ use std::{num::NonZeroU32, time::Duration};
 use proto_messages::meridian::replication::v1::run_difference::Kind;
 use tokio::time::Instant;
 
-use super::{Check, ComparisonError, Place, told};
+use super::{Check, ComparisonError, Place, summary};
 
 /// Runs that are found lacking before they are sent again.
 const SEND_AT: usize = 1_000;
@@ -104,7 +104,7 @@ impl Check {
         }
         let open = std::mem::take(&mut self.open);
         let all = open.len() + std::mem::take(&mut self.more_open);
-        let closed = told::closed(open.values().map(|open| &open.standing))
+        let closed = summary::closed(open.values().map(|open| &open.standing))
             + std::mem::take(&mut self.more_closed);
         done.lacking.open += i64::try_from(all).unwrap_or(i64::MAX) - closed;
         done.lacking.closed += closed;

@@ -1,0 +1,63 @@
+//! The dependencies of the applying side, and the context in which it applies one task.
+
+use std::sync::Arc;
+
+use cluster_runtime::SharedClock;
+use cluster_shard::{Shard, Shards};
+use namespaces::{Clusters, Namespace, Registry};
+use proto_ids::{ClusterName, FailoverVersion};
+use replication_ndc::Missing;
+use replication_peer::remotes::Remotes;
+
+use crate::namespaces::Refresher;
+
+/// The dependencies of the applying side.
+#[derive(Clone)]
+pub struct ApplyDeps {
+    /// The shards of this process.
+    pub shards: Shards,
+    /// Namespaces.
+    pub registry: Registry,
+    /// The cluster directory.
+    pub clusters: Clusters,
+    /// Clients of remote clusters.
+    pub remotes: Remotes,
+    /// Fetches namespaces that are not known or old.
+    pub refresher: Refresher,
+    /// The time.
+    pub clock: SharedClock,
+}
+
+/// Applies tasks of other clusters. Cheap to clone.
+#[derive(Clone)]
+pub struct Applier(pub(super) Arc<ApplyDeps>);
+
+/// The effects of a task so far.
+#[derive(Debug, Default)]
+pub(crate) struct Progress {
+    /// Events written.
+    pub(super) events: usize,
+    /// The gap pulled last; the same gap again means that pulling does not close it.
+    pub(super) gap: Option<Missing>,
+}
+
+/// The target of an incoming task: the shard and the namespace it is applied to.
+pub(crate) struct ApplyTarget {
+    pub(super) source: ClusterName,
+    pub(super) namespace: Arc<Namespace>,
+    pub(super) shard: Shard,
+}
+
+/// The local cluster, as the rules see it.
+pub(crate) struct LocalCluster {
+    pub(super) name: ClusterName,
+    pub(super) initial_version: i64,
+    pub(super) increment: i64,
+}
+
+impl LocalCluster {
+    /// Whether a version is one of this cluster's own.
+    pub(super) fn wrote(&self, version: FailoverVersion) -> bool {
+        version.get() != 0 && (version.get() - self.initial_version) % self.increment == 0
+    }
+}

@@ -1,0 +1,46 @@
+//! The errors of applying a task.
+
+use cluster_core::Corrupt;
+use cluster_shard::ShardError;
+use proto_ids::RunKey;
+use proto_messages::temporal::server::api::errordetails::v1::RetryReplicationFailure;
+use replication_ndc::{Broken, Missing, Refused};
+
+/// The reason why a transaction was given up.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ApplyError {
+    /// Events are missing first.
+    #[error("events are missing before {}", .0.before.event_id)]
+    Gap(Missing),
+    /// No history explains the batch.
+    #[error(transparent)]
+    Refused(#[from] Refused),
+    /// The events do not fit the state they meet.
+    #[error(transparent)]
+    Corrupt(#[from] Corrupt),
+    /// The rules refused what had to be done first.
+    #[error("{0}")]
+    Blocked(String),
+    /// The kernel.
+    #[error(transparent)]
+    Shard(#[from] ShardError),
+}
+
+impl From<Broken> for ApplyError {
+    fn from(broken: Broken) -> Self {
+        Self::Refused(Refused::Malformed(broken))
+    }
+}
+
+/// A gap in the form for peers.
+pub(super) fn gap_to_wire(key: &RunKey, missing: &Missing) -> RetryReplicationFailure {
+    RetryReplicationFailure {
+        namespace_id: key.namespace_id.to_string(),
+        workflow_id: key.workflow_id.to_string(),
+        run_id: key.run_id.to_string(),
+        start_event_id: missing.after.map_or(0, |item| item.event_id.get()),
+        start_event_version: missing.after.map_or(0, |item| item.version.get()),
+        end_event_id: missing.before.event_id.get(),
+        end_event_version: missing.before.version.get(),
+    }
+}

@@ -1,0 +1,28 @@
+//! Steps that every transaction of the applying side shares: loading a run and filtering its tasks.
+
+use cluster_core::{
+    MutableState,
+    task::{Category, Task, TaskKind},
+};
+use cluster_shard::{ShardError, Txn};
+use proto_ids::RunId;
+
+/// Tasks that replicated events lead to. They are verified here while another cluster is active and
+/// executed when this one is; nothing is sent on, since every cluster reads from the one that wrote.
+pub(super) fn keep_tasks(run: &MutableState, tasks: &mut Vec<Task>) {
+    tasks.retain(|task| {
+        task.kind.category() != Category::Replication
+            && (!run.execution_info.zombie
+                || matches!(task.kind, TaskKind::Retention | TaskKind::Visibility))
+    });
+}
+
+/// A run that was found before in this transaction.
+pub(super) async fn loaded<'a>(
+    txn: &'a mut Txn,
+    run_id: &RunId,
+) -> Result<&'a mut MutableState, ShardError> {
+    txn.run(run_id).await?.ok_or_else(|| {
+        ShardError::Corrupt(format!("run {run_id} disappeared during a transaction"))
+    })
+}

@@ -1,0 +1,61 @@
+//! The live settings of the sending side.
+
+use std::time::Duration;
+
+use cluster_runtime::Key;
+
+/// How often an idle stream repeats where it stands.
+pub static IDLE_MESSAGE_EVERY: Key<Duration> = Key::new(
+    "history.ReplicationStreamSendEmptyTaskDuration",
+    Duration::from_secs(60),
+    "How often an idle replication stream sends a keep-alive message with its watermark. 0 means the default.",
+).default_if_zero();
+
+/// How often clients acknowledge; a client silent for ten times as long is gone.
+pub static ACK_EVERY: Key<Duration> = Key::new(
+    "history.ReplicationStreamSyncStatusDuration",
+    Duration::from_secs(1),
+    "Maximum interval between acknowledgements on a replication stream with pending tasks. An idle stream uses four times this interval. 0 means the default.",
+).default_if_zero();
+
+/// Tasks per second that one replication stream sends; 0 means no limit.
+pub static TASKS_PER_SECOND: Key<f64> = Key::new(
+    "history.ReplicationStreamSenderHighPriorityQPS",
+    0.0,
+    "Tasks per second that one replication stream sends. 0 means no limit.",
+);
+
+/// The same for its lane of low priority.
+pub static LOW_TASKS_PER_SECOND: Key<f64> = Key::new(
+    "history.ReplicationStreamSenderLowPriorityQPS",
+    0.0,
+    "Tasks per second that the low-priority lane of one replication stream sends. 0 means no limit.",
+);
+
+/// Whether streams have two lanes.
+pub static TIERED: Key<bool> = Key::new(
+    "history.EnableReplicationTaskTieredProcessing",
+    false,
+    "Whether resent closed runs use a low-priority replication lane, and receivers may pause either lane.",
+);
+
+/// Whether rows of a run are sent together.
+pub static MULTIPLE_BATCHES: Key<bool> = Key::new(
+    "history.ReplicationMultipleBatches",
+    true,
+    "Whether consecutive event batches of a run are sent to a Meridian cluster as one task, which it applies in one commit.",
+);
+
+/// Whether state is sent.
+pub static BY_STATE: Key<bool> = Key::new(
+    "history.enableTransitionHistory",
+    false,
+    "Whether replication sends a run's state with its events, so that a Temporal cluster can take the run over. Both forms are always accepted.",
+);
+
+/// How long a stream may stand still. Longer than receivers try one task, or none would ever become a dead letter.
+pub static STUCK_AFTER: Key<Duration> = Key::new(
+    "history.replicationStreamStuckAfter",
+    Duration::from_secs(900),
+    "How long a replication stream with pending tasks may make no progress before it is closed and reopened. 0 means no limit.",
+);

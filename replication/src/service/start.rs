@@ -1,0 +1,64 @@
+//! Builds the replication services of a history host and starts their background tasks.
+
+use std::{sync::Arc, time::Duration};
+
+use cluster_runtime::TaskKind;
+
+use super::{HostDeps, ReplicationHost, aside, pace, standing, stores::Stores};
+use crate::{
+    apply::{Applier, ApplyDeps},
+    metrics::{Sending, Sent},
+    sender::{Senders, UnsentRows},
+};
+
+/// How often the standing of other clusters is counted.
+const COUNT_EVERY: Duration = Duration::from_secs(5);
+
+impl ReplicationHost {
+    /// The services over the shards of this process.
+    pub fn new(deps: HostDeps) -> Arc<Self> {
+        let applier = Applier::new(ApplyDeps {
+            shards: deps.shards.clone(),
+            registry: deps.registry.clone(),
+            clusters: deps.clusters.clone(),
+            remotes: deps.remotes.clone(),
+            refresher: deps.refresher.clone(),
+            clock: deps.clock.clone(),
+        });
+        let senders = Senders::new(
+            deps.clock.clone(),
+            deps.settings.clone(),
+            deps.clusters.clone(),
+            &deps.metrics,
+            &deps.tasks,
+        );
+        let own = deps.clusters.current_name();
+        let aside = UnsentRows::new(deps.dead_letters.clone(), own, deps.clock.clone());
+        let tasks = deps.tasks.clone();
+        tasks.count_restarts(&deps.metrics);
+        let meters = Sent::new(&deps.metrics);
+        let host = Arc::new(Self {
+            deps,
+            applier,
+            senders,
+            aside,
+            stores: Stores::default(),
+            sent_again: pace::Pace::new(),
+        });
+        let counted = host.clone();
+        tasks.spawn_restarting(TaskKind::Background, "replication-standing", move || {
+            let (counted, meters) = (counted.clone(), meters.clone());
+            async move {
+                loop {
+                    tokio::time::sleep(COUNT_EVERY).await;
+                    standing::count(&counted, &meters).await;
+                }
+            }
+        });
+        let (tried, meters) = (host.clone(), Sending::new(&host.deps.metrics));
+        tasks.spawn_restarting(TaskKind::Background, "replication-set-aside", move || {
+            aside::keep_trying(tried.clone(), meters.clone())
+        });
+        host
+    }
+}
