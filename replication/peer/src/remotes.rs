@@ -26,7 +26,7 @@ use crate::tally::Tallies;
 
 /// Whether histories go over connections of which the directory says that replication is disabled, as Temporal
 /// Server has it by default.
-pub static SEPARATE_FLAG: Key<bool> = Key::new(
+pub(crate) static SEPARATE_FLAG: Key<bool> = Key::new(
     "history.enableSeparateReplicationEnableFlag",
     true,
     "Whether replication with a cluster can be disabled separately from its connection.",
@@ -41,7 +41,7 @@ pub fn may_replicate(cluster: &ClusterInfo, settings: &Settings) -> bool {
 }
 
 /// How long a call to another cluster may take, streams apart.
-pub const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Clients of other clusters. Cheap to clone.
 #[derive(Clone)]
@@ -59,7 +59,7 @@ impl Remotes {
     }
 
     /// Over the directory and a pool chosen by the remote's address, where trust differs between clusters.
-    pub fn by_address(
+    pub(crate) fn by_address(
         clusters: Clusters,
         channels: impl Fn(&str) -> Channels + Send + Sync + 'static,
     ) -> Self {

@@ -8,13 +8,13 @@ use tonic::{
 };
 
 /// Header with the client cluster's number.
-pub const CLIENT_CLUSTER: &str = "temporal-client-cluster-id";
+pub(crate) const CLIENT_CLUSTER: &str = "temporal-client-cluster-id";
 /// Header with the client's shard.
-pub const CLIENT_SHARD: &str = "temporal-client-shard-id";
+pub(crate) const CLIENT_SHARD: &str = "temporal-client-shard-id";
 /// Header with the server cluster's number.
-pub const SERVER_CLUSTER: &str = "temporal-server-cluster-id";
+pub(crate) const SERVER_CLUSTER: &str = "temporal-server-cluster-id";
 /// Header with the server's shard.
-pub const SERVER_SHARD: &str = "temporal-server-shard-id";
+pub(crate) const SERVER_SHARD: &str = "temporal-server-shard-id";
 
 /// One end of a stream. On the wire a cluster is its initial failover version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]

@@ -3,7 +3,7 @@
 //! of one version.
 
 use bytes::Bytes;
-use cluster_core::{BranchToken, EventBatch, VersionHistory, VersionItem, version::BranchAncestor};
+use cluster_core::{BranchToken, EventBatch, VersionHistory, VersionItem};
 use prost::Message;
 use proto_ids::EventId;
 use proto_messages::Wire;
@@ -64,7 +64,7 @@ pub fn history_to_wire(history: &VersionHistory) -> WireHistory {
 }
 
 /// A branch token in the form a peer can take apart.
-pub fn token_to_wire(token: &BranchToken) -> Bytes {
+pub(crate) fn token_to_wire(token: &BranchToken) -> Bytes {
     let ancestors = token
         .ancestors
         .iter()
@@ -80,25 +80,6 @@ pub fn token_to_wire(token: &BranchToken) -> Bytes {
         ancestors,
     };
     branch.encode_to_vec().into()
-}
-
-/// A branch token as it came.
-pub fn token_from_wire(token: &[u8]) -> Result<BranchToken, Malformed> {
-    let branch = HistoryBranch::decode(token)
-        .map_err(|e| Malformed(format!("cannot decode the branch token: {e}")))?;
-    Ok(BranchToken {
-        tree_id: branch.tree_id,
-        branch_id: branch.branch_id,
-        ancestors: branch
-            .ancestors
-            .into_iter()
-            .map(|range| BranchAncestor {
-                branch_id: range.branch_id,
-                begin: range.begin_node_id.into(),
-                end: range.end_node_id.into(),
-            })
-            .collect(),
-    })
 }
 
 /// Encoded events as they travel.

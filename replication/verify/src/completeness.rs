@@ -48,7 +48,7 @@ const CATCH_UP_ROUNDS: usize = 10;
 /// Runs that are lacking and kept to be looked at again; more are counted.
 const OPEN_MAX: usize = 10_000;
 /// Differences that are reported one by one.
-pub const TOLD_MAX: usize = 100;
+pub(crate) const TOLD_MAX: usize = 100;
 
 /// The reason why a comparison has no result.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -36,14 +36,14 @@ mod meters;
 use meters::{Known, Meters};
 
 /// Runs that are sent again each second.
-pub static RUNS_PER_SECOND: Key<u32> = Key::new(
+pub(crate) static RUNS_PER_SECOND: Key<u32> = Key::new(
     "worker.resyncRunsPerSecond",
     1_000,
     "Missing runs per second that are resent to a cluster; twice as many are compared. 0 disables resending.",
 );
 
 /// How often a cluster that has everything is compared again.
-pub static EVERY: Key<Duration> = Key::new(
+pub(crate) static EVERY: Key<Duration> = Key::new(
     "worker.resyncInterval",
     Duration::from_secs(3_600),
     "How often a complete replica of a namespace is compared again. The interval grows if a comparison takes long. 0 means the default.",
