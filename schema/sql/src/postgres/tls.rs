@@ -12,7 +12,7 @@ use std::{
 };
 
 use rustls::{
-    ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
+    CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
     client::{
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
         verify_server_cert_signed_by_trust_anchor, verify_server_name,
@@ -49,6 +49,8 @@ pub(super) struct PrivateRoots {
 #[derive(Debug)]
 struct Verifier {
     roots: RootCertStore,
+    /// The configured certificates. The server may present one of them as its own.
+    listed: Vec<CertificateDer<'static>>,
     checks_name: bool,
     algorithms: WebPkiSupportedAlgorithms,
 }
@@ -121,13 +123,19 @@ impl PrivateRoots {
         }
     }
 
+    async fn verifier(&self, algorithms: WebPkiSupportedAlgorithms) -> sqlx::Result<Verifier> {
+        Ok(Verifier {
+            roots: self.trusted().await?,
+            listed: certificates(&self.roots).await?,
+            checks_name: matches!(self.mode, PgSslMode::VerifyFull),
+            algorithms,
+        })
+    }
+
     async fn config(&self) -> sqlx::Result<ClientConfig> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let verifier = Verifier {
-            roots: self.trusted().await?,
-            checks_name: matches!(self.mode, PgSslMode::VerifyFull),
-            algorithms: provider.signature_verification_algorithms,
-        };
+        let algorithms = provider.signature_verification_algorithms;
+        let verifier = self.verifier(algorithms).await?;
         let config = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .map_err(tls_error)?
@@ -152,14 +160,21 @@ impl ServerCertVerifier for Verifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
+        let is_listed = self.listed.iter().any(|listed| listed[..] == leaf[..]);
         let (leaf, algorithms) = (ParsedCertificate::try_from(leaf)?, self.algorithms.all);
-        verify_server_cert_signed_by_trust_anchor(
+        let verified = verify_server_cert_signed_by_trust_anchor(
             &leaf,
             &self.roots,
             intermediates,
             now,
             algorithms,
-        )?;
+        );
+        match verified {
+            // `openssl req -x509` marks a self-signed certificate as a CA. libpq accepts it as the
+            // server's own. webpki rejects it with this error, after checking its validity period.
+            Err(rustls::Error::InvalidCertificate(CertificateError::Other(_))) if is_listed => {}
+            verified => verified?,
+        }
         if self.checks_name {
             verify_server_name(&leaf, name)?;
         }
@@ -291,5 +306,37 @@ mod tests {
         };
         let roots = PrivateRoots::of(&tls, PgSslMode::VerifyCa).expect("a CA is configured");
         assert_eq!(roots.trusted().await.expect("read").len(), 1);
+    }
+
+    #[tokio::test]
+    async fn a_self_signed_server_certificate_is_accepted_only_if_listed_and_valid() {
+        let folder = tempfile::tempdir().expect("folder");
+        let self_signed = |name: &str| {
+            let issued = issue(&folder.path().join(name), &Leaf::new("database"));
+            Pem::File(issued.expect("issue").ca)
+        };
+        let (listed, other) = (self_signed("listed"), self_signed("other"));
+        let now = UnixTime::now();
+        let expired = UnixTime::since_unix_epoch(std::time::Duration::from_secs(
+            now.as_secs() + 20 * 365 * 86_400,
+        ));
+        let algorithms = rustls::crypto::ring::default_provider().signature_verification_algorithms;
+        let name = ServerName::try_from("db.test").expect("name");
+        for (case, presented, mode, at, expected) in [
+            ("listed", &listed, PgSslMode::VerifyCa, now, true),
+            ("not listed", &other, PgSslMode::VerifyCa, now, false),
+            ("expired", &listed, PgSslMode::VerifyCa, expired, false),
+            ("wrong name", &listed, PgSslMode::VerifyFull, now, false),
+        ] {
+            let roots = PrivateRoots {
+                roots: listed.clone(),
+                identity: None,
+                mode,
+            };
+            let verifier = roots.verifier(algorithms).await.expect("read");
+            let chain = certificates(presented).await.expect("read");
+            let verified = verifier.verify_server_cert(&chain[0], &[], &name, &[], at);
+            assert_eq!(verified.is_ok(), expected, "{case}: {verified:?}");
+        }
     }
 }
