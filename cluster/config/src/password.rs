@@ -41,7 +41,9 @@ pub(super) fn password(
     };
     let password = source.read();
     let password = password.map_err(|problem| ConfigError::value(key, problem))?;
-    Ok((password, Some(source)))
+    // A pipe, such as /dev/stdin, can be read only once. A second read blocks or returns nothing.
+    let is_repeatable = !is_filed || sql.password_file.is_file();
+    Ok((password, is_repeatable.then_some(source)))
 }
 
 fn command_source(key: &str, wanted: &PasswordCommand) -> Result<PasswordSource, ConfigError> {

@@ -103,3 +103,24 @@ fn the_source_of_a_password_is_kept_for_new_connections() {
     assert_eq!(found.password, "token");
     assert_eq!(found.password_source, Some(source));
 }
+
+#[test]
+fn a_password_from_a_pipe_is_not_read_again() {
+    let folder = tempfile::tempdir().expect("folder");
+    let (file, pipe) = (folder.path().join("file"), folder.path().join("pipe"));
+    std::fs::write(&file, "secret\n").expect("write");
+    let made = std::process::Command::new("mkfifo").arg(&pipe).status();
+    assert!(made.expect("mkfifo").success());
+    let read = |path: &Path| {
+        let keys = format!("passwordFile: '{}'", path.display());
+        let found = load("db", &keys).expect(&keys).0;
+        (found.password, found.password_source)
+    };
+    let source = PasswordSource::File(file.clone());
+    assert_eq!(read(&file), ("secret".to_owned(), Some(source)));
+    let target = pipe.clone();
+    let writer = std::thread::Builder::new().spawn(move || std::fs::write(target, "secret\n"));
+    let writer = writer.expect("thread");
+    assert_eq!(read(&pipe), ("secret".to_owned(), None));
+    writer.join().expect("writer").expect("write");
+}
