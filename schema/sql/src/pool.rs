@@ -92,12 +92,15 @@ pub(crate) struct Connection<C: Connector> {
     state: State,
     /// Set before a transaction begins, and cleared after it has ended.
     pub(crate) in_transaction: bool,
+    /// The time since the connection was last taken from the pool, or opened.
+    pub(crate) unused_for: Duration,
 }
 
 struct Open<S> {
     session: S,
     generation: u64,
     since: Instant,
+    last_taken: Instant,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -163,6 +166,7 @@ impl<C: Connector> Pool<C> {
                 session: pool.connector.connect().await?,
                 generation,
                 since: Instant::now(),
+                last_taken: Instant::now(),
             };
             Ok(pool.lend(open, permit))
         });
@@ -187,14 +191,18 @@ impl<C: Connector> Pool<C> {
 
     fn lend(
         self: &Arc<Self>,
-        open: Open<C::Session>,
+        mut open: Open<C::Session>,
         permit: OwnedSemaphorePermit,
     ) -> Connection<C> {
+        let now = Instant::now();
+        let unused_for = now.duration_since(open.last_taken);
+        open.last_taken = now;
         Connection {
             pool: self.clone(),
             held: Some((open, permit)),
             state: State::Idle,
             in_transaction: false,
+            unused_for,
         }
     }
 

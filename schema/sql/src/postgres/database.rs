@@ -4,6 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use proto_ids::ShardId;
 use schema_store::StoreError;
+use sqlx::Executor as _;
 
 use super::{
     Connection, fail, fail_write,
@@ -31,6 +32,8 @@ const QUERY_WITHIN: Duration = Duration::from_secs(60);
 const MIGRATION_WITHIN: Duration = Duration::from_secs(6 * 3600);
 /// How long a list or count may outlive its caller. Closing its connection then cancels it.
 const CANCEL_AFTER: Duration = Duration::from_millis(100);
+/// A connection that was unused for this long is checked before its next use.
+const CHECK_AFTER: Duration = Duration::from_secs(10);
 
 /// A server's database, through one pool. Clones share the pool.
 #[derive(Clone)]
@@ -102,9 +105,21 @@ impl Database {
         Ok(database)
     }
 
+    /// Replaces a connection that the server or a proxy closed while it was idle. A connection in
+    /// regular use is not checked, which saves the round trip.
+    async fn take_checked(&self) -> Result<Connection, StoreError> {
+        let mut conn = self.pool.take().await?;
+        if conn.unused_for < CHECK_AFTER || conn.execute("SELECT 1").await.is_ok() {
+            return Ok(conn);
+        }
+        // The failure has retired the other idle connections too.
+        drop(conn);
+        self.pool.take().await
+    }
+
     /// Returns a connection for reads, or for one [`Connection::write`].
     pub(super) async fn take(&self) -> Result<Connection, StoreError> {
-        let mut conn = self.pool.take().await?;
+        let mut conn = self.take_checked().await?;
         if conn.is_behind_pooler() {
             conn.begin().await.map_err(unavailable)?;
         }
@@ -117,7 +132,7 @@ impl Database {
     }
 
     pub(super) async fn begin(&self) -> Result<Tx<'_>, StoreError> {
-        let mut conn = self.pool.take().await?;
+        let mut conn = self.take_checked().await?;
         conn.begin().await.map_err(unavailable)?;
         let stats = &self.stats;
         Ok(Tx { conn, stats })

@@ -22,6 +22,7 @@ async fn postgres_connections() {
     lists_end_with_their_callers_and_block_nothing_else(&old).await;
     max_conns_is_never_exceeded(&old).await;
     old_connections_are_replaced(&old).await;
+    a_connection_closed_while_idle_fails_no_call(&old).await;
     a_rotated_password_is_read_again(&old).await;
     errors_name_the_cause(&old).await;
 }
@@ -243,6 +244,20 @@ async fn old_connections_are_replaced(server: &Server) {
     assert_eq!(relay.opened() - before, 1);
     let one_is_left = async || sessions(server, "lifetime", "true").await == 1;
     eventually("the old connection is closed", one_is_left).await;
+}
+
+async fn a_connection_closed_while_idle_fails_no_call(server: &Server) {
+    create(server, "unused").await;
+    let store = open(server.port, "unused", |_| {}).await;
+    write_row(&store).await;
+    let end = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = 'unused'";
+    server.run("postgres", end).await;
+    let ended = async || sessions(server, "unused", "true").await == 0;
+    eventually("the sessions end", ended).await;
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    let (namespace, query) = ("ns".into(), Query::default());
+    let count = store.visibility.visibility_count(&namespace, &query).await;
+    assert_eq!(count.expect("count").total, 1);
 }
 
 async fn a_rotated_password_is_read_again(server: &Server) {
