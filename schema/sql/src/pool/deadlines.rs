@@ -40,7 +40,7 @@ impl Deadlines {
         if let Ok(output) = timeout_at(begun + self.initial, &mut work).await {
             return Ok(output);
         }
-        let deadline = self.extended(sql);
+        let deadline = self.extended(sql, begun);
         let output = timeout_at(begun + deadline, work).await;
         output.map_err(|_| {
             self.record_timeout(sql, begun);
@@ -50,14 +50,16 @@ impl Deadlines {
 
     /// The first timeout changes nothing, since every failover causes one. Each further one doubles
     /// the deadline.
-    fn extended(&self, sql: &str) -> Duration {
+    fn extended(&self, sql: &str, begun: Instant) -> Duration {
         let mut slow = self.slow.lock();
         slow.retain(|_, slow| slow.last_slow.elapsed() < REMEMBER_FOR);
         let Some(slow) = slow.get_mut(sql) else {
             return self.initial;
         };
         slow.last_slow = Instant::now();
-        let factor = 2u32.saturating_pow(slow.timeouts - 1);
+        // A timeout of a concurrent execution has the same cause as this one.
+        let earlier = slow.timeouts - u32::from(begun < slow.last_timeout);
+        let factor = 2u32.saturating_pow(earlier.saturating_sub(1));
         let doubled = self.initial.saturating_mul(factor);
         doubled.min(DEADLINE_MAX).max(self.initial)
     }
