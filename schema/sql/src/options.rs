@@ -192,7 +192,13 @@ impl fmt::Debug for Postgres {
             .field("user", &self.user)
             .field("database", &self.database)
             .field("pool_size", &self.pool_size)
+            .field("connection_lifetime", &self.connection_lifetime)
             .field("tls", &self.tls)
+            // Values can be secrets.
+            .field(
+                "settings",
+                &Vec::from_iter(self.settings.iter().map(|(name, _)| name)),
+            )
             .finish_non_exhaustive()
     }
 }
