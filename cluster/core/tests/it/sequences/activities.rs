@@ -285,7 +285,7 @@ fn a_heartbeat_timeout_carries_the_last_details() {
 }
 
 /// A worker counts events along with its commands, so it can cancel what it schedules with the same completion.
-/// What follows from a command comes after the events of all commands, and before the run's end.
+/// What follows from a command comes after the events of all commands.
 #[test]
 fn an_activity_is_cancelled_by_the_completion_that_schedules_it() {
     let commands = |first: i64| {
@@ -327,7 +327,8 @@ fn an_activity_is_cancelled_by_the_completion_that_schedules_it() {
     let mut closing = commands(8);
     closing.push(finish());
     run.complete(closing);
-    let mut names = expected.to_vec();
+    // As in Temporal, a closing task records the cancel requests but no cancellations.
+    let mut names = expected[..4].to_vec();
     names.push("WorkflowExecutionCompleted");
     assert_eq!(run.names_from(8), names);
 
