@@ -1,7 +1,8 @@
 //! The snapshot format, and the rules that decide whether an entry changed its meaning.
 //!
 //! A snapshot has one entry per line: `KEY | NAME=VALUE | NAME=VALUE`. A later release may add
-//! entries, add attributes, and shorten the list in `requires`. Any other difference is a break.
+//! entries, add attributes, shorten the list in `requires`, and implement an ignored key as a string,
+//! which still accepts every scalar. Any other difference is a break.
 
 use std::{collections::BTreeMap, fmt, path::Path};
 
@@ -54,6 +55,7 @@ impl Surface {
             let after = now.get(name).map_or("(none)", String::as_str);
             let is_kept = match name.as_str() {
                 "requires" => items(after).all(|item| items(before).any(|i| i == item)),
+                "type" if before == "ignored" => ["ignored", "string"].contains(&after),
                 _ => after == before,
             };
             (!is_kept).then(|| format!("changed its `{name}` from `{before}` to `{after}`"))
@@ -131,6 +133,14 @@ fn additions_and_fewer_requirements_are_compatible() {
     let released = [("1".into(), Surface::parse("a | requires=x,y | type=t"))];
     let today = Surface::parse("a | requires=y | short=s | type=t\nb");
     assert_eq!(check(&released, "", &today), [""; 0]);
+}
+
+#[test]
+fn an_ignored_key_may_be_implemented_but_not_restricted() {
+    let released = [("1".into(), Surface::parse("a | type=ignored"))];
+    let breaks = |today| check(&released, "", &Surface::parse(today)).len();
+    assert_eq!(breaks("a | type=string"), 0);
+    assert_eq!(breaks("a | type=duration"), 1);
 }
 
 #[test]
