@@ -184,7 +184,7 @@ async fn run_schema(command: SchemaCommand) -> anyhow::Result<ExitCode> {
         }
         SchemaCommand::Status(_) => of_each(&config, schema_sql::schema_status)
             .await
-            .context("cannot read the schema version"),
+            .context("cannot read the schema status"),
         SchemaCommand::Adopt(args) => {
             let store = open_alone(&config).await?;
             audited(&config, &store, args, "AdoptDatabase", adopt).await
