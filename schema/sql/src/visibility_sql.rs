@@ -3,6 +3,7 @@
 use std::{
     borrow::Cow,
     fmt::Write,
+    mem::discriminant,
     time::{SystemTime, UNIX_EPOCH},
 };
 
@@ -27,6 +28,9 @@ const MET: i64 = 20;
 const NEXT: i64 = 2_000;
 /// The longest IN list that binds each value on SQLite, whose time to bind is quadratic.
 const BOUND_VALUES_MAX: usize = 100;
+/// How often the operator may change between a filter's root and a condition that PostgreSQL plans.
+/// Its planning time is exponential in this depth, so deeper conditions are only evaluated.
+const PLANNED_DEPTH_MAX: usize = 6;
 /// The order of lists.
 const ORDER: &str = "close_key DESC, start_time DESC, run_id";
 
@@ -289,13 +293,21 @@ impl Statement {
     }
 
     fn expr(&mut self, expr: &Expr) {
+        self.expr_at(expr, 0);
+    }
+
+    fn expr_at(&mut self, expr: &Expr, depth: usize) {
         self.push("(");
         match expr {
-            Expr::And(a, b) => self.both(a, " AND ", b),
-            Expr::Or(a, b) => self.both(a, " OR ", b),
+            Expr::And(a, b) | Expr::Or(a, b) => {
+                let is_and = matches!(expr, Expr::And(..));
+                self.operand(a, expr, depth);
+                self.push(if is_and { " AND " } else { " OR " });
+                self.operand(b, expr, depth);
+            }
             Expr::Not(inner) => {
                 self.push("NOT ");
-                self.expr(inner);
+                self.operand(inner, expr, depth);
             }
             Expr::Compare { column, op, value } if column.is_list() => {
                 self.push(if *op == Op::Ne { "NOT " } else { "" });
@@ -317,10 +329,16 @@ impl Statement {
         self.push(")");
     }
 
-    fn both(&mut self, a: &Expr, word: &str, b: &Expr) {
-        self.expr(a);
-        self.push(word);
-        self.expr(b);
+    /// Writes an operand of `parent`, which is at `depth`.
+    fn operand(&mut self, operand: &Expr, parent: &Expr, depth: usize) {
+        if discriminant(operand) == discriminant(parent) {
+            return self.expr_at(operand, depth);
+        }
+        // COALESCE keeps the value, NULL included, and the planner does not look inside it.
+        let is_hidden = depth == PLANNED_DEPTH_MAX && self.dialect == Dialect::Postgres;
+        self.push(if is_hidden { "COALESCE(" } else { "" });
+        self.expr_at(operand, depth + 1);
+        self.push(if is_hidden { ", NULL)" } else { "" });
     }
 
     /// Whether the value is among these, or any value of a list is.
