@@ -1,8 +1,7 @@
 //! A PostgreSQL server of its own: Debian's binaries, a data folder and a socket in a temporary folder.
 
 use std::{
-    fs::Permissions,
-    io::Read,
+    fs::{File, Permissions},
     net::TcpListener,
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
@@ -101,9 +100,11 @@ impl Server {
         for setting in settings(&data) {
             postgres.args(["-c", &setting]);
         }
+        // Not a pipe, which would block the server once it is full.
+        let log = File::create(folder.path().join("log")).expect("log");
         postgres
             .stdout(Stdio::null())
-            .stderr(Stdio::piped())
+            .stderr(log)
             .current_dir(folder.path());
         let child = postgres.spawn().expect("postgres");
         let mut server = Self {
@@ -123,12 +124,7 @@ impl Server {
                 Err(error) => assert!(Instant::now() < deadline, "{error}"),
             }
             if let Some(status) = self.child.try_wait().expect("wait") {
-                let mut log = String::new();
-                let _ = self
-                    .child
-                    .stderr
-                    .take()
-                    .map(|mut stderr| stderr.read_to_string(&mut log));
+                let log = std::fs::read_to_string(self.folder.path().join("log")).expect("log");
                 panic!("postgres ended with {status}: {log}");
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
