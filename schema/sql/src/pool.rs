@@ -246,7 +246,9 @@ impl<C: Connector> Connection<C> {
         };
         let (pool, generation) = (&self.pool, open.generation);
         self.state = State::Running;
-        let result = pool.deadlines.run(sql, statement(&mut open.session)).await;
+        let is_retired = || generation != pool.generation.current();
+        let statement = statement(&mut open.session);
+        let result = pool.deadlines.run(sql, statement, is_retired).await;
         let result = result.unwrap_or_else(|waited| {
             let text = format!("no response within {} s", waited.as_secs());
             Err(io::Error::new(io::ErrorKind::TimedOut, text).into())

@@ -12,6 +12,8 @@ use tokio::time::{Instant, timeout_at};
 const DEADLINE_MAX: Duration = Duration::from_secs(600);
 /// How long timeouts are remembered after the statement was last slow.
 const REMEMBER_FOR: Duration = Duration::from_secs(900);
+/// How often an extended statement checks whether its connection was retired.
+const CHECK_EVERY: Duration = Duration::from_millis(250);
 
 /// The deadlines of one pool's statements.
 pub(super) struct Deadlines {
@@ -34,18 +36,32 @@ impl Deadlines {
         }
     }
 
-    /// Waits for the statement. Returns the deadline as the error if it passes.
-    pub(super) async fn run<F: Future>(&self, sql: &str, work: F) -> Result<F::Output, Duration> {
+    /// Waits for the statement. Returns the time waited as the error if the deadline passes.
+    ///
+    /// An extension ends early once `is_retired`: the server has then failed another statement, so
+    /// this one is not merely slow.
+    pub(super) async fn run<F: Future>(
+        &self,
+        sql: &str,
+        work: F,
+        is_retired: impl Fn() -> bool,
+    ) -> Result<F::Output, Duration> {
         let (begun, mut work) = (Instant::now(), pin!(work));
         if let Ok(output) = timeout_at(begun + self.initial, &mut work).await {
             return Ok(output);
         }
         let deadline = self.extended(sql, begun);
-        let output = timeout_at(begun + deadline, work).await;
-        output.map_err(|_| {
-            self.record_timeout(sql, begun);
-            deadline
-        })
+        while begun.elapsed() < deadline {
+            if is_retired() {
+                return Err(begun.elapsed());
+            }
+            let until = (Instant::now() + CHECK_EVERY).min(begun + deadline);
+            if let Ok(output) = timeout_at(until, &mut work).await {
+                return Ok(output);
+            }
+        }
+        self.record_timeout(sql, begun);
+        Err(deadline)
     }
 
     /// The first timeout changes nothing, since every failover causes one. Each further one doubles
@@ -88,7 +104,7 @@ mod tests {
     use super::*;
 
     async fn run(deadlines: &Deadlines, sql: &str, seconds: u64) -> Result<(), u64> {
-        let ran = deadlines.run(sql, sleep(Duration::from_secs(seconds)));
+        let ran = deadlines.run(sql, sleep(Duration::from_secs(seconds)), || false);
         ran.await.map_err(|deadline| deadline.as_secs())
     }
 
@@ -102,6 +118,18 @@ mod tests {
         assert_eq!(run(&deadlines, "other", 20).await, Err(4));
         sleep(REMEMBER_FOR).await;
         assert_eq!(run(&deadlines, "slow", 20).await, Err(4));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_extension_ends_when_the_connection_is_retired() {
+        let deadlines = Deadlines::new(Duration::from_secs(4));
+        for expected in [4, 4, 8, 16] {
+            assert_eq!(run(&deadlines, "stalled", 1000).await, Err(expected));
+        }
+        let retired_at = Instant::now() + Duration::from_secs(6);
+        let is_retired = || Instant::now() >= retired_at;
+        let ran = deadlines.run("stalled", sleep(DEADLINE_MAX), is_retired);
+        assert_eq!(ran.await, Err(Duration::from_secs(6)));
     }
 
     #[tokio::test(start_paused = true)]
