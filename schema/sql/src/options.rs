@@ -17,6 +17,7 @@ pub struct Options {
 
 /// The databases.
 #[derive(Clone, Debug)]
+#[expect(clippy::large_enum_variant, reason = "a process has one or two")]
 pub enum Plugin {
     /// Embedded.
     Sqlite(Sqlite),

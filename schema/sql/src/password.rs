@@ -11,11 +11,13 @@ use std::{
 
 use tokio::{
     sync::{Mutex, oneshot},
-    time::Instant,
+    time::{Instant, timeout_at},
 };
 
 /// Connections that are opened within this time share one read of the source.
 const REUSE_FOR: Duration = Duration::from_secs(1);
+/// How long connections wait for a read. After that they use the previous password until it ends.
+const WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// Where the current password comes from.
 #[derive(Clone, PartialEq, Eq)]
@@ -36,7 +38,14 @@ pub enum PasswordSource {
 /// A source and the password that it last returned.
 pub(crate) struct RefreshedPassword {
     source: PasswordSource,
-    last: Mutex<(String, Option<Instant>)>,
+    state: Mutex<State>,
+}
+
+struct State {
+    password: String,
+    read_at: Option<Instant>,
+    /// The read in progress, and when it began.
+    reading: Option<(Instant, oneshot::Receiver<Result<String, String>>)>,
 }
 
 impl PasswordSource {
@@ -74,28 +83,38 @@ impl RefreshedPassword {
     pub(crate) fn new(source: PasswordSource, initial: String) -> Self {
         Self {
             source,
-            last: Mutex::new((initial, None)),
+            state: Mutex::new(State {
+                password: initial,
+                read_at: None,
+                reading: None,
+            }),
         }
     }
 
-    /// Returns the password for a new connection. If the source fails, the last password may still
-    /// be valid, so it is used.
+    /// Returns the password for a new connection. If the source fails or is slow, the last password
+    /// may still be valid, so it is used.
     pub(crate) async fn current(&self) -> String {
-        let mut last = self.last.lock().await;
-        if last.1.is_none_or(|read| read.elapsed() >= REUSE_FOR) {
+        let mut state = self.state.lock().await;
+        let is_stale = state.read_at.is_none_or(|at| at.elapsed() >= REUSE_FOR);
+        if is_stale && state.reading.is_none() {
             let (source, (send, read)) = (self.source.clone(), oneshot::channel());
             // Not `spawn_blocking`: the runtime would wait for a hanging command at shutdown.
             std::thread::spawn(move || send.send(source.read()));
-            match read.await.unwrap_or_else(|error| Err(error.to_string())) {
-                Ok(password) => last.0 = password,
+            state.reading = Some((Instant::now(), read));
+        }
+        if let Some((begun, read)) = &mut state.reading
+            && let Ok(read) = timeout_at(*begun + WAIT_MAX, read).await
+        {
+            match read.unwrap_or_else(|error| Err(error.to_string())) {
+                Ok(password) => state.password = password,
                 Err(error) => tracing::warn!(
                     error,
                     "cannot refresh the database password; using the previous one"
                 ),
             }
-            last.1 = Some(Instant::now());
+            (state.reading, state.read_at) = (None, Some(Instant::now()));
         }
-        last.0.clone()
+        state.password.clone()
     }
 }
 
@@ -125,5 +144,34 @@ fn run(program: &str, args: &[String], timeout: Duration) -> Result<String, Stri
         Ok(_) if !status.success() => Err(status.to_string()),
         Ok(None) => Err("its output is not text".to_owned()),
         Ok(Some(text)) => Ok(text),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_hanging_command_leaves_the_previous_password_in_use_until_it_ends() {
+        let folder = tempfile::tempdir().expect("folder");
+        let gate = folder.path().join("gate");
+        let script = r#"until [ -e "$0" ]; do sleep 0.1; done; echo new"#;
+        let source = PasswordSource::Command {
+            program: "sh".into(),
+            args: vec!["-c".into(), script.into(), gate.display().to_string()],
+            timeout: Duration::from_secs(600),
+        };
+        let password = RefreshedPassword::new(source, "old".into());
+        let limit = Duration::from_secs(60);
+        let first = tokio::time::timeout(limit, password.current()).await;
+        std::fs::write(gate, "").expect("write");
+        assert_eq!(first.expect("no wait for the command"), "old");
+        let refreshed = async {
+            while password.current().await != "new" {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+        };
+        let refreshed = tokio::time::timeout(limit, refreshed).await;
+        refreshed.expect("the late password is used");
     }
 }
