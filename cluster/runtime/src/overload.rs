@@ -65,6 +65,10 @@ const PATIENCE: u32 = 3;
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 /// The delay that timers of a millisecond cannot distinguish from none.
 const NO_DELAY: Duration = Duration::from_millis(5);
+/// A single commit that takes longer means that the store is down, not that the load is high.
+const STALLED_AFTER: Duration = Duration::from_secs(2);
+/// How long after an outage of the store the shares are taken to be still recovering from it.
+const RECOVERY: Duration = Duration::from_secs(10);
 /// Pause between two lines about refused calls.
 const SAY_EVERY: Duration = Duration::from_secs(10);
 
@@ -118,6 +122,8 @@ struct OverloadInner {
     commit_has_failed: AtomicBool,
     /// Until when new work is refused for the rate limit of the store, in nanoseconds since `epoch`; 0 if it never was.
     throttled_until: AtomicU64,
+    /// Until when rejections are due to a past outage of the store, in nanoseconds since `epoch`.
+    recovering_until: AtomicU64,
     epoch: Instant,
     /// The watcher sleeps because no calls come.
     asleep: AtomicBool,
@@ -223,6 +229,7 @@ impl Overload {
             commit_since: AtomicU64::new(0),
             commit_has_failed: AtomicBool::new(false),
             throttled_until: AtomicU64::new(0),
+            recovering_until: AtomicU64::new(0),
             epoch: Instant::now(),
             asleep: AtomicBool::new(false),
             called: AtomicBool::new(false),
@@ -310,9 +317,13 @@ impl Overload {
     }
 
     fn refuse(&self, class: Class, why: Refused) -> Refused {
-        let why = self
-            .store_outage()
-            .map_or(why, |_| Refused::StoreUnavailable);
+        let is_outage = self.is_store_stalled()
+            || nanos(self.0.epoch.elapsed()) < self.0.recovering_until.load(Ordering::Relaxed);
+        let why = if is_outage {
+            Refused::StoreUnavailable
+        } else {
+            why
+        };
         let labels = [class.as_str(), why.as_str()];
         self.0.watched.refused.with_label_values(&labels).inc();
         self.0.refused[why as usize].fetch_add(1, Ordering::Relaxed);
@@ -360,6 +371,11 @@ impl Overload {
         has_failed.then(|| Duration::from_nanos(self.commit_age()))
     }
 
+    /// Whether the commit in flight has failed, or has had no response for too long.
+    fn is_store_stalled(&self) -> bool {
+        self.store_outage().is_some() || self.commit_age() > nanos(STALLED_AFTER)
+    }
+
     /// The age of the commit under way, in nanoseconds.
     fn commit_age(&self) -> u64 {
         match self.0.commit_since.load(Ordering::Relaxed) {
@@ -377,6 +393,10 @@ impl Overload {
             inner.watched.busy.set(busy.share());
             inner.is_busy.store(busy.lately(), Ordering::Relaxed);
             inner.standing.store(nanos(delay), Ordering::Relaxed);
+            if self.is_store_stalled() && !inner.shares.are_whole() {
+                let until = nanos(inner.epoch.elapsed() + RECOVERY);
+                inner.recovering_until.store(until, Ordering::Relaxed);
+            }
             let most = inner.settings.get(&DELAY_MAX);
             inner
                 .in_flight_max

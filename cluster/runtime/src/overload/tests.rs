@@ -111,3 +111,24 @@ async fn a_failing_store_is_not_reported_as_overload() {
     overload.commit_ended();
     assert!(start().is_ok());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_silent_store_is_not_reported_as_overload() {
+    let overload = overload();
+    let watcher = overload.clone();
+    tokio::spawn(async move { watcher.watch().await });
+    let rejections = || {
+        let starts = (0..100).map(|_| overload.admit(Class::Start, None));
+        let mut reasons: Vec<_> = starts.filter_map(Result::err).collect();
+        reasons.dedup();
+        reasons
+    };
+    overload.commit_begins(Duration::ZERO);
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    assert_eq!(rejections(), [Refused::StoreUnavailable]);
+    overload.commit_ended();
+    assert_eq!(rejections(), [Refused::StoreUnavailable], "in recovery");
+    tokio::time::sleep(2 * RECOVERY).await;
+    overload.0.shares.shrink(Class::Start);
+    assert_eq!(rejections(), [Refused::Overloaded]);
+}
