@@ -246,3 +246,21 @@ fn files_are_utf_8_or_utf_16() {
         "{message}"
     );
 }
+
+#[test]
+fn a_variable_that_is_null_switches_a_section_off() {
+    let environment = |_: &str| Some("null".to_owned());
+    let load = |rest: &str| {
+        let text = format!("{BASE}{rest}");
+        parse(&text, Path::new("f"), &environment).map(|config| format!("{config:?}"))
+    };
+    let switched_off = load("global:\n  metrics: ${METRICS}\n");
+    assert_eq!(switched_off.expect("valid"), load("").expect("valid"));
+}
+
+#[test]
+fn a_tag_gives_a_quoted_scalar_its_type() {
+    let root = yaml::Node::parse(r#"[!!int "5", !!bool 'true', "5"]"#).expect("YAML");
+    let (values, _) = yaml::read::<serde_json::Value>(&root).expect("values");
+    assert_eq!(values, serde_json::json!([5, true, "5"]));
+}

@@ -278,8 +278,9 @@ pub(crate) fn float(text: &str) -> Option<f64> {
 
 fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<Content, &'static str> {
     let core_tag = tag.and_then(Tag::core_suffix);
-    let is_plain = style == ScalarStyle::Plain && core_tag != Some("str");
-    let is_null = is_plain && matches!(text, "" | "~" | "null" | "Null" | "NULL");
+    let is_typed = matches!(core_tag, Some("int" | "float" | "bool"));
+    let is_plain = is_typed || style == ScalarStyle::Plain && core_tag != Some("str");
+    let is_null = is_plain && means_null(text);
     if is_null && tag.is_some() && core_tag.is_none() {
         return Err("YAML reads a value that starts with `!` as a tag; quote the value");
     }
@@ -295,6 +296,11 @@ fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<Content, 
     }
     let text = text.to_owned();
     Ok(Content::Text { text, is_plain })
+}
+
+/// Whether an unquoted scalar with this text is null.
+pub(crate) fn means_null(text: &str) -> bool {
+    matches!(text, "" | "~" | "null" | "Null" | "NULL")
 }
 
 fn merge(node: Node, merged: &mut Vec<Entry>) -> Result<(), Problem> {
