@@ -16,6 +16,8 @@ enum Cause {
     Refused,
     /// The host's name means nothing.
     Unresolved,
+    /// The network has no route to the host.
+    NoRoute,
     /// No answer came in time.
     TimedOut,
     /// The server accepted the connection, but did not respond within this time.
@@ -96,6 +98,7 @@ fn cause_of(error: &(dyn Error + 'static)) -> Option<Cause> {
     }
     match io.kind() {
         io::ErrorKind::ConnectionRefused => Some(Cause::Refused),
+        io::ErrorKind::NetworkUnreachable | io::ErrorKind::HostUnreachable => Some(Cause::NoRoute),
         io::ErrorKind::TimedOut => Some(Cause::TimedOut),
         // What the resolver says has no kind of its own.
         _ if io.to_string().contains("lookup address") => Some(Cause::Unresolved),
@@ -128,6 +131,10 @@ impl fmt::Display for Unreachable {
             Cause::Unresolved => write!(
                 f,
                 "cannot resolve the host of {at}: --address takes HOST:PORT, such as 127.0.0.1:7233"
+            ),
+            Cause::NoRoute => write!(
+                f,
+                "there is no route to {at}: check the address and the network"
             ),
             Cause::TimedOut => write!(
                 f,
@@ -201,6 +208,15 @@ mod tests {
 
     fn tls(error: rustls::Error) -> io::Error {
         io::Error::new(io::ErrorKind::InvalidData, error)
+    }
+
+    #[test]
+    fn an_unreachable_network_is_not_reported_as_a_closed_connection() {
+        let text = described(io::Error::from(io::ErrorKind::NetworkUnreachable), false);
+        assert!(
+            text.starts_with("there is no route to db.example"),
+            "{text}"
+        );
     }
 
     #[test]
