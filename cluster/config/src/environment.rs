@@ -190,12 +190,7 @@ impl Resolver<'_> {
         match &mut node.content {
             Content::Null => {}
             Content::Text { text, is_plain } => {
-                *text = self.text(text, *is_plain, node.line, key)?;
-                // An unquoted variable can switch a key off, but a password is always text.
-                let is_null = *is_plain && !text.is_empty() && crate::yaml::means_null(text);
-                if is_null && !key.ends_with(".password") {
-                    node.content = Content::Null;
-                }
+                *text = self.text(text, *is_plain, node.line, key)?
             }
             Content::List(items) => {
                 for item in items {

@@ -249,13 +249,8 @@ fn files_are_utf_8_or_utf_16() {
 
 #[test]
 fn a_variable_that_is_null_switches_a_section_off() {
-    let environment = |_: &str| Some("null".to_owned());
-    let load = |rest: &str| {
-        let text = format!("{BASE}{rest}");
-        parse(&text, Path::new("f"), &environment).map(|config| format!("{config:?}"))
-    };
-    let switched_off = load("global:\n  metrics: ${METRICS}\n");
-    assert_eq!(switched_off.expect("valid"), load("").expect("valid"));
+    let load = |rest| format!("{:?}", with(rest).expect("valid"));
+    assert_eq!(load("global:\n  metrics: ${NULL}\n"), load(""));
 }
 
 #[test]

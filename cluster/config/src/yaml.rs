@@ -299,7 +299,7 @@ fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<Content, 
 }
 
 /// Whether an unquoted scalar with this text is null.
-pub(crate) fn means_null(text: &str) -> bool {
+fn means_null(text: &str) -> bool {
     matches!(text, "" | "~" | "null" | "Null" | "NULL")
 }
 

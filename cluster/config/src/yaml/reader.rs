@@ -71,6 +71,8 @@ impl<'a> Reader<'a> {
         match &self.node.content {
             Content::Map(entries) => Ok(entries),
             Content::Null => Ok(&[]),
+            // From an environment variable, whose value stays text until its type is known.
+            Content::Text { text, is_plain } if *is_plain && super::means_null(text) => Ok(&[]),
             _ => Err(self.must_be("a map of `key: value` pairs")),
         }
     }
