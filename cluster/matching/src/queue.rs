@@ -9,6 +9,7 @@ mod meter;
 mod pollers;
 mod precedence;
 mod rates;
+mod state;
 mod traffic;
 mod window;
 
@@ -446,56 +447,6 @@ impl Queue {
         let state = self.state.lock();
         let backlog = &state.backlog;
         (self.part == Part::Root && backlog.read < backlog.durable).then_some(backlog.read)
-    }
-}
-
-impl State {
-    /// Puts a task in line for a poller.
-    fn line_up(&mut self, task: Waiting) -> Place {
-        self.matcher.add_task(task.priority(), task, Waiting::terms)
-    }
-
-    /// Backlog tasks kept in memory at most.
-    fn window(&self) -> usize {
-        match self.matcher.turns {
-            Some(_) => FAIR_WINDOW,
-            None => WINDOW,
-        }
-    }
-
-    /// A task that a poll had and did not start: a held one goes back to its caller, any other to the front.
-    fn give_back(&mut self, task: Waiting, why: &str) {
-        if matches!(task.origin, Origin::Held(_)) {
-            return self.complete(task, Fate::Again(why.to_owned()));
-        }
-        self.matcher.return_task(task.priority(), task);
-    }
-
-    fn complete(&mut self, task: Waiting, fate: Fate) {
-        match task.origin {
-            Origin::Backlog(id) => {
-                self.backlog.open.remove(&id);
-            }
-            Origin::Held(caller) => {
-                // A caller that left does not need to know.
-                let _ = caller.send(fate);
-            }
-            Origin::Volatile | Origin::Query(_) | Origin::Nexus(_) => {}
-        }
-    }
-
-    /// Tasks that are durable and not in memory.
-    fn unread(&self) -> i64 {
-        let backlog = &self.backlog;
-        if backlog.read >= backlog.durable {
-            return 0;
-        }
-        let range_begins = backlog.range.get() << RANGE_BITS;
-        (backlog.durable.get() - backlog.read.get().max(range_begins)).max(0)
-    }
-
-    fn backlog_count(&self) -> i64 {
-        self.backlog.open.len() as i64 + self.held as i64 + self.unread()
     }
 }
 

@@ -37,6 +37,7 @@ use crate::{
 
 mod behind;
 mod busy;
+mod commits;
 mod shares;
 
 pub use behind::QueueBacklog;
@@ -65,8 +66,6 @@ const PATIENCE: u32 = 3;
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 /// The delay that timers of a millisecond cannot distinguish from none.
 const NO_DELAY: Duration = Duration::from_millis(5);
-/// A single commit that takes longer means that the store is down, not that the load is high.
-const STALLED_AFTER: Duration = Duration::from_secs(2);
 /// How long after an outage of the store the shares are taken to be still recovering from it.
 const RECOVERY: Duration = Duration::from_secs(10);
 /// Pause between two lines about refused calls.
@@ -340,48 +339,6 @@ impl Overload {
     pub fn store_is_throttled(&self, length: Duration) {
         let until = nanos(self.0.epoch.elapsed() + length);
         self.0.throttled_until.fetch_max(until, Ordering::Relaxed);
-    }
-
-    /// A commit begins. `waited` is how long the first write in it had waited beyond the commit before.
-    pub fn commit_begins(&self, waited: Duration) {
-        let now = nanos(self.0.epoch.elapsed()).max(1);
-        // Of several lanes the oldest counts.
-        let _ = self
-            .0
-            .commit_since
-            .compare_exchange(0, now, Ordering::Relaxed, Ordering::Relaxed);
-        let waited = nanos(waited);
-        self.0.commit_wait.fetch_min(waited, Ordering::Relaxed);
-    }
-
-    /// It has ended.
-    pub fn commit_ended(&self) {
-        self.0.commit_since.store(0, Ordering::Relaxed);
-        self.0.commit_has_failed.store(false, Ordering::Relaxed);
-    }
-
-    /// Records that the store failed the commit in flight, which will be retried.
-    pub fn commit_failed(&self) {
-        self.0.commit_has_failed.store(true, Ordering::Relaxed);
-    }
-
-    /// Returns the age of the commit in flight if the store has failed it.
-    pub fn store_outage(&self) -> Option<Duration> {
-        let has_failed = self.0.commit_has_failed.load(Ordering::Relaxed);
-        has_failed.then(|| Duration::from_nanos(self.commit_age()))
-    }
-
-    /// Whether the commit in flight has failed, or has had no response for too long.
-    fn is_store_stalled(&self) -> bool {
-        self.store_outage().is_some() || self.commit_age() > nanos(STALLED_AFTER)
-    }
-
-    /// The age of the commit under way, in nanoseconds.
-    fn commit_age(&self) -> u64 {
-        match self.0.commit_since.load(Ordering::Relaxed) {
-            0 => 0,
-            since => nanos(self.0.epoch.elapsed()).saturating_sub(since),
-        }
     }
 
     async fn watch(&self) {
