@@ -66,8 +66,6 @@ const PATIENCE: u32 = 3;
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 /// The delay that timers of a millisecond cannot distinguish from none.
 const NO_DELAY: Duration = Duration::from_millis(5);
-/// How long after an outage of the store the shares are taken to be still recovering from it.
-const RECOVERY: Duration = Duration::from_secs(10);
 /// Pause between two lines about refused calls.
 const SAY_EVERY: Duration = Duration::from_secs(10);
 
@@ -316,9 +314,7 @@ impl Overload {
     }
 
     fn refuse(&self, class: Class, why: Refused) -> Refused {
-        let is_outage = self.is_store_stalled()
-            || nanos(self.0.epoch.elapsed()) < self.0.recovering_until.load(Ordering::Relaxed);
-        let why = if is_outage {
+        let why = if self.is_store_at_fault() {
             Refused::StoreUnavailable
         } else {
             why
@@ -350,10 +346,6 @@ impl Overload {
             inner.watched.busy.set(busy.share());
             inner.is_busy.store(busy.lately(), Ordering::Relaxed);
             inner.standing.store(nanos(delay), Ordering::Relaxed);
-            if self.is_store_stalled() && !inner.shares.are_whole() {
-                let until = nanos(inner.epoch.elapsed() + RECOVERY);
-                inner.recovering_until.store(until, Ordering::Relaxed);
-            }
             let most = inner.settings.get(&DELAY_MAX);
             inner
                 .in_flight_max

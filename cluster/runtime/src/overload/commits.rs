@@ -6,6 +6,8 @@ use super::{Overload, nanos};
 
 /// A single commit that takes longer means that the store is down, not that the load is high.
 const STALLED_AFTER: Duration = Duration::from_secs(2);
+/// How long after such a commit rejections are attributed to the work that piled up behind it.
+const RECOVERY: Duration = Duration::from_secs(10);
 
 impl Overload {
     /// A commit begins. `waited` is how long the first write in it had waited beyond the commit before.
@@ -22,6 +24,10 @@ impl Overload {
 
     /// It has ended.
     pub fn commit_ended(&self) {
+        if self.commit_age() > nanos(STALLED_AFTER) {
+            let until = nanos(self.0.epoch.elapsed() + RECOVERY);
+            self.0.recovering_until.store(until, Ordering::Relaxed);
+        }
         self.0.commit_since.store(0, Ordering::Relaxed);
         self.0.commit_has_failed.store(false, Ordering::Relaxed);
     }
@@ -37,9 +43,11 @@ impl Overload {
         has_failed.then(|| Duration::from_nanos(self.commit_age()))
     }
 
-    /// Whether the commit in flight has failed, or has had no response for too long.
-    pub(super) fn is_store_stalled(&self) -> bool {
-        self.store_outage().is_some() || self.commit_age() > nanos(STALLED_AFTER)
+    /// Whether the commit in flight has failed or stalled, or one stalled a moment ago.
+    pub(super) fn is_store_at_fault(&self) -> bool {
+        self.store_outage().is_some()
+            || self.commit_age() > nanos(STALLED_AFTER)
+            || nanos(self.0.epoch.elapsed()) < self.0.recovering_until.load(Ordering::Relaxed)
     }
 
     /// The age of the commit under way, in nanoseconds.

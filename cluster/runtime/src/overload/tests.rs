@@ -57,12 +57,8 @@ async fn a_standing_delay_refuses_new_work_and_lets_completions_in() {
 async fn a_call_whose_caller_will_have_left_is_refused_at_once() {
     let overload = overload();
     overload.commit_begins(Duration::ZERO);
-    tokio::time::sleep(Duration::from_secs(3)).await;
-    let admit = |class, left| {
-        overload
-            .admit(class, Some(Duration::from_secs(left)))
-            .map(drop)
-    };
+    tokio::time::sleep(3 * WINDOW).await;
+    let admit = |class, windows: u32| overload.admit(class, Some(windows * WINDOW)).map(drop);
     assert_eq!(admit(Class::Event, 2), Err(Refused::Deadline));
     assert_eq!(admit(Class::Event, 4), Ok(()));
     // A worker's completion counts even when its answer is lost.
@@ -115,20 +111,13 @@ async fn a_failing_store_is_not_reported_as_overload() {
 #[tokio::test(start_paused = true)]
 async fn a_silent_store_is_not_reported_as_overload() {
     let overload = overload();
-    let watcher = overload.clone();
-    tokio::spawn(async move { watcher.watch().await });
-    let rejections = || {
-        let starts = (0..100).map(|_| overload.admit(Class::Start, None));
-        let mut reasons: Vec<_> = starts.filter_map(Result::err).collect();
-        reasons.dedup();
-        reasons
-    };
+    let start = || overload.admit(Class::Start, Some(Duration::ZERO));
     overload.commit_begins(Duration::ZERO);
-    tokio::time::sleep(Duration::from_secs(5)).await;
-    assert_eq!(rejections(), [Refused::StoreUnavailable]);
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    assert_eq!(start().unwrap_err(), Refused::StoreUnavailable);
     overload.commit_ended();
-    assert_eq!(rejections(), [Refused::StoreUnavailable], "in recovery");
-    tokio::time::sleep(2 * RECOVERY).await;
-    overload.0.shares.shrink(Class::Start);
-    assert_eq!(rejections(), [Refused::Overloaded]);
+    tokio::time::sleep(Duration::from_secs(9)).await;
+    assert_eq!(start().unwrap_err(), Refused::StoreUnavailable);
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    assert_eq!(start().unwrap_err(), Refused::Deadline);
 }
