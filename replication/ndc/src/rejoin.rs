@@ -12,6 +12,7 @@ use proto_messages::temporal::{
     },
     server::api::persistence::v1::WorkflowMutableState,
 };
+use serde::Serialize;
 
 use crate::{branch::lowest_common_ancestor, reapply::is_reappliable};
 
@@ -58,7 +59,8 @@ enum Request {
 }
 
 /// How the two sides stand with a run; the least harmful last.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Class {
     /// The branches differ, and only one side has closed the run.
     ClosedOnOneSide,
@@ -71,7 +73,8 @@ pub enum Class {
 }
 
 /// What becomes of a lost event that came from outside, unless it stays on the side branch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Fate {
     /// The event is reapplied.
     DeliveredAgain,
@@ -106,7 +109,7 @@ pub struct Received {
 }
 
 /// A lost event that is reapplied, or may be.
-#[derive(Debug)]
+#[derive(Debug, Serialize)]
 pub struct Again {
     /// The event's id on the losing branch.
     pub event_id: i64,

@@ -41,9 +41,10 @@ const DOCUMENTS: &[Document] = &[
     ("replication status",        "$",            "Status",   "cluster/cli/src/status.rs"),
 ];
 
-const FOLDERS: [&str; 4] = [
+const FOLDERS: [&str; 5] = [
     "cluster/cli/src",
     "cluster/audit/entry/src",
+    "replication/ndc/src",
     "scenarios/src",
     "scenarios/load/src",
 ];

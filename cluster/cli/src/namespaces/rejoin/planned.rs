@@ -12,46 +12,17 @@ use serde::Serialize;
 pub(super) struct Planned {
     workflow_id: String,
     run_id: String,
-    #[serde(with = "ClassDef")]
     pub class: Class,
     /// The cluster whose history the workflow goes on with.
     wins: String,
     first_event_id: i64,
     next_event_id: i64,
     pub kept: i64,
-    again: Vec<AgainJson>,
+    again: Vec<Again>,
     pub side_branch_only: i64,
     /// Whether a run that has ended on the winning side goes on as a new one.
     reopens: bool,
     pub buffered: usize,
-}
-
-#[derive(Debug, Serialize)]
-struct AgainJson(#[serde(with = "AgainDef")] Again);
-
-#[derive(Serialize)]
-#[serde(remote = "Again")]
-struct AgainDef {
-    event_id: i64,
-    what: &'static str,
-    #[serde(with = "FateDef")]
-    fate: Fate,
-}
-
-#[derive(Serialize)]
-#[serde(remote = "Class", rename_all = "snake_case")]
-enum ClassDef {
-    ClosedOnOneSide,
-    StartedOnBoth,
-    Diverged,
-    Behind,
-}
-
-#[derive(Serialize)]
-#[serde(remote = "Fate", rename_all = "snake_case")]
-enum FateDef {
-    DeliveredAgain,
-    PerhapsDeliveredAgain,
 }
 
 impl Planned {
@@ -85,7 +56,7 @@ impl Planned {
         Self {
             kept: 0,
             side_branch_only: all.kept - again.len() as i64,
-            again: again.into_iter().map(AgainJson).collect(),
+            again,
             reopens,
             ..all
         }
@@ -93,10 +64,7 @@ impl Planned {
 
     /// How many of its events have this fate.
     pub(super) fn count(&self, fate: Fate) -> usize {
-        self.again
-            .iter()
-            .filter(|again| again.0.fate == fate)
-            .count()
+        self.again.iter().filter(|again| again.fate == fate).count()
     }
 
     /// In a table.
@@ -107,7 +75,7 @@ impl Planned {
             Class::StartedOnBoth => "started on both sides",
             Class::ClosedOnOneSide => "closed on one side",
         };
-        let kinds: BTreeSet<_> = self.again.iter().map(|again| again.0.what).collect();
+        let kinds: BTreeSet<_> = self.again.iter().map(|again| again.what).collect();
         let kinds = Vec::from_iter(kinds).join(", ");
         let fates = [
             (self.kept, "kept".to_owned()),
