@@ -1,5 +1,7 @@
 """Workflows that are paused: what waits, what goes on, and what others make of them."""
 
+import asyncio
+
 from cases.activities import schedule as activity
 from cases.ending import change
 from cases.schedules import info_when, schedule
@@ -78,6 +80,9 @@ async def paused_run_is_in_the_way_of_its_schedule(t):
     await t.done(await t.task(quiet=True))
     await pause(t, name)
     await is_skipped()
+    # Temporal refreshes a schedule in the background after DescribeSchedule. A refresh that overlaps
+    # the reset sees only the terminated run, and no call reports when it has ended.
+    await asyncio.sleep(5)
     await t.call("ResetWorkflowExecution", workflowExecution={"workflowId": name}, workflowTaskFinishEventId=4, requestId="r")
     await pause(t, name, requestId="again")
     await is_skipped()
