@@ -22,6 +22,7 @@ pub mod transition;
 pub mod version;
 
 mod apply;
+mod branch_digest;
 mod chasm;
 mod command;
 mod decision;
@@ -39,6 +40,7 @@ mod sync;
 mod transition_history;
 mod view;
 
+pub use branch_digest::BranchDigest;
 pub use component::start::Start;
 pub use context::{DecisionContext, IdSeed, Limits, OtherNamespace};
 pub use item::ItemKey;

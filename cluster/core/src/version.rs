@@ -3,6 +3,8 @@
 
 use proto_ids::{EventId, FailoverVersion};
 
+use crate::BranchDigest;
+
 /// The last event id written under one failover version.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct VersionItem {
@@ -73,6 +75,8 @@ pub struct VersionHistory {
     pub branch: BranchToken,
     /// Rising event ids, rising versions.
     pub items: Vec<VersionItem>,
+    /// The digest of all events of the branch, if it has been computed.
+    pub digest: Option<BranchDigest>,
 }
 
 impl VersionHistory {
@@ -115,6 +119,7 @@ impl VersionHistories {
             histories: vec![VersionHistory {
                 branch,
                 items: Vec::new(),
+                digest: None,
             }],
         }
     }

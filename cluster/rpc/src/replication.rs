@@ -219,6 +219,8 @@ by_shard! {
         |c, r| c.of_shard(r.shard_id);
     apply repeat_deletions(RepeatDeletionsRequest) -> RepeatDeletionsResponse,
         |c, r| c.of_shard(r.shard_id);
+    apply repair_shard_run(RepairRunRequest) -> RepairRunResponse,
+        |c, r| c.of_workflow(&r.namespace_id, r.execution.as_ref());
     apply flush_buffered_events(FlushBufferedEventsRequest) -> FlushBufferedEventsResponse,
         |c, r| c.of_shard(r.shard_id);
     admin get_workflow_execution_raw_history_v2(GetWorkflowExecutionRawHistoryV2Request) -> GetWorkflowExecutionRawHistoryV2Response,

@@ -210,6 +210,7 @@ impl Plan {
                 let forked = VersionHistory {
                     branch: token(base, at.event_id.next()),
                     items: branch::up_to(&base.items, at.event_id),
+                    digest: None,
                 };
                 local.histories.push(forked);
                 local.histories.len() - 1

@@ -154,6 +154,10 @@ fn versions(from: &VersionHistories) -> stored::VersionHistories {
                 version: i.version.get(),
             })
             .collect(),
+        digest: h
+            .digest
+            .map(|d| d.as_bytes().to_vec().into())
+            .unwrap_or_default(),
     };
     stored::VersionHistories {
         current: from.current as u32,
@@ -166,6 +170,7 @@ fn read_versions(from: stored::VersionHistories) -> Result<VersionHistories, Rec
         .branches
         .into_iter()
         .map(|b| VersionHistory {
+            digest: crate::BranchDigest::from_bytes(&b.digest),
             branch: BranchToken {
                 tree_id: b.tree_id,
                 branch_id: b.branch_id,

@@ -273,6 +273,7 @@ fn activity(v: &mut Values) -> ActivityInfo {
 
 fn versions(v: &mut Values) -> VersionHistories {
     let mut branch = |ancestors| VersionHistory {
+        digest: Some(cluster_core::BranchDigest::EMPTY),
         branch: BranchToken {
             tree_id: v.text(),
             branch_id: v.text(),
