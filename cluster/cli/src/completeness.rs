@@ -172,6 +172,7 @@ impl From<Completeness> for Found {
                 Kind::Activity => "lacks state of an activity",
                 Kind::NotCurrent => "is not current",
                 Kind::Damaged => "is damaged",
+                Kind::Diverged => "has different events",
                 Kind::Buffered => "has buffered events",
             };
             let run = difference.execution.unwrap_or_default();
