@@ -13,7 +13,7 @@ mod scope;
 pub(crate) use scope::{Placing, Scope};
 
 use crate::{
-    Limits, MutableState, component,
+    BranchDigest, Limits, MutableState, component,
     event::{corrupt, event_time, event_type},
     task::{Task, TaskKind},
     transition::{Applied, Corrupt, EventBatch},
@@ -68,7 +68,8 @@ impl MutableState {
             applied.tasks.retain(|task| kept(&task.kind));
         }
         if limits.replicated {
-            applied.tasks.push(self.replicate(batch, first.version));
+            let digest = self.versions.current().digest;
+            applied.tasks.push(self.replicate(batch, digest));
         }
         match self.broken_invariant() {
             // Each event could be applied, and together they make no run that can be.
@@ -95,8 +96,8 @@ impl MutableState {
         Ok((ms, tasks))
     }
 
-    /// The task that sends a batch to other clusters.
-    pub(crate) fn replicate(&self, batch: &EventBatch, version: i64) -> Task {
+    /// The task that sends a batch to other clusters. `digest` is the branch's after the batch.
+    pub(crate) fn replicate(&self, batch: &EventBatch, digest: Option<BranchDigest>) -> Task {
         let closes = batch
             .events
             .iter()
@@ -104,12 +105,13 @@ impl MutableState {
         let new_run_id = (closes && !self.execution_info.new_run_id.is_empty())
             .then(|| self.execution_info.new_run_id.clone());
         Task {
-            version: FailoverVersion::new(version),
+            version: batch.version(),
             fire_at: None,
             kind: TaskKind::ReplicateHistory {
                 first_event_id: batch.first_event_id(),
                 next_event_id: batch.next_event_id(),
                 new_run_id,
+                digest,
             },
         }
     }
@@ -137,12 +139,12 @@ impl MutableState {
             ));
         }
         self.effect(event, scope)?;
-        self.advance(event);
+        self.advance(event, scope.limits);
         Ok(())
     }
 
     /// Gives an event its place: what all events do, whatever they mean.
-    pub(crate) fn advance(&mut self, event: &HistoryEvent) {
+    pub(crate) fn advance(&mut self, event: &HistoryEvent, limits: &Limits) {
         let id = EventId::new(event.event_id);
         let version = FailoverVersion::new(event.version);
         self.execution_info.0.last_running_clock = if version > self.last_version() {
@@ -153,7 +155,10 @@ impl MutableState {
         self.execution_info.0.next_event_id = id.next();
         self.execution_info.0.history_size += event.encoded_len() as i64;
         self.execution_info.0.external_payloads.add(event);
-        self.versions.current_mut().extend_to(id, version);
+        match limits.replicated {
+            true => self.versions.current_mut().append(event),
+            false => self.versions.current_mut().extend_to(id, version),
+        }
     }
 
     /// Applies the effect of one event. A buffered event has its effect when it arrives, before it has an id.

@@ -9,7 +9,7 @@ use proto_ids::{EventId, FailoverVersion, Timestamp};
 use proto_messages::temporal::api::history::v1::HistoryEvent;
 
 use crate::{
-    DecisionContext, MutableState,
+    BranchDigest, DecisionContext, MutableState,
     apply::Scope,
     component::buffer,
     event::{Attributes, BUFFERED, new_event},
@@ -29,6 +29,8 @@ pub struct Decision<'a> {
     version: FailoverVersion,
     before: TrackedState,
     batches: Vec<EventBatch>,
+    /// The digest of the branch after each batch. Empty in a local namespace.
+    digests: Vec<Option<BranchDigest>>,
     events: Vec<HistoryEvent>,
     applied: Applied,
     /// State changed without an event.
@@ -53,6 +55,7 @@ impl<'a> Decision<'a> {
             new_run: None,
             version,
             batches: Vec::new(),
+            digests: Vec::new(),
             events: Vec::new(),
             applied: Applied::default(),
             changed: false,
@@ -156,6 +159,9 @@ impl<'a> Decision<'a> {
             self.batches.push(EventBatch {
                 events: std::mem::take(&mut self.events),
             });
+            if self.ctx.limits.replicated {
+                self.digests.push(self.ms.versions.current().digest);
+            }
         }
     }
 
@@ -207,6 +213,7 @@ impl<'a> Decision<'a> {
                 first_event_id,
                 next_event_id: info.next_event_id,
                 new_run_id: None,
+                digest: self.ms.versions.current().digest,
             },
         });
     }
@@ -262,10 +269,8 @@ impl<'a> Decision<'a> {
             visibility: tasks.iter().any(|task| task.kind == TaskKind::Visibility),
             replicated: self.ctx.limits.replicated,
         });
-        if self.ctx.limits.replicated {
-            for batch in &self.batches {
-                tasks.push(self.ms.replicate(batch, batch.version().get()));
-            }
+        for (batch, digest) in self.batches.iter().zip(self.digests) {
+            tasks.push(self.ms.replicate(batch, digest));
         }
         Transition {
             events: self.batches,

@@ -14,6 +14,7 @@ use crate::{
     event::Attributes,
     limits::SERVER,
     request::reapply_event,
+    task::{Task, TaskKind},
     transition::{EventBatch, NewRun, Transition},
 };
 
@@ -112,11 +113,8 @@ impl MutableState {
         ms.start.0.request_id = reset.request_id.clone();
         ms.assert_invariants("after a reset");
         let mut tasks = ms.pending_tasks(ctx.limits);
-        if ctx.limits.replicated {
-            for batch in &transition.events {
-                tasks.push(ms.replicate(batch, batch.version().get()));
-            }
-        }
+        let sends_events = |task: &Task| matches!(task.kind, TaskKind::ReplicateHistory { .. });
+        tasks.extend(transition.tasks.into_iter().filter(sends_events));
         Ok(NewRun {
             mutable_state: ms,
             events: transition.events,

@@ -3,6 +3,8 @@
 
 use proto_ids::{EventId, FailoverVersion, RunId, Timestamp};
 
+use crate::BranchDigest;
+
 /// One task of one run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Task {
@@ -172,6 +174,8 @@ pub enum TaskKind {
         next_event_id: EventId,
         /// The run that continues this one, when this batch closed it.
         new_run_id: Option<RunId>,
+        /// The digest of the branch after these events, if it has been computed.
+        digest: Option<BranchDigest>,
     },
     /// Send an activity's in-flight state.
     SyncActivity {

@@ -2,6 +2,7 @@
 //! Part of the state from the first day, so that replication never has to be retrofitted.
 
 use proto_ids::{EventId, FailoverVersion};
+use proto_messages::temporal::api::history::v1::HistoryEvent;
 
 use crate::BranchDigest;
 
@@ -85,8 +86,20 @@ impl VersionHistory {
         self.items.last().copied()
     }
 
-    /// Notes that events up to `event_id` were written under `version`.
+    /// Appends an event and extends the digest. A digest that was absent stays absent.
+    pub(crate) fn append(&mut self, event: &HistoryEvent) {
+        let before = match self.items.is_empty() {
+            true => Some(BranchDigest::EMPTY),
+            false => self.digest,
+        };
+        self.extend_to(event.event_id.into(), event.version.into());
+        self.digest = before.map(|digest| digest.extend(event));
+    }
+
+    /// Notes that events up to `event_id` were written under `version`. Clears the digest, which
+    /// does not cover these events.
     pub fn extend_to(&mut self, event_id: EventId, version: FailoverVersion) {
+        self.digest = None;
         match self.items.last_mut() {
             Some(last) if last.version == version => last.event_id = event_id,
             _ => self.items.push(VersionItem { event_id, version }),

@@ -25,7 +25,7 @@ impl Decision<'_> {
             if let Some(component) = component::of_event(event.event_type()) {
                 (component.place)(self.ms, &mut event, &mut placing);
             }
-            self.ms.advance(&event);
+            self.ms.advance(&event, self.ctx.limits);
             self.events.push(event);
         }
         self.touch(buffer::item_key());

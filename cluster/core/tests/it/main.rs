@@ -1,5 +1,6 @@
 //! Tests of the core through its public interface.
 
+mod branch_digest;
 mod builds;
 mod callbacks;
 mod copies;

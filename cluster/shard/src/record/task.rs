@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use cluster_core::{
-    Task, TaskKind,
+    BranchDigest, Task, TaskKind,
     task::{NexusCall, Timeout},
 };
 use cluster_shard_state::QueuedTask;
@@ -128,7 +128,11 @@ fn write_kind(kind: &TaskKind, to: &mut stored::Task) {
             first_event_id,
             next_event_id,
             new_run_id,
+            digest,
         } => {
+            if let Some(digest) = digest {
+                to.digest = Bytes::copy_from_slice(digest.as_bytes());
+            }
             to.text = new_run_id.as_ref().map(ToString::to_string);
             (17, *first_event_id, next_event_id.get())
         }
@@ -213,6 +217,7 @@ fn read_kind(t: &stored::Task) -> Result<TaskKind, RecordError> {
             first_event_id: event,
             next_event_id: EventId::new(t.number),
             new_run_id: t.text.as_deref().map(Into::into),
+            digest: BranchDigest::from_bytes(&t.digest),
         },
         18 => TaskKind::SyncActivity {
             scheduled_event_id: event,

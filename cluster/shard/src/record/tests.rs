@@ -273,7 +273,7 @@ fn activity(v: &mut Values) -> ActivityInfo {
 
 fn versions(v: &mut Values) -> VersionHistories {
     let mut branch = |ancestors| VersionHistory {
-        digest: Some(cluster_core::BranchDigest::EMPTY),
+        digest: None,
         branch: BranchToken {
             tree_id: v.text(),
             branch_id: v.text(),
@@ -447,6 +447,7 @@ fn all_tasks() -> Vec<QueuedTask> {
             first_event_id: event,
             next_event_id: EventId::new(9),
             new_run_id: Some("next".into()),
+            digest: None,
         },
         TaskKind::SyncActivity {
             scheduled_event_id: event,
@@ -688,4 +689,22 @@ fn what_the_next_run_begins_with_is_stored() {
         let read = decode(w.key.clone(), stored(&w));
         assert_eq!(read.as_ref().map(|read| &read.start), Ok(&w.start));
     }
+}
+
+#[test]
+fn digests_of_branches_and_tasks_are_stored() {
+    let digest = cluster_core::BranchDigest::from_bytes(b"sixteen bytes...");
+    assert!(digest.is_some());
+    let mut w = sample();
+    w.versions.current_mut().digest = digest;
+    assert!(decode(w.key.clone(), stored(&w)) == Ok(w));
+    let mut task = all_tasks().remove(0);
+    task.task.kind = TaskKind::ReplicateHistory {
+        first_event_id: EventId::new(3),
+        next_event_id: EventId::new(5),
+        new_run_id: None,
+        digest,
+    };
+    let row = encode_tasks(&task.run, &[&task]);
+    assert_eq!(decode_tasks(&row), Ok(vec![task]));
 }
