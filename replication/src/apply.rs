@@ -15,7 +15,7 @@ use proto_messages::{
     temporal::server::api::replication::v1::SyncActivityTaskAttributes,
 };
 use replication_ndc::Missing;
-use replication_peer::wire::{IncomingHistory, IncomingTask, Kind};
+use replication_peer::wire::{EventCheck, IncomingHistory, IncomingTask, Kind};
 use tonic::Status;
 use tracing::Instrument;
 
@@ -25,29 +25,36 @@ mod admission;
 mod again;
 mod backfill;
 mod base;
+mod check;
 mod context;
 mod deleted;
 mod error;
 mod pointer;
 pub(crate) mod rebuild;
 mod reopen;
+mod repair;
 mod standalone;
 mod state;
 pub(crate) mod status;
 mod transaction;
 
 pub use context::{Applier, ApplyDeps};
+pub use repair::RepairLimiter;
 
 use absorb::Work;
 use activity::Taken;
 use admission::{Admission, Claim};
 use backfill::Pulled;
-use context::{ApplyTarget, LocalCluster, Progress};
+use context::{ApplyTarget, LocalCluster, Mismatch, Progress};
 use error::{ApplyError, gap_to_wire};
+use repair::Resolution;
 
 /// Transactions one task may need: each pull of a gap, each branch that wins in the middle, and each write
 /// of the local side in between costs one.
 const ROUNDS_MAX: usize = 64;
+
+/// Mismatches that one task may resolve before the puller has to retry it.
+const MISMATCHES_MAX: usize = 4;
 
 impl Applier {
     /// Over the shards of this process.
@@ -61,17 +68,42 @@ impl Applier {
 
     /// Applies one task.
     pub async fn apply(&self, request: ApplyRequest) -> Result<ApplyResponse, Status> {
+        let mut progress = Progress::default();
+        for _ in 0..MISMATCHES_MAX {
+            let result = self.try_apply(&request, &mut progress).await;
+            let Some(mismatch) = progress.mismatch.take() else {
+                return result;
+            };
+            match Box::pin(self.resolve_mismatch(&mismatch)).await? {
+                Resolution::Retry => {}
+                Resolution::RetryWithoutDigests => progress.ignores_digests = true,
+                Resolution::Discard => {
+                    return Ok(skipped(
+                        "the events contradict the active cluster's history",
+                    ));
+                }
+            }
+            progress.gap = None;
+        }
+        Err(Status::unavailable(
+            "cannot apply the replication task: its events keep contradicting the local history",
+        ))
+    }
+
+    async fn try_apply(
+        &self,
+        request: &ApplyRequest,
+        progress: &mut Progress,
+    ) -> Result<ApplyResponse, Status> {
         let source = ClusterName::new(&request.source_cluster);
-        let task = request.task.unwrap_or_default();
+        let Some(task) = &request.task else {
+            return Err(unsupported(0));
+        };
         let mut incoming =
-            IncomingTask::read(&task).map_err(|e| Status::invalid_argument(e.to_string()))?;
+            IncomingTask::read(task).map_err(|e| Status::invalid_argument(e.to_string()))?;
         match incoming.kind {
             Kind::Nothing => return Ok(skipped("nothing to do")),
-            Kind::Unknown(number) => {
-                return Err(Status::unimplemented(format!(
-                    "replication task type {number} is not supported by this server"
-                )));
-            }
+            Kind::Unknown(number) => return Err(unsupported(number)),
             // Before the claim is looked at: what is fetched may be of a later version than the task.
             Kind::Standalone(None) => {
                 match Box::pin(self.fetch_standalone(&source, &incoming.key)).await? {
@@ -85,7 +117,7 @@ impl Applier {
             }
             _ => {}
         }
-        let claim = Claim::of(&task, &incoming)?;
+        let claim = Claim::of(task, &incoming)?;
         let namespace_id = &incoming.key.namespace_id;
         let namespace = match self.admit(&source, namespace_id, &claim).await? {
             Admission::Admit(namespace) => namespace,
@@ -116,25 +148,25 @@ impl Applier {
         let span = tracing::debug_span!("apply", remote_cluster = %at.source, shard = %at.shard.id(),
             namespace = %at.namespace.name, workflow_id = %incoming.key.workflow_id,
             run_id = %incoming.key.run_id);
-        self.dispatch(&at, incoming).instrument(span).await
+        self.dispatch(&at, incoming, progress)
+            .instrument(span)
+            .await
     }
 
     async fn dispatch(
         &self,
         at: &ApplyTarget,
         incoming: IncomingTask,
+        progress: &mut Progress,
     ) -> Result<ApplyResponse, Status> {
         let key = incoming.key;
-        let mut progress = Progress::default();
         let outcome = match incoming.kind {
-            Kind::History(history) => self.history(at, &key, *history, &mut progress).await?,
-            Kind::Activity(attributes) => {
-                self.activity(at, &key, &attributes, &mut progress).await?
-            }
-            Kind::State(state) => Box::pin(self.state(at, &key, *state, &mut progress)).await?,
+            Kind::History(history) => self.history(at, &key, *history, progress).await?,
+            Kind::Activity(attributes) => self.activity(at, &key, &attributes, progress).await?,
+            Kind::State(state) => Box::pin(self.state(at, &key, *state, progress)).await?,
             Kind::Delete => self.delete(at, &key).await?,
             Kind::Standalone(Some(told)) => {
-                Box::pin(self.standalone(at, &key, &told, &mut progress)).await?
+                Box::pin(self.standalone(at, &key, &told, progress)).await?
             }
             Kind::Standalone(None) | Kind::Nothing | Kind::Unknown(_) => Outcome::Skipped,
         };
@@ -157,6 +189,7 @@ impl Applier {
             batches,
             new_run,
             non_history,
+            check,
         } = history;
         let mut work = Work {
             key: key.clone(),
@@ -164,6 +197,7 @@ impl Applier {
             batches,
             new_run,
             non_history,
+            check,
             is_pulled: false,
         };
         for _ in 0..ROUNDS_MAX {
@@ -208,6 +242,11 @@ impl Applier {
         progress: &mut Progress,
     ) -> Result<Round, Status> {
         let here = self.here();
+        if let EventCheck::Compare(checkpoints) = &mut work.check
+            && progress.ignores_digests
+        {
+            checkpoints.clear();
+        }
         let done = at
             .shard
             .replicate(
@@ -232,7 +271,17 @@ impl Applier {
             Err(cluster_shard::TxnError::Decided(ApplyError::Gap(missing))) => {
                 return Ok(Round::Gap(missing));
             }
-            Err(error) => return Err(status::txn(error, &work.key)),
+            Err(error) => {
+                if let cluster_shard::TxnError::Decided(ApplyError::Mismatch(event_id)) = &error {
+                    progress.mismatch = Some(Box::new(Mismatch {
+                        source: at.source.clone(),
+                        key: work.key.clone(),
+                        event_id: *event_id,
+                        batches: std::mem::take(&mut work.batches),
+                    }));
+                }
+                return Err(status::txn(error, &work.key));
+            }
         };
         self.reapply_event(at, &work.key, &absorbed.lost).await?;
         for lost in absorbed.displaced {
@@ -372,6 +421,12 @@ enum Round {
     Done,
     More,
     Gap(Missing),
+}
+
+fn unsupported(task_type: i32) -> Status {
+    Status::unimplemented(format!(
+        "replication task type {task_type} is not supported by this server"
+    ))
 }
 
 fn skipped(why: &str) -> ApplyResponse {

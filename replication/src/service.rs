@@ -11,6 +11,7 @@
 
 use std::sync::Arc;
 
+use cluster_audit::AuditLog;
 use cluster_runtime::{Metrics, Settings, SharedClock, Tasks};
 use cluster_shard::{Shard, Shards};
 use namespaces::{Clusters, Namespace, Registry};
@@ -28,6 +29,7 @@ use crate::{
 
 mod admin;
 mod aside;
+mod checkpoints;
 mod compare;
 mod import;
 mod internal;
@@ -56,6 +58,8 @@ pub struct HostDeps {
     pub refresher: Refresher,
     /// Where rows go that cannot be sent.
     pub dead_letters: ReplicationDlq,
+    /// Where repairs of runs are recorded.
+    pub audit: AuditLog,
     /// The time.
     pub clock: SharedClock,
     /// Live settings.

@@ -20,6 +20,7 @@
 mod after_commit;
 mod background;
 mod barriers;
+mod branches;
 mod cache;
 mod changes;
 mod commit;

@@ -21,6 +21,7 @@ use crate::{
 
 mod handed_out;
 mod locked;
+mod overwrite;
 mod staged;
 mod submit;
 
@@ -455,6 +456,7 @@ impl Txn {
                 self.staged.push(Staged {
                     run_id: run_id.clone(),
                     delete: false,
+                    overwrites: false,
                     delta: Delta::default(),
                     nodes: Vec::new(),
                     branches: Vec::new(),

@@ -195,7 +195,7 @@ impl Incoming<'_> {
 impl Plan {
     /// Makes the change to the version histories: forks when told to (`token` becomes the new branch),
     /// extends the branch to `next`, and moves the current index when the branch wins. Returns the branch's
-    /// index.
+    /// index. The branch's digest is cleared; the caller has the events to compute it.
     pub fn carry_out(
         &self,
         local: &mut VersionHistories,
@@ -218,6 +218,7 @@ impl Plan {
         };
         let branch = local.histories.get_mut(index).ok_or(Broken::Empty)?;
         branch::append(&mut branch.items, EventId::new(next.get() - 1), version)?;
+        branch.digest = None;
         if self.role == BranchRole::Wins {
             local.current = index;
         }
@@ -249,7 +250,7 @@ pub fn fork_token(base: &BranchToken, fork_at: EventId, branch_id: String) -> Br
 
 /// The local branch that shares most with `items`; of several, the one that ends first, since only that
 /// one can be appended to.
-fn closest(local: &VersionHistories, items: &[VersionItem]) -> Option<(usize, VersionItem)> {
+pub fn closest(local: &VersionHistories, items: &[VersionItem]) -> Option<(usize, VersionItem)> {
     let mut best: Option<(usize, VersionItem, EventId)> = None;
     for (index, history) in local.histories.iter().enumerate() {
         let (Some(end), Some(shared)) = (

@@ -16,6 +16,7 @@
 pub mod activity;
 pub mod batch_decision;
 pub mod branch;
+pub mod divergence;
 pub mod reapply;
 pub mod rejoin;
 pub mod runs;

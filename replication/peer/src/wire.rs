@@ -19,10 +19,12 @@ use proto_messages::temporal::{
     },
 };
 
+mod checkpoint;
 mod incoming;
 mod run;
 pub mod state;
 
+pub use checkpoint::{Checkpoint, EventCheck};
 pub use incoming::{
     IncomingHistory, IncomingState, IncomingTask, Kind, NewRun, of_standalone, run_key,
 };

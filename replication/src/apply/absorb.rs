@@ -3,7 +3,7 @@
 //! back from the store, so everything before it has to be there first.
 
 use cluster_core::{
-    Durability, EventBatch, MutableState, NonHistoryState, Transition, VersionItem,
+    BranchDigest, Durability, EventBatch, MutableState, NonHistoryState, Transition, VersionItem,
     component::workflow_task::{FailWorkflowTask, WorkflowTask},
     version::BranchToken,
 };
@@ -20,10 +20,10 @@ use replication_ndc::{
     Absent, BatchDecision, BranchRole, Incoming, Plan, Reappliable, Target,
     batch_decision::fork_token, reapply,
 };
-use replication_peer::wire::{self, NewRun};
+use replication_peer::wire::{self, EventCheck, NewRun};
 
 use super::{
-    again,
+    again, check,
     context::LocalCluster,
     error::ApplyError,
     pointer, rebuild,
@@ -42,6 +42,8 @@ pub(super) struct Work {
     pub new_run: Option<NewRun>,
     /// State of the run outside history.
     pub non_history: NonHistoryState,
+    /// How the batches are checked against the local copy.
+    pub check: EventCheck,
     /// They are a past that was asked for, and no news of a stream.
     pub is_pulled: bool,
 }
@@ -76,6 +78,10 @@ pub(super) async fn absorb(
     work: &Work,
     here: &LocalCluster,
 ) -> Result<Absorbed, ApplyError> {
+    if let (EventCheck::Compare(checkpoints), Some(first)) = (&work.check, work.batches.first()) {
+        let incoming = work.incoming(first);
+        check::check(txn, &work.key, incoming, &work.batches, checkpoints).await?;
+    }
     let mut absorbed = Absorbed::default();
     for batch in &work.batches {
         if !work.is_pulled && absorbed.events > 0 && absorbed.batches + 1 == work.batches.len() {
@@ -240,7 +246,8 @@ async fn take_batch(
         BranchRole::Current => apply(txn, run_id, batch).await?,
         BranchRole::NonCurrent => {
             absorbed.lost.extend(reappliable(&batch));
-            write_behind(txn, run_id, &plan, batch).await?;
+            let digest = Box::pin(check::digest_after(txn, &work.key, &plan, &batch)).await?;
+            write_behind(txn, run_id, &plan, digest, batch).await?;
         }
         BranchRole::Wins => {
             if absorbed.events > 0 {
@@ -352,6 +359,7 @@ async fn write_behind(
     txn: &mut Txn,
     run_id: &RunId,
     plan: &Plan,
+    digest: Option<BranchDigest>,
     batch: EventBatch,
 ) -> Result<(), ApplyError> {
     let seed = txn.decision_context().borrowed().seed;
@@ -359,6 +367,7 @@ async fn write_behind(
     let (next, version) = (batch.next_event_id(), batch.version());
     let fork = |base: &cluster_core::VersionHistory, at| fork_token(&base.branch, at, seed.uuid(0));
     let index = plan.carry_out(&mut run.versions, fork, next, version)?;
+    run.versions.histories[index].digest = digest;
     let branch = run.versions.histories[index].branch.clone();
     if matches!(plan.target, Target::Fork { .. }) {
         txn.new_branch(run_id, &branch)?;

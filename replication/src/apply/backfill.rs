@@ -15,7 +15,10 @@ use proto_messages::temporal::{
     },
 };
 use replication_ndc::Missing;
-use replication_peer::{remotes::request, wire};
+use replication_peer::{
+    remotes::request,
+    wire::{self, EventCheck},
+};
 use tonic::{Code, Status};
 
 use super::{
@@ -90,6 +93,7 @@ impl Applier {
             new_run: None,
             is_pulled: true,
             non_history: Default::default(),
+            check: EventCheck::default(),
         };
         self.absorb_pulled(&at, work, &mut Progress::default())
             .await
@@ -137,6 +141,7 @@ impl Applier {
             maximum_page_size: PAGE,
             next_page_token,
             namespace_id: key.namespace_id.to_string(),
+            with_checkpoints: true,
         };
         let mut admin = self.deps().remotes.admin(source)?;
         Ok(admin
@@ -164,6 +169,7 @@ fn work_of(
         batches,
         new_run: None,
         is_pulled: true,
+        check: EventCheck::read(page.run_state.as_ref()).map_err(malformed)?,
         non_history: page
             .run_state
             .as_ref()

@@ -2,13 +2,16 @@
 
 use std::sync::Arc;
 
+use cluster_audit::AuditLog;
+use cluster_core::EventBatch;
 use cluster_runtime::SharedClock;
 use cluster_shard::{Shard, Shards};
 use namespaces::{Clusters, Namespace, Registry};
-use proto_ids::{ClusterName, FailoverVersion};
+use proto_ids::{ClusterName, EventId, FailoverVersion, RunKey};
 use replication_ndc::Missing;
 use replication_peer::remotes::Remotes;
 
+use super::repair::RepairLimiter;
 use crate::namespaces::Refresher;
 
 /// The dependencies of the applying side.
@@ -26,6 +29,10 @@ pub struct ApplyDeps {
     pub refresher: Refresher,
     /// The time.
     pub clock: SharedClock,
+    /// Where repairs are recorded.
+    pub audit: AuditLog,
+    /// Limits and counts repairs.
+    pub repairs: Arc<RepairLimiter>,
 }
 
 /// Applies tasks of other clusters. Cheap to clone.
@@ -39,6 +46,20 @@ pub(crate) struct Progress {
     pub(super) events: usize,
     /// The gap pulled last; the same gap again means that pulling does not close it.
     pub(super) gap: Option<Missing>,
+    /// Set if the task failed because its events contradict the local copy.
+    pub(super) mismatch: Option<Box<Mismatch>>,
+    /// Whether a comparison of both copies has shown that the task's digests are outdated.
+    pub(super) ignores_digests: bool,
+}
+
+/// Replicated events that contradict the local copy of their run, or their own digest.
+#[derive(Debug)]
+pub(super) struct Mismatch {
+    pub(super) source: ClusterName,
+    pub(super) key: RunKey,
+    /// The difference is at or before this event.
+    pub(super) event_id: EventId,
+    pub(super) batches: Vec<EventBatch>,
 }
 
 /// The target of an incoming task: the shard and the namespace it is applied to.

@@ -2,7 +2,7 @@
 
 use cluster_core::Corrupt;
 use cluster_shard::ShardError;
-use proto_ids::RunKey;
+use proto_ids::{EventId, RunKey};
 use proto_messages::temporal::server::api::errordetails::v1::RetryReplicationFailure;
 use replication_ndc::{Broken, Missing, Refused};
 
@@ -12,6 +12,9 @@ pub(super) enum ApplyError {
     /// Events are missing first.
     #[error("events are missing before {}", .0.before.event_id)]
     Gap(Missing),
+    /// The events contradict the local copy, or their digest, at or before this event.
+    #[error("the events differ from the stored history at or before event {0}")]
+    Mismatch(EventId),
     /// No history explains the batch.
     #[error(transparent)]
     Refused(#[from] Refused),

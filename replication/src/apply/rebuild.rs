@@ -60,6 +60,7 @@ pub(super) async fn switch(
         run.apply(&old, ctx.limits)?;
     }
     run.apply(&batch, ctx.limits)?;
+    versions.histories[index].digest = run.versions.current().digest;
     // Only now: what the batch means depends on the version before it.
     run.versions = versions;
     run.carry_over(before);

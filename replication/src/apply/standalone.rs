@@ -16,7 +16,7 @@ use proto_messages::{
 };
 use replication_peer::{
     remotes::request,
-    wire::{self, IncomingHistory},
+    wire::{self, EventCheck, IncomingHistory},
 };
 use tonic::{Code, Status};
 
@@ -87,6 +87,7 @@ impl Applier {
                 items,
                 batches,
                 new_run: None,
+                check: EventCheck::Derived,
                 non_history: NonHistoryState {
                     // It may lose, and its request to cancel with it.
                     cancel_request_id: String::new(),

@@ -32,7 +32,7 @@ use proto_messages::{
     },
 };
 use replication_ndc::branch;
-use replication_peer::wire;
+use replication_peer::wire::{self, Checkpoint};
 
 use super::{
     hydrate::{self, present},
@@ -94,7 +94,10 @@ impl Snapshot {
             state,
             history: run.versions.current().clone(),
             successor: run.execution_info.new_run_id.clone(),
-            run_state: wire::non_history_to_wire(run),
+            run_state: Checkpoint::attach(
+                Checkpoint::at_end(run.versions.current()),
+                wire::non_history_to_wire(run),
+            ),
         }))
     }
 

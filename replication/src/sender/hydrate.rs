@@ -1,7 +1,8 @@
 //! Makes a message of a queue row, from what the shard holds now.
 
 use cluster_core::{
-    MutableState, TRANSIENT_EVENT, TaskKind, VersionHistories, VersionHistory, VersionItem,
+    BranchDigest, MutableState, TRANSIENT_EVENT, TaskKind, VersionHistories, VersionHistory,
+    VersionItem,
     component::{
         activity::{ActivityInfo, Pause},
         start::BaseRun,
@@ -26,7 +27,7 @@ use proto_messages::{
     time,
 };
 use replication_ndc::branch;
-use replication_peer::wire::{self, state};
+use replication_peer::wire::{self, Checkpoint, state};
 
 use super::source::SourceError;
 
@@ -51,6 +52,7 @@ pub(super) async fn message(
             first_event_id,
             next_event_id,
             new_run_id,
+            digest,
         } => {
             let deletion = is_active.then_some((ReplicationTaskType::DeleteExecutionTask, None));
             history(
@@ -59,6 +61,7 @@ pub(super) async fn message(
                 *first_event_id,
                 *next_event_id,
                 new_run_id.as_ref(),
+                *digest,
                 is_active,
             )
             .await?
@@ -178,6 +181,7 @@ async fn history(
     first: EventId,
     next: EventId,
     new_run: Option<&RunId>,
+    digest: Option<BranchDigest>,
     is_active: bool,
 ) -> Result<Option<Made>, SourceError> {
     let look = |run: &MutableState| (run.versions.clone(), wire::non_history_to_wire(run));
@@ -245,13 +249,24 @@ async fn history(
         new_run_events: new_run_events.map(|batch| wire::blob(batch.data)),
         base_execution_info,
         events_batches: blobs,
-        run_state,
+        run_state: Checkpoint::attach(checkpoint(history, last, digest), run_state),
         new_run_state: new_run_state.flatten(),
     };
     Ok(Some(Some((
         ReplicationTaskType::HistoryV2Task,
         Some(Attributes::HistoryTaskAttributes(attributes)),
     ))))
+}
+
+/// The digest of the branch after `last`. A row that was queued again has none of its own.
+fn checkpoint(
+    history: &VersionHistory,
+    last: VersionItem,
+    of_row: Option<BranchDigest>,
+) -> Option<Checkpoint> {
+    let event_id = last.event_id;
+    let at_end = Checkpoint::at_end(history).filter(|end| end.event_id == event_id);
+    at_end.or(of_row.map(|digest| Checkpoint { event_id, digest }))
 }
 
 /// What a Temporal Server is told of the base of a run that a reset made.
@@ -392,6 +407,7 @@ pub(super) fn raw(row: &QueuedTask) -> ReplicationTaskInfo {
             first_event_id,
             next_event_id,
             new_run_id,
+            ..
         } => {
             raw.first_event_id = first_event_id.get();
             raw.next_event_id = next_event_id.get();

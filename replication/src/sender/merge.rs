@@ -42,6 +42,7 @@ fn joined(earlier: &QueuedTask, later: &QueuedTask) -> Option<TaskKind> {
         first_event_id: first,
         next_event_id: between,
         new_run_id: None,
+        ..
     } = earlier.task.kind
     else {
         return None;
@@ -80,6 +81,7 @@ mod tests {
                         first_event_id: (*first).into(),
                         next_event_id: (*next).into(),
                         new_run_id: None,
+                        digest: None,
                     },
                 },
                 at: Timestamp::ZERO,

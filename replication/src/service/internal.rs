@@ -11,8 +11,8 @@ use proto_messages::{
         GetShardReplicationStatusRequest, GetShardReplicationStatusResponse,
         ListChangedRunsRequest, ListChangedRunsResponse, ListShardRunsRequest,
         ListShardRunsResponse, ListShardUnreplicatedRequest, ListShardUnreplicatedResponse,
-        RepeatDeletionsRequest, RepeatDeletionsResponse, UnfreezeNamespaceRequest,
-        UnfreezeNamespaceResponse, UnreplicatedRun,
+        RepairRunRequest, RepairRunResponse, RepeatDeletionsRequest, RepeatDeletionsResponse,
+        UnfreezeNamespaceRequest, UnfreezeNamespaceResponse, UnreplicatedRun,
     },
     temporal::api::common::v1::WorkflowExecution,
     time,
@@ -220,6 +220,18 @@ impl ReplicationApplyService for ReplicationHost {
             .await;
         repeated.map_err(status::shard)?;
         Ok(Response::new(RepeatDeletionsResponse {}))
+    }
+
+    async fn repair_shard_run(
+        &self,
+        request: Request<RepairRunRequest>,
+    ) -> Result<Response<RepairRunResponse>, Status> {
+        let request = request.into_inner();
+        let key = run_key(&request.namespace_id, request.execution.as_ref())?;
+        let reapplied = Box::pin(self.applier.repair_run(&key, &request)).await?;
+        Ok(Response::new(RepairRunResponse {
+            reapplied_events: i32::try_from(reapplied).unwrap_or(i32::MAX),
+        }))
     }
 
     async fn flush_buffered_events(

@@ -1,7 +1,7 @@
 //! Raw history: batches as they were written, for peers that lack them. NOT_FOUND is said only of runs that
 //! are known to be gone, since a peer deletes its copy on that word.
 
-use cluster_core::{VersionHistories, VersionItem};
+use cluster_core::{MutableState, VersionHistories, VersionItem};
 use cluster_shard::Shard;
 use prost::Message;
 use proto_ids::{EventId, RunKey};
@@ -21,11 +21,11 @@ use proto_messages::{
 };
 use replication_peer::{
     digest::{self, Digest},
-    wire,
+    wire::{self, Checkpoint},
 };
 use tonic::Status;
 
-use super::{ReplicationHost, run_key};
+use super::{ReplicationHost, checkpoints, run_key};
 use crate::{
     apply::status,
     range::{Bounds, Range},
@@ -36,6 +36,16 @@ const PAGE_MAX: usize = 1_000;
 
 /// Bytes in one page, within what a peer of Temporal Server takes in one message.
 const PAGE_BYTES_MAX: usize = 3 << 20;
+
+/// The digests that a page includes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Digests {
+    None,
+    /// The digest of the whole branch.
+    AtEnd,
+    /// Also the digest before the first event of the page.
+    BeforeAndAtEnd,
+}
 
 struct Page {
     batches: Vec<DataBlob>,
@@ -56,8 +66,21 @@ impl ReplicationHost {
             (r.end_event_id, r.end_event_version),
         );
         let resolve = |versions: &VersionHistories| bounds.exclusive(versions);
+        // A caller that reads a whole branch checks it against the digest at its end.
+        let begins_part = r.next_page_token.is_empty() && bounds != Bounds::default();
+        let digests = match (r.with_checkpoints, begins_part) {
+            (false, _) => Digests::None,
+            (true, false) => Digests::AtEnd,
+            (true, true) => Digests::BeforeAndAtEnd,
+        };
         let page = self
-            .raw_page(&key, resolve, r.maximum_page_size, &r.next_page_token)
+            .raw_page(
+                &key,
+                resolve,
+                digests,
+                r.maximum_page_size,
+                &r.next_page_token,
+            )
             .await?;
         Ok(GetWorkflowExecutionRawHistoryV2Response {
             next_page_token: page.token.into(),
@@ -82,7 +105,13 @@ impl ReplicationHost {
         }
         let resolve = |versions: &VersionHistories| bounds.inclusive(versions);
         let page = self
-            .raw_page(&key, resolve, r.maximum_page_size, &r.next_page_token)
+            .raw_page(
+                &key,
+                resolve,
+                Digests::None,
+                r.maximum_page_size,
+                &r.next_page_token,
+            )
             .await?;
         Ok(GetWorkflowExecutionRawHistoryResponse {
             next_page_token: page.token.into(),
@@ -96,6 +125,7 @@ impl ReplicationHost {
         &self,
         key: &RunKey,
         resolve: impl Fn(&VersionHistories) -> Result<Range, crate::range::Unknown> + Send,
+        digests: Digests,
         page_size: i32,
         token: &[u8],
     ) -> Result<Page, Status> {
@@ -107,12 +137,13 @@ impl ReplicationHost {
             return Err(Status::invalid_argument("Invalid PageSize."));
         }
         let shard = self.shard_of(key).await?;
-        let (versions, run_state) = shard
-            .read(key, |run| {
-                (run.versions.clone(), wire::non_history_to_wire(run))
-            })
-            .await
-            .map_err(status::read)?;
+        let look = |run: &MutableState| (run.versions.clone(), wire::non_history_to_wire(run));
+        let found = match digests {
+            Digests::None => shard.read(key, look).await,
+            // A digest also covers write-behind events, so they have to be readable.
+            _ => shard.read_stored(key, look).await,
+        };
+        let (versions, run_state) = found.map_err(status::read)?;
         let range = resolve(&versions).map_err(|e| Status::invalid_argument(e.to_string()))?;
         let history = &versions.histories[range.branch];
         let from = start_of(token, key, &history.branch.branch_id, range)?;
@@ -120,6 +151,12 @@ impl ReplicationHost {
             .history(key, Some(&history.branch), from, range.until, limit)
             .await;
         let page = read.map_err(status::read)?;
+        let before = match digests == Digests::BeforeAndAtEnd && !page.batches.is_empty() {
+            true => checkpoints::before(&shard, key, history, from).await?,
+            false => None,
+        };
+        let at_end = Checkpoint::at_end(history).filter(|_| digests != Digests::None);
+        let run_state = Checkpoint::attach(before.into_iter().chain(at_end), run_state);
 
         let (mut batches, mut node_ids, mut bytes) = (Vec::new(), Vec::new(), 0);
         let mut next = page.next;

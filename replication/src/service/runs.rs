@@ -317,6 +317,7 @@ fn last_tasks(run: &MutableState) -> Vec<Task> {
         first_event_id: last.event_id,
         next_event_id: last.event_id.next(),
         new_run_id: None,
+        digest: run.versions.current().digest,
     })];
     let changed = run
         .activities
@@ -364,6 +365,7 @@ fn from_raw(raw: &ReplicationTaskInfo) -> Option<Task> {
             first_event_id: raw.first_event_id.into(),
             next_event_id: raw.next_event_id.into(),
             new_run_id: (!raw.new_run_id.is_empty()).then(|| RunId::new(&raw.new_run_id)),
+            digest: None,
         },
         TaskType::ReplicationSyncActivity => TaskKind::SyncActivity {
             scheduled_event_id: raw.scheduled_event_id.into(),

@@ -6,7 +6,7 @@ use cluster_runtime::TaskKind;
 
 use super::{HostDeps, ReplicationHost, aside, pace, standing, stores::Stores};
 use crate::{
-    apply::{Applier, ApplyDeps},
+    apply::{Applier, ApplyDeps, RepairLimiter},
     metrics::{Sending, Sent},
     sender::{Senders, UnsentRows},
 };
@@ -24,6 +24,8 @@ impl ReplicationHost {
             remotes: deps.remotes.clone(),
             refresher: deps.refresher.clone(),
             clock: deps.clock.clone(),
+            audit: deps.audit.clone(),
+            repairs: Arc::new(RepairLimiter::new(&deps.metrics)),
         });
         let senders = Senders::new(
             deps.clock.clone(),

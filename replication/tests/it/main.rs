@@ -1,6 +1,7 @@
 //! The parts of replication against each other, over real connections.
 
 mod completeness;
+mod divergence;
 mod dlq;
 mod faults;
 mod foreign;

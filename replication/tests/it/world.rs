@@ -78,6 +78,7 @@ pub struct Cluster {
     pub tasks_aside: TaskDlq,
     pub remotes: Remotes,
     pub faults: Arc<Faults>,
+    pub audit: AuditLog,
     /// Those of its senders.
     pub settings: Settings,
     shard_store: Arc<dyn ShardStore>,
@@ -205,6 +206,7 @@ async fn cluster(
         remotes: remotes.clone(),
         refresher: Refresher::new(remotes.clone(), manager.clone()),
         dead_letters: dlq.clone(),
+        audit: audit.clone(),
         clock: env.clock.clone(),
         settings: settings.clone(),
         metrics: Metrics::new(),
@@ -231,7 +233,7 @@ async fn cluster(
         },
         registry: registry.clone(),
         dead_letters: dlq.clone(),
-        audit,
+        audit: audit.clone(),
         tasks: tasks.child("extension"),
         warnings: Arc::new(Vec::new),
     });
@@ -260,6 +262,7 @@ async fn cluster(
         tasks_aside,
         remotes,
         faults,
+        audit,
         settings,
         shard_store,
         membership,

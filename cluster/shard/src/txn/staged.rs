@@ -20,6 +20,8 @@ pub enum CurrentChange {
 pub(super) struct Staged {
     pub(super) run_id: RunId,
     pub(super) delete: bool,
+    /// Stored items are deleted even if the run has no row.
+    pub(super) overwrites: bool,
     pub(super) delta: Delta,
     pub(super) nodes: Vec<HistoryNode>,
     pub(super) branches: Vec<BranchRecord>,

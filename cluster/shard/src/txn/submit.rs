@@ -247,7 +247,7 @@ impl Txn {
                 start,
             },
             items,
-            items_replaced: staged.delta.replaced && slot.row > 1,
+            items_replaced: staged.overwrites || (staged.delta.replaced && slot.row > 1),
             branches: staged.branches,
             history: staged.nodes,
             tasks: staged.tasks,

@@ -51,6 +51,7 @@ pub fn non_history_to_wire(run: &MutableState) -> Option<RunState> {
             .into_iter()
             .map(attempts_to_wire)
             .collect(),
+        checkpoints: Vec::new(),
     };
     (state != RunState::default()).then_some(state)
 }

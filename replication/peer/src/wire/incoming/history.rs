@@ -12,7 +12,8 @@ use proto_messages::{
 };
 
 use crate::wire::{
-    Malformed, batch_from_blob, batches_from_blobs, items_from_wire, non_history_from_wire,
+    EventCheck, Malformed, batch_from_blob, batches_from_blobs, items_from_wire,
+    non_history_from_wire,
 };
 
 /// Events of one branch.
@@ -26,6 +27,8 @@ pub struct IncomingHistory {
     pub new_run: Option<NewRun>,
     /// State of the run outside history.
     pub non_history: NonHistoryState,
+    /// How the events are checked against the local copy.
+    pub check: EventCheck,
 }
 
 /// First batch of a run that comes with the end of another one.
@@ -70,6 +73,7 @@ impl IncomingHistory {
             batches,
             new_run,
             non_history,
+            check: EventCheck::read(a.run_state.as_ref())?,
         })
     }
 

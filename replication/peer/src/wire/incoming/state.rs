@@ -35,8 +35,8 @@ use proto_messages::{
 
 use super::history::{IncomingHistory, absent, at_least_one, current_items, new_run};
 use crate::wire::{
-    Malformed, batches_from_blobs, items_from_wire, items_to_wire, non_history_from_wire,
-    state::machines,
+    EventCheck, Malformed, batches_from_blobs, items_from_wire, items_to_wire,
+    non_history_from_wire, state::machines,
 };
 
 /// The state of a run in another cluster.
@@ -112,6 +112,7 @@ pub(super) fn of_transition(
             batches,
             new_run: new_run(artifact.new_run_info.as_ref())?,
             non_history: state.non_history.clone(),
+            check: EventCheck::read(artifact.run_state.as_ref())?,
         });
     }
     Ok(state)
@@ -155,6 +156,7 @@ pub(super) fn of_backfill(a: &BackfillHistoryTaskAttributes) -> Result<IncomingS
         batches: at_least_one(batches_from_blobs(&a.event_batches)?)?,
         new_run: new_run(a.new_run_info.as_ref())?,
         non_history: NonHistoryState::default(),
+        check: EventCheck::default(),
     });
     Ok(state)
 }

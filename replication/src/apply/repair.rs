@@ -1,0 +1,11 @@
+//! The repair of a run whose copies have diverged, or whose local copy is damaged.
+
+mod commit;
+mod limiter;
+mod local_copy;
+mod mismatch;
+mod remote_copy;
+mod replace;
+
+pub use limiter::RepairLimiter;
+pub(super) use mismatch::Resolution;

@@ -1,0 +1,201 @@
+//! The transaction that replaces a run's history, state, tasks and current pointer.
+
+use cluster_core::{
+    BranchDigest, BranchToken, EventBatch, MutableState, NonHistoryState, Task, TaskKind,
+    VersionItem,
+};
+use cluster_shard::{ShardError, Txn};
+use proto_ids::{FailoverVersion, RunId};
+use proto_messages::temporal::api::history::v1::HistoryEvent;
+use replication_ndc::Reappliable;
+
+use super::{local_copy::LocalCopy, remote_copy::RemoteCopy};
+use crate::apply::{
+    again,
+    context::LocalCluster,
+    error::ApplyError,
+    pointer,
+    transaction::{keep_tasks, loaded},
+};
+
+/// The copies that a repair has read.
+pub(super) struct Replacement<'a> {
+    /// The namespace's version when they were read.
+    pub(super) failover_version: FailoverVersion,
+    pub(super) local: &'a LocalCopy,
+    /// Runs that continue only the local copy. They are deleted.
+    pub(super) orphans: &'a [LocalCopy],
+    pub(super) remote: &'a RemoteCopy,
+    /// The events that only the local copies have.
+    pub(super) missing: &'a [HistoryEvent],
+}
+
+/// The work that is left after the commit.
+pub(super) struct Committed {
+    /// Events that still have to be reapplied, by the run that lost them.
+    pub(super) to_reapply: Vec<Reappliable>,
+    /// The scheduled events of the pending activities.
+    pub(super) activities: Vec<VersionItem>,
+}
+
+/// Stages the replacement. Returns `None`, and stages nothing, if a local copy has changed or the
+/// namespace has failed over since the copies were read.
+pub(super) async fn stage(
+    txn: &mut Txn,
+    plan: &Replacement<'_>,
+    here: &LocalCluster,
+) -> Result<Option<Committed>, ApplyError> {
+    if txn.namespace().failover_version != plan.failover_version {
+        return Ok(None);
+    }
+    for copy in [plan.local].into_iter().chain(plan.orphans) {
+        if !is_covered(txn, copy, plan.remote).await? {
+            return Ok(None);
+        }
+    }
+    let is_active = txn.namespace().is_active_in(&here.name);
+    let (run_id, batches) = (&plan.local.key.run_id, &plan.remote.batches);
+    let (run, tasks) = build(txn, plan, batches.clone(), here)?;
+    let activities = run.activities.values().map(|activity| VersionItem {
+        event_id: activity.scheduled_event_id,
+        version: activity.version,
+    });
+    let activities = activities.collect();
+    txn.overwrite(run, batches.clone(), tasks).await?;
+    let mut to_reapply = update_current_run(txn, run_id, plan.orphans, here).await?;
+    if is_active && !plan.missing.is_empty() {
+        // A closed run is reset to take the events, and a reset reads the history from the store.
+        if loaded(txn, run_id).await?.is_running() {
+            again::deliver(txn, run_id, plan.missing, here).await?;
+        } else {
+            to_reapply.push(Reappliable {
+                run_id: run_id.clone(),
+                events: plan.missing.to_vec(),
+            });
+        }
+    }
+    Ok(Some(Committed {
+        to_reapply,
+        activities,
+    }))
+}
+
+/// The task that sends a run's last batch again. A peer whose copy differs then repairs it.
+pub(super) fn resend_last_batch(run: &MutableState) -> Option<Task> {
+    let history = run.versions.current();
+    let last = history.last()?;
+    Some(Task {
+        version: last.version,
+        fire_at: None,
+        kind: TaskKind::ReplicateHistory {
+            first_event_id: last.event_id,
+            next_event_id: last.event_id.next(),
+            new_run_id: None,
+            digest: history.digest,
+        },
+    })
+}
+
+/// Whether the run has no events beyond those that the repair has read in either cluster.
+async fn is_covered(
+    txn: &mut Txn,
+    copy: &LocalCopy,
+    remote: &RemoteCopy,
+) -> Result<bool, ShardError> {
+    let now = match txn.peek(&copy.key.run_id).await {
+        Err(ShardError::Corrupt(_)) => None,
+        read => read?,
+    };
+    let (Some(now), Some(before)) = (now, &copy.state) else {
+        return Ok(now.is_none() && copy.state.is_none());
+    };
+    if now.buffered != before.buffered {
+        return Ok(false);
+    }
+    if now.versions == before.versions {
+        return Ok(true);
+    }
+    // The stream keeps appending to a copy that is damaged but has not diverged.
+    let (branch, old_branch) = (now.versions.current(), before.versions.current());
+    let last = branch.last().unwrap_or_default().event_id.get();
+    let events = remote.branch.events.iter();
+    let prefix = BranchDigest::EMPTY.extend_all(events.take_while(|e| e.event_id <= last));
+    Ok(
+        now.versions.histories.len() == before.versions.histories.len()
+            && branch.branch == old_branch.branch
+            && branch.digest == Some(prefix),
+    )
+}
+
+/// Replays the new history on a new branch. Returns the state and all of its tasks.
+fn build(
+    txn: &Txn,
+    plan: &Replacement<'_>,
+    batches: Vec<EventBatch>,
+    here: &LocalCluster,
+) -> Result<(MutableState, Vec<Task>), ApplyError> {
+    let is_active = txn.namespace().is_active_in(&here.name);
+    let (context, key) = (txn.decision_context(), &plan.local.key);
+    let ctx = context.borrowed();
+    let branch = BranchToken {
+        tree_id: key.run_id.to_string(),
+        branch_id: ctx.seed.uuid(0),
+        ancestors: Vec::new(),
+    };
+    let (mut run, _) = MutableState::replay(key.clone(), branch, batches, ctx.limits)?;
+    run.sync_non_history(plan.remote.non_history.clone());
+    if let Some(old) = &plan.local.state {
+        if is_active && old.versions.current().digest == run.versions.current().digest {
+            // The history is the same, and the active cluster's state is the more recent.
+            run.sync_non_history(NonHistoryState {
+                callbacks: old.settled_callbacks(),
+                ..NonHistoryState::default()
+            });
+            run.carry_over(old.clone());
+        }
+        // A Temporal cluster does not return it with the history.
+        run.sync_non_history(NonHistoryState {
+            create_request_id: old.start.request_id.clone(),
+            ..NonHistoryState::default()
+        });
+    }
+    let mut tasks = run.pending_tasks(ctx.limits);
+    tasks.extend(run.ask_children());
+    keep_tasks(&run, &mut tasks);
+    if is_active {
+        tasks.extend(resend_last_batch(&run));
+    }
+    Ok((run, tasks))
+}
+
+/// Deletes the orphans and decides which run is current. Returns the events of displaced runs.
+async fn update_current_run(
+    txn: &mut Txn,
+    run_id: &RunId,
+    orphans: &[LocalCopy],
+    here: &LocalCluster,
+) -> Result<Vec<Reappliable>, ApplyError> {
+    let (current, mut was_orphan) = (txn.current_run().await?, false);
+    for orphan in orphans {
+        was_orphan |= current.as_ref() == Some(&orphan.key.run_id);
+        txn.delete(&orphan.key.run_id)?;
+    }
+    if was_orphan {
+        txn.set_current(run_id)?;
+    }
+    let (mut displaced, mut chain) = (Vec::new(), Vec::new());
+    let mut next = run_id.clone();
+    // The runs that continue the new copy may have lost their place to an orphan.
+    while !next.is_empty() && !chain.contains(&next) {
+        let Some(run) = txn.peek(&next).await? else {
+            break;
+        };
+        let successor = run.execution_info.new_run_id.clone();
+        displaced.extend(pointer::update_current_run(txn, &next, here).await?);
+        if !was_orphan {
+            break;
+        }
+        chain.push(std::mem::replace(&mut next, successor));
+    }
+    Ok(displaced)
+}

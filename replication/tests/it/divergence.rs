@@ -1,0 +1,251 @@
+//! Copies of a run that hold different events under the same ids and versions, and their repair.
+
+use cluster_core::{
+    BranchDigest,
+    component::{close::Terminate, signal::Signal},
+};
+use cluster_shard::{ShardError, Txn};
+use proto_messages::{
+    meridian::replication::v1::{Outcome, RepairRunRequest},
+    temporal::{
+        api::common::v1::WorkflowExecution,
+        server::api::replication::v1::replication_task::Attributes,
+    },
+};
+use tonic::{Code, Status};
+
+use crate::{
+    forms::{Stream, apply},
+    reapplying::RUN,
+    two_clusters::{continue_as_new, equal, signals},
+    world::{Cluster, NAMESPACE, World, key, namespace, until},
+};
+
+/// Both clusters have a run with one signal, and are disconnected. Both accept writes under version
+/// 1, so east ends up like a standby whose active cluster lost those writes in a rollback.
+async fn split() -> World {
+    let world = World::new(1, 1).await;
+    let (west, east) = world.connect().await;
+    world.west.start("wf", RUN).await;
+    world.west.signal("wf", RUN, "shared").await;
+    equal(&world, "wf", RUN).await;
+    west.stop().await;
+    east.stop().await;
+    world.east.registry.set(vec![namespace("east", 1)]);
+    world
+}
+
+async fn signal_all(cluster: &Cluster, names: &[&str]) {
+    for name in names {
+        cluster.signal("wf", RUN, name).await;
+    }
+}
+
+/// Waits until both clusters have exactly these signals and the right digest.
+async fn converge(world: &World, expected: &[&str]) {
+    until("the active cluster has every signal", || async {
+        signals(&world.west.history("wf", RUN).await).len() >= expected.len()
+    })
+    .await;
+    equal(world, "wf", RUN).await;
+    for cluster in [&world.west, &world.east] {
+        let events = cluster.history("wf", RUN).await;
+        assert_eq!(signals(&events), expected);
+        let stored = cluster.read("wf", RUN, |run| run.versions.current().digest);
+        let computed = BranchDigest::EMPTY.extend_all(&events);
+        assert_eq!(stored.await, Some(Some(computed)));
+    }
+}
+
+async fn repair(cluster: &Cluster, from: &str, replace_active: bool) -> Result<i32, Status> {
+    let request = RepairRunRequest {
+        namespace_id: NAMESPACE.to_owned(),
+        execution: Some(WorkflowExecution {
+            workflow_id: "wf".to_owned(),
+            run_id: RUN.to_owned(),
+        }),
+        from_cluster: from.to_owned(),
+        reason: "a test".to_owned(),
+        replace_active,
+    };
+    let response = cluster.client.repair_shard_run(request).await?;
+    Ok(response.reapplied_events)
+}
+
+async fn audited(cluster: &Cluster, what: &str) -> usize {
+    let (lines, _) = cluster.audit.read(0, 100).await.unwrap();
+    lines.iter().filter(|line| line.contains(what)).count()
+}
+
+async fn set_digest(cluster: &Cluster, digest: Option<BranchDigest>) {
+    let (shard, key) = (cluster.shard("wf").await, key("wf", RUN));
+    let set = async |txn: &mut Txn| {
+        let mut run = txn.peek(&key.run_id).await?.unwrap().clone();
+        run.versions.current_mut().digest = digest;
+        txn.replace(run, Vec::new())?;
+        Ok::<_, ShardError>(())
+    };
+    let done = shard.replicate(&key.namespace_id, &key.workflow_id, set);
+    done.await.unwrap();
+}
+
+#[tokio::test]
+async fn a_differing_duplicate_replaces_the_longer_standby_copy() {
+    let world = split().await;
+    signal_all(&world.east, &["lost 1", "lost 2", "lost 3"]).await;
+    signal_all(&world.west, &["new"]).await;
+    world.fail_over("west", 1);
+    let _pulling = world.east.pull().await;
+    converge(&world, &["shared", "new", "lost 1", "lost 2", "lost 3"]).await;
+    assert!(audited(&world.east, "ReplaceRun").await > 0);
+}
+
+#[tokio::test]
+async fn duplicates_without_a_digest_are_compared_event_by_event() {
+    let world = split().await;
+    signal_all(&world.east, &["lost"]).await;
+    signal_all(&world.west, &["new"]).await;
+    world.fail_over("west", 1);
+    let mut task = Stream::all(&world.west, &world.east).await.pop().unwrap();
+    let Some(Attributes::HistoryTaskAttributes(history)) = &mut task.attributes else {
+        panic!("the last task has events");
+    };
+    assert_eq!(history.run_state.take().unwrap().checkpoints.len(), 1);
+    assert_eq!(apply(&world, &task).await.unwrap(), Outcome::Duplicate);
+    let on_east = signals(&world.east.history("wf", RUN).await);
+    assert_eq!(on_east, ["shared", "new"]);
+    let on_west = signals(&world.west.history("wf", RUN).await);
+    assert_eq!(on_west, ["shared", "new", "lost"]);
+}
+
+#[tokio::test]
+async fn an_append_a_gap_and_a_fork_detect_an_earlier_difference() {
+    for (skipped, version) in [(&["a"][..], 1), (&["a", "b", "c"], 1), (&["a"], 11)] {
+        let world = split().await;
+        signal_all(&world.east, &["lost"]).await;
+        if version == 11 {
+            signal_all(&world.east, &["lost too"]).await;
+        }
+        signal_all(&world.west, skipped).await;
+        world.west.forget_backlog("wf", "east/1").await;
+        world.fail_over("west", version);
+        signal_all(&world.west, &["last"]).await;
+        let _pulling = world.east.pull().await;
+        let mut expected = [&["shared"], skipped, &["last", "lost"]].concat();
+        expected.extend((version == 11).then_some("lost too"));
+        converge(&world, &expected).await;
+    }
+}
+
+#[tokio::test]
+async fn the_active_cluster_keeps_its_history_and_reapplies_once() {
+    let world = split().await;
+    let retried = || Signal {
+        name: "retried".to_owned(),
+        request_id: "request".to_owned(),
+        ..Default::default()
+    };
+    signal_all(&world.east, &["late 1", "late 2"]).await;
+    world.east.ask(&key("wf", RUN), retried()).await;
+    world.west.ask(&key("wf", RUN), retried()).await;
+    world.fail_over("west", 11);
+    let before = world.west.history("wf", RUN).await;
+    let _west = world.west.pull().await;
+    until("west has reapplied the late signals", || async {
+        signals(&world.west.history("wf", RUN).await).len() == 4
+    })
+    .await;
+    let _east = world.east.pull().await;
+    converge(&world, &["shared", "retried", "late 1", "late 2"]).await;
+    assert!(world.west.history("wf", RUN).await.starts_with(&before));
+    assert_eq!(audited(&world.west, "ReplaceRun").await, 0);
+    assert_eq!(audited(&world.west, "ReapplyDivergedEvents").await, 1);
+}
+
+#[tokio::test]
+async fn a_copy_that_continued_as_new_is_reopened_and_loses_its_successor() {
+    let world = split().await;
+    let east = &world.east;
+    east.start_task("wf", RUN, 2).await;
+    east.complete_task("wf", RUN, 4, vec![continue_as_new()])
+        .await;
+    let successor = east.current("wf").await.unwrap();
+    assert_ne!(successor, RUN);
+    east.signal("wf", &successor, "lost").await;
+    world.fail_over("west", 1);
+    assert_eq!(repair(east, "west", false).await.unwrap(), 1);
+    assert_eq!(east.current("wf").await.as_deref(), Some(RUN));
+    assert_eq!(east.read("wf", &successor, |_| ()).await, None);
+    let _pulling = east.pull().await;
+    converge(&world, &["shared", "lost"]).await;
+}
+
+#[tokio::test]
+async fn an_unreadable_copy_is_replaced_and_a_repeated_repair_reapplies_nothing() {
+    let world = split().await;
+    signal_all(&world.east, &["lost"]).await;
+    world.fail_over("west", 1);
+    world.east.corrupt("wf").await;
+    assert_eq!(repair(&world.east, "west", false).await.unwrap(), 1);
+    *world.east.faults.corrupt.lock() = None;
+    assert_eq!(repair(&world.east, "west", false).await.unwrap(), 0);
+    converge(&world, &["shared", "lost"]).await;
+    let shard = world.east.shard("wf").await;
+    assert_eq!(shard.branches_of_tree(RUN).await.unwrap().len(), 1);
+}
+
+#[tokio::test]
+async fn a_copy_that_fails_its_digest_replaces_nothing() {
+    let world = split().await;
+    signal_all(&world.east, &["kept"]).await;
+    world.fail_over("west", 1);
+    set_digest(&world.west, Some(BranchDigest::EMPTY)).await;
+    let refused = repair(&world.east, "west", false).await.unwrap_err();
+    assert_eq!(refused.code(), Code::DataLoss);
+    let kept = signals(&world.east.history("wf", RUN).await);
+    assert_eq!(kept, ["shared", "kept"]);
+}
+
+#[tokio::test]
+async fn the_active_copy_is_replaced_only_on_request_and_keeps_its_latest_events() {
+    let world = split().await;
+    world.fail_over("west", 1);
+    signal_all(&world.west, &["unreplicated"]).await;
+    let end = Terminate::default();
+    world.west.ask(&key("wf", RUN), end).await;
+    let before = world.west.history("wf", RUN).await;
+    let refused = repair(&world.west, "east", false).await.unwrap_err();
+    assert_eq!(refused.code(), Code::FailedPrecondition);
+    assert_eq!(repair(&world.west, "east", true).await.unwrap(), 0);
+    assert_eq!(world.west.history("wf", RUN).await, before);
+    let _pulling = world.connect().await;
+    converge(&world, &["shared", "unreplicated"]).await;
+}
+
+#[tokio::test]
+async fn a_receiver_computes_a_missing_digest_to_check_an_append() {
+    let world = split().await;
+    world.fail_over("west", 1);
+    set_digest(&world.east, None).await;
+    signal_all(&world.west, &["new"]).await;
+    let _pulling = world.east.pull().await;
+    converge(&world, &["shared", "new"]).await;
+    assert_eq!(audited(&world.east, "ReplaceRun").await, 0);
+}
+
+#[tokio::test]
+async fn winning_and_losing_branches_both_have_their_digest() {
+    let world = split().await;
+    world.east.registry.set(vec![namespace("east", 2)]);
+    signal_all(&world.east, &["east"]).await;
+    signal_all(&world.west, &["west"]).await;
+    let losing = BranchDigest::EMPTY.extend_all(&world.west.history("wf", RUN).await);
+    world.fail_over("east", 2);
+    let _pulling = world.connect().await;
+    converge(&world, &["shared", "east", "west"]).await;
+    for cluster in [&world.west, &world.east] {
+        let versions = cluster.read("wf", RUN, |run| run.versions.clone());
+        let branches = versions.await.unwrap().histories;
+        assert!(branches.iter().any(|branch| branch.digest == Some(losing)));
+    }
+}
