@@ -27,6 +27,7 @@ use schema_store::{Store, visibility::VisibilityRecord};
 
 use crate::Disk;
 
+mod digests;
 mod rest;
 mod writers;
 

@@ -208,6 +208,7 @@ fn history(
         clusters: context.clusters.clone(),
         remotes: context.remotes(),
         refresher: Refresher::new(context.remotes(), context.manager.clone()),
+        audit: context.audit.clone(),
         dead_letters: ReplicationDlq::new(
             context.store.queue.clone(),
             context.clusters.current_name(),

@@ -24,6 +24,7 @@ pub(super) async fn left(
             continue;
         };
         let left = stored.left_over(now).await?.into_iter();
+        let left = left.chain(stored.wrong_digests().await?);
         faults.extend(left.map(|fault| format!("{here}: {fault}")));
         for (shard, part) in &stored.shards {
             for key in part.runs.iter().map(|run| &run.key) {

@@ -1,0 +1,82 @@
+//! Checks that every stored branch digest is the digest of the branch's stored events.
+
+use cluster_core::{BranchDigest, BranchToken, VersionHistory};
+use prost::Message;
+use proto_ids::ShardId;
+use proto_messages::temporal::api::history::v1::History;
+use schema_store::{
+    execution::BranchRecord,
+    history::{Direction, HistoryRange},
+};
+
+use super::Stored;
+
+/// More nodes than a history has.
+const NODES_MAX: usize = 1_000_000;
+
+impl Stored<'_> {
+    /// Returns a fault for each branch whose digest is stale.
+    pub(super) async fn wrong_digests(&self) -> anyhow::Result<Vec<String>> {
+        let mut faults = Vec::new();
+        for (shard, part) in &self.shards {
+            for run in &part.runs {
+                for history in &run.versions.histories {
+                    if let Some(stored) = history.digest
+                        && let Some(computed) = self.compute_digest(*shard, history).await?
+                        && stored != computed
+                    {
+                        faults.push(format!(
+                            "{}: the digest of branch {} does not match its events",
+                            run.key, history.branch.branch_id
+                        ));
+                    }
+                }
+            }
+        }
+        Ok(faults)
+    }
+
+    /// Returns `None` if events are missing, as they are while a run is being deleted.
+    async fn compute_digest(
+        &self,
+        shard: ShardId,
+        history: &VersionHistory,
+    ) -> anyhow::Result<Option<BranchDigest>> {
+        let until = history.last().unwrap_or_default().event_id.next().get();
+        let branch = record(shard, &history.branch);
+        let range = HistoryRange {
+            shard,
+            branch: branch.clone(),
+            from: 1,
+            until,
+            limit: NODES_MAX,
+            direction: Direction::Forward,
+        };
+        let (mut digest, mut next) = (BranchDigest::EMPTY, 1);
+        for node in self.store.history.history_read(range).await? {
+            // An ancestor's node may reach past the fork.
+            let mut ancestors = branch.ancestors.iter();
+            let ancestor = ancestors.rfind(|(id, _, _)| *id == node.branch_id);
+            let end = ancestor.map_or(until, |(_, _, end)| *end);
+            for event in History::decode(node.data)?.events {
+                if event.event_id < end {
+                    digest = digest.extend(&event);
+                    next += 1;
+                }
+            }
+        }
+        Ok((next >= until).then_some(digest))
+    }
+}
+
+fn record(shard: ShardId, branch: &BranchToken) -> BranchRecord {
+    let ancestors = branch.ancestors.iter();
+    BranchRecord {
+        shard,
+        tree_id: branch.tree_id.clone(),
+        branch_id: branch.branch_id.clone(),
+        ancestors: ancestors
+            .map(|a| (a.branch_id.clone(), a.begin.get(), a.end.get()))
+            .collect(),
+    }
+}
