@@ -131,7 +131,7 @@ async fn an_append_a_gap_and_a_fork_detect_an_earlier_difference() {
         world.fail_over("west", version);
         signal_all(&world.west, &["last"]).await;
         let _pulling = world.east.pull().await;
-        let mut expected = [&["shared"], skipped, &["last", "lost"]].concat();
+        let mut expected = [&["shared"][..], skipped, &["last", "lost"]].concat();
         expected.extend((version == 11).then_some("lost too"));
         converge(&world, &expected).await;
     }
