@@ -90,6 +90,16 @@ mutants! {
     UnknownTakenForFailure = "unknown-taken-for-failure",
     /// Of the replication tasks that a cluster has not acknowledged only the newest are kept.
     AbsentPeerTrimmed = "absent-peer-trimmed",
+    /// The active cluster keeps a run that the losing cluster deleted, and does not resend it.
+    KeptRunNotResent = "kept-run-not-resent",
+    /// A child that only a losing branch started reports its end as that of the winning child.
+    LosingChildReported = "losing-child-reported",
+    /// A change of current branch resets the attempts, pauses and heartbeats of activities.
+    ActivityStateDropped = "activity-state-dropped",
+    /// A reapplied schedule patch repeats the triggers and backfills that already ran.
+    FinishedBackfillRepeated = "finished-backfill-repeated",
+    /// Terminations and cancellations of a losing branch are reapplied to unrelated runs.
+    UnrelatedRunTerminated = "unrelated-run-terminated",
 }
 
 #[cfg(debug_assertions)]
