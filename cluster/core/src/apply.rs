@@ -63,9 +63,9 @@ impl MutableState {
         self.keep_pending(&mut applied.tasks);
         self.set_wall_times(&mut applied.tasks);
         if self.execution_info.zombie {
-            // A zombie run is kept; only its visibility record and its removal are pending.
-            let kept = |kind: &TaskKind| matches!(kind, TaskKind::Retention | TaskKind::Visibility);
-            applied.tasks.retain(|task| kept(&task.kind));
+            // An open zombie drops its tasks, so the batch that closes it regenerates them.
+            applied.tasks.retain(|t| t.kind == TaskKind::Visibility);
+            applied.tasks.extend(self.pending_tasks(limits));
         }
         if limits.replicated {
             applied.tasks.push(self.replicate(batch, first.version));

@@ -4,7 +4,7 @@
 
 use crate::{
     Limits, MutableState,
-    component::{self, PendingTasks, close},
+    component::{self, PendingTasks},
     task::{Task, TaskKind},
 };
 
@@ -18,12 +18,10 @@ impl MutableState {
 
     /// [`Self::pending_tasks`] with times by the run's clock.
     pub(crate) fn pending_tasks_by_own_clock(&self, limits: &Limits) -> Vec<Task> {
-        if self.execution_info.zombie {
-            // A zombie run is kept, but has no pending tasks until it wins, or its retention has passed.
-            return match self.is_running() {
-                true => Vec::new(),
-                false => vec![close::retention(self, limits)],
-            };
+        let is_zombie = self.execution_info.zombie;
+        if is_zombie && self.is_running() {
+            // An open zombie has no pending tasks until it wins or closes.
+            return Vec::new();
         }
         let mut pending = PendingTasks {
             limits,
@@ -34,6 +32,9 @@ impl MutableState {
         for component in component::all() {
             (component.pending_tasks)(self, &mut pending);
         }
+        if is_zombie {
+            pending.tasks.retain(|task| task.kind.follows_close());
+        }
         pending.tasks
     }
 
@@ -42,5 +43,12 @@ impl MutableState {
         // Tasks that need no reason in the state (visibility, replication, deletion) are always pending.
         component::of_task(kind.task_type())
             .is_none_or(|component| (component.is_pending)(self, kind))
+    }
+}
+
+impl TaskKind {
+    /// Whether the task reports or removes a closed run. A closed zombie has these tasks too.
+    pub fn follows_close(&self) -> bool {
+        matches!(self, Self::Close | Self::Callback { .. } | Self::Retention)
     }
 }

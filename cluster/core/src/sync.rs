@@ -100,6 +100,11 @@ impl MutableState {
         });
     }
 
+    /// Whether the run lost its workflow id to another run: it is a zombie, or a conflict terminated it.
+    pub fn is_displaced(&self) -> bool {
+        self.execution_info.zombie || self.execution_info.ended_by_conflict
+    }
+
     /// Makes an open run a zombie: another run of its workflow id has its place. False when nothing changed.
     pub fn suppress(&mut self) -> bool {
         self.is_running() && self.set_zombie(true)

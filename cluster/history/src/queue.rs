@@ -8,6 +8,7 @@
 
 mod batches;
 mod callback;
+mod displaced;
 mod nexus;
 mod orphan;
 mod outbound;

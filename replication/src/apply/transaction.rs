@@ -13,7 +13,8 @@ pub(super) fn keep_tasks(run: &MutableState, tasks: &mut Vec<Task>) {
     tasks.retain(|task| {
         task.kind.category() != Category::Replication
             && (!run.execution_info.zombie
-                || matches!(task.kind, TaskKind::Retention | TaskKind::Visibility))
+                || task.kind == TaskKind::Visibility
+                || (!run.is_running() && task.kind.follows_close()))
     });
 }
 

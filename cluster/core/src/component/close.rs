@@ -19,7 +19,6 @@ use proto_messages::temporal::{
 pub use self::terminate::Terminate;
 pub(crate) use self::{
     continue_as_new::continue_by_server,
-    tasks::retention,
     terminate::{terminate, terminate_linked},
     timeout::time_out,
 };

@@ -41,7 +41,7 @@ pub(crate) struct Component {
     pub(crate) fire: fn(&mut Decision<'_>, &TaskKind) -> Result<(), Refusal>,
     /// Whether the reason of such a task still stands. Called for `tasks` only.
     pub(crate) is_pending: fn(&MutableState, &TaskKind) -> bool,
-    /// All tasks that are pending in this state. Called for runs that are not zombies, open and closed.
+    /// All tasks that are pending in this state. Called for every run except an open zombie.
     pub(crate) pending_tasks: fn(&MutableState, &mut PendingTasks<'_>),
     /// How its items are stored, when they have rows of their own.
     pub(crate) rows: Option<Rows>,

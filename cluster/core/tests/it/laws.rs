@@ -492,6 +492,8 @@ fn take_outside_step(step: &Step, run: &mut Run) -> Option<Result<(), Refusal>> 
                 .map(|c| c.workflow_id.clone())
                 .unwrap_or_default();
             run.ask(ChildClosed {
+                first_run_id: Default::default(),
+                is_displaced: false,
                 initiated_event_id,
                 child: WorkflowExecution {
                     workflow_id,

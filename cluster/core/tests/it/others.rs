@@ -63,6 +63,8 @@ fn execution(workflow_id: &str, run_id: &str) -> WorkflowExecution {
 
 fn child_closed(initiated: i64, workflow_id: &str) -> ChildClosed {
     ChildClosed {
+        first_run_id: Default::default(),
+        is_displaced: false,
         initiated_event_id: id(initiated),
         child: execution(workflow_id, "c-run"),
         event: Box::new(HistoryEvent {

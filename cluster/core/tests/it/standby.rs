@@ -100,7 +100,7 @@ fn a_heartbeat_after_the_clock_went_back_is_the_later_one() {
 }
 
 #[test]
-fn a_zombie_run_that_ends_has_only_its_record_and_its_removal_pending() {
+fn a_zombie_run_that_ends_reports_its_close_and_is_removed() {
     let run = Run::new();
     let mut ms = run.ms.clone();
     assert!(ms.suppress());
@@ -121,9 +121,12 @@ fn a_zombie_run_that_ends_has_only_its_record_and_its_removal_pending() {
     };
     assert_eq!(
         kinds(&applied.tasks),
-        [TaskKind::Visibility, TaskKind::Retention]
+        [TaskKind::Visibility, TaskKind::Close, TaskKind::Retention]
     );
-    assert_eq!(kinds(&ms.pending_tasks(&run.limits)), [TaskKind::Retention]);
+    assert_eq!(
+        kinds(&ms.pending_tasks(&run.limits)),
+        [TaskKind::Close, TaskKind::Retention]
+    );
 }
 
 #[test]

@@ -41,6 +41,8 @@ pub async fn record_completed(
             initiated_event_id: initiated,
             child: child.clone(),
             event: event.clone(),
+            first_run_id: RunId::new(&request.child_first_run_id),
+            is_displaced: request.child_is_displaced,
         };
         let Err(error) = change::apply_request(&shard, &key, core_request.into()).await else {
             return Ok(Empty {});

@@ -15,7 +15,7 @@ use cluster_nexus::{
 };
 use cluster_rpc::callback_address;
 use cluster_shard::{Outcome, QueuedTask, Shard};
-use proto_ids::{EventId, Timestamp};
+use proto_ids::{EventId, RunKey, Timestamp};
 use proto_messages::{
     meridian::{
         history::v1 as internal,
@@ -29,6 +29,7 @@ use proto_messages::{
 
 use super::{
     ExecutorDeps,
+    displaced::{self, CallbackAction},
     outbound::timed,
     outcome::{LATER, after_call, after_read, after_update},
     transfer::namespace_name,
@@ -40,6 +41,10 @@ use crate::{
 
 /// Characters of a failure's text that are kept.
 const TEXT_MAX: usize = 1_000;
+
+/// The failure that is recorded for a callback that another run serves.
+const LEFT_TO_WINNER: &str =
+    "not invoked: this run lost a conflict, and the winning run reports to the same caller";
 
 /// A callback that is due, and what it tells of its run.
 struct Call {
@@ -53,6 +58,7 @@ struct Call {
     /// The event that tells the end, or the start of the workflow task that refused the update.
     closed_by: EventId,
     closed_by_batch: EventId,
+    may_have_lost: bool,
 }
 
 /// Executes the task.
@@ -65,7 +71,8 @@ pub async fn invoke(
 ) -> Outcome {
     let run = &task.run;
     let look = |ms: &MutableState| {
-        (ms.is_pending(&task.task.kind) && !ms.execution_info.zombie).then(|| call(ms, id))
+        let is_suspended = ms.execution_info.zombie && ms.is_running();
+        (ms.is_pending(&task.task.kind) && !is_suspended).then(|| call(ms, id))
     };
     let call = match shard.read(run, look).await {
         Ok(Some(Some(call))) => call,
@@ -75,6 +82,11 @@ pub async fn invoke(
         Ok(None) => return Outcome::Done,
         Err(error) => return after_read(error),
     };
+    if call.may_have_lost
+        && let Some(outcome) = Box::pin(leave_to_winner(shard, run, id, attempt)).await
+    {
+        return outcome;
+    }
     let namespace = match namespace_name(deps, run, run.namespace_id.as_str()).await {
         Ok(Some(namespace)) => namespace,
         Ok(None) => return Outcome::Done,
@@ -123,6 +135,33 @@ pub async fn invoke(
                 .then(|| outbound.pause((&CALLBACK_RETRY_FIRST, &CALLBACK_RETRY_MAX), attempt)),
         }
     });
+    record_attempt(shard, run, id, attempt, ended).await
+}
+
+/// Ends or postpones a callback that the winner of a conflict serves. Returns `None` if this run has
+/// to invoke it.
+async fn leave_to_winner(shard: &Shard, run: &RunKey, id: &str, attempt: i32) -> Option<Outcome> {
+    match displaced::callback_action(shard, run, id).await {
+        Ok(CallbackAction::Invoke) => None,
+        Ok(CallbackAction::AwaitReapplication) => Some(Outcome::Retry(LATER)),
+        Ok(CallbackAction::LeaveToWinner) => {
+            let ended = Invoked::Failed {
+                text: LEFT_TO_WINNER.to_owned(),
+                again: None,
+            };
+            Some(record_attempt(shard, run, id, attempt, ended).await)
+        }
+        Err(outcome) => Some(outcome),
+    }
+}
+
+async fn record_attempt(
+    shard: &Shard,
+    run: &RunKey,
+    id: &str,
+    attempt: i32,
+    ended: Invoked,
+) -> Outcome {
     let update = change::update(shard, run, |ms, ctx| {
         let transition = ms.callback_invoked(id, attempt, ended, ctx);
         Ok((transition.unwrap_or_default(), ()))
@@ -224,5 +263,6 @@ fn call(ms: &MutableState, id: &str) -> Option<Call> {
         update,
         closed_by,
         closed_by_batch,
+        may_have_lost: displaced::may_have_lost(ms),
     })
 }

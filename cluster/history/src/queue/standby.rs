@@ -122,7 +122,9 @@ pub async fn verify_close(history: &HistoryClient, closed: &Closed) -> Outcome {
                 let info = found.workflow_execution_info.as_ref();
                 let is_behind = info.is_none_or(|info| info.history_length < initiated);
                 let mut pending = found.pending_children.iter();
-                if is_behind || pending.any(|c| c.initiated_id == initiated) {
+                let waits =
+                    pending.any(|c| c.initiated_id == initiated && closed.is_child(&c.run_id));
+                if is_behind || waits {
                     return Outcome::Wait;
                 }
             }
@@ -167,6 +169,7 @@ pub async fn is_awaited(history: &HistoryClient, closed: &Closed) -> Result<bool
             .any(|child| {
                 child.initiated_id == parent.initiated_event_id.get()
                     && child.workflow_id == closed.key.workflow_id.as_str()
+                    && closed.is_child(&child.run_id)
             })
         {
             return Ok(true);

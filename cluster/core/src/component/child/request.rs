@@ -1,6 +1,9 @@
 //! Reports about children: from the task that starts one, and from the child that closed.
 
-use proto_ids::{EventId, RunId};
+use proto_ids::{
+    EventId, RunId,
+    mutant::{self, Mutant},
+};
 use proto_messages::temporal::api::{
     common::v1::{Header, WorkflowExecution},
     enums::v1::StartChildWorkflowExecutionFailedCause,
@@ -83,6 +86,11 @@ pub struct ChildClosed {
     pub child: WorkflowExecution,
     /// Its close event.
     pub event: Box<HistoryEvent>,
+    /// The first run of the child's chain; empty if unknown.
+    pub first_run_id: RunId,
+    /// Whether the child lost its workflow id to another run. Its close then concerns only a parent
+    /// that recorded its start.
+    pub is_displaced: bool,
 }
 
 impl Decide for ChildClosed {
@@ -90,13 +98,9 @@ impl Decide for ChildClosed {
         let (initiated, execution) = (self.initiated_event_id, self.child);
         let Some(child) = decision.ms.children.get(&initiated) else {
             // Where both were replicated, the child's end may have come before the parent's decision to start it.
-            if decision
-                .ms
-                .versions
-                .current()
-                .version_of(initiated)
-                .is_none()
-            {
+            // A displaced child does not wait: a parent that arrives later requests its result.
+            let branch = decision.ms.versions.current();
+            if branch.version_of(initiated).is_none() && !self.is_displaced {
                 return Err(Refusal::NotReady(
                     "the parent's history does not reach the child's start yet".to_owned(),
                 ));
@@ -107,7 +111,21 @@ impl Decide for ChildClosed {
         if child.workflow_id != execution.workflow_id {
             return Err(Refusal::NotChild);
         }
-        if child.started_event_id == EventId::default() {
+        let is_started = child.started_event_id != EventId::default();
+        // Each branch of the parent may have started a child under the same event id.
+        let is_other_chain = !self.first_run_id.is_empty()
+            && child.run_id != self.first_run_id
+            && child.run_id.as_str() != execution.run_id;
+        if is_started && is_other_chain && !mutant::is(Mutant::LosingChildReported) {
+            decision.reply = Reply::Duplicate;
+            return Ok(());
+        }
+        if !is_started && self.is_displaced {
+            return Err(Refusal::NotReady(
+                "the parent has not recorded which run is its child yet".to_owned(),
+            ));
+        }
+        if !is_started {
             // The report of its start was lost or is still under way; the end proves it.
             let attributes = child_started(child, &execution.run_id, None);
             decision.record(attributes)?;

@@ -19,7 +19,7 @@ pub(super) fn pending_tasks(ms: &MutableState, pending: &mut PendingTasks<'_>) {
 }
 
 /// The task that removes the closed run in the end.
-pub(crate) fn retention(ms: &MutableState, limits: &Limits) -> Task {
+fn retention(ms: &MutableState, limits: &Limits) -> Task {
     let at = ms.execution_info.close_time.plus(limits.retention);
     Task {
         version: ms.last_version(),

@@ -29,7 +29,7 @@ use crate::{
     change::{IDENTITY, RESETTER},
     events, poll,
     queue::{
-        ExecutorDeps,
+        ExecutorDeps, displaced,
         outcome::{after_call, after_read},
     },
 };
@@ -47,6 +47,9 @@ pub struct Closed {
     scheduled_by: Option<String>,
     new_run_id: RunId,
     was_reset: bool,
+    is_displaced: bool,
+    is_global: bool,
+    may_have_lost: bool,
     /// The event that closed it; set when another run has to be notified of it.
     event: Option<HistoryEvent>,
     /// Started children that must follow.
@@ -56,7 +59,13 @@ pub struct Closed {
 impl Closed {
     /// As far as its state tells; `None` while it is open.
     pub fn of(ms: &MutableState) -> Option<Self> {
-        (!ms.is_running() && !ms.execution_info.zombie).then(|| closed(ms))
+        (!ms.is_running()).then(|| closed(ms))
+    }
+
+    /// Whether a parent's pending child, known by this run id, is this run's chain. A child whose
+    /// start the parent has not recorded yet has an empty run id, and may be.
+    pub fn is_child(&self, run_id: &str) -> bool {
+        ["", self.first_run_id.as_str(), self.key.run_id.as_str()].contains(&run_id)
     }
 
     /// The parent, when this end is the chain's end: a run that continues, or that a reset replaced, goes
@@ -119,6 +128,9 @@ pub async fn look(shard: &Shard, run: &RunKey) -> Result<Option<Closed>, Outcome
     if closed.parent.is_none() && closed.children.is_empty() && closed.scheduled_by.is_none() {
         return Ok(None);
     }
+    if closed.may_have_lost && Box::pin(displaced::is_superseded(shard, run)).await? {
+        return Ok(None);
+    }
     let event = events::one(shard, run, &closed.branch, batch, id).await;
     let event = event.map_err(|error| after_call(&error, run))?;
     if let Some(Attributes::WorkflowExecutionTerminatedEventAttributes(a)) = &event.attributes
@@ -151,6 +163,9 @@ fn closed(ms: &MutableState) -> Closed {
         scheduled_by: ms.scheduled_by(),
         new_run_id: ms.execution_info.new_run_id.clone(),
         was_reset: false,
+        is_displaced: ms.is_displaced(),
+        is_global: ms.last_version().get() != 0,
+        may_have_lost: displaced::may_have_lost(ms),
         event: None,
         children: children.collect(),
     }
@@ -197,6 +212,12 @@ async fn notify_parent(deps: &ExecutorDeps, closed: &Closed, parent: &Parent) ->
         parent_initiated_event_version: parent.initiated_event_version,
         child_execution: Some(poll::execution(key)),
         completion_event: closed.event.clone(),
+        // Only a fork of the parent's history leaves two children under one initiated event.
+        child_first_run_id: match closed.is_global {
+            true => closed.first_run_id.to_string(),
+            false => String::new(),
+        },
+        child_is_displaced: closed.is_displaced,
     };
     let told = deps.history.record_child_execution_completed(call).await;
     tracing::debug!(run = %key, parent = %parent.key, ?told, "a closed run tells its parent");
