@@ -14,7 +14,7 @@ mod told;
 mod tree;
 mod view;
 
-pub(crate) use self::request::settle;
+pub(crate) use self::request::{record_last_attempt, settle};
 pub use self::{
     request::EndActivity,
     state::OwnActivity,

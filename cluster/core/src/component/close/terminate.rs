@@ -8,7 +8,11 @@ use proto_messages::temporal::api::{
 };
 
 use crate::{
-    Refusal, component::workflow_task, decision::Decision, event::Attributes, request::Decide,
+    Refusal,
+    component::{standalone, workflow_task},
+    decision::Decision,
+    event::Attributes,
+    request::Decide,
 };
 
 /// Terminates the run.
@@ -71,6 +75,7 @@ pub(crate) fn terminate_linked(
 ) -> Result<(), Refusal> {
     workflow_task::fail_in_flight(decision, WorkflowTaskFailedCause::ForceCloseCommand)?;
     decision.flush_buffered_events();
+    standalone::record_last_attempt(decision)?;
     let mut event = decision.event(Attributes::WorkflowExecutionTerminatedEventAttributes(
         WorkflowExecutionTerminatedEventAttributes {
             reason,
