@@ -354,14 +354,22 @@ async fn write_behind(
     plan: &Plan,
     batch: EventBatch,
 ) -> Result<(), ApplyError> {
-    let seed = txn.decision_context().borrowed().seed;
+    let context = txn.decision_context();
+    let (seed, is_replicated) = (
+        context.borrowed().seed,
+        context.borrowed().limits.replicated,
+    );
     let run = loaded(txn, run_id).await?;
     let (next, version) = (batch.next_event_id(), batch.version());
     let fork = |base: &cluster_core::VersionHistory, at| fork_token(&base.branch, at, seed.uuid(0));
     let index = plan.carry_out(&mut run.versions, fork, next, version)?;
     let branch = run.versions.histories[index].branch.clone();
     if matches!(plan.target, Target::Fork { .. }) {
+        let activities = run.resend_activities();
         txn.new_branch(run_id, &branch)?;
+        if is_replicated {
+            txn.add_tasks(run_id, activities)?;
+        }
     }
     txn.write_branch_events(run_id, &branch, vec![batch])?;
     Ok(())

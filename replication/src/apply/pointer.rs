@@ -3,7 +3,7 @@
 
 use cluster_core::{
     Durability, MutableState, Task, TaskKind, Transition, VERSION_CONFLICT,
-    component::close::Terminate,
+    component::{close::Terminate, schedule::drop_finished_actions},
 };
 use cluster_shard::Txn;
 use proto_ids::{EventId, RunId};
@@ -76,6 +76,8 @@ async fn take_place(txn: &mut Txn, run_id: &RunId) -> Result<(), ApplyError> {
     let run = loaded(txn, run_id).await?;
     if run.revive() {
         let mut tasks = run.pending_tasks(context.borrowed().limits);
+        // A child that closed in the meantime could not notify the zombie.
+        tasks.extend(run.ask_children());
         keep_tasks(run, &mut tasks);
         tracing::info!(run = %run.key, version = %run.last_version(), "zombie run became the current run again");
         txn.put(
@@ -179,7 +181,8 @@ async fn terminate(
                 .iter()
                 .chain(&transition.events)
                 .flat_map(|batch| &batch.events);
-            let lost = Reappliable::pick(loser, events, |_| false);
+            let mut lost = Reappliable::pick(loser, events.clone(), |_| false);
+            drop_finished_actions(&mut lost.events, events);
             txn.put(loser, transition)?;
             Ok(lost)
         }

@@ -1,7 +1,10 @@
 //! Another branch wins, or an operator asks for it: the run's state is made anew from a branch's events. State that no event
 //! records and that belongs to the run on every branch (reapplied events, the request that started it) is carried over.
 
-use cluster_core::{EventBatch, MutableState, NonHistoryState, version::BranchToken};
+use cluster_core::{
+    EventBatch, MutableState, NonHistoryState, component::schedule::drop_finished_actions,
+    version::BranchToken,
+};
 use cluster_shard::{ReadError, Shard, ShardError, Txn};
 use proto_ids::{EventId, RunId, RunKey};
 use proto_messages::temporal::api::history::v1::HistoryEvent;
@@ -46,14 +49,17 @@ pub(super) async fn switch(
     );
 
     let loser = before.versions.current();
-    let lost = match losing_range(&loser.items, &versions.histories[index].items) {
-        Some((from, until)) => {
-            let batches = read(txn, &before.key, &loser.branch, from, until).await?;
-            let events = batches.into_iter().flat_map(|batch| batch.events);
-            events.filter(is_reappliable).collect()
-        }
-        None => Vec::new(),
-    };
+    let end = before.execution_info.next_event_id;
+    let range = losing_range(&loser.items, &versions.histories[index].items);
+    let (first_lost, until) = range.unwrap_or((end, end));
+    let batches = read(txn, &before.key, &loser.branch, first_lost, until).await?;
+    let events = batches.iter().flat_map(|batch| &batch.events);
+    let mut lost: Vec<_> = events
+        .clone()
+        .filter(|e| is_reappliable(e))
+        .cloned()
+        .collect();
+    drop_finished_actions(&mut lost, events);
 
     let mut run = MutableState::empty(before.key.clone(), branch.clone());
     for old in read(txn, &before.key, &branch, EventId::new(1), plan.from).await? {
@@ -62,10 +68,14 @@ pub(super) async fn switch(
     run.apply(&batch, ctx.limits)?;
     // Only now: what the batch means depends on the version before it.
     run.versions = versions;
+    run.keep_activity_state(&before, EventId::new(first_lost.get() - 1));
     run.carry_over(before);
     let mut tasks = run.pending_tasks(ctx.limits);
     tasks.extend(run.ask_children());
     keep_tasks(&run, &mut tasks);
+    if ctx.limits.replicated {
+        tasks.extend(run.resend_activities());
+    }
 
     txn.replace(run, tasks)?;
     if matches!(plan.target, Target::Fork { .. }) {
@@ -124,22 +134,29 @@ pub(super) async fn read(
     first: EventId,
     until: EventId,
 ) -> Result<Vec<EventBatch>, ApplyError> {
+    Ok(read_from(txn.shard(), key, branch, first, until).await?)
+}
+
+/// [`read`] outside a transaction.
+pub(super) async fn read_from(
+    shard: &Shard,
+    key: &RunKey,
+    branch: &BranchToken,
+    first: EventId,
+    until: EventId,
+) -> Result<Vec<EventBatch>, ShardError> {
     let mut batches = Vec::new();
     let mut from = first;
     while from < until {
-        let page = match txn
-            .shard()
-            .history(key, Some(branch), from, until, PAGE)
-            .await
-        {
+        let page = match shard.history(key, Some(branch), from, until, PAGE).await {
             Ok(page) => page.batches,
             Err(ReadError::NotFound) => Vec::new(),
-            Err(ReadError::Shard(error)) => return Err(error.into()),
+            Err(ReadError::Shard(error)) => return Err(error),
         };
         let Some(last) = page.last() else {
             // An attempt that was given up may still be on its way to the store; if not, the retries end.
             let text = format!("branch {} is missing event {from}", branch.branch_id);
-            return Err(ShardError::Unavailable(text).into());
+            return Err(ShardError::Unavailable(text));
         };
         from = last.next;
         for node in page {

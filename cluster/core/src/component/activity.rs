@@ -3,6 +3,7 @@
 
 mod apply;
 mod attempt;
+mod branch_switch;
 mod describe;
 mod operate;
 mod options;

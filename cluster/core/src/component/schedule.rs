@@ -7,6 +7,7 @@ mod action;
 mod apply;
 mod overlap;
 mod plan;
+mod reapply;
 mod record;
 mod request;
 mod state;
@@ -14,9 +15,10 @@ mod tasks;
 mod tick;
 mod view;
 
-pub(crate) use self::apply::taken_at;
+pub(crate) use self::reapply::reapply_signal;
 pub use self::{
     action::ScheduleActions,
+    reapply::{drop_finished_actions, requests_actions},
     request::{PatchSchedule, ReportActions, UpdateSchedule},
     state::OwnSchedule,
 };

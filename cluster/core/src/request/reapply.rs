@@ -14,7 +14,7 @@ use crate::{
     Refusal, Reply,
     component::{callback, close, nexus, schedule, signal, update},
     decision::Decision,
-    event::{Attributes, event_time},
+    event::Attributes,
     limits::{RESETTER, SERVER},
 };
 
@@ -115,18 +115,26 @@ pub(crate) fn reapply_event(
     let update = update::admitted_again(decision.ms, &event);
     let waiting = update::take_waiting(decision.ms, &event);
     let callbacks = update::callbacks_in(&event);
-    let taken_at = event_time(&event);
     let attributes = match event.attributes {
-        Some(Attributes::WorkflowExecutionSignaledEventAttributes(mut a)) => {
+        Some(Attributes::WorkflowExecutionSignaledEventAttributes(a)) => {
             let is_known = decision.ms.signal_request_ids.contains(&a.request_id)
                 && !mutant::is(Mutant::ReappliedTwice);
             if !a.request_id.is_empty() && is_known {
                 return Ok(false);
             }
+            let signal = Attributes::WorkflowExecutionSignaledEventAttributes(a);
             if decision.ms.schedule.is_some() {
-                schedule::taken_at(taken_at, &mut a);
+                let attributes = Some(signal);
+                schedule::reapply_signal(
+                    decision,
+                    HistoryEvent {
+                        attributes,
+                        ..event
+                    },
+                )?;
+                return Ok(true);
             }
-            Attributes::WorkflowExecutionSignaledEventAttributes(a)
+            signal
         }
         Some(a @ Attributes::WorkflowExecutionCancelRequestedEventAttributes(_))
             if decision.ms.execution_info.cancel_request.is_none() =>

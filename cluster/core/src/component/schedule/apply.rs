@@ -146,7 +146,7 @@ fn owe_actions(schedule: &mut Schedule, event: &HistoryEvent, scope: &mut Scope<
 
 /// Marks a change that another branch had taken, before it is delivered again, with the time when it was taken: clients mean
 /// what they said last, whichever side they said it to.
-pub(crate) fn taken_at(at: Timestamp, signal: &mut WorkflowExecutionSignaledEventAttributes) {
+pub(super) fn taken_at(at: Timestamp, signal: &mut WorkflowExecutionSignaledEventAttributes) {
     fn marked<M: Message + Name + Default>(
         input: &mut Option<Payloads>,
         first_at: impl FnOnce(&mut M) -> &mut i64,

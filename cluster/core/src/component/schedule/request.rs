@@ -90,31 +90,12 @@ impl Decide for UpdateSchedule {
         decision.ms.check_room(decision.ctx.limits)?;
         let updated = ScheduleUpdated {
             schedule: Some(*self.schedule),
+            memo: self.memo.clone(),
+            search_attributes: self.search_attributes.clone(),
             ..Default::default()
         };
         signal(decision, UPDATE, &updated, self.identity, self.request_id)?;
-        if let Some(memo) = self.memo {
-            let known = decision.ms.execution_info.memo.as_ref();
-            let fields = replacing(known.map(|m| &m.fields), memo.fields);
-            decision.write(Attributes::WorkflowPropertiesModifiedEventAttributes(
-                WorkflowPropertiesModifiedEventAttributes {
-                    upserted_memo: Some(Memo { fields }),
-                    ..Default::default()
-                },
-            ))?;
-        }
-        if let Some(attributes) = self.search_attributes {
-            let known = decision.ms.execution_info.search_attributes.as_ref();
-            let fields = replacing(known.map(|a| &a.indexed_fields), attributes.indexed_fields);
-            decision.write(Attributes::UpsertWorkflowSearchAttributesEventAttributes(
-                UpsertWorkflowSearchAttributesEventAttributes {
-                    search_attributes: Some(SearchAttributes {
-                        indexed_fields: fields,
-                    }),
-                    ..Default::default()
-                },
-            ))?;
-        }
+        replace_properties(decision, self.memo, self.search_attributes)?;
         decision.tick_schedule()
     }
 }
@@ -172,6 +153,37 @@ impl Decide for ReportActions {
         mark(decision, REPORTED, &reported)?;
         decision.tick_schedule()
     }
+}
+
+/// Replaces the schedule's memo and search attributes, each if it is given.
+pub(super) fn replace_properties(
+    decision: &mut Decision<'_>,
+    memo: Option<Memo>,
+    search_attributes: Option<SearchAttributes>,
+) -> Result<(), Refusal> {
+    if let Some(memo) = memo {
+        let known = decision.ms.execution_info.memo.as_ref();
+        let fields = replacing(known.map(|m| &m.fields), memo.fields);
+        decision.write(Attributes::WorkflowPropertiesModifiedEventAttributes(
+            WorkflowPropertiesModifiedEventAttributes {
+                upserted_memo: Some(Memo { fields }),
+                ..Default::default()
+            },
+        ))?;
+    }
+    if let Some(attributes) = search_attributes {
+        let known = decision.ms.execution_info.search_attributes.as_ref();
+        let fields = replacing(known.map(|a| &a.indexed_fields), attributes.indexed_fields);
+        decision.write(Attributes::UpsertWorkflowSearchAttributesEventAttributes(
+            UpsertWorkflowSearchAttributesEventAttributes {
+                search_attributes: Some(SearchAttributes {
+                    indexed_fields: fields,
+                }),
+                ..Default::default()
+            },
+        ))?;
+    }
+    Ok(())
 }
 
 fn own(ms: &MutableState) -> Result<&Schedule, Refusal> {
