@@ -5,7 +5,8 @@
 //! the events of it up to the shorter one. From that alone follow: where two branches part ([`branch`]),
 //! what a batch of events means for a run and which branch is current then ([`batch_decision`]), which of several
 //! runs of one workflow id is current ([`runs`]), what of an activity in flight is taken over ([`activity`]),
-//! and what of a losing branch is delivered again ([`reapply`]). [`rejoin`] predicts the outcome before two
+//! and what of a losing branch is delivered again ([`reapply`]) and to which run ([`target`]).
+//! [`rejoin`] predicts the outcome before two
 //! clusters reconnect.
 //!
 //! Law, a property test: any arrival order of the same branches ends with equal version histories and the
@@ -19,6 +20,7 @@ pub mod branch;
 pub mod reapply;
 pub mod rejoin;
 pub mod runs;
+pub mod target;
 
 pub use activity::Admission;
 pub use batch_decision::{

@@ -6,15 +6,16 @@ use std::collections::BTreeSet;
 use cluster_core::VersionItem;
 use proto_ids::FailoverVersion;
 use proto_messages::temporal::{
-    api::{
-        enums::v1::WorkflowExecutionStatus as Status,
-        history::v1::{HistoryEvent, history_event::Attributes},
-    },
+    api::history::v1::{HistoryEvent, history_event::Attributes},
     server::api::persistence::v1::WorkflowMutableState,
 };
 use serde::Serialize;
 
-use crate::{branch::lowest_common_ancestor, reapply::is_reappliable};
+use crate::{
+    branch::lowest_common_ancestor,
+    reapply::is_reappliable,
+    target::{ReapplyTarget, Relation},
+};
 
 /// A run as one cluster has it.
 pub struct Run {
@@ -28,22 +29,11 @@ pub struct Run {
     branches: Vec<Vec<VersionItem>>,
     /// Orders the runs of one version.
     clock: i64,
-    door: Door,
+    target: ReapplyTarget,
     /// What it would not take a second time.
     taken: BTreeSet<Request>,
     /// The number of buffered events.
     pub buffered: usize,
-}
-
-/// Whether a run takes events.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Door {
-    Open,
-    /// A worker has closed it, and could not have with a signal before it: a signal has it reset.
-    Ajar,
-    /// It was ajar, and a signal has come.
-    Reopened,
-    Shut,
 }
 
 /// Something from outside, with the id by which its copies are known, if it has one.
@@ -96,7 +86,10 @@ pub struct Lacking {
 
 /// The current run of the winning side, as it takes lost events one after the other.
 pub struct Receiver {
-    door: Door,
+    first_run_id: String,
+    target: ReapplyTarget,
+    /// Whether a signal has reset the run.
+    is_reset: bool,
     taken: BTreeSet<Request>,
 }
 
@@ -135,11 +128,11 @@ impl From<WorkflowMutableState> for Run {
                 false => branches.push(items.collect()),
             }
         }
-        let has_worked = info.last_completed_workflow_task_started_event_id > 0;
-        let door = match execution.status() {
-            Status::Running | Status::Paused => Door::Open,
-            Status::Completed | Status::Failed | Status::Canceled if has_worked => Door::Ajar,
-            _ => Door::Shut,
+        let last_task = info.last_completed_workflow_task_started_event_id;
+        let target = ReapplyTarget::of(execution.status(), last_task);
+        let first_run_id = match info.first_execution_run_id.is_empty() {
+            true => execution.run_id.clone(),
+            false => info.first_execution_run_id,
         };
         let signals = state.signal_requested_ids.into_iter().map(Request::Signal);
         let updates = info.update_infos.into_keys().map(Request::Update);
@@ -147,10 +140,10 @@ impl From<WorkflowMutableState> for Run {
         Self {
             workflow_id: info.workflow_id,
             run_id: execution.run_id,
-            first_run_id: info.first_execution_run_id,
+            first_run_id,
             branches,
             clock: info.last_running_clock,
-            door,
+            target,
             taken: signals.chain(updates).chain(cancel).collect(),
             buffered: state.buffered_events.len(),
         }
@@ -161,6 +154,10 @@ impl Run {
     /// Its place among the runs of its workflow id, oldest first.
     pub fn order(&self) -> (FailoverVersion, i64) {
         (self.last().version, self.clock)
+    }
+
+    fn is_open(&self) -> bool {
+        self.target == ReapplyTarget::Running
     }
 
     fn items(&self) -> &[VersionItem] {
@@ -195,9 +192,7 @@ pub fn lacking(run: &Run, there: Option<&Run>, current: Option<&Run>) -> Vec<Lac
         let class = match (forked, rival) {
             (None, None) => Class::Behind,
             (None, Some(rival)) if is_own_start(rival) => Class::StartedOnBoth,
-            (Some(there), _) if (there.door == Door::Open) != (run.door == Door::Open) => {
-                Class::ClosedOnOneSide
-            }
+            (Some(there), _) if there.is_open() != run.is_open() => Class::ClosedOnOneSide,
             _ => Class::Diverged,
         };
         (held != last).then(|| Lacking {
@@ -265,25 +260,32 @@ impl Receiver {
     /// Before it has taken anything.
     pub fn of(current: Option<&Run>) -> Self {
         Self {
-            door: current.map_or(Door::Shut, |run| run.door),
+            first_run_id: current
+                .map(|run| run.first_run_id.clone())
+                .unwrap_or_default(),
+            target: current.map_or(ReapplyTarget::Closed, |run| run.target),
+            is_reset: false,
             taken: current.map(|run| run.taken.clone()).unwrap_or_default(),
         }
     }
 
-    /// Predicts which events of a losing branch are reapplied. Call it for each branch in order.
-    pub fn receive(&mut self, events: &[HistoryEvent]) -> Received {
-        let requests = events
-            .iter()
-            .filter_map(|event| Some((event.event_id, Request::of(event)?)));
-        let signals = requests
-            .clone()
-            .any(|(_, request)| matches!(request, Request::Signal(_)));
-        let reopens = signals && self.door == Door::Ajar;
-        let again = requests.filter_map(|(event_id, request)| {
+    /// Predicts which events of a losing branch of `source` are reapplied. Call it for each branch
+    /// in order.
+    pub fn receive(&mut self, source: &Run, events: &[HistoryEvent]) -> Received {
+        let relation = Relation::of(
+            &source.workflow_id,
+            &source.first_run_id,
+            &self.first_run_id,
+        );
+        let admitted = events.iter().filter(|event| relation.admits(event));
+        let reopens = !self.is_reset && self.target.is_reset_for(admitted.clone());
+        self.is_reset |= reopens;
+        let again = admitted.filter_map(|event| {
+            let request = Request::of(event)?;
             Some(Again {
-                event_id,
+                event_id: event.event_id,
                 what: request.name(),
-                fate: self.take(&request, signals)?,
+                fate: self.take(&request)?,
             })
         });
         Received {
@@ -292,21 +294,15 @@ impl Receiver {
         }
     }
 
-    /// `signals` tells whether there is a signal among the lost events that the request is one of.
-    fn take(&mut self, request: &Request, signals: bool) -> Option<Fate> {
-        let is_signal = matches!(request, Request::Signal(_));
-        if self.door == Door::Ajar && is_signal {
-            self.door = Door::Reopened;
-        }
-        let fate = match self.door {
-            Door::Open => Fate::DeliveredAgain,
-            Door::Reopened if is_signal => Fate::DeliveredAgain,
-            Door::Reopened => Fate::PerhapsDeliveredAgain,
-            Door::Ajar if signals => Fate::PerhapsDeliveredAgain,
-            Door::Ajar | Door::Shut => return None,
+    fn take(&mut self, request: &Request) -> Option<Fate> {
+        let fate = match (self.target, request) {
+            (ReapplyTarget::Running, _) => Fate::DeliveredAgain,
+            (_, Request::Signal(_)) if self.is_reset => Fate::DeliveredAgain,
+            _ if self.is_reset => Fate::PerhapsDeliveredAgain,
+            _ => return None,
         };
-        if self.door == Door::Open && *request == Request::Termination {
-            self.door = Door::Shut;
+        if self.target == ReapplyTarget::Running && *request == Request::Termination {
+            self.target = ReapplyTarget::Closed;
         }
         let has_no_id = [Request::Signal(String::new()), Request::Callback].contains(request);
         (has_no_id || self.taken.insert(request.clone())).then_some(fate)

@@ -27,14 +27,14 @@ use proto_messages::{
         server::api::adminservice::v1::{DescribeMutableStateRequest, ReapplyEventsRequest},
     },
 };
-use replication_ndc::{Reappliable, Source};
+use replication_ndc::{Reappliable, Source, target::Relation};
 use replication_peer::{remotes::request, wire};
 use tonic::{Code, Status};
 
 use super::{
     context::{Applier, ApplyTarget, LocalCluster},
     error::ApplyError,
-    pointer, reopen, status,
+    pointer, reopen, schedule, status,
     transaction::loaded,
 };
 
@@ -52,6 +52,7 @@ impl Applier {
         if lost.is_empty() {
             return Ok(());
         }
+        let lost = &schedule::without_finished_actions(&at.shard, key, lost).await?;
         // The namespace may have failed over since the task was admitted.
         let registry = &self.deps().registry;
         let namespace = registry
@@ -204,10 +205,15 @@ async fn pick(
     let Some(target) = txn.peek(current).await? else {
         return Ok(None);
     };
-    // Runs of a workflow continue one another. Two activities of one id have nothing in common.
-    if target.standalone.is_some() && source != current {
-        return Ok(None);
-    }
+    let (workflow_id, chain) = (
+        target.key.workflow_id.clone(),
+        target.start.first_run_id.clone(),
+    );
+    let follows_source = [
+        &target.start.continued_run_id,
+        &target.start.original_run_id,
+    ]
+    .contains(&source);
     let (facts, marks) = (
         pointer::facts(target),
         target.execution_info.reapplied.clone(),
@@ -222,12 +228,18 @@ async fn pick(
     {
         followed_under = followed_under.min(began_under(next));
     }
+    let source_chain = match txn.peek(source).await? {
+        Some(run) => &run.start.first_run_id,
+        None if follows_source => &chain,
+        None => source,
+    };
+    let relation = Relation::of(workflow_id.as_str(), source_chain.as_str(), chain.as_str());
     let mut picked = match txn.peek(source).await? {
         Some(run) => {
             let from = Source {
                 facts: pointer::facts(run),
                 versions: &run.versions,
-                is_displaced: run.execution_info.zombie || run.execution_info.ended_by_conflict,
+                is_displaced: run.is_displaced(),
                 followed_under,
             };
             let lost = events.iter().filter(|event| from.lost(event, &facts));
@@ -243,6 +255,14 @@ async fn pick(
             Reappliable::pick(source, lost, |key| marks.contains(key))
         }
     };
+    picked.events.retain(|event| {
+        let is_admitted = relation.admits(event);
+        if !is_admitted {
+            tracing::info!(%workflow_id, from_run = %source, current_run = %current, event = event.event_id,
+                "an event of a losing branch is not reapplied: the current run belongs to another chain");
+        }
+        is_admitted
+    });
     if let Some(target) = txn.peek(current).await? {
         leave_out_early_callbacks(&mut picked.events, target);
     }

@@ -5,10 +5,7 @@
 use cluster_core::{Durability, MutableState, NonHistoryState, Refusal, Reset, SERVER, Transition};
 use cluster_shard::{CurrentChange, Txn};
 use proto_ids::{EventId, RunId};
-use proto_messages::temporal::api::{
-    enums::v1::WorkflowExecutionStatus, history::v1::history_event::Attributes,
-};
-use replication_ndc::Reappliable;
+use replication_ndc::{Reappliable, target::ReapplyTarget};
 
 use super::{error::ApplyError, rebuild, transaction::loaded};
 
@@ -24,7 +21,8 @@ pub(super) async fn reopen(
 ) -> Result<Option<RunId>, ApplyError> {
     let base = loaded(txn, run_id).await?.clone();
     let started = base.execution_info.last_completed_started_event_id;
-    if !has_signal(picked) || !was_closed_by_worker(&base) || started == EventId::default() {
+    let target = ReapplyTarget::of(base.execution_info.status, started.get());
+    if base.execution_info.zombie || !target.is_reset_for(&picked.events) {
         return Ok(None);
     }
     let branch = &base.versions.current().branch;
@@ -78,23 +76,4 @@ pub(super) async fn reopen(
         CurrentChange::Become,
     )?;
     Ok(Some(reset.new_run_id))
-}
-
-fn has_signal(picked: &Reappliable) -> bool {
-    picked.events.iter().any(|event| {
-        matches!(
-            event.attributes,
-            Some(Attributes::WorkflowExecutionSignaledEventAttributes(_))
-        )
-    })
-}
-
-fn was_closed_by_worker(run: &MutableState) -> bool {
-    use WorkflowExecutionStatus as S;
-    !run.execution_info.zombie
-        && !run.is_running()
-        && matches!(
-            run.execution_info.status,
-            S::Completed | S::Failed | S::Canceled
-        )
 }
