@@ -3,9 +3,13 @@
 
 use cluster_shard::Txn;
 use proto_ids::{FailoverVersion, RunKey};
-use tonic::Status;
+use tonic::{Code, Status};
 
-use super::{context::ApplyTarget, error::ApplyError, status};
+use super::{
+    context::{Applier, ApplyTarget},
+    error::ApplyError,
+    status,
+};
 
 /// Whether a task that tells of a run up to `version` comes too late for it.
 pub(super) async fn is_too_late(
@@ -20,18 +24,33 @@ pub(super) async fn is_too_late(
     Ok(at.shard.deleted_under(&key.run_id).await? >= Some(version))
 }
 
-/// The same before a task is begun. The transaction that would make the run has to ask again.
-pub(super) async fn was_too_late(
-    at: &ApplyTarget,
-    key: &RunKey,
-    version: FailoverVersion,
-) -> Result<bool, Status> {
-    if at.namespace.is_active_in(&at.source) {
-        return Ok(false);
+impl Applier {
+    /// The same before a task is begun. The transaction that would make the run has to ask again.
+    pub(super) async fn was_too_late(
+        &self,
+        at: &ApplyTarget,
+        key: &RunKey,
+        version: FailoverVersion,
+    ) -> Result<bool, Status> {
+        if at.namespace.is_active_in(&at.source) || !Box::pin(check(at, key, version)).await? {
+            return Ok(false);
+        }
+        // The source may be active by now, and resend a run that it kept. The run's versions do not
+        // show that failover if the source has not written to the run.
+        let deps = self.deps();
+        match Box::pin(deps.refresher.refresh(&at.source, &key.namespace_id)).await {
+            Ok(_) => {}
+            Err(error) if error.code() == Code::Unavailable => return Err(error),
+            Err(_) => return Ok(true),
+        }
+        let caught_up = Box::pin(deps.registry.catch_up()).await;
+        caught_up.map_err(|error| Status::unavailable(error.to_string()))?;
+        Box::pin(check(at, key, version)).await
     }
+}
+
+async fn check(at: &ApplyTarget, key: &RunKey, version: FailoverVersion) -> Result<bool, Status> {
     let ask = async |txn: &mut Txn| is_too_late(txn, at, key, version).await;
     let asked = at.shard.replicate(&key.namespace_id, &key.workflow_id, ask);
-    Box::pin(asked)
-        .await
-        .map_err(|error| status::txn(error, key))
+    asked.await.map_err(|error| status::txn(error, key))
 }

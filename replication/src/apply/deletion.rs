@@ -1,0 +1,177 @@
+//! Applies another cluster's deletion of a run.
+//!
+//! A deletion is acknowledged before it is carried out, so it may arrive after a failover. The active
+//! cluster then decides: it either deletes the run in all clusters, or keeps it and resends it to the
+//! clusters that have already deleted their copy.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use cluster_core::{MutableState, Task, TaskKind};
+use cluster_shard::{ReadError, Txn};
+use proto_ids::{
+    RunKey,
+    mutant::{self, Mutant},
+};
+use proto_messages::{
+    Wire,
+    meridian::replication::v1::Outcome,
+    temporal::{
+        api::common::v1::WorkflowExecution,
+        server::api::{
+            adminservice::v1::{AddTasksRequest, DescribeMutableStateRequest, add_tasks_request},
+            enums::v1::TaskType,
+            persistence::v1::{ReplicationTaskInfo, WorkflowMutableState},
+        },
+    },
+};
+use replication_ndc::runs::survives_deletion;
+use replication_peer::{dlq::CATEGORY, remotes::request, wire};
+use tonic::{Code, Status};
+
+use super::{
+    context::{Applier, ApplyTarget},
+    error::ApplyError,
+    pointer, status,
+};
+
+/// How long a standby waits for the active cluster to accept a request to resend a run.
+const RESEND_REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+
+impl Applier {
+    pub(super) async fn delete(&self, at: &ApplyTarget, key: &RunKey) -> Result<Outcome, Status> {
+        if at
+            .namespace
+            .is_active_in(&self.deps().clusters.current_name())
+        {
+            let take_over = async |txn: &mut Txn| take_over_deletion(txn, key).await;
+            let taken = at
+                .shard
+                .replicate(&key.namespace_id, &key.workflow_id, take_over);
+            return taken.await.map_err(|error| status::txn(error, key));
+        }
+        let may_be_kept = !at.namespace.is_active_in(&at.source)
+            && !matches!(at.shard.read(key, |_| ()).await, Err(ReadError::NotFound));
+        let deleted = at.shard.delete_run_for_good(key).await;
+        deleted.map_err(status::shard)?;
+        if may_be_kept {
+            let requested =
+                tokio::time::timeout(RESEND_REQUEST_TIMEOUT, self.request_resend(at, key));
+            if !matches!(requested.await, Ok(Ok(()))) {
+                tracing::info!(run = %key, remote_cluster = %at.namespace.active_cluster,
+                    "cannot ask the active cluster whether it keeps a deleted run; the next comparison resends it if so");
+            }
+        }
+        Ok(Outcome::Applied)
+    }
+
+    /// Asks the active cluster to resend a run if it still has it. A third cluster needs this because
+    /// it may have received the active cluster's resent copy before the deletion.
+    async fn request_resend(&self, at: &ApplyTarget, key: &RunKey) -> Result<(), Status> {
+        let (remotes, active) = (&self.deps().remotes, &at.namespace.active_cluster);
+        let describe = request(DescribeMutableStateRequest {
+            namespace: at.namespace.name.to_string(),
+            execution: Some(WorkflowExecution {
+                workflow_id: key.workflow_id.to_string(),
+                run_id: key.run_id.to_string(),
+            }),
+            skip_force_reload: true,
+            ..Default::default()
+        });
+        let mut admin = remotes.admin(active)?;
+        let described = match admin.describe_mutable_state(describe).await {
+            Ok(described) => described.into_inner(),
+            Err(error) if error.code() == Code::NotFound => return Ok(()),
+            Err(error) => return Err(error),
+        };
+        // A Temporal cluster applies every deletion, and does not forward it.
+        if remotes.is_temporal(active, &key.namespace_id).await {
+            return Ok(());
+        }
+        let state = described.database_mutable_state.unwrap_or_default();
+        let resend = request(AddTasksRequest {
+            shard_id: described.shard_id.parse().unwrap_or_default(),
+            tasks: raw_resend_tasks(key, &state),
+        });
+        admin.add_tasks(resend).await.map(drop)
+    }
+}
+
+/// Makes the deletion this cluster's own, which notifies the run's parent first, or resends the run.
+async fn take_over_deletion(txn: &mut Txn, key: &RunKey) -> Result<Outcome, ApplyError> {
+    let active_since = txn.namespace().failover_version;
+    let is_replicated = txn.namespace().is_replicated();
+    let Some(run) = txn.peek(&key.run_id).await? else {
+        return Ok(Outcome::Skipped);
+    };
+    if survives_deletion(
+        &pointer::facts(run),
+        run.execution_info.zombie,
+        active_since,
+    ) {
+        if is_replicated && !mutant::is(Mutant::KeptRunNotResent) {
+            let tasks = resend_tasks(run);
+            txn.add_tasks(&key.run_id, tasks)?;
+        }
+        return Ok(Outcome::Skipped);
+    }
+    let task = Task {
+        version: run.last_version(),
+        fire_at: None,
+        kind: TaskKind::DeleteExecution,
+    };
+    txn.add_tasks(&key.run_id, vec![task])?;
+    Ok(Outcome::Applied)
+}
+
+/// Tasks that send the run's last event and its activities. A receiver fetches the earlier events.
+fn resend_tasks(run: &MutableState) -> Vec<Task> {
+    let last_event = run.versions.current().last().map(|last| Task {
+        version: last.version,
+        fire_at: None,
+        kind: TaskKind::ReplicateHistory {
+            first_event_id: last.event_id,
+            next_event_id: last.event_id.next(),
+            new_run_id: None,
+        },
+    });
+    last_event
+        .into_iter()
+        .chain(run.resend_activities())
+        .collect()
+}
+
+/// [`resend_tasks`] for a run of another cluster, in the form that its AddTasks call takes.
+fn raw_resend_tasks(key: &RunKey, state: &WorkflowMutableState) -> Vec<add_tasks_request::Task> {
+    let last_version = || {
+        let branches = state.execution_info.as_ref()?.version_histories.as_ref()?;
+        let current = usize::try_from(branches.current_version_history_index).ok()?;
+        Some(branches.histories.get(current)?.items.last()?.version)
+    };
+    let of_type = |task_type: TaskType| ReplicationTaskInfo {
+        namespace_id: key.namespace_id.to_string(),
+        workflow_id: key.workflow_id.to_string(),
+        run_id: key.run_id.to_string(),
+        task_type: task_type.into(),
+        version: last_version().unwrap_or_default(),
+        ..Default::default()
+    };
+    let last_event = ReplicationTaskInfo {
+        first_event_id: state.next_event_id.saturating_sub(1),
+        next_event_id: state.next_event_id,
+        ..of_type(TaskType::ReplicationHistory)
+    };
+    let activities: BTreeSet<i64> = state.activity_infos.keys().copied().collect();
+    let activities = activities.into_iter().map(|id| ReplicationTaskInfo {
+        scheduled_event_id: id,
+        ..of_type(TaskType::ReplicationSyncActivity)
+    });
+    let encode = |task: ReplicationTaskInfo| add_tasks_request::Task {
+        category_id: CATEGORY,
+        blob: Some(wire::blob(task.to_wire())),
+    };
+    [last_event]
+        .into_iter()
+        .chain(activities)
+        .map(encode)
+        .collect()
+}
