@@ -7,7 +7,6 @@
 
 use std::sync::Arc;
 
-use cluster_core::{Task, TaskKind};
 use cluster_shard::Txn;
 use proto_ids::{ClusterName, RunKey};
 use proto_messages::{
@@ -27,10 +26,12 @@ mod backfill;
 mod base;
 mod context;
 mod deleted;
+mod deletion;
 mod error;
 mod pointer;
 pub(crate) mod rebuild;
 mod reopen;
+mod schedule;
 mod standalone;
 mod state;
 pub(crate) mod status;
@@ -110,7 +111,7 @@ impl Applier {
                 "the run was deleted after its task was moved to the DLQ",
             ));
         }
-        if deleted::was_too_late(&at, key, claim.highest).await? {
+        if self.was_too_late(&at, key, claim.highest).await? {
             return Ok(skipped("the run was deleted after a failover"));
         }
         let span = tracing::debug_span!("apply", remote_cluster = %at.source, shard = %at.shard.id(),
@@ -132,7 +133,7 @@ impl Applier {
                 self.activity(at, &key, &attributes, &mut progress).await?
             }
             Kind::State(state) => Box::pin(self.state(at, &key, *state, &mut progress)).await?,
-            Kind::Delete => self.delete(at, &key).await?,
+            Kind::Delete => Box::pin(self.delete(at, &key)).await?,
             Kind::Standalone(Some(told)) => {
                 Box::pin(self.standalone(at, &key, &told, &mut progress)).await?
             }
@@ -166,6 +167,7 @@ impl Applier {
             non_history,
             is_pulled: false,
         };
+        Box::pin(self.prefetch_schedule(at, &work, progress)).await?;
         for _ in 0..ROUNDS_MAX {
             match self.round(at, &mut work, progress).await? {
                 Round::Done => {
@@ -332,39 +334,6 @@ impl Applier {
             "cannot apply the replication task: the run keeps changing concurrently",
         ))
     }
-
-    async fn delete(&self, at: &ApplyTarget, key: &RunKey) -> Result<Outcome, Status> {
-        if at.namespace.is_active_in(&self.0.clusters.current_name()) {
-            let take_over = async |txn: &mut Txn| take_over_deletion(txn, key).await;
-            let taken = at
-                .shard
-                .replicate(&key.namespace_id, &key.workflow_id, take_over);
-            return taken.await.map_err(|error| status::txn(error, key));
-        }
-        let deleted = at.shard.delete_run_for_good(key).await;
-        deleted.map_err(status::shard)?;
-        Ok(Outcome::Applied)
-    }
-}
-
-/// A deletion is acknowledged before it is carried out, so it may come after the namespace has moved here. It becomes this
-/// cluster's own, which tells the run's parent first. A run that this cluster has gone on with stays.
-async fn take_over_deletion(txn: &mut Txn, key: &RunKey) -> Result<Outcome, ApplyError> {
-    let active_since = txn.namespace().failover_version;
-    let closed = txn.peek(&key.run_id).await?.filter(|run| !run.is_running());
-    let Some(version) = closed
-        .map(|run| run.last_version())
-        .filter(|last| *last < active_since)
-    else {
-        return Ok(Outcome::Skipped);
-    };
-    let task = Task {
-        version,
-        fire_at: None,
-        kind: TaskKind::DeleteExecution,
-    };
-    txn.add_tasks(&key.run_id, vec![task])?;
-    Ok(Outcome::Applied)
 }
 
 /// How a transaction ended.

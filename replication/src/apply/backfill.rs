@@ -118,7 +118,7 @@ impl Applier {
         matches!(asked.await, Err(status) if status.code() == Code::NotFound)
     }
 
-    async fn pull(
+    pub(super) async fn pull(
         &self,
         source: &ClusterName,
         key: &RunKey,
@@ -146,7 +146,7 @@ impl Applier {
     }
 }
 
-fn work_of(
+pub(super) fn work_of(
     key: &RunKey,
     page: GetWorkflowExecutionRawHistoryV2Response,
 ) -> Result<Option<Work>, Status> {

@@ -51,7 +51,7 @@ impl Planned {
         events: &[HistoryEvent],
         receiver: &mut Receiver,
     ) -> Self {
-        let Received { again, reopens } = receiver.receive(events);
+        let Received { again, reopens } = receiver.receive(run, events);
         let all = Self::kept(run, lacking, wins);
         Self {
             kept: 0,
