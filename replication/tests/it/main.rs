@@ -6,6 +6,7 @@ mod faults;
 mod foreign;
 mod forms;
 mod laws;
+mod losing_side;
 mod pulling;
 mod reapplying;
 mod resets;

@@ -28,9 +28,9 @@ use crate::{
     world::{Cluster, World, key},
 };
 
-const ID: &str = "temporal-sys-activity:wash";
+pub const ID: &str = "temporal-sys-activity:wash";
 
-fn start(run_id: &str) -> Start {
+pub fn start(run_id: &str) -> Start {
     let (request, activity) = standalone::start(StartActivityExecutionRequest {
         activity_id: "wash".into(),
         task_queue: Some(TaskQueue::default()),
@@ -48,7 +48,7 @@ fn start(run_id: &str) -> Start {
     }
 }
 
-fn termination() -> EndActivity {
+pub fn termination() -> EndActivity {
     EndActivity {
         terminates: true,
         identity: "ann".into(),
@@ -88,7 +88,7 @@ fn mutation(mut task: ReplicationTask) -> ReplicationTask {
     task
 }
 
-async fn take(cluster: &Cluster) {
+pub async fn take(cluster: &Cluster) {
     let stamp = cluster.read(ID, RUN, |run| run.activities.values().next().unwrap().stamp);
     let request = StartActivity {
         scheduled_event_id: standalone::SCHEDULED_EVENT.into(),

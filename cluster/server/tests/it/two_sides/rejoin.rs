@@ -45,7 +45,7 @@ const KINDS: [(&str, EventType); 4] = [
     ("termination", EventType::WorkflowExecutionTerminated),
 ];
 
-async fn plan(at: &Cluster, also: &Cluster) -> Value {
+pub(super) async fn plan(at: &Cluster, also: &Cluster) -> Value {
     let (said, mut lines) = tokio::sync::mpsc::unbounded_channel();
     let inside = Inside {
         channel: at.channel.clone(),
@@ -75,7 +75,7 @@ async fn signal_once(cluster: &Cluster, id: &str) {
         .unwrap();
 }
 
-async fn cancel(cluster: &Cluster, id: &str) {
+pub(super) async fn cancel(cluster: &Cluster, id: &str) {
     let request = api::RequestCancelWorkflowExecutionRequest {
         namespace: "orders".into(),
         workflow_execution: run(id, ""),
@@ -88,7 +88,7 @@ async fn cancel(cluster: &Cluster, id: &str) {
         .unwrap();
 }
 
-async fn terminate(cluster: &Cluster, id: &str) {
+pub(super) async fn terminate(cluster: &Cluster, id: &str) {
     let request = api::TerminateWorkflowExecutionRequest {
         namespace: "orders".into(),
         workflow_execution: run(id, ""),
@@ -270,7 +270,7 @@ async fn current_run(cluster: &Cluster, id: &str) -> String {
     info.execution.unwrap().run_id
 }
 
-async fn status(cluster: &Cluster) -> GetReplicationStatusResponse {
+pub(super) async fn status(cluster: &Cluster) -> GetReplicationStatusResponse {
     let request = GetReplicationStatusRequest {
         by_namespace: true,
         ..Default::default()
