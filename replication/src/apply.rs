@@ -7,7 +7,6 @@
 
 use std::sync::Arc;
 
-use cluster_core::{Task, TaskKind};
 use cluster_shard::Txn;
 use proto_ids::{ClusterName, RunKey};
 use proto_messages::{
@@ -28,11 +27,13 @@ mod base;
 mod check;
 mod context;
 mod deleted;
+mod deletion;
 mod error;
 mod pointer;
 pub(crate) mod rebuild;
 mod reopen;
 mod repair;
+mod schedule;
 mod standalone;
 mod state;
 pub(crate) mod status;
@@ -142,7 +143,7 @@ impl Applier {
                 "the run was deleted after its task was moved to the DLQ",
             ));
         }
-        if deleted::was_too_late(&at, key, claim.highest).await? {
+        if self.was_too_late(&at, key, claim.highest).await? {
             return Ok(skipped("the run was deleted after a failover"));
         }
         let span = tracing::debug_span!("apply", remote_cluster = %at.source, shard = %at.shard.id(),
@@ -164,7 +165,7 @@ impl Applier {
             Kind::History(history) => self.history(at, &key, *history, progress).await?,
             Kind::Activity(attributes) => self.activity(at, &key, &attributes, progress).await?,
             Kind::State(state) => Box::pin(self.state(at, &key, *state, progress)).await?,
-            Kind::Delete => self.delete(at, &key).await?,
+            Kind::Delete => Box::pin(self.delete(at, &key)).await?,
             Kind::Standalone(Some(told)) => {
                 Box::pin(self.standalone(at, &key, &told, progress)).await?
             }
@@ -200,6 +201,7 @@ impl Applier {
             check,
             is_pulled: false,
         };
+        Box::pin(self.prefetch_schedule(at, &work, progress)).await?;
         for _ in 0..ROUNDS_MAX {
             match self.round(at, &mut work, progress).await? {
                 Round::Done => {
@@ -381,39 +383,6 @@ impl Applier {
             "cannot apply the replication task: the run keeps changing concurrently",
         ))
     }
-
-    async fn delete(&self, at: &ApplyTarget, key: &RunKey) -> Result<Outcome, Status> {
-        if at.namespace.is_active_in(&self.0.clusters.current_name()) {
-            let take_over = async |txn: &mut Txn| take_over_deletion(txn, key).await;
-            let taken = at
-                .shard
-                .replicate(&key.namespace_id, &key.workflow_id, take_over);
-            return taken.await.map_err(|error| status::txn(error, key));
-        }
-        let deleted = at.shard.delete_run_for_good(key).await;
-        deleted.map_err(status::shard)?;
-        Ok(Outcome::Applied)
-    }
-}
-
-/// A deletion is acknowledged before it is carried out, so it may come after the namespace has moved here. It becomes this
-/// cluster's own, which tells the run's parent first. A run that this cluster has gone on with stays.
-async fn take_over_deletion(txn: &mut Txn, key: &RunKey) -> Result<Outcome, ApplyError> {
-    let active_since = txn.namespace().failover_version;
-    let closed = txn.peek(&key.run_id).await?.filter(|run| !run.is_running());
-    let Some(version) = closed
-        .map(|run| run.last_version())
-        .filter(|last| *last < active_since)
-    else {
-        return Ok(Outcome::Skipped);
-    };
-    let task = Task {
-        version,
-        fire_at: None,
-        kind: TaskKind::DeleteExecution,
-    };
-    txn.add_tasks(&key.run_id, vec![task])?;
-    Ok(Outcome::Applied)
 }
 
 /// How a transaction ended.

@@ -122,7 +122,7 @@ impl Applier {
         matches!(asked.await, Err(status) if status.code() == Code::NotFound)
     }
 
-    async fn pull(
+    pub(super) async fn pull(
         &self,
         source: &ClusterName,
         key: &RunKey,
@@ -151,7 +151,7 @@ impl Applier {
     }
 }
 
-fn work_of(
+pub(super) fn work_of(
     key: &RunKey,
     page: GetWorkflowExecutionRawHistoryV2Response,
 ) -> Result<Option<Work>, Status> {
