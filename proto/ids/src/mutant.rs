@@ -80,6 +80,8 @@ mutants! {
     HoldForgotten = "hold-forgotten",
     /// Buffered events are neither written to history nor counted before a namespace changes hands.
     BufferedNotCounted = "buffered-not-counted",
+    /// The namespace settings with the higher config version replace all others, whichever cluster is active.
+    SettingsReplacedWhole = "settings-replaced-whole",
     /// Timers fire half a second early, to forgive clocks that are wrong.
     TimerEarly = "timer-early",
     /// Events that come late for a closed run open it again.

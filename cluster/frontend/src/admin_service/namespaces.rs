@@ -57,6 +57,7 @@ impl ServeHere for GetNamespaceRequest {
             task_queues: Some(namespace.task_queues_message()),
             workflow_rules: Some(namespace.workflow_rules_message()),
             nexus_endpoints: Some(namespace.nexus_endpoints_message()),
+            setting_stamps: namespace.setting_stamps_message(),
         })
     }
 }
