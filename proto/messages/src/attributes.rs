@@ -11,10 +11,12 @@ use crate::temporal::api::{
 
 mod aliases;
 mod datetime;
+mod tags;
 mod value;
 
 pub use aliases::Aliases;
 pub use datetime::DatetimeValue;
+pub use tags::{has_tags, prepare_upsert};
 pub use value::{SearchAttributeValue, type_named};
 
 /// The typed values of a run's search attributes, by name.

@@ -7,6 +7,9 @@
 //! the affected ones. The task goes through the visibility queue like any other, so its row cannot
 //! overwrite a newer one.
 //!
+//! The same scan moves the values of an attribute that lost its field to another attribute when two
+//! clusters merged their settings. Such values are tagged with the attribute's name.
+//!
 //! The first scan of a namespace also rewrites the rows that 0.2.0 indexed differently: those with a
 //! Text value, or with a Datetime value outside the range of nanosecond keys.
 //!
@@ -64,6 +67,7 @@ pub(super) fn index_by_field(
     aliases: &Aliases,
     row: &mut TypedSearchAttributes,
 ) {
+    index_by_tag(run, aliases, row);
     for (name, field, payload) in stored_by_name(run, aliases) {
         let value = attributes::type_of(field)
             .and_then(|kind| SearchAttributeValue::from_payload(kind, payload).ok()?);
@@ -74,6 +78,32 @@ pub(super) fn index_by_field(
             row.remove(name);
         }
     }
+}
+
+/// Moves the tagged values that `run` stores outside their attribute's field to that field in `row`.
+fn index_by_tag(run: &MutableState, aliases: &Aliases, row: &mut TypedSearchAttributes) {
+    let stored = run.execution_info.search_attributes.as_ref();
+    let Some(stored) = stored.filter(|_| has_misplaced_value(run, aliases)) else {
+        return;
+    };
+    for key in aliases.misplaced(stored) {
+        row.remove(key);
+    }
+    let mut resolved = stored.clone();
+    aliases.resolve_tags(&mut resolved);
+    let values = attributes::decode(&resolved).into_iter();
+    row.extend(values.filter(|(field, _)| aliases.name(field).is_some()));
+}
+
+fn has_misplaced_value(run: &MutableState, aliases: &Aliases) -> bool {
+    let stored = run.execution_info.search_attributes.as_ref();
+    stored.is_some_and(|stored| aliases.misplaced(stored).next().is_some())
+}
+
+/// Returns the values that `run` stores, or `None` if none of them is tagged.
+fn values_if_tagged(run: &MutableState) -> Option<TypedSearchAttributes> {
+    let stored = run.execution_info.search_attributes.as_ref()?;
+    attributes::has_tags(stored).then(|| attributes::decode(stored))
 }
 
 /// Returns name, field and value of each registered attribute that `run` stores under its name.
@@ -278,15 +308,37 @@ impl<'s> Backfill<'s> {
         let aliases = &namespace.custom_search_attribute_aliases;
         let is_affected = |run: &MutableState| {
             stored_by_name(run, aliases).next().is_some()
+                || has_misplaced_value(run, aliases)
                 || (outdated.contains(&namespace.id) && has_outdated_index(run))
         };
-        match self.shard.glance(run, is_affected).await {
-            Ok(is_affected) => Ok(is_affected.then_some(namespace)),
+        let inspect = |run: &MutableState| (is_affected(run), values_if_tagged(run));
+        match self.shard.glance(run, inspect).await {
+            Ok((false, Some(values))) => {
+                let is_current = self.is_indexed(run, aliases, &values).await?;
+                Ok((!is_current).then_some(namespace))
+            }
+            Ok((is_affected, _)) => Ok(is_affected.then_some(namespace)),
             Err(ReadError::NotFound) => Ok(None),
             // Adding the task moves the run to the dead-letter queue, so it blocks no other run.
             Err(ReadError::Shard(ShardError::Corrupt(_))) => Ok(Some(namespace)),
             Err(ReadError::Shard(error)) => Err(error),
         }
+    }
+
+    /// Returns true if the run's row has exactly the registered fields that `values` has. A row
+    /// that was written while a tagged value was misplaced does not.
+    async fn is_indexed(
+        &self,
+        run: &RunKey,
+        aliases: &Aliases,
+        values: &TypedSearchAttributes,
+    ) -> Result<bool, ShardError> {
+        let store = &self.shard.0.host.deps.store.visibility;
+        let row = store.visibility_get(&run.namespace_id, &run.run_id).await?;
+        Ok(row.is_some_and(|row| {
+            let mut fields = aliases.iter().map(|(field, _)| field);
+            fields.all(|f| row.search_attributes.contains_key(f) == values.contains_key(f))
+        }))
     }
 
     /// Stores the namespace's configuration version under `key`.
