@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use proto_messages::attributes::prepare_upsert;
 use proto_messages::temporal::api::{
     common::v1::Payload,
     history::v1::{
@@ -42,6 +43,7 @@ impl MutableState {
                 .0
                 .search_attributes
                 .get_or_insert_default();
+            prepare_upsert(&mut current.indexed_fields, &upserted.indexed_fields);
             merge(&mut current.indexed_fields, &upserted.indexed_fields);
         }
         scope.now(event, TaskKind::Visibility);
