@@ -28,7 +28,10 @@ pub enum Refusal {
     #[error("{0}")]
     Precondition(String),
     /// Another cluster's namespace has this name with another id, or this id with another name.
-    #[error("namespace {name} with ID {id} conflicts with an existing namespace in this cluster")]
+    #[error(
+        "namespace {name} with ID {id} conflicts with an existing namespace in this cluster. To \
+         replace the existing one, delete it, then run `meridian dlq replay --kind namespace`"
+    )]
     Collision {
         /// The name in the message.
         name: String,

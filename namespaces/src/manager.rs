@@ -30,7 +30,9 @@ use crate::{
 
 mod acting;
 mod callback_keys;
+mod deletions;
 mod endpoints;
+mod master;
 mod merging;
 
 use acting::Acting;
@@ -79,6 +81,7 @@ enum Request<'a> {
     Deprecate(&'a NamespaceName),
     Delete(&'a NamespaceId, Duration),
     Wiped(&'a NamespaceId),
+    RememberDeletion(&'a Namespace),
     Filled(&'a NamespaceId, &'a ClusterName),
     TaskQueue(&'a UpdateTaskQueueConfigRequest, usize),
     CreateRule(&'a NamespaceName, &'a WorkflowRule, usize),
@@ -205,6 +208,7 @@ impl Manager {
         let Some(gone) = read(self.0.store.namespace_get(id).await?)? else {
             return Ok(());
         };
+        self.remember_deletion(&gone).await?;
         let begun = self.begin(&gone, Some(&gone)).await?;
         let removed = self.0.store.namespace_delete(id).await;
         let removed = removed.map_err(Refusal::from);
@@ -278,7 +282,8 @@ impl Manager {
                 now,
                 notification_version: version,
             };
-            let write = self.decide(request, stamp).await?;
+            let mut write = self.decide(request, stamp).await?;
+            self.stamp_settings(request, &mut write).await?;
             if self.1.is_some()
                 && begun.is_none()
                 && let Some(wanted) = write.wanted()
@@ -326,7 +331,8 @@ impl Manager {
                     return Err(Refusal::NamespaceExists);
                 }
                 let (wanted, id) = (wanted.clone(), id.clone());
-                let change = rules::register(&topology, self.is_master(), wanted, id, stamp)?;
+                let change = rules::register(&topology, self.is_master(), wanted, id, stamp);
+                let change = change.map_err(|refusal| self.with_master_remedy(refusal))?;
                 Ok(Write::Create(self.with_callback_key(change)))
             }
             Request::Update(name, wanted) => {
@@ -336,7 +342,8 @@ impl Manager {
             }
             Request::Deprecate(name) => {
                 let before = self.stored(name).await?;
-                let change = rules::deprecate(&before, self.is_master(), stamp)?;
+                let change = rules::deprecate(&before, self.is_master(), stamp);
+                let change = change.map_err(|refusal| self.with_master_remedy(refusal))?;
                 Ok(Write::update(before, change))
             }
             Request::Delete(id, delay) => {
@@ -367,6 +374,7 @@ impl Manager {
                 let change = rules::wiped(&before, stamp);
                 Ok(Write::update(Arc::unwrap_or_clone(before), change))
             }
+            Request::RememberDeletion(gone) => self.decide_remembering(gone, stamp).await,
             Request::Filled(id, by) => self.decide_filled(id, by, stamp).await,
             Request::Merge(source, task) => self.decide_merge(*source, task, stamp).await,
             Request::MergeTaskQueue(source, told) => {
@@ -415,10 +423,6 @@ impl Manager {
             // The periodic look will see it.
             tracing::warn!(%error, "cannot refresh the namespace registry after a write");
         }
-    }
-
-    fn is_master(&self) -> bool {
-        self.0.options.master_cluster == self.0.clusters.current_name()
     }
 }
 

@@ -3,10 +3,10 @@
 use std::{collections::HashMap, sync::Arc};
 
 use parking_lot::Mutex;
-use proto_ids::{ClusterName, Timestamp};
+use proto_ids::{ClusterName, FormatLevel, Release, Timestamp};
 use proto_messages::{
     Wire,
-    meridian::record::v1::{ConfiguredTaskQueues, KeptEndpoints, WorkflowRules},
+    meridian::record::v1::{ConfiguredTaskQueues, KeptEndpoints, SettingStamps, WorkflowRules},
     temporal::{
         api::{
             enums::v1::ReplicationState,
@@ -85,6 +85,11 @@ pub(crate) fn attributes(
     namespace: &Namespace,
     operation: NamespaceOperation,
 ) -> NamespaceTaskAttributes {
+    if namespace.is_deleted()
+        && let Some(deletion) = namespace.replicated_deletions.first()
+    {
+        return deletion.to_message();
+    }
     NamespaceTaskAttributes {
         namespace_operation: operation as i32,
         id: namespace.id.to_string(),
@@ -104,6 +109,8 @@ pub(crate) fn attributes(
         task_queues: Some(namespace.task_queues_message()),
         workflow_rules: Some(namespace.workflow_rules_message()),
         nexus_endpoints: Some(namespace.nexus_endpoints_message()),
+        setting_stamps: namespace.setting_stamps_message(),
+        deleted_at: None,
     }
 }
 
@@ -142,6 +149,18 @@ fn hide_foreign_keys(task: &mut ReplicationTask, consumer: &ClusterName) {
     }
 }
 
+/// Temporal and releases before 0.3.0 would move a deletion to their dead-letter queue.
+fn can_apply(consumer: &ClusterInfo, task: &ReplicationTask) -> bool {
+    let Some(Attributes::NamespaceTaskAttributes(namespace)) = &task.attributes else {
+        return true;
+    };
+    let applies_deletions = |release: &Release| {
+        release.format_level >= FormatLevel::V3
+            || *release != Release::unannounced(release.format_level)
+    };
+    namespace.deleted_at.is_none() || consumer.release.as_ref().is_some_and(applies_deletions)
+}
+
 fn cluster_configs(namespace: &Namespace) -> Vec<ClusterReplicationConfig> {
     let names = namespace.clusters.iter();
     names
@@ -175,6 +194,13 @@ impl Namespace {
                 Vec::new()
             },
         }
+    }
+
+    /// The stamps of its settings, for other clusters.
+    pub fn setting_stamps_message(&self) -> Option<SettingStamps> {
+        let mut stamps = self.setting_stamps.clone()?;
+        stamps.unstamped_versions.clear();
+        Some(stamps)
     }
 
     /// Its clusters, in the form of the public API.
@@ -265,6 +291,7 @@ impl Outbox {
             last = message.id;
             tasks.push(task);
         }
+        tasks.retain(|task| can_apply(&known, task));
         let mut state = self.state.lock();
         state.end = state.end.max(last);
         drop(state);
@@ -279,15 +306,19 @@ impl Outbox {
     /// The namespaces a consumer has a copy of, as if each had changed just now.
     async fn all_of(&self, consumer: &ClusterName) -> Result<Vec<ReplicationTask>, MessageError> {
         self.registry.catch_up().await?;
-        let all = self.registry.all().into_iter();
-        let shared = all.filter(|n| n.is_replicated() && !n.is_deleted() && n.lives_in(consumer));
+        let all = self.registry.all();
+        // A consumer that was restored from a backup may still have them, under names in use again.
+        let deletions = all.iter().flat_map(|n| &n.replicated_deletions);
+        let deletions = deletions.filter(|deletion| deletion.concerns(consumer));
+        let shared = all.iter();
+        let shared =
+            shared.filter(|n| n.is_replicated() && !n.is_deleted() && n.lives_in(consumer));
         // A namespace that is missing is created by an update, too.
-        let tasks = shared.map(|n| ReplicationTask {
+        let updates = shared.map(|n| attributes(n, NamespaceOperation::Update));
+        let messages = deletions.map(|d| d.to_message()).chain(updates);
+        let tasks = messages.map(|message| ReplicationTask {
             task_type: ReplicationTaskType::NamespaceTask as i32,
-            attributes: Some(Attributes::NamespaceTaskAttributes(attributes(
-                &n,
-                NamespaceOperation::Update,
-            ))),
+            attributes: Some(Attributes::NamespaceTaskAttributes(message)),
             ..Default::default()
         });
         Ok(tasks.collect())

@@ -8,7 +8,7 @@ use std::{
 use proto_ids::{ClusterName, FailoverVersion, NamespaceId, NamespaceName, Timestamp};
 use proto_messages::{
     attributes::Aliases,
-    meridian::record::v1::KeptEndpoint,
+    meridian::record::v1::{KeptEndpoint, SettingStamps},
     temporal::api::{
         enums::v1::NamespaceState, namespace::v1::BadBinaryInfo, rules::v1::WorkflowRule,
         taskqueue::v1::TaskQueueConfig,
@@ -16,7 +16,10 @@ use proto_messages::{
     temporal::server::api::taskqueue::v1::TaskQueueUserData,
 };
 
-use crate::{CallbackKeys, rules::ShadowedEndpoints};
+use crate::{
+    CallbackKeys,
+    rules::{ReplicatedDeletion, ShadowedEndpoints},
+};
 
 /// A namespace. Its version numbers order changes: `config_version` rises with settings,
 /// `failover_version` with the active cluster, `notification_version` with every write of the row.
@@ -81,6 +84,14 @@ pub struct Namespace {
     /// The cluster that was active when this one got the namespace late, until this one is found to have what was there
     /// before. A matter of this cluster alone: it has to know it when the other one is gone.
     pub lacks_past_of: Option<ClusterName>,
+    /// The last change of each setting. `None` for a local namespace and below format level 3.
+    pub setting_stamps: Option<SettingStamps>,
+    /// When this cluster last learned that another one had taken over without a handover. Until then
+    /// it may have acknowledged writes. Not replicated.
+    pub deposed_at: Timestamp,
+    /// The deletions that other clusters must apply. A deleted namespace has its own. The system
+    /// namespace has those of the namespaces whose records were removed last.
+    pub replicated_deletions: Vec<ReplicatedDeletion>,
 }
 
 /// Configurations by the name of the task queue and the number of its type.

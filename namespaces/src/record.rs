@@ -7,7 +7,7 @@ use bytes::Bytes;
 use prost::Message;
 use proto_ids::{ClusterName, FailoverVersion, Timestamp};
 use proto_messages::{
-    meridian::record::v1::{ConfiguredTaskQueues, KeptEndpoint},
+    meridian::record::v1::{ConfiguredTaskQueues, KeptEndpoint, SettingStamps},
     temporal::api::{
         namespace::v1::{BadBinaries, NamespaceConfig, NamespaceInfo},
         rules::v1::WorkflowRule,
@@ -18,7 +18,7 @@ use schema_store::namespace::NamespaceRecord;
 
 use crate::{
     namespace::{Archival, Deletion, Namespace},
-    rules::{ShadowedEndpoints, task_queue},
+    rules::{ReplicatedDeletion, ShadowedEndpoints, settings, task_queue},
 };
 
 /// A row that cannot be read.
@@ -71,6 +71,13 @@ struct Row {
     endpoints_shadowed_by_id: Vec<String>,
     #[prost(bytes = "bytes", repeated, tag = "19")]
     callback_keys: Vec<Bytes>,
+    #[prost(message, optional, tag = "20")]
+    setting_stamps: Option<SettingStamps>,
+    /// Nanoseconds since the epoch.
+    #[prost(int64, tag = "21")]
+    deposed_at: i64,
+    #[prost(message, repeated, tag = "22")]
+    replicated_deletions: Vec<ReplicatedDeletion>,
 }
 
 /// Times in nanoseconds since the epoch.
@@ -166,6 +173,9 @@ impl Namespace {
             endpoints_shadowed_by_id: Vec::from_iter(self.shadowed_endpoints.by_id.clone()),
             callback_keys: self.callback_keys.as_slice().to_vec(),
             lacks_past_of: self.lacks_past_of.as_ref().map(ToString::to_string),
+            setting_stamps: self.setting_stamps.clone(),
+            deposed_at: self.deposed_at.nanos(),
+            replicated_deletions: self.replicated_deletions.clone(),
             deletion: self.deletion.map(|deletion| DeletionRow {
                 since: deletion.since.nanos(),
                 delay: Some(time::duration_to_proto(deletion.delay)),
@@ -218,6 +228,9 @@ impl Namespace {
             },
             callback_keys: row.callback_keys.into_iter().collect(),
             lacks_past_of: row.lacks_past_of.map(ClusterName::from),
+            setting_stamps: row.setting_stamps,
+            deposed_at: Timestamp::from_nanos(row.deposed_at),
+            replicated_deletions: row.replicated_deletions,
             deletion: row.deletion.map(|deletion| Deletion {
                 since: Timestamp::from_nanos(deletion.since),
                 delay: time::duration_from_proto(deletion.delay.as_ref()),
@@ -235,6 +248,7 @@ impl Namespace {
         };
         namespace.set_info(row.info.unwrap_or_default());
         namespace.set_config(row.config.unwrap_or_default());
+        settings::mark_tagged_attributes(&mut namespace);
         namespace.id = record.id.clone();
         namespace.name = record.name.clone();
         Ok(namespace)
@@ -286,6 +300,12 @@ mod tests {
             },
             callback_keys: [Bytes::from_static(&[7; 32])].into_iter().collect(),
             lacks_past_of: Some("north".into()),
+            setting_stamps: Some(SettingStamps {
+                base_version: 2,
+                ..Default::default()
+            }),
+            deposed_at: Timestamp::from_millis(4),
+            replicated_deletions: vec![ReplicatedDeletion::default()],
             deletion: Some(Deletion {
                 since: Timestamp::from_millis(6),
                 delay: Duration::from_secs(60),

@@ -424,6 +424,10 @@ impl Refresher {
             Err(refusal) if is_worth_another_try(&refusal) => {
                 Err(Status::unavailable(refusal.to_string()))
             }
+            // The deletion that frees the name may still be in the source's namespace queue.
+            Err(refusal @ Refusal::Collision { .. }) => {
+                Err(Status::unavailable(refusal.to_string()))
+            }
             Err(refusal) => Err(Status::invalid_argument(refusal.to_string())),
         }
     }
@@ -443,5 +447,7 @@ fn attributes(id: &NamespaceId, answer: GetNamespaceResponse) -> NamespaceTaskAt
         task_queues: answer.task_queues,
         workflow_rules: answer.workflow_rules,
         nexus_endpoints: answer.nexus_endpoints,
+        setting_stamps: answer.setting_stamps,
+        deleted_at: None,
     }
 }

@@ -11,12 +11,14 @@ use proto_messages::temporal::server::api::{
 use super::{Changed, Manager, Request, Write, read};
 use crate::{
     error::Refusal,
-    rules::{self, Change, Merge, Stamp, endpoint},
+    rules::{self, Change, Merge, Stamp, endpoint, settings},
 };
 
 impl Manager {
-    /// Applies a message of the cluster `source` about a namespace. Not told on: each cluster is told of a
-    /// change by the one that made it. Only a new cluster of the namespace is told of Nexus endpoints that the message lacks.
+    /// Applies a message of the cluster `source` about a namespace.
+    ///
+    /// The cluster that makes a change sends it to all others. This cluster publishes the result only
+    /// if it combines concurrent changes, is a deletion, or has Nexus data that a cluster is missing.
     pub async fn merge(
         &self,
         source: &ClusterName,
@@ -90,6 +92,9 @@ impl Manager {
         task: &NamespaceTaskAttributes,
         stamp: Stamp,
     ) -> Result<Write, Refusal> {
+        if task.deleted_at.is_some() {
+            return self.decide_deletion(source, task, stamp).await;
+        }
         let mut task = task.clone();
         self.screen_nexus(source, &mut task).await?;
         let name = task
@@ -98,6 +103,9 @@ impl Manager {
             .map(|i| i.name.as_str())
             .unwrap_or_default();
         let by_id = read(self.0.store.namespace_get(&task.id.as_str().into()).await?)?;
+        if by_id.is_none() && self.is_obsolete(&task).await? {
+            return Ok(Write::Nothing(Changed::Ignored));
+        }
         let by_name = read(self.0.store.namespace_get_by_name(&name.into()).await?)?;
         // A failover has to get through whatever is wrong with the endpoints beside it.
         let mut trial = by_id.clone().unwrap_or_default();
@@ -122,7 +130,8 @@ impl Manager {
             Merge::Update(namespace) => {
                 let (told, here) = (task.nexus_endpoints.as_ref(), &topology.current);
                 let is_owed = by_id.is_some_and(|before| {
-                    endpoint::is_owed_to_newcomer(&before, &namespace, told, here)
+                    before.config_version.max(task.config_version) < namespace.config_version
+                        || endpoint::is_owed_to_newcomer(&before, &namespace, told, here)
                         || endpoint::is_key_owed(&before, &namespace, told)
                 });
                 let publish = is_owed.then_some(NamespaceOperation::Update);
@@ -133,6 +142,29 @@ impl Manager {
                 None => Changed::Ignored,
             }),
         })
+    }
+
+    /// Stamps the settings that a write changes. A merged message has brought its own stamps.
+    pub(super) async fn stamp_settings(
+        &self,
+        request: &Request<'_>,
+        write: &mut Write,
+    ) -> Result<(), Refusal> {
+        let (Write::Create(change) | Write::Update(change)) = write else {
+            return Ok(());
+        };
+        let (topology, after) = (self.0.clusters.topology(), &mut change.namespace);
+        if !after.is_global || after.is_deleted() || !settings::stores_stamps(&topology) {
+            return Ok(());
+        }
+        let author = match request {
+            Request::Merge(..) => return Ok(()),
+            Request::MergeTaskQueue(source, _) => *source,
+            _ => &topology.current,
+        };
+        let before = read(self.0.store.namespace_get(&after.id).await?)?;
+        settings::stamp_changes(before.as_ref(), after, author);
+        Ok(())
     }
 
     /// Removes the endpoints and callback keys that this cluster must not store from a message.

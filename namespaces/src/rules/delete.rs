@@ -10,7 +10,7 @@ use crate::{
     error::Refusal,
     namespace::{Deletion, Namespace},
     rules::{
-        Topology,
+        ReplicatedDeletion, Topology,
         change::{Change, Stamp},
         endpoint,
     },
@@ -57,6 +57,22 @@ pub fn delete(
         )));
     }
     endpoint::check_no_target(before, current)?;
+    let after = mark_deleted(before, name, delay, stamp);
+    let is_shared = before.is_replicated() && before.lives_in(current);
+    if is_shared && before.deletion.is_none() {
+        let deletion = ReplicatedDeletion::of(before, stamp.now);
+        return Ok(deletion.announce(topology, after));
+    }
+    Ok(Change::of(Some(before), after))
+}
+
+/// Returns the namespace under its new name, closed to calls and due for removal.
+pub(super) fn mark_deleted(
+    before: &Namespace,
+    name: NamespaceName,
+    delay: Duration,
+    stamp: Stamp,
+) -> Namespace {
     let mut after = before.clone();
     after.name = name;
     after.state = NamespaceState::Deleted as i32;
@@ -67,7 +83,7 @@ pub fn delete(
     });
     after.config_version += 1;
     after.notification_version = stamp.notification_version;
-    Ok(Change::of(Some(before), after))
+    after
 }
 
 /// The deleted namespace, when nothing but its record is left.

@@ -1,6 +1,8 @@
-//! Merges a message from another cluster into the copy here. Settings and the active cluster are two
-//! halves, each with a version of its own, and the higher version wins: whatever order messages come in,
-//! all clusters end with the same namespace. Nexus endpoints have a version each.
+//! Merges a message from another cluster into this cluster's copy of the namespace.
+//!
+//! The higher failover version decides the active cluster. Settings are merged one by one (see
+//! [`super::settings`]), and so are Nexus endpoints. All clusters end with the same namespace,
+//! whatever the order of the messages.
 
 use proto_ids::{ClusterName, FailoverVersion, NamespaceId, Timestamp};
 use proto_messages::{
@@ -18,7 +20,9 @@ use proto_messages::{
 use crate::{
     error::Refusal,
     namespace::Namespace,
-    rules::{Topology, VERSION_MAX, change::Stamp, endpoint, partial, replicas, task_queue},
+    rules::{
+        Topology, VERSION_MAX, change::Stamp, endpoint, partial, replicas, settings, task_queue,
+    },
     {SYSTEM_NAMESPACE, SYSTEM_NAMESPACE_ID},
 };
 
@@ -57,6 +61,10 @@ pub fn merge(
         // It goes on without this cluster.
         return Ok(Merge::Ignored);
     }
+    if by_id.is_none() && by_name.is_some() && !message.clusters().contains(&topology.current) {
+        // Every cluster pulls every message, and other clusters may use the name independently.
+        return Ok(Merge::Ignored);
+    }
     let collides = by_id.is_some_and(|n| n.name.as_str() != message.info.name)
         || by_name.is_some_and(|n| n.id != message.id);
     if collides {
@@ -87,7 +95,7 @@ pub fn merge(
         (_, NamespaceOperation::Unspecified) => Err(Refusal::invalid(
             "Invalid namespace operation in replication task.",
         )),
-        (None, _) => message.create(current, stamp),
+        (None, _) => message.create(topology, stamp),
         // The namespace was fetched before the news of its registration came, which names this cluster.
         (Some(known), NamespaceOperation::Create)
             if known.is_partial() && message.clusters().contains(current) =>
@@ -95,7 +103,7 @@ pub fn merge(
             Ok(Merge::Update(partial::without_mark(known, stamp)))
         }
         (Some(_), NamespaceOperation::Create) => Ok(Merge::Ignored),
-        (Some(known), NamespaceOperation::Update) => message.update(current, known, stamp),
+        (Some(known), NamespaceOperation::Update) => message.update(topology, source, known, stamp),
     }
 }
 
@@ -161,18 +169,12 @@ impl<'a> Message<'a> {
         replicas::distinct(names.map(|c| ClusterName::from(c.cluster_name.as_str())))
     }
 
-    fn create(&self, current: &ClusterName, stamp: Stamp) -> Result<Merge, Refusal> {
+    fn create(&self, topology: &Topology, stamp: Stamp) -> Result<Merge, Refusal> {
+        let current = &topology.current;
         if !self.clusters().contains(current) {
             return Ok(Merge::Ignored);
         }
-        let mut namespace = Namespace {
-            id: self.id.clone(),
-            ..Namespace::default()
-        };
-        self.apply_settings(&mut namespace);
-        // A namespace begins without bad binaries here, as it did where it was made.
-        namespace.bad_binaries.clear();
-        self.apply_failover(&mut namespace);
+        let mut namespace = self.to_namespace(topology);
         endpoint::merge(&mut namespace, self.task.nexus_endpoints.as_ref())?;
         task_queue::merge_versioning(&mut namespace, self.task.task_queues.as_ref());
         if self.task.namespace_operation() == NamespaceOperation::Update {
@@ -184,18 +186,27 @@ impl<'a> Message<'a> {
 
     fn update(
         &self,
-        current: &ClusterName,
+        topology: &Topology,
+        source: Option<&ClusterName>,
         known: &Namespace,
         stamp: Stamp,
     ) -> Result<Merge, Refusal> {
+        let current = &topology.current;
         let mut namespace = known.clone();
-        if known.config_version < self.task.config_version {
-            self.apply_settings(&mut namespace);
-        }
         if known.failover_version.get() < self.task.failover_version {
             self.apply_failover(&mut namespace);
             namespace.failover_notification_version = stamp.notification_version;
+            if known.is_active_in(current) && !known.handover && !namespace.is_active_in(current) {
+                namespace.deposed_at = stamp.now;
+            }
         }
+        let remote = settings::Remote {
+            source,
+            namespace: &self.to_namespace(topology),
+            has_task_queues: self.task.task_queues.is_some(),
+            has_workflow_rules: self.task.workflow_rules.is_some(),
+        };
+        settings::merge(topology, &mut namespace, &remote);
         endpoint::merge(&mut namespace, self.task.nexus_endpoints.as_ref())?;
         task_queue::merge_versioning(&mut namespace, self.task.task_queues.as_ref());
         if namespace.lives_in(current) && !known.lives_in(current) {
@@ -215,7 +226,9 @@ impl<'a> Message<'a> {
         namespace.lacks_past_of = will_hear.then(|| namespace.active_cluster.clone());
     }
 
-    fn apply_settings(&self, namespace: &mut Namespace) {
+    /// Returns the sender's settings and active cluster.
+    fn to_namespace(&self, topology: &Topology) -> Namespace {
+        let mut namespace = Namespace::default();
         namespace.set_info(self.info.clone());
         namespace.id = self.id.clone();
         namespace.set_config(self.config.clone());
@@ -228,6 +241,9 @@ impl<'a> Message<'a> {
         }
         namespace.config_version = self.task.config_version;
         namespace.is_global = true;
+        self.apply_failover(&mut namespace);
+        settings::accept_stamps(topology, &mut namespace, self.task.setting_stamps.as_ref());
+        namespace
     }
 
     fn apply_failover(&self, namespace: &mut Namespace) {

@@ -88,7 +88,7 @@ pub fn register(
     Ok(Change::of(None, namespace))
 }
 
-pub(super) const NOT_MASTER: &str =
+pub(crate) const NOT_MASTER: &str =
     "Cluster is not master cluster, cannot do namespace registration or namespace update.";
 
 /// Least retention of local and of global namespaces.

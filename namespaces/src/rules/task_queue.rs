@@ -72,7 +72,7 @@ pub fn configure_task_queue(
             "fairness weight overrides update rejected: exceeding maximum key size",
         ));
     }
-    check_count(&after)?;
+    check_count(before, &after)?;
     if let Some(kept) = after.worker_versioning.get_mut(&wanted.task_queue) {
         let clock = kept.clock.get_or_insert_default();
         clock.wall_clock = stamp.now.millis().max(clock.wall_clock.saturating_add(1));
@@ -107,7 +107,7 @@ pub fn merge_task_queue(
     if namespace == *before {
         return Ok(None);
     }
-    check_count(&namespace)?;
+    check_count(before, &namespace)?;
     namespace.notification_version = stamp.notification_version;
     Ok(Some(Change {
         namespace,
@@ -182,8 +182,9 @@ pub fn task_queues_for_temporal(
     by_name.into_iter().map(attributes).collect()
 }
 
-fn check_count(namespace: &Namespace) -> Result<(), Refusal> {
-    if namespace.task_queues.len() <= QUEUES_MAX {
+/// A merge of two clusters' changes can exceed the limit. The existing queues stay configurable.
+fn check_count(before: &Namespace, namespace: &Namespace) -> Result<(), Refusal> {
+    if namespace.task_queues.len() <= QUEUES_MAX.max(before.task_queues.len()) {
         return Ok(());
     }
     Err(Refusal::Precondition(format!(

@@ -187,6 +187,8 @@ fn differs(before: &Namespace, after: &Namespace) -> bool {
         failover_version: before.failover_version,
         failover_notification_version: before.failover_notification_version,
         failover_history: before.failover_history.clone(),
+        handover: before.handover,
+        handover_until: before.handover_until,
         ..after.clone()
     };
     neutral != *before
@@ -245,6 +247,8 @@ fn configure(after: &mut Namespace, config: NamespaceConfig, stamp: Stamp) -> Re
     if !config.visibility_archival_uri.is_empty() {
         after.archival.visibility_uri = config.visibility_archival_uri;
     }
+    // A merge of two clusters' changes can exceed the limit, which must not block other changes.
+    let limit = MAX_BAD_BINARIES.max(after.bad_binaries.len());
     for (checksum, info) in config.bad_binaries.unwrap_or_default().binaries {
         let create_time = Some(time::to_proto(stamp.now));
         after.bad_binaries.insert(
@@ -255,7 +259,7 @@ fn configure(after: &mut Namespace, config: NamespaceConfig, stamp: Stamp) -> Re
             },
         );
     }
-    if after.bad_binaries.len() > MAX_BAD_BINARIES {
+    if after.bad_binaries.len() > limit {
         return Err(Refusal::Invalid(format!(
             "Total resetBinaries cannot exceed the max limit: {MAX_BAD_BINARIES}"
         )));

@@ -1,5 +1,6 @@
 //! Two clusters on memory stores: what one writes and tells, the other reads and merges.
 
+mod deletion;
 mod dying;
 mod nexus;
 mod partial;

@@ -35,6 +35,7 @@ fn shared(namespace: &Namespace) -> Namespace {
         failover_notification_version: 0,
         handover: false,
         lacks_past_of: None,
+        deposed_at: Timestamp::ZERO,
         ..namespace.clone()
     }
 }

@@ -105,7 +105,7 @@ fn handover_has_conditions() {
     };
     assert!(refuse(&old, hold(true)).contains("registered"));
     let held = apply(&global, hold(true)).namespace;
-    assert_eq!(held.config_version, global.config_version + 1);
+    assert_eq!(held.config_version, global.config_version);
     let deprecated = Update {
         state: NamespaceState::Deprecated,
         ..Default::default()

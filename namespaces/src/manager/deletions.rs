@@ -1,0 +1,71 @@
+//! Applies other clusters' deletions, and keeps tombstones of deleted global namespaces.
+
+use proto_ids::ClusterName;
+use proto_messages::temporal::server::api::replication::v1::NamespaceTaskAttributes;
+
+use super::{Changed, Manager, Request, Write, read};
+use crate::{
+    Namespace, SYSTEM_NAMESPACE_ID,
+    error::Refusal,
+    rules::{self, Stamp},
+};
+
+impl Manager {
+    pub(super) async fn decide_deletion(
+        &self,
+        source: Option<&ClusterName>,
+        task: &NamespaceTaskAttributes,
+        stamp: Stamp,
+    ) -> Result<Write, Refusal> {
+        let Some(known) = read(self.0.store.namespace_get(&task.id.as_str().into()).await?)? else {
+            return Ok(Write::Nothing(Changed::Ignored));
+        };
+        let (topology, name) = (self.0.clusters.topology(), self.free_name(&known).await?);
+        let change = rules::merge_deletion(&topology, source, &known, task, name, stamp)?;
+        if change.is_none() && !known.is_deleted() && known.lives_in(&topology.current) {
+            tracing::warn!(namespace = %known.name, ?source,
+                "ignored the deletion of a namespace by a cluster that had outdated state");
+        }
+        Ok(Write::update(known, change))
+    }
+
+    /// Stores the tombstone of a deleted namespace. Call it before removing the namespace's record.
+    pub(super) async fn remember_deletion(&self, gone: &Namespace) -> Result<(), Refusal> {
+        if !gone.replicated_deletions.is_empty() {
+            // The audit log has the removal; this is not a change to the system namespace.
+            let unaudited = Self(self.0.clone(), None);
+            unaudited.write(&Request::RememberDeletion(gone)).await?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn decide_remembering(
+        &self,
+        gone: &Namespace,
+        stamp: Stamp,
+    ) -> Result<Write, Refusal> {
+        let Some(system) = self.system_namespace().await? else {
+            return Ok(Write::Nothing(Changed::Ignored));
+        };
+        let change = rules::remember_deletions(&system, gone, stamp);
+        Ok(Write::update(system, change))
+    }
+
+    /// Returns true if the message is about a namespace that was deleted after it was sent.
+    pub(super) async fn is_obsolete(
+        &self,
+        task: &NamespaceTaskAttributes,
+    ) -> Result<bool, Refusal> {
+        let system = self.system_namespace().await?;
+        Ok(system.is_some_and(|system| rules::is_obsolete(&system, task)))
+    }
+
+    async fn system_namespace(&self) -> Result<Option<Namespace>, Refusal> {
+        read(
+            self.0
+                .store
+                .namespace_get(&SYSTEM_NAMESPACE_ID.into())
+                .await?,
+        )
+    }
+}
