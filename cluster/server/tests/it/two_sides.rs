@@ -7,6 +7,7 @@ mod pair;
 mod rejoin;
 mod retries;
 mod runs;
+mod settings;
 mod standalone;
 mod time_skipping;
 mod updates;
