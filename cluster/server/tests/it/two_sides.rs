@@ -8,6 +8,7 @@ mod pair;
 mod rejoin;
 mod retries;
 mod runs;
+mod settings;
 mod standalone;
 mod time_skipping;
 mod updates;
