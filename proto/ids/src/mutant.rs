@@ -78,6 +78,10 @@ mutants! {
     NeverReapplied = "never-reapplied",
     /// A new owner of a shard does not ask which namespaces are held back.
     HoldForgotten = "hold-forgotten",
+    /// Evidence that the database went back in time is ignored.
+    RollbackIgnored = "rollback-ignored",
+    /// Writes resume under the old failover version after the database went back in time.
+    RollbackKeepsVersion = "rollback-keeps-version",
     /// Buffered events are neither written to history nor counted before a namespace changes hands.
     BufferedNotCounted = "buffered-not-counted",
     /// Timers fire half a second early, to forgive clocks that are wrong.

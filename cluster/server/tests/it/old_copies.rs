@@ -82,6 +82,7 @@ async fn a_count_never_falls_and_one_that_is_behind_stays_so() {
             cluster_id: id.to_owned(),
             heard,
             advance,
+            ..Default::default()
         };
         let answer = extension(&west).tally(question).await;
         answer.unwrap().into_inner().count
