@@ -98,6 +98,7 @@ impl Bench {
             let batch = CommitBatch {
                 lane: "bench".to_owned(),
                 seq: self.seq,
+                follows: None,
                 fences: self.fences.clone(),
                 updates,
                 progress: Vec::new(),

@@ -4,7 +4,7 @@
 
 use std::{
     hash::{BuildHasher, RandomState},
-    sync::Arc,
+    sync::{Arc, atomic::AtomicBool},
 };
 
 use async_trait::async_trait;
@@ -47,6 +47,7 @@ mod session;
 mod shard;
 #[path = "plain/task_queue.rs"]
 mod task_queue;
+mod timeline;
 mod tls;
 #[path = "plain/visibility.rs"]
 mod visibility;
@@ -71,6 +72,8 @@ struct Backend {
     lookups: Lookups,
     /// The key of the row in `lane_commit` that this process's health check writes.
     health_lane: String,
+    /// Set once the server has refused to report its timeline.
+    hides_timeline: AtomicBool,
     stats: Arc<Stats>,
 }
 
@@ -103,6 +106,7 @@ pub(crate) async fn open(
         lookups: Lookups::new(pool(Purpose::Lookups, sizes.lookups, &db)),
         db: db.clone(),
         health_lane: format!("health-{:016x}", RandomState::new().hash_one(())),
+        hides_timeline: AtomicBool::new(false),
         stats: all.stats.clone(),
     });
     let store = Store {

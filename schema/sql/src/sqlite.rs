@@ -243,6 +243,11 @@ impl Backend {
         clusters.await.map(drop)
     }
 
+    /// A file has no replicas. Its mark shows whether it is a copy.
+    async fn read_timeline(&self) -> Result<Option<String>, StoreError> {
+        Ok(None)
+    }
+
     async fn read_restored(&self) -> Result<bool, StoreError> {
         startup::is_copy(&self.db).await
     }

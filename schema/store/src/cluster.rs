@@ -56,6 +56,18 @@ pub trait ClusterStore: Send + Sync + 'static {
         self.cluster_list().await.map(drop)
     }
 
+    /// Returns an identifier that changes whenever a replica or a backup replaces the database.
+    /// Writes may have been lost at such a change. `None` if the backend has no such identifier.
+    async fn cluster_timeline(&self) -> Result<Option<String>, StoreError> {
+        Ok(None)
+    }
+
+    /// Adds `count` to the range id of every shard and to the last id of `queue`, so that ids that
+    /// were lost in a rollback are not used again. This fences all shard owners.
+    async fn cluster_skip_ids(&self, _queue: &str, _count: i64) -> Result<(), StoreError> {
+        Err(StoreError::Invalid("the store cannot skip ids".to_owned()))
+    }
+
     /// Whether the database is a copy that was put back, and no conclusion was drawn from that yet. A store that
     /// cannot tell says no.
     async fn cluster_restored(&self) -> Result<bool, StoreError> {

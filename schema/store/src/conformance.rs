@@ -114,6 +114,7 @@ cases! {
     namespace::names_and_ids_are_unique,
     cluster::rows_are_compared_and_set,
     cluster::members_expire,
+    cluster::skipped_ids_are_not_used,
     queue::messages,
     queue::acknowledgements,
     audit::lines_follow_one_another,
@@ -241,6 +242,7 @@ fn batch(fence: Fence, seq: i64, updates: Vec<RunUpdate>) -> CommitBatch {
     CommitBatch {
         lane: "lane".to_owned(),
         seq,
+        follows: None,
         fences: vec![fence],
         updates,
         progress: Vec::new(),

@@ -38,6 +38,9 @@ pub enum CommitError {
     /// them, submit the rest.
     #[error("write conditions failed for {0:?}")]
     Conflict(Vec<RunKey>),
+    /// Nothing was written: the batch that this one follows is missing. All cached state is invalid.
+    #[error("the database went back in time: an acknowledged commit is missing")]
+    RolledBack,
     /// Nothing was written; the store is in trouble. Submit again after a pause.
     #[error("the store is unavailable: {0}")]
     Unavailable(String),

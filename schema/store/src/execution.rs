@@ -18,6 +18,10 @@ pub struct CommitBatch {
     pub lane: String,
     /// Rises by one with each batch of the lane; stored with it so that an unknown outcome can be settled.
     pub seq: i64,
+    /// The sequence number of a batch that the lane has stored. If that batch is missing, the commit
+    /// fails with [`CommitError::RolledBack`]. A backend that cannot go back in time while it is open
+    /// may ignore this.
+    pub follows: Option<i64>,
     /// Range of every shard that appears below; all are checked.
     pub fences: Vec<Fence>,
     /// At most one per run.

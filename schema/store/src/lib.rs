@@ -8,6 +8,13 @@
 //! transaction and under a lock that conflicts with [`shard::ShardStore::shard_acquire`], with the range id
 //! it holds; a mismatch aborts the whole transaction. An owner that lost its shard can therefore never
 //! write again, however late its statement arrives.
+//!
+//! # Rollback
+//!
+//! A database can go back in time, for example when an asynchronous replica is promoted. A backend
+//! reports that in two ways: a commit fails if the batch that it
+//! [`follows`](execution::CommitBatch::follows) is missing, and
+//! [`cluster_timeline`](cluster::ClusterStore::cluster_timeline) changes with every promotion.
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 

@@ -32,6 +32,7 @@ mod execution;
 mod history;
 mod namespace;
 mod queue;
+mod rollback;
 mod shard;
 mod task_queue;
 mod visibility;
@@ -80,6 +81,7 @@ struct State {
     delivered: Vec<VisibilityWrite>,
     /// Visibility refuses the rows of workflow ids that begin so.
     refused_prefix: Option<String>,
+    timeline: Option<u64>,
 }
 
 /// Names a current pointer.
@@ -188,6 +190,7 @@ impl Default for State {
             unlisted: BTreeMap::new(),
             delivered: Vec::new(),
             refused_prefix: None,
+            timeline: None,
         }
     }
 }

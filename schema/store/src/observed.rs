@@ -137,6 +137,7 @@ impl Failed for CommitError {
             Self::Conflict(_) => ("ConditionFailed", false),
             Self::Unavailable(_) => ("Unavailable", true),
             Self::Unknown(_) => ("Unknown", true),
+            Self::RolledBack => ("DataLoss", true),
             Self::Full(_) => ("ResourceExhausted", true),
             Self::Refused(_) => ("InvalidArgument", false),
         };
@@ -249,6 +250,8 @@ observe!(ClusterStore, Main, {
     member_list(since: Timestamp) -> Vec<MemberRecord>, StoreError, "GetClusterMembers";
     member_delete(id: &str) -> (), StoreError, "PruneClusterMembership";
     cluster_check_health() -> (), StoreError, "GetStoreHealth";
+    cluster_timeline() -> Option<String>, StoreError, "GetClusterMetadata";
+    cluster_skip_ids(queue: &str, count: i64) -> (), StoreError, "SaveClusterMetadata";
     cluster_restored() -> bool, StoreError, "GetClusterMetadata";
     cluster_restored_settle() -> (), StoreError, "SaveClusterMetadata";
 });

@@ -163,6 +163,7 @@ async fn rows_that_cannot_be_decoded_are_set_aside() {
     let batch = CommitBatch {
         lane: "test".into(),
         seq: 1,
+        follows: None,
         fences: vec![Fence {
             shard: shard.id(),
             range,
@@ -230,6 +231,7 @@ async fn cut_first_row(world: &World) {
     let batch = CommitBatch {
         lane: "test".into(),
         seq: 1,
+        follows: None,
         fences: vec![Fence {
             shard: shard.id(),
             range,

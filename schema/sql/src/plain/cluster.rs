@@ -7,7 +7,8 @@ use schema_store::{
     cluster::{ClusterRecord, ClusterStore, MemberRecord, moved},
 };
 
-use super::{Backend, fail};
+use super::{Backend, DIALECT, fail};
+use crate::visibility_sql::Dialect;
 
 const INSERT: &str = "INSERT INTO cluster (name, data, version) VALUES ($1, $2, $3 + 1) ON CONFLICT (name) DO NOTHING";
 const UPDATE: &str =
@@ -100,6 +101,36 @@ impl ClusterStore for Backend {
 
     async fn cluster_check_health(&self) -> Result<(), StoreError> {
         self.check_health().await
+    }
+
+    async fn cluster_timeline(&self) -> Result<Option<String>, StoreError> {
+        self.read_timeline().await
+    }
+
+    async fn cluster_skip_ids(&self, queue: &str, count: i64) -> Result<(), StoreError> {
+        let mut tx = self.db.begin().await?;
+        if DIALECT == Dialect::Postgres {
+            // Commits lock shards in this order too, so the two cannot deadlock.
+            sqlx::query("SELECT 1 FROM shard ORDER BY shard_id FOR NO KEY UPDATE")
+                .execute(tx.conn())
+                .await
+                .map_err(fail)?;
+        }
+        sqlx::query("UPDATE shard SET range_id = range_id + $1")
+            .bind(count)
+            .execute(tx.conn())
+            .await
+            .map_err(fail)?;
+        sqlx::query(
+            "INSERT INTO queue (name, last_id) VALUES ($1, $2)
+             ON CONFLICT (name) DO UPDATE SET last_id = queue.last_id + excluded.last_id",
+        )
+        .bind(queue)
+        .bind(count)
+        .execute(tx.conn())
+        .await
+        .map_err(fail)?;
+        tx.commit().await
     }
 
     async fn cluster_restored(&self) -> Result<bool, StoreError> {

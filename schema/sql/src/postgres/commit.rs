@@ -13,12 +13,26 @@ use super::{
 };
 use crate::{pointers::Pointers, pool, stats::Stats};
 
-const COMMIT: &str = "SELECT commit_batch(
+macro_rules! commit {
+    ($condition:literal) => {
+        concat!(
+            "SELECT commit_batch(
     $1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17, $18, $19, $20, $21,
     $22, $23, $24, $25, $26, $27, $28, $29, $30, $31, $32, $33, $34, $35, $36, $37, $38, $39, $40,
     $41, $42, $43, $44, $45, $46, $47, $48, $49, $50, $51, $52, $53, $54, $55, $56, $57, $58, $59,
     $60, $61, $62, $63, $64, $65, $66, $67, $68, $69, $70
-)";
+)",
+            $condition
+        )
+    };
+}
+
+const COMMIT: &str = commit!("");
+
+/// Returns no row, and does not call the function, if the lane's earlier batch is missing.
+const COMMIT_IF_FOLLOWS: &str = commit!(
+    " WHERE EXISTS (SELECT FROM lane_commit WHERE lane = $1 AND slot = $71 AND seq >= $72)"
+);
 
 /// The error codes that the function raises for broken fences and guards; the message lists them.
 const FENCED: &str = "MD001";
@@ -33,18 +47,25 @@ impl Backend {
         batch.check()?;
         let pointers = Pointers::of(&batch.updates).map_err(CommitError::Conflict)?;
         let columns = Columns::of(&batch, &pointers);
-        let query = sqlx::query(COMMIT)
+        let query = sqlx::query(batch.follows.map_or(COMMIT, |_| COMMIT_IF_FOLLOWS))
             .bind(&batch.lane)
             .bind(batch.seq)
             .bind(batch.seq.rem_euclid(LANE_COMMITS_KEPT));
-        let query = bind_rest(bind_state(query, &columns), &columns);
+        let mut query = bind_rest(bind_state(query, &columns), &columns);
+        if let Some(seq) = batch.follows {
+            query = query.bind(seq.rem_euclid(LANE_COMMITS_KEPT)).bind(seq);
+        }
         // Nothing is sent before there is a connection.
         let conn = self.commits.take().await;
         let conn = conn.map_err(|error| CommitError::Unavailable(pool::reason(error)))?;
-        let Err(error) = conn.write(query).await else {
-            self.stats.committed(batch.updates.len());
-            Stats::add(&self.stats.transactions, 1);
-            return Ok(());
+        let error = match conn.write(query).await {
+            Ok(result) if result.rows_affected() == 0 => return Err(CommitError::RolledBack),
+            Ok(_) => {
+                self.stats.committed(batch.updates.len());
+                Stats::add(&self.stats.transactions, 1);
+                return Ok(());
+            }
+            Err(error) => error,
         };
         if is_in_doubt(&error) {
             return Err(CommitError::Unknown(error.to_string()));

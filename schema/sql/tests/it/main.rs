@@ -7,6 +7,7 @@ mod earlier_rows;
 mod pooler;
 mod postgres;
 mod relay;
+mod rollback;
 mod server;
 mod sqlite;
 mod tls;
@@ -120,6 +121,7 @@ fn creation(fence: Fence, seq: i64, workflow: &str) -> CommitBatch {
     CommitBatch {
         lane: "lane".to_owned(),
         seq,
+        follows: None,
         fences: vec![fence],
         updates: vec![update],
         progress: Vec::new(),

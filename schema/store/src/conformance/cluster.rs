@@ -1,5 +1,7 @@
 //! Cluster directory and members.
 
+use proto_ids::ShardId;
+
 use super::{at, blob};
 use crate::{
     Store,
@@ -78,4 +80,24 @@ pub(super) async fn members_expire(store: Store) {
         .expect("delete again");
     let left = store.cluster.member_list(at(0)).await.expect("list");
     assert_eq!(left.len(), 2, "those not seen were removed on the way");
+}
+
+pub(super) async fn skipped_ids_are_not_used(store: Store) {
+    let acquire = async || {
+        let acquired = store.shard.shard_acquire(ShardId::new(1), "me", at(1));
+        acquired.await.expect("acquire").range.get()
+    };
+    let enqueue = async |queue| {
+        let enqueued = store.queue.queue_enqueue(queue, "message".into());
+        enqueued.await.expect("enqueue")
+    };
+    assert_eq!((acquire().await, enqueue("used").await), (1, 1));
+    for queue in ["used", "new"] {
+        let skipped = store.cluster.cluster_skip_ids(queue, 10).await;
+        skipped.expect("skip");
+    }
+    assert_eq!(acquire().await, 22);
+    assert_eq!(enqueue("used").await, 12);
+    assert_eq!(enqueue("new").await, 11);
+    assert_eq!(enqueue("other").await, 1);
 }

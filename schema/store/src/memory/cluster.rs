@@ -1,7 +1,7 @@
 //! Cluster and member rows in memory.
 
 use async_trait::async_trait;
-use proto_ids::{ClusterName, Timestamp};
+use proto_ids::{ClusterName, RangeId, Timestamp};
 
 use super::MemoryStore;
 use crate::{
@@ -31,6 +31,19 @@ impl ClusterStore for MemoryStore {
 
     async fn cluster_delete(&self, name: &ClusterName) -> Result<(), StoreError> {
         self.state().clusters.remove(name);
+        Ok(())
+    }
+
+    async fn cluster_timeline(&self) -> Result<Option<String>, StoreError> {
+        Ok(self.state().timeline.map(|number| number.to_string()))
+    }
+
+    async fn cluster_skip_ids(&self, queue: &str, count: i64) -> Result<(), StoreError> {
+        let mut state = self.state();
+        for shard in state.shards.values_mut() {
+            shard.range = RangeId::new(shard.range.get() + count);
+        }
+        state.queues.entry(queue.to_owned()).or_default().last_id += count;
         Ok(())
     }
 

@@ -33,6 +33,7 @@ impl ExecutionStore for MemoryStore {
         self.capabilities.check(&batch)?;
         let mut batch = batch;
         let mut state = self.state();
+        state.check_follows(&batch)?;
         if self.capabilities.atomicity == Atomicity::Partition {
             state.write_history(&mut batch);
         }
