@@ -24,8 +24,10 @@ pub mod key;
 mod record;
 pub mod release;
 pub mod restored;
+pub mod rollback;
 
 use key::SharedKeys;
+use rollback::Rollback;
 
 /// How often rows are read.
 pub(crate) static REFRESH_INTERVAL: Key<Duration> = Key::new(
@@ -67,6 +69,8 @@ pub struct ClusterInfo {
     pub format_level: Option<FormatLevel>,
     /// For a remote cluster, the release that it last announced; `None` for a Temporal cluster.
     pub release: Option<Release>,
+    /// For this cluster, the last time that its database went back in time.
+    pub rollback: Option<Rollback>,
     /// The stored row's version.
     pub row_version: i64,
 }
@@ -105,6 +109,7 @@ impl ClusterInfo {
             replication_enabled,
             is_global_namespace_enabled: said.is_global_namespace_enabled,
             tags: said.tags,
+            rollback: None,
             row_version: 0,
         }
     }

@@ -61,7 +61,7 @@ impl Clusters {
     }
 
     /// Reads this cluster's row and its secret from the store.
-    async fn read_own(&self) -> Result<(ClusterInfo, Bytes), Refusal> {
+    pub(super) async fn read_own(&self) -> Result<(ClusterInfo, Bytes), Refusal> {
         let name = self.current_name();
         let directory = read(name.clone(), self.store()?.as_ref()).await?;
         let own = ClusterInfo::clone(directory.topology.current()?);

@@ -7,7 +7,10 @@ use prost::Message;
 use proto_ids::{FormatLevel, Release};
 use schema_store::cluster::ClusterRecord;
 
-use super::ClusterInfo;
+use super::{
+    ClusterInfo,
+    rollback::{Rollback, Stage},
+};
 
 #[derive(Clone, PartialEq, Message)]
 struct Row {
@@ -39,6 +42,20 @@ struct Row {
     format_level: u32,
     #[prost(message, optional, tag = "13")]
     release: Option<ReleaseRow>,
+    #[prost(message, optional, tag = "35")]
+    rollback: Option<RollbackRow>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct RollbackRow {
+    #[prost(int64, tag = "1")]
+    epoch: i64,
+    #[prost(int32, tag = "2")]
+    stage: i32,
+    #[prost(string, tag = "3")]
+    evidence: String,
+    #[prost(string, tag = "4")]
+    obstacle: String,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -71,6 +88,12 @@ pub(super) fn encode(info: &ClusterInfo, own_secret: Bytes) -> ClusterRecord {
             commit: release.commit.clone(),
             format_level: release.format_level.get(),
         }),
+        rollback: info.rollback.as_ref().map(|rollback| RollbackRow {
+            epoch: rollback.epoch,
+            stage: rollback.stage as i32,
+            evidence: rollback.evidence.clone(),
+            obstacle: rollback.obstacle.clone(),
+        }),
     };
     ClusterRecord {
         name: info.name.clone(),
@@ -101,6 +124,12 @@ pub(super) fn decode(record: &ClusterRecord) -> Result<(ClusterInfo, Bytes), pro
                 version: release.version,
                 commit: release.commit,
             })
+        }),
+        rollback: row.rollback.map(|rollback| Rollback {
+            epoch: rollback.epoch,
+            stage: Stage::from_number(rollback.stage),
+            evidence: rollback.evidence,
+            obstacle: rollback.obstacle,
         }),
         row_version: record.version,
     };

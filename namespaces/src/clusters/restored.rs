@@ -10,7 +10,11 @@ use cluster_runtime::Random;
 use proto_ids::{NamespaceName, Timestamp};
 use schema_store::{Store, namespace::NamespaceStore};
 
-use super::{adopt::decode, read, record};
+use super::{
+    adopt::decode,
+    read, record,
+    rollback::{Stage, timeline},
+};
 use crate::{error::Refusal, namespace::Namespace, rules::OwnCluster};
 
 /// Namespaces of a page.
@@ -57,10 +61,17 @@ pub async fn settle(own: &OwnCluster, store: &Store, random: &Random) -> Result<
             break;
         }
     }
+    // The operator has declared the loss, so neither detection nor automatic recovery applies.
+    if let Some(current) = store.cluster.cluster_timeline().await? {
+        timeline::accept_for_all(store.queue.as_ref(), &current).await?;
+    }
     let directory = read(own.name.clone(), store.cluster.as_ref()).await?;
     if let Some(known) = directory.topology.clusters.get(&own.name) {
         let mut info = (**known).clone();
         info.cluster_id = random.uuid().to_string();
+        if let Some(rollback) = &mut info.rollback {
+            rollback.stage = Stage::Recovered;
+        }
         restored.cluster_id.clone_from(&info.cluster_id);
         let keys = directory.keys_of(&own.name).map(|keys| keys.to_stored());
         let row = record::encode(&info, keys.unwrap_or_default());

@@ -4,6 +4,7 @@ mod dying;
 mod nexus;
 mod partial;
 mod registration_cost;
+mod rollback;
 
 use std::time::Duration;
 

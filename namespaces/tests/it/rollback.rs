@@ -1,0 +1,69 @@
+//! Holding namespaces after the database went back in time.
+
+use cluster_runtime::Env;
+use namespaces::{
+    clusters::rollback::{RollbackGuard, Stage},
+    rules::Update,
+};
+
+use crate::{Cluster, described, orders, pull, start, start_on};
+
+async fn pair() -> (Cluster, Cluster, i64) {
+    let (west, east) = (start("west", 1).await, start("east", 2).await);
+    west.clusters.upsert(described(&east)).await.unwrap();
+    east.clusters.upsert(described(&west)).await.unwrap();
+    west.manager.register(orders()).await.unwrap();
+    let pulled = pull(&west, &east, -1).await;
+    (west, east, pulled)
+}
+
+async fn sync(host: &Cluster) -> i64 {
+    let guard = RollbackGuard {
+        store: host.store.clone(),
+        clusters: host.clusters.clone(),
+        registry: host.registry.clone(),
+        env: Env::system(),
+    };
+    guard.sync().await.unwrap()
+}
+
+fn is_held(host: &Cluster) -> bool {
+    let namespace = host.registry.by_name(&"orders".into()).unwrap();
+    namespace.is_held_since_restore()
+}
+
+async fn fail_over(host: &Cluster, to: &str) -> i64 {
+    let mut update = Update::default();
+    update.replication.active_cluster = to.into();
+    let updated = host.manager.update(&"orders".into(), update).await;
+    updated.unwrap().failover_version.get()
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_hosts_evidence_holds_writes_on_all_hosts_until_the_version_rises() {
+    let (west, ..) = pair().await;
+    let other_host = start_on(west.store.clone(), "west", 1).await;
+    assert_eq!(sync(&west).await, 0);
+    west.registry.epoch().suspect(0, "lost".to_owned());
+    let epoch = sync(&west).await;
+    assert!(epoch > 0);
+    // Evidence from before the recorded rollback does not start another.
+    other_host.registry.epoch().suspect(0, "lost".to_owned());
+    assert_eq!(sync(&other_host).await, epoch);
+    assert!(is_held(&west) && is_held(&other_host));
+    let own = other_host.clusters.current();
+    assert_eq!(own.pending_rollback().unwrap().stage, Stage::Held);
+    assert_eq!(fail_over(&west, "west").await, 101);
+    assert!(!is_held(&west));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_forgotten_failover_to_this_cluster_does_not_resume_writes() {
+    let (west, east, pulled) = pair().await;
+    east.registry.epoch().suspect(0, "lost".to_owned());
+    sync(&east).await;
+    assert!(!is_held(&east), "a standby keeps forwarding");
+    assert_eq!(fail_over(&west, "east").await, 2);
+    pull(&west, &east, pulled).await;
+    assert!(is_held(&east));
+}
