@@ -17,7 +17,7 @@ use schema_store::{
 use tokio::sync::{Mutex, watch};
 
 pub use self::paced::PacedWatch;
-use crate::{again::Again, namespace::Namespace, rules::Endpoints};
+use crate::{again::Again, clusters::rollback::HostEpoch, namespace::Namespace, rules::Endpoints};
 
 /// How often the counter is looked at.
 pub static REFRESH_INTERVAL: Key<Duration> = Key::new(
@@ -46,6 +46,7 @@ struct RegistryInner {
     /// Held while the snapshot is replaced, so that an older reading cannot overtake a newer one.
     refreshing: Mutex<i64>,
     again: Again,
+    epoch: HostEpoch,
 }
 
 #[derive(Default)]
@@ -84,6 +85,7 @@ impl Registry {
             changed: watch::Sender::new(0),
             refreshing: Mutex::new(-1),
             again: Again::default(),
+            epoch: HostEpoch::default(),
         }))
     }
 
@@ -141,6 +143,11 @@ impl Registry {
         PacedWatch::new(self)
     }
 
+    /// The database epoch to which this host's caches belong.
+    pub fn epoch(&self) -> &HostEpoch {
+        &self.0.epoch
+    }
+
     /// Returns the number of namespaces.
     pub fn count(&self) -> usize {
         self.0.current.read().by_id.len()
@@ -175,8 +182,13 @@ impl Registry {
             return Ok(());
         };
         let mut seen = self.0.refreshing.lock().await;
+        let epoch = self.0.epoch.get();
         // The counter first: a write between the two readings is then read again next time.
         let version = store.namespace_version().await?;
+        if version < *seen {
+            let evidence = format!("the namespace counter fell from {} to {version}", *seen);
+            self.0.epoch.suspect(epoch, evidence);
+        }
         let mut namespaces = Vec::new();
         let mut after = None;
         loop {

@@ -57,7 +57,7 @@ impl Manager {
     ) -> Result<Write, Refusal> {
         let before = self.get_by_id(id).await?;
         // Any change would make the flip fail.
-        if before.handover && before.is_partial() {
+        if before.handover && before.is_partial() && !before.is_held_since_restore() {
             let text = format!("namespace {} is being switched over", before.name);
             return Err(Refusal::Precondition(text));
         }
@@ -113,6 +113,9 @@ impl Manager {
             && !namespace.nexus_endpoints.is_empty()
         {
             self.endpoints().await?.shadow(namespace);
+        }
+        if let Merge::Create(namespace) | Merge::Update(namespace) = &mut merged {
+            self.0.clusters.keep_held(known, namespace).await?;
         }
         Ok(match merged {
             Merge::Create(namespace) => Write::Create(Change {

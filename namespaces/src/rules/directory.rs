@@ -91,6 +91,7 @@ pub fn boot(
         tags: own.tags.clone(),
         format_level: own.format_level,
         release: None,
+        rollback: stored.and_then(|stored| stored.rollback.clone()),
         row_version: 0,
     };
     let Some(stored) = stored else {

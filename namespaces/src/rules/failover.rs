@@ -1,6 +1,9 @@
 //! Making another cluster the active one.
 
-use proto_ids::{ClusterName, FailoverVersion, Timestamp};
+use proto_ids::{
+    ClusterName, FailoverVersion, Timestamp,
+    mutant::{self, Mutant},
+};
 
 use crate::{
     error::Refusal,
@@ -21,7 +24,7 @@ pub(super) fn fail_over(
     stamp: Stamp,
 ) -> Result<(), Refusal> {
     let moved = namespace.active_cluster != *to || namespace.is_held_since_restore();
-    if namespace.is_held_since_restore() {
+    if namespace.is_held_since_restore() && !mutant::is(Mutant::RollbackKeepsVersion) {
         namespace.failover_version = FailoverVersion::new(namespace.failover_version.get() + 1);
     }
     namespace.active_cluster = to.clone();
