@@ -12,9 +12,9 @@ use std::{
 use cluster_membership::Role;
 use cluster_runtime::{CancellationToken, TaskKind};
 use futures::{StreamExt, future::join_all, stream};
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use proto_ids::{
-    FailoverVersion, NamespaceId, ShardId, WorkflowId,
+    FailoverVersion, NamespaceId, RangeId, ShardId, WorkflowId,
     maps::HashMap,
     mutant::{self, Mutant},
 };
@@ -28,7 +28,7 @@ use crate::{
     host::{Host, ShardsDeps},
     options::ShardsOptions,
     queue::{Executors, timer, transfer, visibility},
-    record, regenerate,
+    record, regenerate, rollback,
     shard::{Shard, TimerAction, ring_key},
 };
 
@@ -83,6 +83,8 @@ struct Slot {
     shard: RwLock<Option<Shard>>,
     /// Held while it is acquired; tells when that was done last.
     acquiring: tokio::sync::Mutex<Option<Instant>>,
+    /// The database epoch and the range with which this process held the shard last.
+    released: Mutex<Option<(i64, RangeId)>>,
 }
 
 impl Shards {
@@ -130,6 +132,11 @@ impl Shards {
         let confirming = shards.clone();
         tasks.spawn_restarting(TaskKind::Background, "shard-confirmation", move || {
             confirming.clone().confirm_ownership()
+        });
+        let watching = shards.clone();
+        tasks.spawn_restarting(TaskKind::Background, "rollback-watch", move || {
+            let shards = watching.clone();
+            async move { rollback::watch(shards.host(), shards.lanes(), || shards.owned()).await }
         });
         tasks.spawn_restarting(TaskKind::Background, "failover-watch", move || {
             namespaces.clone().follow_namespaces()
@@ -291,13 +298,8 @@ impl Shards {
             self.release(before).await;
         }
         let host = &self.0.host;
-        let me = &host.deps.membership.me().id;
-        let record = host
-            .deps
-            .store
-            .shard
-            .shard_acquire(id, me, host.now())
-            .await?;
+        let released = *slot.released.lock();
+        let (record, basis) = Box::pin(rollback::acquire(host, id, released)).await?;
         *acquired = Some(Instant::now());
         // The previous owner may have promised that a namespace is held back: what was stored before now counts.
         if !mutant::is(Mutant::HoldForgotten) {
@@ -307,8 +309,10 @@ impl Shards {
             .map_err(|e| ShardError::Corrupt(format!("queue positions of shard {id}: {e}")))?;
         tracing::info!(shard = %id, range = %record.range, "acquired the shard");
         let (dispatcher, lane) = (&self.0.dispatcher, self.lane_of(id));
-        let shard = Shard::new(host, dispatcher, lane, id, record.range, stored.clone());
+        let held = (basis.epoch, record.range);
+        let shard = Shard::new(host, dispatcher, lane, id, held, stored.clone());
         let first = *shard.replication_watermark().borrow();
+        rollback::continue_on(&shard, basis);
         *slot.shard.write() = Some(shard.clone());
         self.count_owned();
         shard.recover(stored, first);
@@ -327,6 +331,7 @@ impl Shards {
             let mut held = slot.shard.write();
             if held.as_ref().is_some_and(|s| Arc::ptr_eq(&s.0, &shard.0)) {
                 *held = None;
+                *slot.released.lock() = Some((shard.0.epoch, shard.range()));
             }
         }
         self.count_owned();

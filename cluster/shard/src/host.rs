@@ -14,7 +14,7 @@ use cluster_runtime::{Env, Metrics, Overload, Settings, Tasks};
 use cluster_shard_state::Remote;
 use namespaces::{Clusters, Namespace, Registry};
 use parking_lot::Mutex;
-use proto_ids::{ClusterName, NamespaceId, RunKey, Timestamp, maps::HashSet};
+use proto_ids::{ClusterName, NamespaceId, RangeId, RunKey, ShardId, Timestamp, maps::HashSet};
 use schema_store::Store;
 
 use crate::{
@@ -63,6 +63,11 @@ pub(crate) struct Host {
     copies: Mutex<Option<(u64, BTreeSet<ClusterName>)>>,
 }
 
+/// Why shards are lost after a rollback.
+pub(crate) const ROLLED_BACK: &str = "the database went back in time";
+/// Evidence of a rollback.
+pub(crate) const MISSING_COMMIT: &str = "an acknowledged commit is missing";
+
 /// Unreadable runs that are remembered; more are told again.
 const UNREADABLE_MAX: usize = 1_000;
 
@@ -85,6 +90,14 @@ impl Host {
 
     pub(crate) fn now(&self) -> Timestamp {
         Timestamp::from_nanos(self.deps.env.clock.now_nanos())
+    }
+
+    /// Suspects a rollback if a shard's stored range is below one that was certain in `epoch`.
+    pub(crate) fn check_range(&self, epoch: i64, shard: ShardId, least: RangeId, stored: RangeId) {
+        if stored < least {
+            let evidence = format!("shard {shard} has range {stored}, expected at least {least}");
+            self.deps.registry.epoch().suspect(epoch, evidence);
+        }
     }
 
     /// The namespace, from the cache if it is there.

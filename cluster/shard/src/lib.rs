@@ -41,6 +41,7 @@ mod queues;
 mod read;
 mod record;
 mod regenerate;
+mod rollback;
 mod shard;
 pub mod stored;
 mod tombstones;

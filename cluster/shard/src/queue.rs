@@ -6,6 +6,7 @@
 mod attribute_backfill;
 mod executor;
 mod recover;
+mod redispatch;
 mod refill;
 mod remove;
 mod replication;

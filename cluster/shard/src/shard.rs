@@ -62,6 +62,10 @@ pub(crate) struct ShardInner {
     /// Whether the flusher knows of it.
     pub(crate) dirty: AtomicBool,
     pub(crate) last_flush: Mutex<Instant>,
+    /// The host's database epoch when it was acquired.
+    pub(crate) epoch: i64,
+    /// The timeline of the database that is known to have all its commits.
+    pub(crate) timeline: Mutex<Option<String>>,
     /// Cancelled when it is lost.
     lost: CancellationToken,
 }
@@ -78,7 +82,7 @@ impl Shard {
         dispatcher: &Arc<Dispatcher<Self>>,
         lane: Arc<Lane<Self>>,
         id: ShardId,
-        range: RangeId,
+        (epoch, range): (i64, RangeId),
         stored: AckLevels,
     ) -> Self {
         let ownership = Ownership::new(range);
@@ -108,6 +112,8 @@ impl Shard {
             write_behind: Mutex::default(),
             dirty: AtomicBool::new(false),
             last_flush: Mutex::new(Instant::now()),
+            epoch,
+            timeline: Mutex::default(),
             lost: CancellationToken::new(),
         }))
     }
@@ -129,11 +135,12 @@ impl Shard {
 
     /// Asks the store whether the shard is still this one's, and loses it if not. Otherwise only a write finds that out.
     pub async fn confirm(&self) -> Result<(), ShardError> {
-        let deps = &self.0.host.deps;
-        if let Some(stored) = deps.store.shard.shard_get(self.id()).await?
-            && stored.owner != deps.membership.me().id
-        {
-            self.lose("another process has acquired it");
+        let (host, range) = (&self.0.host, self.range());
+        if let Some(stored) = host.deps.store.shard.shard_get(self.id()).await? {
+            host.check_range(self.0.epoch, self.id(), range, stored.range);
+            if stored.owner != host.deps.membership.me().id {
+                self.lose("another process has acquired it");
+            }
         }
         self.check()
     }

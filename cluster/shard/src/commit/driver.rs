@@ -6,19 +6,22 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 use cluster_runtime::{CancellationToken, retry};
 use cluster_shard_state::merge;
 use proto_ids::mutant::{self, Mutant};
-use schema_store::CommitError;
+use schema_store::{
+    CommitError,
+    execution::{CommitBatch, LANE_COMMITS_KEPT},
+};
 use tokio::time::Instant;
 use tracing::Instrument;
 
 use super::{
     batch::Prepared,
-    lane::Lane,
+    lane::{Lane, LastCommit},
     port::{Followers, Owner, Workflow},
     resolve::{self, CommitOutcome},
     ticket::{Committed, Failure},
     write::{Progress, Write},
 };
-use crate::host::Host;
+use crate::host::{Host, MISSING_COMMIT, ROLLED_BACK};
 
 /// Pauses while the store cannot be reached.
 const PAUSES: retry::Policy =
@@ -120,7 +123,7 @@ impl<S: Owner + Followers> Driver<S> {
                 self.lane.name(),
                 self.host.now().plus(self.host.options.near_timer),
             );
-            let prepared = match Prepared::new(lane, self.seq + 1, near, &part, merged, with) {
+            let prepared = match Prepared::new(lane, self.next_seq(), near, &part, merged, with) {
                 Ok(prepared) => prepared,
                 // A range was used up. The part goes again, without the shard if that was lost meanwhile.
                 Err(shard) => {
@@ -129,7 +132,7 @@ impl<S: Owner + Followers> Driver<S> {
                     continue;
                 }
             };
-            self.seq += 1;
+            self.seq = prepared.batch.seq;
             if mutant::is(Mutant::AnswerBeforeCommit) {
                 let proof = Committed::by_store();
                 part.iter().for_each(|write| write.ticket.end(Ok(&proof)));
@@ -263,14 +266,46 @@ impl<S: Owner + Followers> Driver<S> {
         }
     }
 
+    /// Skips a number whose record would replace that of the last stored batch.
+    fn next_seq(&self) -> i64 {
+        let (next, last) = (self.seq + 1, *self.lane.last.lock());
+        next + i64::from(last.is_some_and(|last| (next - last.seq) % LANE_COMMITS_KEPT == 0))
+    }
+
+    /// Commits the batch, unless the database is missing something that this host has seen.
+    async fn send(&self, mut batch: CommitBatch, epoch: i64) -> Result<(), CommitError> {
+        let host = self.host.deps.registry.epoch();
+        if host.evidence().is_some() {
+            return Err(CommitError::RolledBack);
+        }
+        let last = self.lane.last_commit(epoch);
+        batch.follows = last
+            .map(|last| last.seq)
+            .filter(|_| !mutant::is(Mutant::RollbackIgnored));
+        let ended = self.host.deps.store.execution.commit(batch).await;
+        if matches!(ended, Err(CommitError::RolledBack)) {
+            host.suspect(epoch, MISSING_COMMIT.to_owned());
+        }
+        ended
+    }
+
+    fn note_stored(&self, shards: &[S], epoch: i64) {
+        *self.lane.last.lock() = shards.first().map(|shard| LastCommit {
+            shard: shard.id(),
+            seq: self.seq,
+            epoch,
+            at: Instant::now(),
+        });
+    }
+
     async fn commit(&mut self, mut prepared: Prepared<S>) -> CommitOutcome {
+        let epoch = self.host.deps.registry.epoch().get();
         let meters = &self.host.meters;
         let count = prepared.count;
         let begun = Instant::now();
         let batch = std::mem::take(&mut prepared.batch);
         let span = tracing::debug_span!("commit", lane = self.lane.name(), runs = count);
-        let committing = self.host.deps.store.execution.commit(batch);
-        let ended = committing.instrument(span).await;
+        let ended = self.send(batch, epoch).instrument(span).await;
         meters.commit_seconds.observe(begun.elapsed().as_secs_f64());
         let outcome = match ended {
             Ok(()) => CommitOutcome::Stored(Committed::by_store()),
@@ -285,6 +320,10 @@ impl<S: Owner + Followers> Driver<S> {
                 } else {
                     CommitOutcome::NotStored("the store reported a fencing failure without a shard")
                 }
+            }
+            Err(CommitError::RolledBack) => {
+                prepared.shards.iter().for_each(|s| s.lose(ROLLED_BACK));
+                CommitOutcome::Again
             }
             Err(CommitError::Conflict(keys)) => CommitOutcome::Conflict(keys),
             Err(CommitError::Unavailable(text)) => {
@@ -322,6 +361,7 @@ impl<S: Owner + Followers> Driver<S> {
         };
         if let CommitOutcome::Stored(proof) = &outcome {
             self.pauses.reset();
+            self.note_stored(&prepared.shards, epoch);
             self.host
                 .meters
                 .batches

@@ -1,9 +1,13 @@
 //! The queue of a commit lane: the ready writes of its shards, in order, and how many may wait.
 
-use std::collections::VecDeque;
+use std::{collections::VecDeque, time::Duration};
 
 use parking_lot::Mutex;
-use tokio::sync::{Notify, oneshot};
+use proto_ids::ShardId;
+use tokio::{
+    sync::{Notify, oneshot},
+    time::Instant,
+};
 
 use super::{
     port::Owner,
@@ -14,11 +18,26 @@ use crate::options::ShardsOptions;
 /// How often whatever can run is let before a batch at most.
 const GATHER_ROUNDS: usize = 3;
 
+/// How long the store is expected to remember a commit. It deletes the record after a day.
+const REMEMBERED_FOR: Duration = Duration::from_secs(12 * 3600);
+
+/// The last batch that the store acknowledged to a lane.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct LastCommit {
+    /// One of its shards.
+    pub(crate) shard: ShardId,
+    pub(crate) seq: i64,
+    /// The host's database epoch when it was sent.
+    pub(crate) epoch: i64,
+    pub(super) at: Instant,
+}
+
 /// The queue of a lane.
 pub(crate) struct Lane<S: Owner> {
     name: String,
     queue: Mutex<LaneQueue<S>>,
     pub(super) ready: Notify,
+    pub(super) last: Mutex<Option<LastCommit>>,
     capacity: usize,
     capacity_bytes: usize,
     most_updates: usize,
@@ -48,6 +67,7 @@ impl<S: Owner> Lane<S> {
                 bytes: 0,
             }),
             ready: Notify::new(),
+            last: Mutex::default(),
             capacity: options.lane_capacity,
             capacity_bytes: options.lane_capacity_bytes,
             most_updates: options.batch_updates,
@@ -57,6 +77,12 @@ impl<S: Owner> Lane<S> {
 
     pub(crate) fn name(&self) -> &str {
         &self.name
+    }
+
+    /// Returns the commit that the database must have, unless it went back in time since `epoch` began.
+    pub(crate) fn last_commit(&self, epoch: i64) -> Option<LastCommit> {
+        let last = *self.last.lock();
+        last.filter(|last| last.epoch == epoch && last.at.elapsed() < REMEMBERED_FOR)
     }
 
     /// Its number within the process, for metrics: the name is another one after each start.

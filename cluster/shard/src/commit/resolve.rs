@@ -68,6 +68,7 @@ pub(super) async fn resolve<S: Owner>(
 /// what is cached is worthless and the shard is lost.
 pub(super) async fn renew<S: Owner>(host: &Host, shard: &S) -> Result<(), ()> {
     let deps = &host.deps;
+    let epoch = deps.registry.epoch().get();
     let taken = retry::retry(
         &PAUSES,
         |error: &schema_store::StoreError| {
@@ -81,6 +82,9 @@ pub(super) async fn renew<S: Owner>(host: &Host, shard: &S) -> Result<(), ()> {
         },
     )
     .await;
+    if let Ok(record) = &taken {
+        host.check_range(epoch, shard.id(), shard.range().next(), record.range);
+    }
     match taken {
         Ok(record) if shard.ownership().lock().renew(record.range).is_ok() => Ok(()),
         _ => {

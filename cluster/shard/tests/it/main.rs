@@ -8,6 +8,7 @@ mod ownership;
 mod queues;
 mod recovery;
 mod regeneration;
+mod rollback;
 mod scopes;
 mod timers;
 mod world;
