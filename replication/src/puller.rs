@@ -63,6 +63,8 @@ struct Wanted {
     cluster: ClusterName,
     /// A cluster that moved is a new stream.
     address: String,
+    /// The source must learn of a new id, because it invalidates earlier acknowledgements.
+    own_cluster_id: String,
     key: StreamKey,
 }
 
@@ -192,6 +194,7 @@ impl Pullers {
                 wanted.extend(sources.into_iter().map(|source| Wanted {
                     cluster: remote.name.clone(),
                     address: remote.address.clone(),
+                    own_cluster_id: own.cluster_id.clone(),
                     key: StreamKey {
                         client: end(own.initial_failover_version, shard),
                         server: end(remote.initial_failover_version, source),

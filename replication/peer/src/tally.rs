@@ -6,10 +6,13 @@
 //! There is no false alarm: neither number ever falls, the count is stored before it is told, and what was noted is read before the
 //! other cluster reads its count from its store. Which hosts ask and answer, and how late, does not matter. Counts belong to the id
 //! of a store, so one that was wiped or declared as restored begins anew. A Temporal Server keeps none.
+//!
+//! Both sides see the comparison. A cluster whose own count is behind reports a rollback of its
+//! database, and the number of missed counts tells how old the database is.
 
 use std::{sync::Arc, time::Duration};
 
-use proto_ids::ClusterName;
+use proto_ids::{ClusterName, FormatLevel};
 use proto_messages::meridian::replication::v1::{TallyRequest, TallyResponse};
 use tokio::time::Instant;
 use tonic::{Code, Status};
@@ -19,8 +22,10 @@ use crate::{
     remotes::{Remotes, request},
 };
 
+mod missed;
 mod state;
 
+pub use missed::missed_counts;
 pub(crate) use state::Tallies;
 pub use state::{Doubt, OldCopy};
 
@@ -65,16 +70,30 @@ pub async fn answer(remotes: &Remotes, asked: TallyRequest) -> Result<TallyRespo
         ));
     }
     let cluster_id = remotes.clusters().current().cluster_id.clone();
+    let mut recorded_for_caller = None;
+    if !asked.caller_cluster_id.is_empty() && is_storable(&asked.caller_cluster_id) {
+        let key = format!("{caller}/{}", asked.caller_cluster_id);
+        let recorded = store.queue_ack_get(HEARD, &key).await;
+        recorded_for_caller = Some(recorded.map_err(unavailable)?.unwrap_or(0));
+    }
     let counted = store.queue_ack_get(COUNTED, caller).await;
     let mut count = counted.map_err(unavailable)?.unwrap_or(0);
     // Strangers take no room here.
-    let is_known = remotes.clusters().get(&ClusterName::new(caller)).is_some();
+    let name = ClusterName::new(caller);
+    let is_known = remotes.clusters().get(&name).is_some();
+    if is_known && asked.cluster_id == cluster_id && count < asked.heard {
+        missed::report(remotes, &name, &cluster_id, asked.heard - count).await;
+    }
     if asked.advance && is_known && asked.cluster_id == cluster_id && asked.heard <= count {
         count = count.saturating_add(1);
         let stored = store.queue_ack_set(COUNTED, caller, count).await;
         stored.map_err(unavailable)?;
     }
-    Ok(TallyResponse { cluster_id, count })
+    Ok(TallyResponse {
+        cluster_id,
+        count,
+        recorded_for_caller,
+    })
 }
 
 /// Checks that a cluster is no old copy, as it is now.
@@ -84,13 +103,42 @@ pub async fn check(remotes: &Remotes, cluster: &ClusterName) -> Result<(), Doubt
 
 /// The same for many at once: a question that was begun after this call counts for it.
 pub async fn check_together(remotes: &Remotes, cluster: &ClusterName) -> Result<(), Doubt> {
+    check_within(remotes, cluster, Duration::ZERO).await
+}
+
+/// Returns when a cluster that passed the check no longer does. Its open streams must then close.
+/// A failure that may be transient is no reason for that.
+pub async fn until_rejected(remotes: &Remotes, cluster: &ClusterName) -> Doubt {
+    loop {
+        tokio::time::sleep(EVERY).await;
+        if !announces_tally(remotes, cluster) {
+            continue;
+        }
+        match check_within(remotes, cluster, EVERY).await {
+            Ok(()) => {}
+            Err(Doubt::Unknown(status)) if is_passing(&status) => {}
+            Err(doubt) => return doubt,
+        }
+    }
+}
+
+/// Reuses the result of a check that began at most `age` before this call.
+async fn check_within(
+    remotes: &Remotes,
+    cluster: &ClusterName,
+    age: Duration,
+) -> Result<(), Doubt> {
     let Some(tallies) = remotes.tallies() else {
         return Ok(());
     };
     let came = Instant::now();
     let asked = Arc::clone(tallies.asked.lock().entry(cluster.clone()).or_default());
     let mut asked = asked.lock().await;
-    if let Some((_, found)) = asked.last.as_ref().filter(|(begun, _)| came <= *begun) {
+    if let Some((_, found)) = asked
+        .last
+        .as_ref()
+        .filter(|(begun, _)| came <= *begun + age)
+    {
         return found.clone();
     }
     let begun = Instant::now();
@@ -138,21 +186,23 @@ async fn ask(remotes: &Remotes, cluster: &ClusterName, purpose: Purpose) -> Resu
         let key = format!("{cluster}/{id}");
         let heard = store.queue_ack_get(HEARD, &key).await;
         let heard = heard.map_err(unavailable)?.unwrap_or(0);
-        let question = request(TallyRequest {
-            cluster_name: remotes.clusters().current_name().to_string(),
+        let own_id = remotes.clusters().current().cluster_id.clone();
+        let question = TallyRequest {
             cluster_id: id.clone(),
             heard,
             advance: purpose == Purpose::Advance,
-        });
-        let TallyResponse { cluster_id, count } =
-            match remotes.extension(cluster)?.tally(question).await {
-                Ok(told) => told.into_inner(),
-                Err(status) if is_passing(&status) => return Err(status.into()),
-                // Proxies and authorizers have many ways to say that there is no such call.
-                Err(_) => return Ok(Passed::KeepsNone),
-            };
+            caller_cluster_id: own_id.clone(),
+            ..Default::default()
+        };
+        let Some(response) = exchange(remotes, cluster, question).await? else {
+            return Ok(Passed::KeepsNone);
+        };
+        let (cluster_id, count) = (response.cluster_id, response.count);
+        if let (Some(recorded), Purpose::Advance) = (response.recorded_for_caller, purpose) {
+            missed::compare(remotes, cluster, &own_id, recorded).await?;
+        }
         if cluster_id != id {
-            if cluster_id.len() > ID_LENGTH_MAX || cluster_id.contains('\0') {
+            if !is_storable(&cluster_id) {
                 break;
             }
             id = cluster_id;
@@ -175,6 +225,52 @@ async fn ask(remotes: &Remotes, cluster: &ClusterName, purpose: Purpose) -> Resu
     Err(Status::unavailable(format!("cluster {cluster} did not report its cluster ID")).into())
 }
 
+/// Sends a request. Returns `None` if the cluster keeps no tally, and fails if it must keep one.
+async fn exchange(
+    remotes: &Remotes,
+    cluster: &ClusterName,
+    mut question: TallyRequest,
+) -> Result<Option<TallyResponse>, Status> {
+    question.cluster_name = remotes.clusters().current_name().to_string();
+    let has_counted = question.heard > 0;
+    let status = match remotes.extension(cluster)?.tally(request(question)).await {
+        Ok(response) => return Ok(Some(response.into_inner())),
+        Err(status) if is_passing(&status) => return Err(status),
+        Err(status) => status,
+    };
+    if is_required(
+        has_counted,
+        announces_tally(remotes, cluster),
+        status.code(),
+    ) {
+        return Err(Status::failed_precondition(format!(
+            "cannot check whether the database of cluster {cluster} is stale: {}. Allow this \
+             cluster to call ReplicationExtensionService/Tally there",
+            cluster_rpc::status::summary(&status)
+        )));
+    }
+    Ok(None)
+}
+
+/// Whether a cluster that rejects the request with `code` must fail the check.
+///
+/// Proxies and authorizers in front of a Temporal cluster reject unknown calls with many codes. A
+/// Meridian cluster is excused only behind a proxy that has never offered the call.
+fn is_required(has_counted: bool, announces_tally: bool, code: Code) -> bool {
+    has_counted || (announces_tally && code != Code::Unimplemented)
+}
+
+/// Whether the cluster runs a release of Meridian that keeps tallies.
+fn announces_tally(remotes: &Remotes, cluster: &ClusterName) -> bool {
+    let known = remotes.clusters().get(cluster);
+    let level = known.and_then(|known| Some(known.release.as_ref()?.format_level));
+    level >= Some(FormatLevel::V2)
+}
+
+fn is_storable(cluster_id: &str) -> bool {
+    cluster_id.len() <= ID_LENGTH_MAX && !cluster_id.contains('\0')
+}
+
 /// Whether a call may succeed later; else the cluster does not offer it.
 pub fn is_passing(status: &Status) -> bool {
     // With a source it was made here, of a connection that broke.
@@ -183,4 +279,19 @@ pub fn is_passing(status: &Status) -> bool {
             status.code(),
             Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::ResourceExhausted
         )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_meridian_cluster_cannot_pass_with_an_error() {
+        for code in [Code::PermissionDenied, Code::Internal, Code::NotFound] {
+            assert!(is_required(false, true, code), "{code}");
+            assert!(!is_required(false, false, code), "{code} from Temporal");
+        }
+        assert!(is_required(true, false, Code::Unimplemented));
+        assert!(!is_required(false, true, Code::Unimplemented));
+    }
 }

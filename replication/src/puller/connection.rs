@@ -81,7 +81,12 @@ impl PullStream {
         // An old copy may write a second history under a version of the first. Asked only now, so that it is about who answered.
         let admitted = Box::pin(tally::check_together(&self.deps.remotes, &self.cluster));
         admitted.await.map_err(Status::from)?;
-        Connection::new(self, acks).work(messages).await
+        let rejected = Box::pin(tally::until_rejected(&self.deps.remotes, &self.cluster));
+        tokio::select! {
+            biased;
+            doubt = rejected => Err(Status::from(doubt).into()),
+            ended = Connection::new(self, acks).work(messages) => ended,
+        }
     }
 }
 

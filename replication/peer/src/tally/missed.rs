@@ -1,0 +1,71 @@
+//! Counts that this cluster's own database is missing, according to a peer.
+
+use proto_ids::ClusterName;
+use proto_messages::meridian::replication::v1::TallyRequest;
+use tonic::Status;
+
+use super::{COUNTED, EVERY, GLANCE, exchange};
+use crate::{dlq::unavailable, remotes::Remotes};
+
+/// Positions by peer and own cluster id: the most counts that were found missing.
+const MISSED: &str = "tally-missed";
+
+/// Asks a peer how many counts this cluster's database is missing. Each stands for about five
+/// seconds. Returns 0 for a cluster that keeps no tally.
+pub async fn missed_counts(remotes: &Remotes, peer: &ClusterName) -> Result<i64, Status> {
+    let Some(tallies) = remotes.tallies() else {
+        return Ok(0);
+    };
+    let own_id = remotes.clusters().current().cluster_id.clone();
+    let question = TallyRequest {
+        caller_cluster_id: own_id.clone(),
+        ..Default::default()
+    };
+    let Some(response) = exchange(remotes, peer, question).await? else {
+        return Ok(0);
+    };
+    if let Some(recorded) = response.recorded_for_caller {
+        return compare(remotes, peer, &own_id, recorded).await;
+    }
+    // An earlier release sends its record only with its own next request.
+    tokio::time::sleep(EVERY + GLANCE).await;
+    let key = format!("{peer}/{own_id}");
+    let missed = tallies.store.queue_ack_get(MISSED, &key).await;
+    Ok(missed.map_err(unavailable)?.unwrap_or(0))
+}
+
+/// Compares the stored count with the one that a peer has recorded, and reports a rollback if it is
+/// lower. The count is read after the peer's response, so a concurrent advance cannot mislead.
+pub(super) async fn compare(
+    remotes: &Remotes,
+    peer: &ClusterName,
+    own_id: &str,
+    recorded: i64,
+) -> Result<i64, Status> {
+    let Some(tallies) = remotes.tallies() else {
+        return Ok(0);
+    };
+    let count = tallies.store.queue_ack_get(COUNTED, peer.as_str()).await;
+    let missed = recorded.saturating_sub(count.map_err(unavailable)?.unwrap_or(0));
+    if missed > 0 {
+        report(remotes, peer, own_id, missed).await;
+    }
+    Ok(missed.max(0))
+}
+
+/// Records the rollback. A failure is only logged: the peer repeats its evidence, and must still
+/// get the response by which it rejects this cluster.
+pub(super) async fn report(remotes: &Remotes, peer: &ClusterName, own_id: &str, missed: i64) {
+    let Some(tallies) = remotes.tallies() else {
+        return;
+    };
+    let key = format!("{peer}/{own_id}");
+    let evidence = format!("cluster {peer} has seen writes that are missing");
+    let reported = async {
+        tallies.store.queue_ack_set(MISSED, &key, missed).await?;
+        remotes.clusters().report_rollback(own_id, &evidence).await
+    };
+    if let Err(error) = reported.await {
+        tracing::warn!(remote_cluster = %peer, %error, "cannot record a database rollback");
+    }
+}
