@@ -9,7 +9,8 @@
 //!   the shard-bound admin RPCs, and tells how far others are. In its own process it is made known to the
 //!   [`cluster_rpc::ReplicationClient`] by `set_local(host.clone(), host)`.
 //! - **Worker hosts**: [`puller::Pullers::start`] opens streams to other clusters and has tasks applied;
-//!   [`namespaces::start`] pulls namespace changes. Each works on what the worker ring gives it.
+//!   [`namespaces::start`] pulls namespace changes; [`recovery::start`] recovers from a database that went back in
+//!   time. Each works on what the worker ring gives it.
 //! - **Frontends**: [`edge`] serves the dead-letter RPCs of the admin service. Whatever is bound to a shard goes
 //!   through the client above.
 //!
@@ -26,6 +27,7 @@ mod metrics;
 pub mod namespaces;
 pub mod puller;
 pub mod range;
+pub mod recovery;
 pub mod sender;
 pub mod service;
 pub mod watermark;
