@@ -122,6 +122,15 @@ impl Disk {
         is_kept
     }
 
+    /// Puts the backup in place under the running processes. Returns false if there is none.
+    pub fn roll_back(&self) -> bool {
+        let backup = self.0.backup.lock();
+        let restored = backup
+            .as_ref()
+            .map(|backup| self.rows().roll_back_to(backup));
+        restored.is_some()
+    }
+
     /// Does what `meridian schema restored` does. No process may be using it.
     pub async fn declare_restored(&self, cluster: &str) -> anyhow::Result<()> {
         let own = OwnCluster {
@@ -172,7 +181,9 @@ impl Disk {
 }
 
 fn empty() -> MemoryStore {
-    MemoryStore::with(Capabilities::WEAKEST)
+    let store = MemoryStore::with(Capabilities::WEAKEST);
+    store.start_timeline();
+    store
 }
 
 struct DiskOfHost {

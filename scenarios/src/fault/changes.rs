@@ -6,7 +6,7 @@ use scenarios_sim::{StoreCall, StoreFaults};
 
 use super::{Done, Hands};
 use crate::{
-    definition::{Span, StoreCalls},
+    definition::{Replacement, Span, StoreCalls},
     world::only_simulated,
 };
 
@@ -95,6 +95,30 @@ impl Hands<'_> {
         world.restore()?;
         world.start()?;
         world.wait_ready().await
+    }
+
+    /// Fails the database over under the running processes.
+    pub(super) async fn replace_database(
+        &mut self,
+        cluster: &str,
+        with: Replacement,
+    ) -> anyhow::Result<()> {
+        let disk = self.world.cluster(cluster)?.disk().cloned();
+        let disk = disk.ok_or_else(|| only_simulated("replacing a running database"))?;
+        let refused = StoreFaults {
+            refused: 1.0,
+            ..StoreFaults::default()
+        };
+        disk.set_faults(StoreCall::Commit, refused);
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        if with != Replacement::SynchronousReplica {
+            anyhow::ensure!(disk.roll_back(), "no earlier step has backed up {cluster}");
+        }
+        if with != Replacement::Snapshot {
+            disk.rows().start_timeline();
+        }
+        disk.set_faults(StoreCall::Commit, StoreFaults::default());
+        Ok(())
     }
 
     /// Ends a cluster, says that its store was put back, and starts it.
