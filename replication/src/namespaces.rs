@@ -163,7 +163,14 @@ async fn pull_for_ever(deps: &NamespacePullerDeps, source: &ClusterName) {
     let mut pauses = FETCH_RETRY.pauses();
     let mut failures = 0_u32;
     let mut asked = false;
+    let mut own_id = String::new();
     loop {
+        // The source resends all namespaces to a new database that claims no position.
+        let own = deps.remotes.clusters().current();
+        if own_id != own.cluster_id {
+            own_id.clone_from(&own.cluster_id);
+            (retrieved, processed) = (UNKNOWN, UNKNOWN);
+        }
         if !asked {
             asked = ask_about_held(deps, source).await;
         }

@@ -14,8 +14,8 @@ use serde::Deserialize;
 
 pub use span::Span;
 pub use step::{
-    Action, Certificates, Ends, Flow, Line, Share, SharedStart, Step, StoreCalls, SwitchoverStep,
-    Untrusted, Way,
+    Action, Certificates, Ends, Flow, Line, Replacement, Share, SharedStart, Step, StoreCalls,
+    SwitchoverStep, Untrusted, Way,
 };
 
 /// One drill.

@@ -226,6 +226,9 @@ impl Hands<'_> {
             Action::Backup { cluster } => self.world.cluster_mut(cluster)?.back_up().await?,
             Action::Restore { cluster } => self.restore(cluster).await?,
             Action::RestoreUntold { cluster } => self.restore_untold(cluster).await?,
+            Action::ReplaceDatabase { cluster, with } => {
+                self.replace_database(cluster, *with).await?
+            }
             Action::DeclareRestored { cluster } => self.declare_restored(cluster).await?,
             Action::Rename { cluster, to } => return self.rename(cluster, to).await,
             Action::GrowGiant { cluster, tasks } => return self.grow_giant(cluster, *tasks).await,

@@ -138,10 +138,12 @@ impl Engine {
         let stopping = tasks.token(TaskKind::Queue);
         let ring = engine.membership.watch(Role::Matching);
         let namespaces = engine.registry.watch();
+        let epochs = engine.registry.epoch().watch();
         tasks.spawn_restarting(TaskKind::Queue, "task-queue-upkeep", move || {
             let (weak, stopping) = (weak.clone(), stopping.clone());
             let mut owners = Owners::new(ring.clone());
             let mut rounds = Rounds::new(ring.clone(), namespaces.clone());
+            let mut epochs = epochs.clone();
             async move {
                 loop {
                     let stop = stopping
@@ -149,6 +151,9 @@ impl Engine {
                         .await
                         .is_none();
                     let Some(engine) = weak.upgrade() else { return };
+                    if epochs.borrow_and_update().has_changed() {
+                        engine.unload_all("the database went back in time");
+                    }
                     engine.sweep(rounds.next()).await;
                     if owners.are_to_be_compared() {
                         engine.unload_taken().await;

@@ -123,6 +123,8 @@ impl Node {
         };
         let mut context =
             context::NodeContext::build(env, store, config, roles, ground, tasks).await?;
+        (context.rollback_guard().start(&metrics, tasks).await)
+            .context("cannot check the database for a rollback")?;
         observing::program(&metrics);
         observing::namespaces(
             context.registry.clone(),

@@ -165,6 +165,9 @@ impl Switchovers {
                 namespace.name
             )));
         }
+        if let Some(rollback) = self.clusters.explain_rollback() {
+            return Err(status::failed_precondition(rollback));
+        }
         if namespace.is_held_since_restore() {
             return Err(status::failed_precondition(format!(
                 "namespace {} is blocked: the database of {here} was restored from a backup, and other \

@@ -35,12 +35,11 @@ impl AdminService for ReplicationHost {
         let peer = self.peer(&key, request.metadata()).await?;
         let shard = self.shard(key.server.shard.get()).await?;
         let source = Arc::new(self.source(shard).towards(&peer));
-        Ok(Response::new(self.senders.open(
-            key,
-            peer,
-            source,
-            request.into_inner(),
-        )))
+        let stale = self.until_stale(&peer);
+        let messages = self.senders.open(key, peer, source, request.into_inner());
+        Ok(Response::new(Box::pin(futures::StreamExt::take_until(
+            messages, stale,
+        ))))
     }
 
     async fn get_workflow_execution_raw_history_v2(

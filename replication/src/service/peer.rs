@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use proto_ids::ClusterName;
 use proto_messages::temporal::server::api::adminservice::v1::DescribeClusterRequest;
 use replication_peer::{
@@ -81,6 +82,17 @@ impl ReplicationHost {
             incarnation,
             shard_count: theirs,
             is_temporal: store_id.is_none(),
+        })
+    }
+
+    /// Resolves when the peer's database turns out to be stale.
+    pub(super) fn until_stale(&self, peer: &Peer) -> BoxFuture<'static, ()> {
+        let (remotes, name) = (self.deps.remotes.clone(), peer.name.clone());
+        Box::pin(async move {
+            while !matches!(
+                tally::until_rejected(&remotes, &name).await,
+                Doubt::OldCopy(_)
+            ) {}
         })
     }
 

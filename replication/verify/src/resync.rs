@@ -21,7 +21,7 @@ use cluster_runtime::{
 };
 use namespaces::{Namespace, Registry};
 use parking_lot::Mutex;
-use proto_ids::{ClusterName, NamespaceId, NamespaceName};
+use proto_ids::{ClusterName, FailoverVersion, NamespaceId, NamespaceName};
 use proto_messages::meridian::replication::v1::GetShardReplicationStatusRequest;
 use replication_peer::remotes::{self, Remotes};
 use tokio::{
@@ -90,6 +90,8 @@ struct Replica {
     cluster: ClusterName,
     /// Whether the namespace is active in that cluster, rather than here.
     is_active: bool,
+    /// An active cluster that recovers from a rollback becomes partial, and raises the version.
+    failover_version: FailoverVersion,
 }
 
 struct Running {
@@ -173,6 +175,7 @@ impl Resync {
                 namespace: namespace.name.clone(),
                 cluster: remote.name.clone(),
                 is_active: namespace.is_active_in(&remote.name),
+                failover_version: namespace.failover_version,
             });
             replica.collect::<Vec<_>>()
         });

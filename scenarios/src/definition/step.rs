@@ -10,7 +10,8 @@ mod told;
 mod words;
 
 pub use words::{
-    Certificates, Ends, Flow, Share, SharedStart, StoreCalls, SwitchoverStep, Untrusted, Way,
+    Certificates, Ends, Flow, Replacement, Share, SharedStart, StoreCalls, SwitchoverStep,
+    Untrusted, Way,
 };
 
 /// One step and what to tell the reader about it.
@@ -316,6 +317,14 @@ pub enum Action {
     RestoreUntold {
         /// The cluster.
         cluster: String,
+    },
+    /// Replaces the database under the running processes of a cluster. The old database first
+    /// rejects commits for a second, so replication drains. Simulation only.
+    ReplaceDatabase {
+        /// The cluster.
+        cluster: String,
+        /// The replacement.
+        with: Replacement,
     },
     /// Stops a cluster, marks its database as restored, and starts it.
     DeclareRestored {

@@ -56,6 +56,7 @@ impl Inspection {
             let loses = |action: &Action| match action {
                 Action::Wipe { cluster: lost }
                 | Action::Restore { cluster: lost }
+                | Action::ReplaceDatabase { cluster: lost, .. }
                 | Action::RestoreUntold { cluster: lost } => *lost == cluster.name,
                 _ => false,
             };

@@ -326,6 +326,14 @@ impl Host {
             }
             match tokio::time::timeout_at(until, changes.changed()).await {
                 Ok(Ok(())) => {}
+                _ if namespace.is_held_since_restore() => {
+                    let why = "Writes are paused because the cluster's database went back in \
+                               time; see `meridian replication status`. Please try again later.";
+                    return Err(status::namespace_unavailable_because(
+                        namespace.name.as_str(),
+                        why,
+                    ));
+                }
                 _ => return Err(status::namespace_unavailable(namespace.name.as_str())),
             }
         }

@@ -168,10 +168,15 @@ pub fn namespace_invalid_state(
 
 /// The namespace is being handed over to another cluster; clients try again.
 pub fn namespace_unavailable(namespace: &str) -> Status {
+    namespace_unavailable_because(namespace, "Please try again later.")
+}
+
+/// Like [`namespace_unavailable`], with an explanation.
+pub fn namespace_unavailable_because(namespace: &str, why: &str) -> Status {
     let failure = detail::NamespaceUnavailableFailure {
         namespace: namespace.to_owned(),
     };
-    let text = format!("Namespace unavailable: \"{namespace}\". Please try again later.");
+    let text = format!("Namespace unavailable: \"{namespace}\". {why}");
     with_detail(Code::Unavailable, text, &failure)
 }
 

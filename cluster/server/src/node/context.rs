@@ -13,7 +13,9 @@ use cluster_rpc::{
 };
 use cluster_runtime::{Env, Metrics, Overload, Settings, Tasks};
 use namespaces::{
-    Clusters, Manager, ManagerOptions, Registry, clusters::restored::Restored, rules::OwnCluster,
+    Clusters, Manager, ManagerOptions, Registry,
+    clusters::{restored::Restored, rollback::RollbackGuard},
+    rules::OwnCluster,
 };
 use replication_peer::remotes::Remotes;
 use schema_sql::{Options, Plugin};
@@ -198,6 +200,16 @@ impl NodeContext {
         remotes
             .with_token(self.cluster_token.clone())
             .with_tallies(self.store.queue.clone())
+    }
+
+    /// Reacts to a database that went back in time.
+    pub(super) fn rollback_guard(&self) -> RollbackGuard {
+        RollbackGuard {
+            store: self.store.clone(),
+            clusters: self.clusters.clone(),
+            registry: self.registry.clone(),
+            env: self.env.clone(),
+        }
     }
 
     /// Returns the list of this cluster's hosts.

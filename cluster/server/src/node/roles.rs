@@ -44,6 +44,7 @@ use replication::{
     edge::{DlqService, DlqServiceDeps},
     namespaces::{NamespacePullerDeps, Refresher},
     puller::{PullerDeps, Pullers},
+    recovery::RecoveryDeps,
     service::{HostDeps, ReplicationHost},
 };
 use replication_failover::{Extension, ExtensionDeps, Switchovers};
@@ -320,6 +321,14 @@ fn worker(
         ),
         tasks: tasks.clone(),
     });
+    let recovery = RecoveryDeps {
+        guard: context.rollback_guard(),
+        remotes: context.remotes(),
+        membership: membership.clone(),
+        manager: context.manager.clone(),
+        audit: context.audit.clone(),
+    };
+    replication::recovery::start(recovery, &tasks);
     replication_verify::resync::start(ResyncDeps {
         remotes: context.remotes(),
         membership: membership.clone(),

@@ -49,6 +49,7 @@ impl Action {
             | Self::Backup { cluster }
             | Self::Restore { cluster }
             | Self::RestoreUntold { cluster }
+            | Self::ReplaceDatabase { cluster, .. }
             | Self::DeclareRestored { cluster }
             | Self::Rename { cluster, .. }
             | Self::GrowGiant { cluster, .. }
@@ -82,6 +83,7 @@ impl Action {
             Self::SetClock { .. }
             | Self::HurtStore { .. }
             | Self::RestoreUntold { .. }
+            | Self::ReplaceDatabase { .. }
             | Self::LoseLists { .. } => true,
             Self::Switchover { meanwhile, .. } => {
                 let mut meanwhile = meanwhile.iter();
@@ -140,6 +142,7 @@ impl Action {
                 | Self::HurtStore { .. }
                 | Self::Restore { .. }
                 | Self::RestoreUntold { .. }
+                | Self::ReplaceDatabase { .. }
                 | Self::DeclareRestored { .. }
                 | Self::Rename { .. }
                 | Self::Partition { .. }
@@ -202,6 +205,9 @@ impl Action {
             Self::Restore { cluster } => format!("restore {cluster} from its backup"),
             Self::RestoreUntold { cluster } => {
                 format!("replace the database of {cluster} with a stale copy")
+            }
+            Self::ReplaceDatabase { cluster, with } => {
+                format!("replace the database of {cluster} with {}", with.as_str())
             }
             Self::DeclareRestored { cluster } => format!("mark {cluster} as restored"),
             Self::Rename { cluster, to } => format!("{cluster} refuses to start as {to}"),

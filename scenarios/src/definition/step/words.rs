@@ -2,6 +2,28 @@
 
 use serde::Deserialize;
 
+/// What takes the place of a database.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Replacement {
+    /// A promoted replica that has only what the last `backup` has.
+    LaggingReplica,
+    /// A promoted replica that has every commit.
+    SynchronousReplica,
+    /// The last `backup`, on the same timeline.
+    Snapshot,
+}
+
+impl Replacement {
+    pub(crate) fn as_str(self) -> &'static str {
+        match self {
+            Self::LaggingReplica => "a lagging replica",
+            Self::SynchronousReplica => "a synchronous replica",
+            Self::Snapshot => "an earlier snapshot",
+        }
+    }
+}
+
 /// Calls of a store that can fail while others work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
