@@ -42,6 +42,7 @@ mod queues;
 mod read;
 mod record;
 mod regenerate;
+mod rollback;
 mod shard;
 pub mod stored;
 mod tombstones;
