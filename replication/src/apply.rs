@@ -28,7 +28,7 @@ mod base;
 mod context;
 mod deleted;
 mod error;
-mod pointer;
+pub(crate) mod pointer;
 pub(crate) mod rebuild;
 mod reopen;
 mod standalone;

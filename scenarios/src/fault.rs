@@ -30,6 +30,7 @@ mod batch;
 mod buffered;
 mod changes;
 mod command;
+mod damage;
 mod giant;
 mod lists;
 mod poison;
@@ -131,6 +132,12 @@ impl Hands<'_> {
             Action::ExpectAttribute { name, within } => {
                 return Ok(self.expect_attribute(name, within.get()).await);
             }
+            Action::DamageRows {
+                cluster,
+                rows,
+                damage,
+                within,
+            } => return self.damage_rows(cluster, rows, damage, within.get()).await,
             Action::LoseLists { cluster } => self.lose_lists(cluster).await?,
             Action::CrashInReplay { cluster, from } => {
                 return self.crash_in_replay(cluster, from).await;

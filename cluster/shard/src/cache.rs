@@ -25,6 +25,7 @@ use tokio::{
 };
 
 use crate::{
+    checksum::RunChecksum,
     commit::{Ticket, Workflow},
     host::Host,
 };
@@ -71,6 +72,8 @@ pub(crate) struct Slot {
     pub(crate) execution_info_bytes: usize,
     pub(crate) start_bytes: usize,
     pub(crate) item_bytes: usize,
+    /// The checksum of the submitted rows. `None` in a namespace that is not replicated.
+    pub(crate) checksum: Option<RunChecksum>,
 }
 
 /// Write-behind state of a run.
@@ -106,6 +109,7 @@ impl Slot {
         size_of::<Self>()
             + 1_500
             + 2 * (self.execution_info_bytes + self.start_bytes + self.item_bytes)
+            + self.checksum.as_ref().map_or(0, RunChecksum::bytes)
     }
 }
 

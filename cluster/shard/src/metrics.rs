@@ -35,6 +35,9 @@ pub(crate) struct Meters {
     pub(crate) visibility_writes: IntCounter,
     pub(crate) dropped: IntCounterVec,
     pub(crate) dlq_writes: IntCounterVec,
+    pub(crate) scrubbed_runs: IntCounter,
+    pub(crate) scrub_damage: IntCounterVec,
+    pub(crate) scrub_repairs: IntCounterVec,
 }
 
 impl Meters {
@@ -110,6 +113,20 @@ impl Meters {
             dlq_writes: m.counters(
                 "meridian_task_dlq_writes_total",
                 "History tasks moved to the dead-letter queue, by kind.",
+                &["kind"],
+            ),
+            scrubbed_runs: m.counter(
+                "meridian_scrub_runs_total",
+                "Runs whose stored rows the scrub checked.",
+            ),
+            scrub_damage: m.counters(
+                "meridian_scrub_damaged_runs_total",
+                "Damaged runs that the scrub found, by the damaged part: state, history or pointer.",
+                &["kind"],
+            ),
+            scrub_repairs: m.counters(
+                "meridian_scrub_repairs_total",
+                "Derived rows that the scrub rebuilt, by kind: pointer, timer or visibility.",
                 &["kind"],
             ),
         }

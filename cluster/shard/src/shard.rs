@@ -20,6 +20,7 @@ use crate::{
     cache::{Cache, Entry},
     changes::Changes,
     commit::Lane,
+    damaged_runs::DamagedRuns,
     dispatcher::{self, Dispatcher},
     error::ShardError,
     event_cache::EventCache,
@@ -55,6 +56,7 @@ pub(crate) struct ShardInner {
     pub(crate) changes: Changes,
     pub(crate) tombstones: tokio::sync::Mutex<TombstonesRead>,
     pub(crate) event_cache: EventCache,
+    pub(crate) damaged_runs: DamagedRuns,
     /// Runs whose tasks have to be generated again.
     pub(crate) regenerations: Mutex<Regenerations<Arc<Entry>>>,
     /// Entries with write-behind state.
@@ -104,6 +106,7 @@ impl Shard {
             changes: Changes::default(),
             tombstones: Default::default(),
             event_cache: EventCache::default(),
+            damaged_runs: DamagedRuns::new(id, host.deps.store.queue.clone()),
             regenerations: Mutex::default(),
             write_behind: Mutex::default(),
             dirty: AtomicBool::new(false),

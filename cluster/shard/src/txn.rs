@@ -22,6 +22,7 @@ use crate::{
 mod handed_out;
 mod locked;
 mod staged;
+mod stored_rows;
 mod submit;
 
 use handed_out::HandedOut;
@@ -239,6 +240,7 @@ impl Txn {
             execution_info_bytes: 0,
             start_bytes: 0,
             item_bytes: 0,
+            checksum: None,
         });
         let staged = self.stage(&run_id);
         staged.delta = Delta {

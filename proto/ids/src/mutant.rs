@@ -80,6 +80,10 @@ mutants! {
     HoldForgotten = "hold-forgotten",
     /// Buffered events are neither written to history nor counted before a namespace changes hands.
     BufferedNotCounted = "buffered-not-counted",
+    /// The scrub does not read the events of a branch that has a stored digest.
+    ScrubTrustsDigests = "scrub-trusts-digests",
+    /// The scrub does not compare the rows of a run with their checksum.
+    ScrubIgnoresChecksum = "scrub-ignores-checksum",
     /// Timers fire half a second early, to forgive clocks that are wrong.
     TimerEarly = "timer-early",
     /// Events that come late for a closed run open it again.

@@ -54,7 +54,7 @@ pub(super) async fn update_current_run(
 }
 
 /// The facts that order a run among the others of its workflow id.
-pub(super) fn facts(run: &MutableState) -> RunFacts {
+pub(crate) fn facts(run: &MutableState) -> RunFacts {
     let first = run.versions.current().items.first();
     RunFacts {
         run_id: run.key.run_id.clone(),

@@ -10,6 +10,7 @@ mod pulling;
 mod reapplying;
 mod resets;
 mod rows;
+mod scrub;
 mod setbacks;
 mod standalone;
 mod two_clusters;

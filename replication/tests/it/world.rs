@@ -61,7 +61,7 @@ use replication_verify::{
     completeness::Check,
     resync::{self, ResyncDeps},
 };
-use schema_store::{conformance::memory_store, shard::ShardStore};
+use schema_store::{conformance::memory_store, memory::MemoryStore, shard::ShardStore};
 use tokio::net::TcpListener;
 use tonic::transport::{Server, server::TcpIncoming};
 
@@ -80,6 +80,10 @@ pub struct Cluster {
     pub faults: Arc<Faults>,
     /// Those of its senders.
     pub settings: Settings,
+    /// Its rows, to be damaged.
+    pub rows: MemoryStore,
+    /// Those of its shards.
+    pub metrics: Metrics,
     shard_store: Arc<dyn ShardStore>,
     membership: Membership,
     tasks: Tasks,
@@ -114,6 +118,7 @@ fn info(name: &str, number: i64, shard_count: i32, address: String) -> ClusterIn
         connection_enabled: true,
         replication_enabled: true,
         cluster_id: format!("store-of-{name}"),
+        format_level: Some(proto_ids::FormatLevel::LATEST),
         ..Default::default()
     }
 }
@@ -141,7 +146,8 @@ async fn cluster(
     let at = listener.local_addr().unwrap();
     let tasks = Tasks::new(own.name.to_string());
     let settings = Settings::new();
-    let mut store = memory_store().store();
+    let (rows, metrics) = (memory_store(), Metrics::new());
+    let mut store = rows.store();
     let faults = Faults::before(&mut store);
     let shard_store = store.shard.clone();
     let clock = Arc::new(Skewed::default());
@@ -172,7 +178,7 @@ async fn cluster(
             env: env.clone(),
             tasks: tasks.clone(),
             settings: Settings::new(),
-            metrics: Metrics::new(),
+            metrics: metrics.clone(),
         },
     );
     let audit = AuditLog::new(
@@ -261,6 +267,8 @@ async fn cluster(
         remotes,
         faults,
         settings,
+        rows,
+        metrics,
         shard_store,
         membership,
         tasks,
@@ -380,6 +388,11 @@ impl Cluster {
     /// Runs of this workflow hold garbage from now on, and nothing of them is in memory.
     pub async fn corrupt(&self, workflow: &'static str) {
         *self.faults.corrupt.lock() = Some(workflow);
+        self.reload_shard(workflow).await;
+    }
+
+    /// Makes the workflow's shard lose everything that it has in memory.
+    pub async fn reload_shard(&self, workflow: &str) {
         let shard = self.shard(workflow).await.id();
         let now = self.clock.now_nanos();
         let taken = self

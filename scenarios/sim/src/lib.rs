@@ -29,7 +29,7 @@ pub use cluster_server::check_settings;
 pub use logs::log_to;
 pub use network::{Link, Way};
 pub use panics::panics;
-pub use schema_store::memory::{MemoryStore, RowKey};
+pub use schema_store::memory::{MemoryStore, RowDamage, RowKey, RunRow};
 pub use server::{Server, ServerPlan};
 pub use store::{Disk, StoreCall, StoreFaults};
 pub use trace::TraceDigest;

@@ -10,7 +10,8 @@ mod told;
 mod words;
 
 pub use words::{
-    Certificates, Ends, Flow, Share, SharedStart, StoreCalls, SwitchoverStep, Untrusted, Way,
+    Certificates, Damage, Ends, Flow, Share, SharedStart, StoreCalls, StoredRow, SwitchoverStep,
+    Untrusted, Way,
 };
 
 /// One step and what to tell the reader about it.
@@ -254,6 +255,20 @@ pub enum Action {
         /// Name of the attribute.
         name: String,
         /// Timeout.
+        within: Span,
+    },
+    /// Starts one idle workflow for each combination of `rows` and `damage`, and damages that row
+    /// of it in a running cluster. Checks that the periodic verification finds each damaged row, and
+    /// that it is repaired: automatically on a standby, and by `RepairRun` on the active cluster.
+    /// Requires one process per cluster. Simulation only.
+    DamageRows {
+        /// The cluster whose database is damaged.
+        cluster: String,
+        /// Kinds of rows.
+        rows: Vec<StoredRow>,
+        /// Kinds of damage.
+        damage: Vec<Damage>,
+        /// Maximum time until all damage is found, and again until it is repaired.
         within: Span,
     },
     /// Restarts a cluster with an empty visibility store. Simulation only.

@@ -32,11 +32,13 @@ mod execution;
 mod history;
 mod namespace;
 mod queue;
+mod run_damage;
 mod shard;
 mod task_queue;
 mod visibility;
 
 pub use damage::RowKey;
+pub use run_damage::{RowDamage, RunRow};
 
 /// A store in memory. Clones share the data.
 #[derive(Clone)]

@@ -336,6 +336,17 @@ async fn send_to_dlq(
     Ok(())
 }
 
+/// Builds the row that the visibility lane would write for `run`, with version 0.
+pub(crate) fn expected_row(host: &Host, run: &MutableState) -> VisibilityRecord {
+    let mut record = record_of(run, 0);
+    if let Some(namespace) = host.deps.registry.by_id(&run.key.namespace_id) {
+        let aliases = &namespace.custom_search_attribute_aliases;
+        index_by_field(run, aliases, &mut record.search_attributes);
+    }
+    hide_external_payloads(host, &run.key, &mut record);
+    record
+}
+
 /// Takes the sums of external payloads out of a row, where its namespace does not tell them.
 fn hide_external_payloads(host: &Host, key: &RunKey, record: &mut VisibilityRecord) {
     const SUMS: [&str; 2] = [

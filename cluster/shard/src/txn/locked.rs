@@ -13,6 +13,7 @@ use tokio::{sync::OwnedMutexGuard, time::Instant};
 
 use crate::{
     cache::{Cached, Entry, Slot},
+    checksum::RunChecksum,
     commit::{Pending, Workflow},
     error::ShardError,
     record,
@@ -153,6 +154,10 @@ impl Locked {
         let (execution_info_bytes, start_bytes) = (stored.hot.len(), stored.start.len());
         let item_bytes = stored.items.iter().map(|(_, value)| value.len()).sum();
         let row = stored.version;
+        let namespace = host.deps.registry.by_id(&key.namespace_id);
+        let is_replicated = namespace.is_some_and(|namespace| namespace.is_replicated());
+        let checksum = (is_replicated || RunChecksum::is_stored_in(&stored))
+            .then(|| RunChecksum::of_stored(&key, &stored));
         let ms = record::decode(key, stored).map_err(|error| {
             let run = self.entry.run_key(run_id);
             // A client that tries again and again would fill the log.
@@ -170,6 +175,7 @@ impl Locked {
             execution_info_bytes,
             start_bytes,
             item_bytes,
+            checksum,
         });
         Ok(Some(self.cached.runs.len() - 1))
     }

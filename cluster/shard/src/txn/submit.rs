@@ -16,6 +16,7 @@ use super::{CurrentChange, Mode, Staged, Txn};
 use crate::{
     barriers::Barriers,
     cache::WriteBehind,
+    checksum::RunChecksum,
     commit::{Ticket, Unit, Write},
     error::{ShardError, TxnError},
     record,
@@ -227,6 +228,14 @@ impl Txn {
             .start
             .then(|| record::encode_start(&slot.mutable_state));
         let items = record::encode_items(&slot.mutable_state, &staged.delta);
+        if start.is_some() && staged.delta.replaced {
+            let is_replicated = self.namespace.is_replicated();
+            slot.checksum = is_replicated.then(|| RunChecksum::new(&key));
+        }
+        let hot = match &mut slot.checksum {
+            Some(checksum) => checksum.seal(&hot, start.as_ref(), &items, staged.delta.replaced),
+            None => hot,
+        };
         slot.execution_info_bytes = hot.len();
         slot.start_bytes = start.as_ref().map_or(slot.start_bytes, Bytes::len);
         slot.item_bytes = if slot.mutable_state.has_items() {

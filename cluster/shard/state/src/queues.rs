@@ -324,6 +324,16 @@ impl QueueState {
         self.in_dlq.insert(id);
     }
 
+    /// Returns true if every visibility task with an id below `end` is known to be done.
+    pub fn is_visibility_done_below(&self, end: TaskId) -> bool {
+        self.recovered && self.visibility.0.first().is_none_or(|first| *first >= end)
+    }
+
+    /// The highest id up to which the timers in the outbox were done at the last flush.
+    pub fn timer_level(&self) -> TaskId {
+        self.written.timer
+    }
+
     /// Tasks in memory that are not done.
     pub fn pending(&self) -> usize {
         let outbox = self.transfer.0.len() + self.near.0.len() + self.visibility.0.len();

@@ -40,6 +40,7 @@ impl Action {
             | Self::ExpectBatch { cluster, .. }
             | Self::Start { cluster }
             | Self::AddAttribute { cluster, .. }
+            | Self::DamageRows { cluster, .. }
             | Self::LoseLists { cluster }
             | Self::Command { cluster, .. }
             | Self::Restart { cluster }
@@ -82,6 +83,7 @@ impl Action {
             Self::SetClock { .. }
             | Self::HurtStore { .. }
             | Self::RestoreUntold { .. }
+            | Self::DamageRows { .. }
             | Self::LoseLists { .. } => true,
             Self::Switchover { meanwhile, .. } => {
                 let mut meanwhile = meanwhile.iter();
@@ -114,7 +116,10 @@ impl Action {
 
     /// Whether it changes rows behind a server's back.
     pub fn spoils_rows(&self) -> bool {
-        matches!(self, Self::Poison { .. } | Self::CrashInReplay { .. })
+        matches!(
+            self,
+            Self::Poison { .. } | Self::CrashInReplay { .. } | Self::DamageRows { .. }
+        )
     }
 
     /// Whether it hurts something, so that time to recovery counts from it.
@@ -243,6 +248,7 @@ impl Action {
             Self::Wipe { cluster } => format!("wipe the disk of {cluster}"),
             Self::AddAttribute { cluster, name } => format!("{cluster} adds and uses {name}"),
             Self::ExpectAttribute { name, .. } => format!("all clusters find runs by {name}"),
+            Self::DamageRows { cluster, .. } => format!("damage stored rows in {cluster}"),
             Self::LoseLists { cluster } => format!("{cluster} loses its visibility index"),
             Self::CrashInReplay { cluster, .. } => format!("kill -9 {cluster} during a DLQ replay"),
             Self::ExpectLogged { text } => format!("a server has logged {text:?}"),

@@ -20,6 +20,36 @@ pub enum StoreCalls {
     Other,
 }
 
+/// A kind of stored row that belongs to a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum StoredRow {
+    /// A batch of events.
+    History,
+    /// The run's own row.
+    Run,
+    /// A pending item.
+    Item,
+    /// The current-run pointer.
+    Pointer,
+    /// A timer task.
+    Timer,
+    /// The visibility row.
+    Visibility,
+}
+
+/// What happens to a stored row.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Damage {
+    /// One bit changes.
+    Flip,
+    /// The row is deleted.
+    Drop,
+    /// An item is stored under a second key. Any other row is overwritten with a copy of another.
+    Duplicate,
+}
+
 /// How a command of the operator ends, told by its exit code.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
