@@ -19,8 +19,10 @@ use proto_messages::{
 };
 use xxhash_rust::xxh3::xxh3_128_with_seed;
 
+mod run_state;
 mod shape;
 
+pub use run_state::StateDigest;
 use shape::{Shape, Shapes};
 
 /// The rules the ordered digests follow. Raised with every change of them.

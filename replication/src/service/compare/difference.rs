@@ -1,0 +1,238 @@
+//! Compares another cluster's summaries of runs with this cluster's copies.
+//!
+//! The comparison is directional. It reports what this cluster is missing, and copies that
+//! contradict each other. A copy that is ahead of the summary is not a difference.
+
+use cluster_core::{BranchDigest, MutableState, VersionHistory, VersionItem};
+use cluster_shard::{ReadError, Shard, ShardError};
+use futures::{StreamExt, TryStreamExt, stream};
+use proto_ids::{FailoverVersion, NamespaceId, RunKey};
+use proto_messages::{
+    meridian::replication::v1::{
+        CompareRunsResponse, CompareShardRunsRequest, RunDifference, RunStanding,
+        run_difference::Kind,
+    },
+    temporal::api::enums::v1::WorkflowExecutionStatus::{Paused, Running},
+};
+use replication_ndc::{RunFacts, branch};
+use replication_peer::wire;
+use tonic::Status;
+
+use super::{
+    events,
+    keys::{CONCURRENCY, PAGE_MAX},
+    state,
+};
+use crate::{
+    apply::{pointer, status},
+    service::{ReplicationHost, run_key},
+};
+
+/// The comparison of one run.
+struct Comparison<'a> {
+    shard: &'a Shard,
+    key: RunKey,
+    theirs: &'a RunStanding,
+    their_items: Vec<VersionItem>,
+    /// The failover version that this cluster writes under, if it is active.
+    own_version: Option<FailoverVersion>,
+}
+
+/// What the comparison reads from this cluster's copy.
+struct LocalCopy {
+    /// The branch that is compared with theirs.
+    history: VersionHistory,
+    /// Whether that branch has lost to another one.
+    has_lost: bool,
+    is_zombie: bool,
+    facts: RunFacts,
+    state_difference: Option<(Kind, String)>,
+}
+
+/// A difference: its kind, the first event that it concerns, and a description.
+type Difference = (Kind, i64, String);
+
+impl ReplicationHost {
+    /// Returns the runs of another cluster that this cluster is missing or has different copies of.
+    pub(in crate::service) async fn compare_runs(
+        &self,
+        request: CompareShardRunsRequest,
+    ) -> Result<CompareRunsResponse, Status> {
+        if request.runs.len() > PAGE_MAX {
+            return Err(Status::invalid_argument(format!(
+                "at most {PAGE_MAX} runs can be compared in one call"
+            )));
+        }
+        let shard = self.shard(request.shard_id).await?;
+        let (shard, namespace_id) = (&shard, &request.namespace_id);
+        let here = self.deps.clusters.current_name();
+        let namespace = self.deps.registry.by_id(&NamespaceId::new(namespace_id));
+        let active = namespace.filter(|namespace| namespace.is_active_in(&here));
+        let own_version = active.map(|namespace| namespace.failover_version);
+        let found: Vec<Option<RunDifference>> = stream::iter(request.runs)
+            .map(|theirs| async move {
+                let comparison = Comparison {
+                    shard,
+                    key: run_key(namespace_id, theirs.execution.as_ref())?,
+                    theirs: &theirs,
+                    their_items: wire::items_from_wire(&theirs.items),
+                    own_version,
+                };
+                comparison.run().await
+            })
+            .buffered(CONCURRENCY)
+            .try_collect()
+            .await?;
+        Ok(CompareRunsResponse {
+            differences: found.into_iter().flatten().collect(),
+            ..Default::default()
+        })
+    }
+}
+
+impl Comparison<'_> {
+    async fn run(&self) -> Result<Option<RunDifference>, Status> {
+        let difference = match self.difference().await {
+            Ok(difference) => difference,
+            Err(ReadError::NotFound) => Some((Kind::Missing, 1, String::new())),
+            Err(ReadError::Shard(ShardError::Corrupt(damage))) => Some((Kind::Damaged, 1, damage)),
+            Err(ReadError::Shard(error)) => return Err(status::shard(error)),
+        };
+        Ok(
+            difference.map(|(kind, first_event_id, detail)| RunDifference {
+                execution: self.theirs.execution.clone(),
+                kind: kind as i32,
+                first_event_id,
+                next_event_id: self.theirs.next_event_id,
+                detail,
+            }),
+        )
+    }
+
+    async fn difference(&self) -> Result<Option<Difference>, ReadError> {
+        let (shard, key, next_event_id) = (self.shard, &self.key, self.theirs.next_event_id);
+        if let Some(damage) = shard.known_damage(key).await? {
+            return Ok(Some((Kind::Damaged, 1, damage)));
+        }
+        if self.theirs.scrubbed {
+            shard.evict_if_unstored(key).await?;
+        }
+        let local = shard.glance(key, |run| self.read(run)).await??;
+        if let Some(first) = branch::first_lacking(&local.history.items, &self.their_items) {
+            return Ok(Some((Kind::Behind, first.get(), String::new())));
+        }
+        if let Some(difference) = self.event_difference(&local.history).await? {
+            return Ok(Some(difference));
+        }
+        if local.has_lost {
+            return Ok(None);
+        }
+        if let Some(text) = self.pointer_difference(&local).await? {
+            return Ok(Some((Kind::NotCurrent, next_event_id, text)));
+        }
+        let difference = local.state_difference;
+        Ok(difference.map(|(kind, text)| (kind, next_event_id, text)))
+    }
+
+    fn read(&self, run: &MutableState) -> Result<LocalCopy, ShardError> {
+        let current = run.versions.histories.get(run.versions.current);
+        let current =
+            current.ok_or_else(|| ShardError::Corrupt("the run has no history".into()))?;
+        let has_all = |history: &&VersionHistory| {
+            branch::first_lacking(&history.items, &self.their_items).is_none()
+        };
+        // A standby keeps a losing branch as its current one until the winning events arrive.
+        let may_have_lost = self.own_version.is_some() && !has_all(&current);
+        let mut branches = run.versions.histories.iter();
+        let lost = branches.find(|history| may_have_lost && has_all(history));
+        Ok(LocalCopy {
+            history: lost.unwrap_or(current).clone(),
+            has_lost: lost.is_some(),
+            is_zombie: run.execution_info.zombie && run.is_running(),
+            facts: pointer::facts(run),
+            state_difference: state::compare(run, self.theirs, self.own_version),
+        })
+    }
+
+    /// Compares the events of `history`, which has all their event ids and versions, with theirs.
+    async fn event_difference(
+        &self,
+        history: &VersionHistory,
+    ) -> Result<Option<Difference>, ReadError> {
+        let Some(last) = self.their_items.last().copied() else {
+            return Ok(None);
+        };
+        let Some(theirs) = BranchDigest::from_bytes(&self.theirs.branch_digest) else {
+            return self.last_event_difference(history, last).await;
+        };
+        let our_last = history.last().unwrap_or_default();
+        // A few more events of the same writer are routine. The comparison that those events
+        // cause covers this prefix too.
+        let is_routine = our_last.event_id > last.event_id
+            && our_last.version == last.version
+            && matches!(self.theirs.status(), Running | Paused)
+            && !self.theirs.scrubbed;
+        let ours = match history.digest.filter(|_| our_last == last) {
+            Some(stored) => stored,
+            None if is_routine => return Ok(None),
+            None => {
+                let (branch, last) = (&history.branch, last.event_id);
+                events::digest_through(self.shard, &self.key, branch, last).await?
+            }
+        };
+        Ok((ours != theirs).then(|| {
+            let text = format!("the events up to {} differ", last.event_id);
+            (Kind::Diverged, 1, text)
+        }))
+    }
+
+    /// Compares only the last event, for a peer that sends no branch digest.
+    async fn last_event_difference(
+        &self,
+        history: &VersionHistory,
+        last: VersionItem,
+    ) -> Result<Option<Difference>, ReadError> {
+        let (theirs, id) = (&self.theirs.last_event_digest, last.event_id);
+        if theirs.is_empty() {
+            return Ok(None);
+        }
+        let text = match events::event_digest(self.shard, &self.key, &history.branch, id).await? {
+            Some(ours) if ours[..] == theirs[..] => return Ok(None),
+            Some(_) => format!("event {id} differs from the source's event"),
+            None => format!("event {id} cannot be read"),
+        };
+        Ok(Some((Kind::Damaged, id.get(), text)))
+    }
+
+    /// Describes why the run is not current in this cluster, if it has to be.
+    async fn pointer_difference(&self, local: &LocalCopy) -> Result<Option<String>, ReadError> {
+        let (shard, key) = (self.shard, &self.key);
+        if !self.theirs.is_current && !local.is_zombie {
+            return Ok(None);
+        }
+        let current = shard.glance_current(&key.namespace_id, &key.workflow_id);
+        let current = current.await?.map(|current| current.run_id);
+        let other = current.as_ref().filter(|current| **current != key.run_id);
+        // A later run may have replaced a closed run since it was listed. The active cluster may
+        // also have replaced an open one.
+        if let Some(other) = other.filter(|_| !local.facts.open || self.own_version.is_some()) {
+            let other = RunKey {
+                run_id: other.clone(),
+                ..key.clone()
+            };
+            match shard.glance(&other, pointer::facts).await {
+                Ok(other) if other.wins_over(&local.facts) => return Ok(None),
+                Ok(_) | Err(ReadError::NotFound | ReadError::Shard(ShardError::Corrupt(_))) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(match other {
+            _ if local.is_zombie => Some(
+                "it is stored as a zombie: it lost to another run of the same workflow ID".into(),
+            ),
+            Some(other) => Some(format!("the current run of the workflow ID is {other}")),
+            None if current.is_none() => Some("the workflow ID has no current run".into()),
+            None => None,
+        })
+    }
+}
