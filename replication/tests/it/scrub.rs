@@ -9,6 +9,7 @@ use cluster_core::{
     },
 };
 use cluster_shard::{ShardError, Txn, stored::StoredShard};
+use proto_ids::ShardId;
 use proto_messages::{
     meridian::replication::v1::{
         CompareShardRunsRequest, ListShardRunsRequest, RunStanding, run_difference::Kind,
@@ -64,7 +65,7 @@ async fn replicated() -> World {
 
 async fn has_visibility(cluster: &Cluster) -> bool {
     let store = cluster.rows.store().visibility;
-    let mut has_all = store.visibility_is_complete(1.into()).await.unwrap();
+    let mut has_all = store.visibility_is_complete(ShardId::new(1)).await.unwrap();
     for key in [key("wf", RUN), key("other", OTHER)] {
         let row = store
             .visibility_get(&key.namespace_id, &key.run_id)
@@ -231,9 +232,9 @@ async fn derived_rows_are_rebuilt_once() {
             let pointer =
                 store
                     .execution
-                    .current_load(1.into(), &key.namespace_id, &key.workflow_id);
+                    .current_load(ShardId::new(1), &key.namespace_id, &key.workflow_id);
             assert_eq!(pointer.await.unwrap().unwrap().run_id, key.run_id);
-            let stored = StoredShard::read(&store, 1.into()).await.unwrap();
+            let stored = StoredShard::read(&store, ShardId::new(1)).await.unwrap();
             let timers = stored.tasks.iter().filter(|task| {
                 task.run == key
                     && matches!(task.task.kind, cluster_core::TaskKind::UserTimer { .. })

@@ -35,7 +35,10 @@ pub(super) async fn store(shard: &Shard, scrubbed: &MutableState) -> Result<(), 
     let mut versions = decode(key, stored.clone())?.versions;
     txn.start_checksum(key, &stored)?;
     let reader = BranchReader::new(shard, scrubbed.execution_info.history_size, false);
-    for history in versions.histories.iter_mut().filter(|h| h.digest.is_none()) {
+    for history in &mut versions.histories {
+        if history.digest.is_some() {
+            continue;
+        }
         let mut before = scrubbed.versions.histories.iter();
         let before = before.find(|before| before.branch == history.branch);
         let Some((last, digest)) = before.and_then(|before| before.last().zip(before.digest))

@@ -42,14 +42,14 @@ async fn check_locked(shard: &Shard, key: &RunKey) -> Result<bool, CheckError> {
         return Ok(false);
     };
     let is_live = is_live(run);
+    let is_named = stored.as_ref().is_some_and(|p| p.run_id == key.run_id);
+    let is_other_cached = cached.as_ref().is_some_and(|id| *id != key.run_id);
     match &stored {
-        Some(pointer) if pointer.run_id == key.run_id => {
-            // If the cache names another run, the scrub of that run rewrites the pointer.
-            if describes(pointer, run) || cached.is_some_and(|cached| cached != key.run_id) {
-                return Ok(true);
-            }
+        // If the cache names another run, the scrub of that run rewrites the pointer.
+        Some(pointer) if is_named && (describes(pointer, run) || is_other_cached) => {
+            return Ok(true);
         }
-        _ if cached.as_ref() == Some(&key.run_id) => {}
+        _ if is_named || cached.as_ref() == Some(&key.run_id) => {}
         _ if !is_live => return Ok(false),
         None => {}
         Some(pointer) => match txn.peek(&pointer.run_id).await {

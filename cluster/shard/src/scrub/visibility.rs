@@ -55,7 +55,8 @@ pub(super) async fn repair(shard: &Shard, suspects: Vec<SuspectRow>) -> Result<(
         return Ok(());
     }
     let dead = dead_letters::runs(shard, dead_letters::VISIBILITY).await?;
-    for suspect in wrong.iter().filter(|s| !dead.contains(&s.run)) {
+    wrong.retain(|suspect| !dead.contains(&suspect.run));
+    for suspect in &wrong {
         rewrite(shard, suspect).await?;
     }
     Ok(())

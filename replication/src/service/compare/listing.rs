@@ -5,7 +5,7 @@ use std::time::Duration;
 use cluster_core::{BranchToken, MutableState};
 use cluster_shard::{ReadError, Scrub, Scrubbed, Shard, ShardError};
 use futures::future::try_join_all;
-use proto_ids::{EventId, FormatLevel, RunKey};
+use proto_ids::{ClusterName, EventId, FormatLevel, RunKey};
 use proto_messages::meridian::replication::v1::RunStanding;
 use tonic::Status;
 
@@ -189,8 +189,9 @@ impl ReplicationHost {
             clusters.current_name(),
             self.deps.registry.by_id(&key.namespace_id),
         );
-        let is_temporal =
-            |name| *name != here && clusters.get(name).is_none_or(|c| c.release.is_none());
+        let is_temporal = |name: &ClusterName| {
+            *name != here && clusters.get(name).is_none_or(|c| c.release.is_none())
+        };
         namespace.is_some_and(|n| n.clusters.len() > 2 && n.clusters.iter().any(is_temporal))
     }
 }
