@@ -29,7 +29,7 @@ mod context;
 mod deleted;
 mod deletion;
 mod error;
-mod pointer;
+pub(crate) mod pointer;
 pub(crate) mod rebuild;
 mod reopen;
 mod repair;

@@ -23,6 +23,7 @@ mod handed_out;
 mod locked;
 mod overwrite;
 mod staged;
+mod stored_rows;
 mod submit;
 
 use handed_out::HandedOut;
@@ -240,6 +241,7 @@ impl Txn {
             execution_info_bytes: 0,
             start_bytes: 0,
             item_bytes: 0,
+            checksum: None,
         });
         let staged = self.stage(&run_id);
         staged.delta = Delta {

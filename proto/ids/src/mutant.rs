@@ -86,6 +86,10 @@ mutants! {
     BufferedNotCounted = "buffered-not-counted",
     /// The namespace settings with the higher config version replace all others, whichever cluster is active.
     SettingsReplacedWhole = "settings-replaced-whole",
+    /// The scrub does not read the events of a branch that has a stored digest.
+    ScrubTrustsDigests = "scrub-trusts-digests",
+    /// The scrub does not compare the rows of a run with their checksum.
+    ScrubIgnoresChecksum = "scrub-ignores-checksum",
     /// Timers fire half a second early, to forgive clocks that are wrong.
     TimerEarly = "timer-early",
     /// Events that come late for a closed run open it again.

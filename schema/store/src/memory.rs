@@ -33,11 +33,13 @@ mod history;
 mod namespace;
 mod queue;
 mod rollback;
+mod run_damage;
 mod shard;
 mod task_queue;
 mod visibility;
 
 pub use damage::RowKey;
+pub use run_damage::{RowDamage, RunRow};
 
 /// A store in memory. Clones share the data.
 #[derive(Clone)]
