@@ -65,6 +65,24 @@ impl Changes {
         }
     }
 
+    /// Begins a watch that already holds `runs`. Returns false if the watch exists, or if there are
+    /// too many watches.
+    pub fn begin_with(
+        &mut self,
+        id: &NamespaceId,
+        name: &str,
+        runs: &[&RunKey],
+        now: Instant,
+    ) -> bool {
+        if self.0.len() >= WATCHES_MAX || self.0.contains_key(name) {
+            return false;
+        }
+        let mut watch = Watch::new(id.clone(), now);
+        runs.iter().for_each(|key| watch.note(key));
+        self.0.insert(name.to_owned(), watch);
+        true
+    }
+
     /// Ends a watch. When it began, if it lasted until now.
     pub fn end(&mut self, name: &str) -> Option<Instant> {
         self.0.remove(name).map(|watch| watch.began)

@@ -9,6 +9,7 @@
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
 mod attempts;
+mod change_log;
 mod changes;
 mod event_cache;
 mod headroom;
@@ -25,6 +26,7 @@ mod wait_list;
 mod write;
 
 pub use attempts::{Attempts, FIRST_PAUSE};
+pub use change_log::{ChangeLog, LogPage, LogPosition, LogRead, LoggedNamespaces, RunCount};
 pub use changes::{ChangedRuns, Changes};
 pub use event_cache::{Budget, EventCache, HistoryBatch};
 pub use headroom::Headroom;

@@ -1,12 +1,12 @@
 //! The writes of one transaction to one run.
 
 use cluster_core::{MutableState, Task};
-use proto_ids::{EventId, NamespaceId, RunId, RunKey, Timestamp, WorkflowId};
+use proto_ids::{ClusterName, EventId, NamespaceId, RunId, RunKey, Timestamp, WorkflowId};
 use schema_store::execution::{
     BranchRecord, CurrentWrite, Expected, HistoryNode, ItemWrite, RowWrite,
 };
 
-use crate::task::Rescheduled;
+use crate::{change_log::RunCount, task::Rescheduled};
 
 /// Names a workflow id in its namespace.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -44,6 +44,8 @@ pub struct RunWrite {
     pub at: Timestamp,
     /// The progress that watchers are notified of afterwards.
     pub progress: Option<RunProgress>,
+    /// The namespace's active cluster, if the write only applies changes that this cluster made.
+    pub applied_from: Option<ClusterName>,
 }
 
 /// The durable progress of a run, as far as long polls need it. The default value means that nothing was
@@ -70,6 +72,26 @@ impl RunWrite {
         !matches!(self.row, RowWrite::Keep) || self.current.is_some() || !self.history.is_empty()
     }
 
+    /// By how much the write changes the number of runs. The closed runs are an estimate: it assumes
+    /// that only closed runs are deleted, and that a closed run gets no more events.
+    pub fn run_count(&self) -> RunCount {
+        let is_closed = self
+            .progress
+            .as_ref()
+            .is_some_and(|progress| progress.closed);
+        match self.row {
+            RowWrite::Keep => RunCount::default(),
+            RowWrite::Delete => RunCount {
+                runs: -1,
+                closed_runs: -1,
+            },
+            RowWrite::Put { .. } => RunCount {
+                runs: i64::from(matches!(self.expected, Expected::Absent)),
+                closed_runs: i64::from(is_closed && !self.history.is_empty()),
+            },
+        }
+    }
+
     /// A write that leaves the run's row as it is.
     pub fn keep(key: RunKey, expected: Expected, at: Timestamp) -> Self {
         Self {
@@ -85,6 +107,7 @@ impl RunWrite {
             rescheduled: Vec::new(),
             at,
             progress: None,
+            applied_from: None,
         }
     }
 

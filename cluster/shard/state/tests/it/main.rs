@@ -4,6 +4,7 @@
 use std::{fmt::Display, path::Path, str::FromStr};
 
 mod attempts;
+mod change_log;
 mod changes;
 mod event_cache;
 mod merge;
