@@ -26,7 +26,7 @@ use proto_services::{
     },
 };
 use replication_peer::{dlq::ReplicationDlq, releases, remotes, tally};
-use replication_verify::{compared::check_completeness, lacking::lacking};
+use replication_verify::{compared::check_completeness, completeness::Check, lacking::lacking};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{
@@ -39,6 +39,9 @@ use crate::switchover::Switchovers;
 
 mod access;
 mod comparison;
+mod full_pass;
+mod repair_run;
+mod verification;
 
 /// Runs in one message of the tail.
 const TAIL_PAGE: i32 = 500;
@@ -309,8 +312,35 @@ impl ReplicationExtensionService for Extension {
             noted.map_err(|refusal| status::unavailable(refusal.to_string()))?;
         }
         let (shards, dlq) = (&self.0.switchovers.shards, &self.0.dead_letters);
-        let answer = lacking(shards, dlq, &namespace, request.into_inner()).await;
-        answer.map(Response::new)
+        let state = self.verification_state(&request, &namespace).await?;
+        let answer = lacking(shards, dlq, &namespace, request.into_inner()).await?;
+        Ok(Response::new(CompareRunsResponse {
+            shards: state.shards,
+            damaged_copies: state.damaged_copies,
+            ..answer
+        }))
+    }
+
+    async fn get_verification(
+        &self,
+        request: Request<GetVerificationRequest>,
+    ) -> Result<Response<GetVerificationResponse>, Status> {
+        self.verifications(&request).await.map(Response::new)
+    }
+
+    async fn verify(
+        &self,
+        request: Request<VerifyRequest>,
+    ) -> Result<Response<BoxStream<VerifyProgress>>, Status> {
+        let progress = self.full_pass(request).await?;
+        Ok(Response::new(Box::pin(ReceiverStream::new(progress))))
+    }
+
+    async fn repair_run(
+        &self,
+        request: Request<RepairRunRequest>,
+    ) -> Result<Response<RepairRunResponse>, Status> {
+        self.replace_run(request).await.map(Response::new)
     }
 
     async fn check_completeness(
@@ -342,8 +372,10 @@ impl ReplicationExtensionService for Extension {
         };
         let (audit, deps) = (self.0.audit.clone(), self.0.switchovers.clone());
         let work = async move {
-            let (shards, remotes, random) = (deps.shards, deps.remotes, &deps.env.random);
-            let found = check_completeness(shards, remotes, random, namespace, request, send).await;
+            let to = ClusterName::new(&request.to_cluster);
+            let check = Check::new(deps.shards, deps.remotes, &namespace, to, &deps.env.random);
+            let (store, settings) = (&deps.verifications, &deps.settings);
+            let found = check_completeness(check, store, settings, request, send).await;
             if let Some(begun) = begun {
                 let failed = Some(found.unknown.as_str()).filter(|why| !why.is_empty());
                 let after = format!("{} runs were sent again", found.sent_again);

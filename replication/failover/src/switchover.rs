@@ -2,7 +2,8 @@
 //! active cluster, so that it goes on when the operator's terminal dies.
 //!
 //! That the target has everything is not concluded from acknowledgements but found by comparing runs
-//! ([`replication_verify::completeness`]): all of them before anything is held back, then those that changed meanwhile.
+//! ([`replication_verify::completeness`]): before anything is held back, all runs that the standing verification has not
+//! compared; then those that changed meanwhile.
 //!
 //! Safety does not rest on this task: the hold is a stored state of the namespace with a deadline. Whoever
 //! ends it, by flipping or by undoing, does so with a compare-and-set on the row's version, so exactly one
@@ -13,7 +14,7 @@ use std::{sync::Arc, time::Duration};
 
 use cluster_audit::Actor;
 use cluster_rpc::{ReplicationClient, status};
-use cluster_runtime::{Env, terminal::shell_option};
+use cluster_runtime::{Env, Settings, terminal::shell_option};
 use namespaces::{
     Clusters, Manager, Namespace,
     rules::{HANDOVER_MAX, ReplicationChange, Update},
@@ -27,7 +28,7 @@ use proto_messages::{
     time,
 };
 use replication_peer::remotes::Remotes;
-use replication_verify::completeness::Check;
+use replication_verify::{completeness::Check, results::VerificationStore};
 use tokio::{sync::mpsc, time::Instant};
 use tonic::Status;
 use tracing::Instrument;
@@ -52,6 +53,10 @@ pub struct Switchovers {
     pub shards: ReplicationClient,
     /// The target.
     pub remotes: Remotes,
+    /// The results of the standing verification.
+    pub verifications: VerificationStore,
+    /// Live settings.
+    pub settings: Settings,
     /// The wall clock and ids.
     pub env: Env,
 }

@@ -1,39 +1,43 @@
 //! A comparison of two clusters as its caller sees it.
 
-use std::sync::Arc;
-
-use cluster_rpc::ReplicationClient;
-use cluster_runtime::Random;
-use namespaces::Namespace;
-use proto_ids::ClusterName;
+use cluster_runtime::Settings;
 use proto_messages::meridian::replication::v1::{
     CheckCompletenessRequest, CheckCompletenessResponse, Completeness,
 };
-use replication_peer::remotes::Remotes;
 use tokio::sync::mpsc;
 use tonic::Status;
 
-use crate::completeness::{Check, ComparisonError};
+use crate::{
+    completeness::{Check, ComparisonError, Purpose},
+    results::VerificationStore,
+};
 
-/// Compares a namespace with another cluster and tells how that goes; the last thing told is the answer, too.
+/// Runs `check` and streams its progress. The last message has the result, which is also returned.
 pub async fn check_completeness(
-    shards: ReplicationClient,
-    remotes: Remotes,
-    random: &Random,
-    namespace: Arc<Namespace>,
+    mut check: Check,
+    store: &VerificationStore,
+    settings: &Settings,
     request: CheckCompletenessRequest,
     progress: mpsc::Sender<Result<CheckCompletenessResponse, Status>>,
 ) -> Completeness {
-    let to = ClusterName::new(&request.to_cluster);
-    let mut check = Check::new(shards, remotes, &namespace, to, random);
-    let compared = check.all(|checked| {
+    let report = |checked: u64| {
         let message = CheckCompletenessResponse {
             checked_runs: i64::try_from(checked).unwrap_or(i64::MAX),
             result: None,
         };
         // Only what comes next counts, so a slow reader misses nothing.
         let _ = progress.try_send(Ok(message));
-    });
+    };
+    let compared = async {
+        match request.send_again {
+            true => check.all(report).await,
+            false => {
+                check
+                    .since_verified(store, settings, Purpose::Report, report)
+                    .await
+            }
+        }
+    };
     let compared = tokio::select! {
         biased;
         compared = compared => compared,

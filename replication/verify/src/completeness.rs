@@ -27,14 +27,17 @@ use tonic::Status;
 mod calls;
 mod described;
 mod repair;
+mod resume;
 mod summary;
 mod told;
 
 pub use repair::{Repaired, Runs};
+pub use resume::Purpose;
+pub(crate) use summary::closed;
 pub use summary::{is_complete, names};
 
 /// Runs compared in one call.
-const PAGE: usize = 500;
+pub(crate) const PAGE: usize = 500;
 /// Shards looked at at once.
 const AT_ONCE: usize = 4;
 /// How long writes from before a comparison may be on their way.
@@ -65,7 +68,7 @@ pub enum ComparisonError {
 }
 
 /// A run, by (workflow id, run id).
-type Key = (String, String);
+pub(crate) type Key = (String, String);
 
 /// A run that the target was not found to have.
 struct Open {
@@ -119,6 +122,10 @@ pub struct Check {
     is_partial: bool,
     /// Whether this cluster is: then it cannot vouch for the target.
     is_partial_here: bool,
+    /// Whether it started from the stored verification result.
+    is_resumed: bool,
+    /// The runs that the target itself has found damaged.
+    damaged_in_target: Vec<RunDifference>,
     has_repeated_deletions: bool,
     sent_again_per_second: f64,
 }
@@ -159,6 +166,8 @@ impl Check {
             is_background: false,
             is_partial: false,
             is_partial_here: namespace.is_partial(),
+            is_resumed: false,
+            damaged_in_target: Vec::new(),
             has_repeated_deletions: false,
             sent_again_per_second: 0.0,
         }
@@ -168,6 +177,10 @@ impl Check {
     /// were compared.
     pub async fn all(&mut self, progress: impl Fn(u64)) -> Result<(), ComparisonError> {
         self.begin().await?;
+        self.compare_all_shards(progress).await
+    }
+
+    async fn compare_all_shards(&mut self, progress: impl Fn(u64)) -> Result<(), ComparisonError> {
         let mut place = Place::default();
         while self.next_page(&mut place).await? {
             progress(self.checked);
@@ -192,6 +205,12 @@ impl Check {
             self.seen.insert(place.shard_id, begun.0.through);
             self.sent_again_per_second += begun.0.sent_again_per_second;
         }
+        self.compare_page(place).await?;
+        Ok(true)
+    }
+
+    /// Compares one page of a shard. `place.after` is unset after its last page.
+    async fn compare_page(&mut self, place: &mut Place) -> Result<(), ComparisonError> {
         let page = ListShardRunsRequest {
             shard_id: place.shard_id,
             namespace_id: self.namespace_id.to_string(),
@@ -208,7 +227,7 @@ impl Check {
         self.take(page.runs).await?;
         place.after = page.next;
         place.after_namespace_id = page.next_namespace_id;
-        Ok(true)
+        Ok(())
     }
 
     /// Looks again at runs that were found lacking: each either arrives, or goes away here, or is lacking.
@@ -233,38 +252,58 @@ impl Check {
     ) -> Result<(), ComparisonError> {
         let open = self.open.iter();
         let meant = open.filter(|(_, open)| is_meant(&open.difference));
-        let mut by_shard: BTreeMap<i32, Vec<WorkflowExecution>> = BTreeMap::new();
-        for ((workflow_id, run_id), _) in meant {
-            let run = WorkflowExecution {
-                workflow_id: workflow_id.clone(),
-                run_id: run_id.clone(),
-            };
-            by_shard
-                .entry(self.shard_of(workflow_id))
-                .or_default()
-                .push(run);
-        }
-        for (shard_id, executions) in by_shard {
-            for page in executions.chunks(PAGE) {
-                let request = ListShardRunsRequest {
-                    shard_id,
-                    namespace_id: self.namespace_id.to_string(),
-                    executions: page.to_vec(),
-                    is_background: self.is_background,
-                    ..Default::default()
-                };
-                let now = self.shards.list_shard_runs(request).await;
-                for run in now.map_err(|s| here(shard_id, &s))?.runs {
-                    let key = key_of(run.execution.as_ref());
-                    if run.gone {
-                        self.open.remove(&key);
-                    } else if let Some(open) = self.open.get_mut(&key) {
-                        open.standing = run;
-                    }
-                }
+        let keys: Vec<Key> = meant.map(|(key, _)| key.clone()).collect();
+        for run in self.read_runs(&keys, false).await? {
+            let key = key_of(run.execution.as_ref());
+            if run.gone {
+                self.open.remove(&key);
+            } else if let Some(open) = self.open.get_mut(&key) {
+                open.standing = run;
             }
         }
         Ok(())
+    }
+
+    /// Reads this cluster's state of the runs. With `scrub`, their stored bytes are checked too.
+    pub(crate) async fn read_runs(
+        &self,
+        keys: &[Key],
+        scrub: bool,
+    ) -> Result<Vec<RunStanding>, ComparisonError> {
+        let mut by_shard: BTreeMap<i32, Vec<WorkflowExecution>> = BTreeMap::new();
+        for key in keys {
+            let shard_id = self.shard_of(&key.0);
+            by_shard
+                .entry(shard_id)
+                .or_default()
+                .push(execution_of(key));
+        }
+        let mut requests = Vec::new();
+        for (shard_id, executions) in by_shard {
+            requests.extend(executions.chunks(PAGE).map(|page| ListShardRunsRequest {
+                shard_id,
+                namespace_id: self.namespace_id.to_string(),
+                executions: page.to_vec(),
+                is_background: self.is_background,
+                scrub,
+                ..Default::default()
+            }));
+        }
+        stream::iter(requests)
+            .map(|request| async move {
+                let shard_id = request.shard_id;
+                let page = self.shards.list_shard_runs(request).await;
+                page.map(|page| page.runs).map_err(|s| here(shard_id, &s))
+            })
+            .buffered(AT_ONCE)
+            .try_concat()
+            .await
+    }
+
+    /// Makes the comparison yield to clients.
+    pub(crate) fn in_background(mut self) -> Self {
+        self.is_background = true;
+        self
     }
 
     /// Compares what changed since the last look, again and again until little is left for the last one.
@@ -440,10 +479,17 @@ impl Check {
     }
 }
 
-fn key_of(execution: Option<&WorkflowExecution>) -> Key {
+pub(crate) fn key_of(execution: Option<&WorkflowExecution>) -> Key {
     execution
         .map(|e| (e.workflow_id.clone(), e.run_id.clone()))
         .unwrap_or_default()
+}
+
+pub(crate) fn execution_of((workflow_id, run_id): &Key) -> WorkflowExecution {
+    WorkflowExecution {
+        workflow_id: workflow_id.clone(),
+        run_id: run_id.clone(),
+    }
 }
 
 fn here(shard_id: i32, status: &Status) -> ComparisonError {

@@ -3,14 +3,19 @@
 use std::collections::BTreeMap;
 
 use cluster_rpc::ReplicationClient;
-use namespaces::Namespace;
-use proto_ids::ShardId;
+use namespaces::{Clusters, Namespace};
+use proto_ids::{ClusterName, ShardId};
 use proto_messages::{
-    meridian::replication::v1::{CompareRunsRequest, CompareRunsResponse, CompareShardRunsRequest},
+    meridian::replication::v1::{
+        CompareRunsRequest, CompareRunsResponse, CompareShardRunsRequest, ListShardRunsRequest,
+        VerificationFinding, run_difference::Kind,
+    },
     temporal::api::common::v1::WorkflowExecution,
 };
 use replication_peer::dlq::ReplicationDlq;
 use tonic::Status;
+
+use crate::results::{VerificationStore, kind_name};
 
 /// Runs compared at once, per shard.
 const COMPARE_PAGE: usize = 500;
@@ -52,6 +57,40 @@ pub async fn lacking(
         dead_letters(dlq, &request.dead_letters_of, id.as_str(), &mut answer).await?;
     }
     Ok(answer)
+}
+
+/// Returns the damaged and diverged copies that the verification against `cluster` has found. This
+/// cluster's damaged copies are checked again, so that a repaired run is left out immediately.
+pub async fn damaged_copies(
+    shards: &ReplicationClient,
+    store: &VerificationStore,
+    clusters: &Clusters,
+    namespace: &Namespace,
+    cluster: &ClusterName,
+) -> Result<Vec<VerificationFinding>, Status> {
+    let results = store.load(clusters, cluster).await;
+    let results = results.map_err(replication_peer::dlq::unavailable)?;
+    let mut damaged = Vec::new();
+    for finding in results.damaged_copies(&namespace.id) {
+        if finding.cluster != cluster.as_str() && finding.kind == kind_name(Kind::Damaged) {
+            let run = finding.execution.clone().unwrap_or_default();
+            let request = ListShardRunsRequest {
+                shard_id: shards
+                    .shard_of(namespace.id.as_str(), &run.workflow_id)
+                    .get(),
+                namespace_id: namespace.id.to_string(),
+                executions: vec![run],
+                scrub: true,
+                ..Default::default()
+            };
+            let runs = shards.list_shard_runs(request).await?.runs;
+            if runs.iter().all(|run| run.damaged.is_empty()) {
+                continue;
+            }
+        }
+        damaged.push(finding);
+    }
+    Ok(damaged)
 }
 
 /// The summary of dead letters of a namespace from one cluster: how many, and the runs of the first.

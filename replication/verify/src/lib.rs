@@ -1,9 +1,11 @@
-//! Checks that another cluster has every run of a namespace, and resends the missing runs.
+//! Checks that another cluster has every run of a namespace, and repairs what differs.
 //!
 //! - [`completeness`]: compares the runs of a namespace with those of a target cluster.
 //! - [`compared`]: runs one comparison for an operator and streams its progress.
 //! - [`lacking`]: the target's side of a comparison.
-//! - [`resync`]: the background job on worker hosts that compares and resends.
+//! - [`resync`]: the standing verification, a background job on worker hosts.
+//! - [`results`]: the stored results of the standing verification.
+//! - [`progress`]: reads how far the shards have replicated to another cluster.
 //!
 //! The crate reaches shards only through [`cluster_rpc::ReplicationClient`], so it can run on any
 //! host.
@@ -13,7 +15,17 @@
 pub mod compared;
 pub mod completeness;
 pub mod lacking;
+pub mod progress;
+pub mod results;
 pub mod resync;
+mod settings;
 
 /// The live settings of this crate.
-pub static SETTINGS: &[&dyn cluster_runtime::AnyKey] = &[&resync::RUNS_PER_SECOND, &resync::EVERY];
+pub static SETTINGS: &[&dyn cluster_runtime::AnyKey] = &[
+    &settings::RUNS_PER_SECOND,
+    &settings::PASS_INTERVAL,
+    &settings::ROUND_INTERVAL,
+    &settings::SCRUB_RUNS_PER_SECOND,
+    &settings::REPLACEMENTS_PER_MINUTE,
+    &settings::MIN_RUNS,
+];

@@ -6,13 +6,13 @@ use cluster_runtime::terminal::shell_option;
 use proto_messages::{
     meridian::replication::v1::{
         Completeness, FreezeNamespaceRequest, GetShardReplicationStatusRequest,
-        GetShardReplicationStatusResponse, NamespaceStatus, SwitchoverResult,
+        GetShardReplicationStatusResponse, NamespaceStatus, SwitchoverResult, run_difference::Kind,
         switchover_progress::Step,
     },
     time,
 };
 use replication_peer::{remotes, tally};
-use replication_verify::completeness::{self, Check, ComparisonError};
+use replication_verify::completeness::{self, Check, ComparisonError, Purpose};
 use tokio::time::Instant;
 
 use super::{Run, Stop, refused};
@@ -127,13 +127,14 @@ impl Run {
         Ok(began.elapsed())
     }
 
-    /// Compares all runs with the target's.
+    /// Compares the runs with the target's, starting from the stored verification result if there is one.
     async fn compare(&self, check: &mut Check) -> Result<Option<Completeness>, Stop> {
         let (said, progress) = (
             parking_lot::Mutex::new(Instant::now()),
             self.progress.clone(),
         );
-        let compared = check.all(|runs| {
+        let (store, settings) = (&self.deps.verifications, &self.deps.settings);
+        let compared = check.since_verified(store, settings, Purpose::Switchover, |runs| {
             let mut said = said.lock();
             if said.elapsed() >= SAY_EVERY {
                 *said = Instant::now();
@@ -167,6 +168,9 @@ impl Run {
                 return Err(refused(why));
             }
         }
+        if check.is_resumed() {
+            tracing::info!("the comparison started from the stored verification result");
+        }
         let found = check.findings();
         if completeness::is_complete(&found) {
             return Ok(Some(found));
@@ -175,10 +179,15 @@ impl Run {
             0 => "",
             _ => ", and replay the target's DLQ with `meridian dlq replay`",
         };
+        let mut kinds = found.differences.iter().map(|difference| difference.kind());
+        let damage = match kinds.any(|kind| matches!(kind, Kind::Damaged | Kind::Diverged)) {
+            true => "; some runs are damaged or diverged, see `meridian verify`",
+            false => "",
+        };
         Err(Stop::Refused(Box::new(SwitchoverResult {
             reason: format!(
                 "{} is incomplete: missing data of {}; resend the data with `meridian replication repair \
-                 {} {}`{entries}",
+                 {} {}`{entries}{damage}",
                 self.to,
                 completeness::names(&found),
                 shell_option("--namespace", self.namespace.name.as_str()),

@@ -8,7 +8,7 @@ use proto_messages::{
     meridian::replication::v1::{
         CompareRunsRequest, CompareRunsResponse, FlushBufferedEventsRequest,
         GetShardReplicationStatusRequest, ListChangedRunsRequest, RepeatDeletionsRequest,
-        RunStanding, ShardStatus,
+        RunDifference, RunStanding, ShardProgress, ShardStatus, run_difference::Kind,
     },
     temporal::{
         api::common::v1::WorkflowExecution,
@@ -22,7 +22,8 @@ use replication_peer::{
 use tokio::time::Instant;
 use tonic::{Code, Status};
 
-use super::{Check, ComparisonError, LOOK_EVERY, Look, PAGE, here, is_complete};
+use super::{Check, ComparisonError, LOOK_EVERY, Look, PAGE, execution_of, here, is_complete};
+use crate::results::kind_name;
 
 /// Runs that are sent again at a time.
 const SENT_AT_ONCE: usize = 16;
@@ -68,8 +69,8 @@ impl Check {
         Ok((look, changed.more))
     }
 
-    /// Checks that the target is no old copy, and counts its dead letters.
-    pub(super) async fn begin(&mut self) -> Result<(), ComparisonError> {
+    /// Checks that the target is no old copy, and reads its dead letters and its damaged runs.
+    pub(crate) async fn begin(&mut self) -> Result<CompareRunsResponse, ComparisonError> {
         let checked = tally::check(&self.remotes, &self.to).await;
         checked.map_err(|doubt| match doubt {
             Doubt::OldCopy(copy) => ComparisonError::OldCopy(copy.to_string()),
@@ -77,9 +78,31 @@ impl Check {
         })?;
         let answer = self.call(Vec::new(), true).await?;
         self.dead_letters = answer.dead_letters;
-        self.dead_letter_runs = answer.dead_letter_runs;
+        self.dead_letter_runs = answer.dead_letter_runs.clone();
         self.is_partial = answer.is_partial;
-        Ok(())
+        let damaged = answer.damaged_copies.iter().filter(|finding| {
+            finding.cluster == self.to.as_str() && finding.kind == kind_name(Kind::Damaged)
+        });
+        self.damaged_in_target = damaged
+            .map(|finding| RunDifference {
+                execution: finding.execution.clone(),
+                kind: Kind::Damaged as i32,
+                detail: finding.detail.clone(),
+                ..Default::default()
+            })
+            .collect();
+        Ok(answer)
+    }
+
+    /// Returns the target's shards, with how far each has replicated to this cluster. Empty for a
+    /// Temporal cluster and for releases before 0.3.0.
+    pub(crate) async fn remote_progress(&self) -> Result<Vec<ShardProgress>, ComparisonError> {
+        let request = CompareRunsRequest {
+            namespace_id: self.namespace_id.to_string(),
+            progress_of: self.remotes.clusters().current_name().to_string(),
+            ..Default::default()
+        };
+        Ok(self.send_compare(request).await?.shards)
     }
 
     /// Tells a target that is partial that none of the runs here is lacking.
@@ -101,7 +124,7 @@ impl Check {
         told.await.map(drop).map_err(|status| self.unknown(&status))
     }
 
-    pub(super) async fn call(
+    pub(crate) async fn call(
         &self,
         runs: Vec<RunStanding>,
         dead_letters: bool,
@@ -117,6 +140,13 @@ impl Check {
             },
             ..Default::default()
         };
+        self.send_compare(request).await
+    }
+
+    async fn send_compare(
+        &self,
+        request: CompareRunsRequest,
+    ) -> Result<CompareRunsResponse, ComparisonError> {
         let mut client = self.remotes.extension(&self.to);
         let client = client.as_mut().map_err(|status| self.unknown(status))?;
         // Most calls are answered without it being asked for again.
@@ -224,23 +254,28 @@ impl Check {
         if !std::mem::replace(&mut self.has_repeated_deletions, true) {
             self.repeat_deletions().await?;
         }
-        let (this, pacer) = (&*self, &Pacer::default());
+        let runs = self.open.keys().map(execution_of).collect();
+        self.resend(runs, per_second).await
+    }
+
+    /// Resends runs at an even rate; 0 means no limit. Returns how many were readable and sent.
+    pub(crate) async fn resend(
+        &self,
+        runs: Vec<WorkflowExecution>,
+        per_second: f64,
+    ) -> Result<i64, ComparisonError> {
+        let pacer = &Pacer::default();
         let rate = Rate {
             per_second,
             burst: SENT_AT_ONCE as f64,
         };
-        let runs = self
-            .open
-            .values()
-            .map(|open| open.standing.execution.clone());
-        let runs: Vec<_> = runs.collect();
         let sent: Vec<bool> = stream::iter(runs)
             .map(|run| async move {
                 let turn = pacer.reserve(rate);
                 if !turn.is_zero() {
                     tokio::time::sleep(turn).await;
                 }
-                this.send_one(run).await
+                self.send_one(Some(run)).await
             })
             .buffer_unordered(SENT_AT_ONCE)
             .try_collect()
@@ -250,7 +285,7 @@ impl Check {
     }
 
     /// A cluster that has missed changes may have missed deletions, which no comparison finds.
-    async fn repeat_deletions(&self) -> Result<(), ComparisonError> {
+    pub(crate) async fn repeat_deletions(&self) -> Result<(), ComparisonError> {
         for shard_id in 1..=self.shards.shard_count() {
             let namespace_id = self.namespace_id.to_string();
             let request = RepeatDeletionsRequest {
@@ -298,6 +333,7 @@ impl Check {
                 watch: self.watch.clone(),
                 after: -1,
                 complete_in: complete_in.clone(),
+                ..Default::default()
             };
             // A shard that cannot be reached forgets by itself.
             let _ = self.shards.list_changed_runs(request).await;

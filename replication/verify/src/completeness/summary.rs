@@ -11,7 +11,7 @@ pub fn is_complete(found: &Completeness) -> bool {
 }
 
 /// How many of them are closed.
-pub(super) fn closed<'a>(runs: impl IntoIterator<Item = &'a RunStanding>) -> i64 {
+pub(crate) fn closed<'a>(runs: impl IntoIterator<Item = &'a RunStanding>) -> i64 {
     use WorkflowExecutionStatus::{Paused, Running};
     runs.into_iter()
         .map(|run| i64::from(!matches!(run.status(), Running | Paused) && run.damaged.is_empty()))

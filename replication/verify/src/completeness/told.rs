@@ -22,6 +22,11 @@ impl Check {
             .map(|open| open.difference.clone())
             .take(TOLD_MAX)
             .collect();
+        for damaged in &self.damaged_in_target {
+            if lacking.insert(key_of(damaged.execution.as_ref())) && differences.len() < TOLD_MAX {
+                differences.push(damaged.clone());
+            }
+        }
         for run in &self.dead_letter_runs {
             if lacking.insert(key_of(Some(run))) && differences.len() < TOLD_MAX {
                 differences.push(RunDifference {

@@ -1,7 +1,7 @@
 //! What the comparisons of this host have found, as metrics: the sums over its namespaces, for each remote cluster.
 
 use cluster_runtime::Metrics;
-use prometheus::{IntCounterVec, IntGaugeVec};
+use prometheus::{GaugeVec, IntCounterVec, IntGaugeVec};
 
 use crate::completeness::{Repaired, Runs};
 
@@ -16,6 +16,9 @@ pub(super) struct Known {
 
 pub(super) struct Meters {
     pub sent: IntCounterVec,
+    pub replaced: IntCounterVec,
+    pub age: GaugeVec,
+    pub differing: IntGaugeVec,
     runs: IntGaugeVec,
     lacking: IntGaugeVec,
     incomplete: IntGaugeVec,
@@ -23,7 +26,7 @@ pub(super) struct Meters {
 
 impl Known {
     /// The better informed of the two: a comparison that finds more lacking than the one before tells so at once.
-    fn best(&self) -> Repaired {
+    pub fn best(&self) -> Repaired {
         let whole = self
             .whole
             .filter(|whole| whole.lacking.all() >= self.so_far.lacking.all());
@@ -37,6 +40,21 @@ impl Meters {
             sent: metrics.counters(
                 "meridian_resync_runs_sent_total",
                 "Runs that were missing in a remote cluster and were resent.",
+                &["remote_cluster"],
+            ),
+            replaced: metrics.counters(
+                "meridian_verification_runs_replaced_total",
+                "Damaged or diverged runs that were replaced with a remote cluster's copy.",
+                &["remote_cluster"],
+            ),
+            age: metrics.float_gauges(
+                "meridian_verification_age_seconds",
+                "Age of the oldest verification result against a remote cluster. A namespace without a result counts from when this host began to verify it.",
+                &["remote_cluster"],
+            ),
+            differing: metrics.gauges(
+                "meridian_verification_differing_runs",
+                "Runs that are damaged, or that still differ from a remote cluster after the replication lag has drained.",
                 &["remote_cluster"],
             ),
             runs: metrics.gauges(
@@ -55,6 +73,13 @@ impl Meters {
                 &["remote_cluster"],
             ),
         }
+    }
+
+    /// Zeroes the gauges of a cluster that this host does not verify against.
+    pub fn clear(&self, cluster: &str) {
+        self.set(cluster, &[]);
+        self.age.with_label_values(&[cluster]).set(0.0);
+        self.differing.with_label_values(&[cluster]).set(0);
     }
 
     pub fn set(&self, cluster: &str, namespaces: &[Known]) {

@@ -1,0 +1,325 @@
+//! The stored results of the standing verification, and requests for a full pass.
+//!
+//! Each remote cluster has one record, the newest message of a queue. A record is consistent in
+//! itself, so it does not matter which worker wrote last.
+
+use std::{sync::Arc, time::Duration};
+
+use namespaces::{ClusterInfo, Clusters, Namespace};
+use proto_ids::{ClusterName, NamespaceId, Timestamp};
+use proto_messages::{
+    Wire,
+    meridian::{
+        record::v1::{
+            VerificationNamespace, VerificationPass, VerificationPendingRun, VerificationRecord,
+            verification_pass::Kind as PassKind,
+        },
+        replication::v1::{
+            Verification, VerificationFinding, run_difference::Kind, verification::State,
+        },
+    },
+    temporal::api::common::v1::WorkflowExecution,
+    time,
+};
+use schema_store::{StoreError, queue::QueueStore};
+
+/// A result that is older is not current.
+pub(crate) const CURRENT_WITHIN: Duration = Duration::from_secs(120);
+/// The most findings that are listed.
+const FINDINGS_MAX: usize = 100;
+/// The most requests that are read at once.
+const REQUESTS_PAGE: usize = 100;
+
+/// Stores the verification records of this cluster. Cheap to clone.
+#[derive(Clone)]
+pub struct VerificationStore(Arc<dyn QueueStore>);
+
+/// The stored results against one remote cluster.
+pub struct Results {
+    from: ClusterName,
+    to: ClusterName,
+    pub(crate) record: VerificationRecord,
+}
+
+impl VerificationStore {
+    /// Keeps the records in `queues`.
+    pub fn new(queues: Arc<dyn QueueStore>) -> Self {
+        Self(queues)
+    }
+
+    /// Loads the results against `cluster`. They are empty if the record is missing or unreadable,
+    /// or if either cluster has another database by now.
+    pub async fn load(
+        &self,
+        clusters: &Clusters,
+        cluster: &ClusterName,
+    ) -> Result<Results, StoreError> {
+        let mut results = Results {
+            from: clusters.current_name(),
+            to: cluster.clone(),
+            record: VerificationRecord::default(),
+        };
+        let Some(remote) = clusters.get(cluster) else {
+            return Ok(results);
+        };
+        let queue = record_queue(cluster);
+        let last_id = self.0.queue_last_id(&queue).await?;
+        let newest = self
+            .0
+            .queue_read(&queue, (last_id - 1).max(0), 1)
+            .await?
+            .pop();
+        results.record = newest
+            .and_then(|message| VerificationRecord::from_wire(message.data).ok())
+            .filter(|record| is_of_databases(record, &clusters.current(), &remote))
+            .unwrap_or_default();
+        Ok(results)
+    }
+
+    /// Asks the worker that verifies against `cluster` for a full pass. Returns the request's id.
+    pub async fn request_pass(
+        &self,
+        cluster: &ClusterName,
+        namespace_id: &NamespaceId,
+    ) -> Result<i64, StoreError> {
+        let data = namespace_id.to_string().into();
+        self.0.queue_enqueue(&request_queue(cluster), data).await
+    }
+
+    pub(crate) async fn save(
+        &self,
+        cluster: &ClusterName,
+        record: &VerificationRecord,
+    ) -> Result<(), StoreError> {
+        let queue = record_queue(cluster);
+        let id = self.0.queue_enqueue(&queue, record.to_wire()).await?;
+        self.0.queue_delete(&queue, 0, id - 1).await.map(drop)
+    }
+
+    /// Deletes the record and all requests.
+    pub(crate) async fn delete(&self, cluster: &ClusterName) -> Result<(), StoreError> {
+        self.delete_requests(cluster, i64::MAX).await?;
+        let queue = record_queue(cluster);
+        self.0.queue_delete(&queue, 0, i64::MAX).await.map(drop)
+    }
+
+    pub(crate) async fn requests(
+        &self,
+        cluster: &ClusterName,
+        after: i64,
+    ) -> Result<Vec<(i64, NamespaceId)>, StoreError> {
+        let queue = request_queue(cluster);
+        let messages = self.0.queue_read(&queue, after, REQUESTS_PAGE).await?;
+        let requests = messages.iter();
+        let requests = requests.map(|m| (m.id, NamespaceId::new(String::from_utf8_lossy(&m.data))));
+        Ok(requests.collect())
+    }
+
+    pub(crate) async fn delete_requests(
+        &self,
+        cluster: &ClusterName,
+        through: i64,
+    ) -> Result<(), StoreError> {
+        let queue = request_queue(cluster);
+        self.0.queue_delete(&queue, 0, through).await.map(drop)
+    }
+}
+
+/// How far a requested pass has come.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum RequestState {
+    /// No worker has accepted the request.
+    Queued,
+    /// The pass is running, or about to start.
+    Running {
+        /// The runs that it has read.
+        checked_runs: i64,
+        /// The finished part, from 0 to 1.
+        fraction: f64,
+    },
+    /// The pass cannot continue at present. [`Verification::detail`] has the reason.
+    Blocked,
+    /// All runs were read, but some differences may still be replication lag.
+    Confirming,
+    /// The result includes the pass.
+    Finished,
+}
+
+impl Results {
+    /// Returns the result of a namespace.
+    pub fn of(&self, namespace: &Namespace, now: Timestamp) -> Verification {
+        let empty = VerificationNamespace::default();
+        let stored = self.namespace(&namespace.id).unwrap_or(&empty);
+        let at = |nanos| (nanos != 0).then(|| Timestamp::from_nanos(nanos));
+        let age = at(stored.verified_time).map(|verified| now.since(verified));
+        let confirmed = stored.pending.iter().filter(|run| run.kind != 0);
+        let differing_runs =
+            confirmed.clone().count() as i64 + stored.omitted_runs + stored.backfill_runs;
+        let passes = self.record.passes.iter();
+        let counts = passes.filter_map(|pass| pass.namespaces.get(namespace.id.as_str()));
+        let is_current = age.is_some_and(|age| age <= CURRENT_WITHIN) && self.rescan().is_none();
+        let state = if differing_runs > 0 || !stored.differing_settings.is_empty() {
+            State::Different
+        } else if age.is_some() {
+            State::Verified
+        } else if self.error(stored).is_some() {
+            State::Unknown
+        } else {
+            State::Pending
+        };
+        Verification {
+            namespace: namespace.name.to_string(),
+            namespace_id: namespace.id.to_string(),
+            from_cluster: self.from.to_string(),
+            to_cluster: self.to.to_string(),
+            state: state as i32,
+            detail: self.detail(stored, is_current),
+            verified_time: at(stored.verified_time).map(time::to_proto),
+            age: age.map(time::duration_to_proto),
+            is_current,
+            full_pass_time: at(stored.full_pass_time).map(time::to_proto),
+            checked_runs: stored.checked_runs,
+            pass_checked_runs: counts.map(|count| count.checked_runs).max().unwrap_or(0),
+            differing_runs,
+            findings: confirmed
+                .take(FINDINGS_MAX)
+                .map(|run| self.finding(run))
+                .collect(),
+            differing_settings: stored.differing_settings.clone(),
+            dead_letters: stored.dead_letters,
+            repaired_runs: stored.repaired_runs,
+        }
+    }
+
+    /// Returns how far the pass has come that [`VerificationStore::request_pass`] requested.
+    pub fn request_state(&self, id: &NamespaceId, request_id: i64, shards: i32) -> RequestState {
+        let Some(stored) = self.namespace(id).filter(|n| n.request_id >= request_id) else {
+            return RequestState::Queued;
+        };
+        let is_read = stored.finished_request_id >= request_id;
+        if is_read && stored.verified_time >= stored.full_pass_time {
+            return RequestState::Finished;
+        }
+        if stored.needs_backfill || self.error(stored).is_some() {
+            return RequestState::Blocked;
+        }
+        if is_read {
+            return RequestState::Confirming;
+        }
+        let mut passes = self.record.passes.iter();
+        let pass = passes.find(|pass| pass.request_id == stored.request_id);
+        let count = pass.and_then(|pass| pass.namespaces.get(id.as_str()));
+        let checked_runs = count.map_or(0, |count| count.checked_runs);
+        let by_shards = pass.map_or(0.0, |pass| {
+            1.0 - pass.shard_ids.len() as f64 / f64::from(shards)
+        });
+        let by_runs = match stored.runs {
+            ..=0 => 0.0,
+            runs => checked_runs as f64 / runs as f64,
+        };
+        RequestState::Running {
+            checked_runs,
+            fraction: by_shards.max(by_runs).min(0.99),
+        }
+    }
+
+    /// Returns how many runs of a namespace must be compared again: they differ, are in flight, or
+    /// have buffered events.
+    pub fn pending_runs(&self, id: &NamespaceId) -> usize {
+        self.namespace(id).map_or(0, |stored| stored.pending.len())
+    }
+
+    /// Returns the first damaged and diverged copies of a namespace, in either cluster.
+    pub(crate) fn damaged_copies(&self, id: &NamespaceId) -> Vec<VerificationFinding> {
+        let pending = self.namespace(id).into_iter().flat_map(|n| &n.pending);
+        let damaged = pending.filter(|run| matches!(kind_of(run), Kind::Damaged | Kind::Diverged));
+        damaged
+            .take(FINDINGS_MAX)
+            .map(|run| self.finding(run))
+            .collect()
+    }
+
+    pub(crate) fn namespace(&self, id: &NamespaceId) -> Option<&VerificationNamespace> {
+        self.record.namespaces.get(id.as_str())
+    }
+
+    /// The pass over the shards whose changes are unknown.
+    pub(crate) fn rescan(&self) -> Option<&VerificationPass> {
+        let mut passes = self.record.passes.iter();
+        passes.find(|pass| pass.kind() == PassKind::Rescan)
+    }
+
+    fn error<'a>(&'a self, stored: &'a VerificationNamespace) -> Option<&'a str> {
+        let errors = [self.record.error.as_str(), stored.error.as_str()];
+        errors.into_iter().find(|error| !error.is_empty())
+    }
+
+    fn detail(&self, stored: &VerificationNamespace, is_current: bool) -> String {
+        let to = &self.to;
+        let waiting = stored.pending.iter().filter(|run| run.kind == 0).count();
+        if let Some(error) = self.error(stored) {
+            error.to_owned()
+        } else if stored.needs_backfill {
+            format!("cluster {to} needs a backfill; see `meridian replication status`")
+        } else if stored.full_pass_time == 0 {
+            "the first full pass has not finished".to_owned()
+        } else if let Some(rescan) = self.rescan() {
+            let shards = rescan.shard_ids.len();
+            format!("comparing {shards} shards again, because they were reloaded or fell behind")
+        } else if is_current {
+            String::new()
+        } else if waiting > 0 {
+            format!("waiting for the replication of {waiting} runs to cluster {to}")
+        } else {
+            let from = &self.from;
+            format!(
+                "the result is not advancing; check the replication lag and the worker service of cluster {from}"
+            )
+        }
+    }
+
+    fn finding(&self, run: &VerificationPendingRun) -> VerificationFinding {
+        VerificationFinding {
+            execution: Some(WorkflowExecution {
+                workflow_id: run.workflow_id.clone(),
+                run_id: run.run_id.clone(),
+            }),
+            cluster: if run.is_local { &self.from } else { &self.to }.to_string(),
+            kind: kind_name(kind_of(run)).to_owned(),
+            detail: run.detail.clone(),
+        }
+    }
+}
+
+/// The value of [`VerificationFinding::kind`].
+pub(crate) fn kind_name(kind: Kind) -> &'static str {
+    match kind {
+        Kind::Missing => "missing",
+        Kind::Behind | Kind::Buffered | Kind::Unspecified => "behind",
+        Kind::Activity => "activity",
+        Kind::NotCurrent => "not_current",
+        Kind::Damaged => "damaged",
+        Kind::Diverged => "diverged",
+    }
+}
+
+pub(crate) fn kind_of(run: &VerificationPendingRun) -> Kind {
+    Kind::try_from(run.kind).unwrap_or(Kind::Behind)
+}
+
+/// Whether the record was made for the databases that both clusters have now.
+pub(crate) fn is_of_databases(
+    record: &VerificationRecord,
+    own: &ClusterInfo,
+    remote: &ClusterInfo,
+) -> bool {
+    record.cluster_id == own.cluster_id && record.remote_cluster_id == remote.cluster_id
+}
+
+fn record_queue(cluster: &ClusterName) -> String {
+    format!("verification/{cluster}")
+}
+
+fn request_queue(cluster: &ClusterName) -> String {
+    format!("verification-requests/{cluster}")
+}

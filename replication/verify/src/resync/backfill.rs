@@ -1,0 +1,137 @@
+//! Backfills a remote cluster that is partial, has lost replication tasks, or is missing more runs
+//! than the verification tracks one by one. The namespace has no result until the backfill ends.
+//!
+//! A backfill stores nothing: after a crash it compares again, and finds fewer runs missing.
+
+use std::{num::NonZeroU32, sync::Arc, time::Duration};
+
+use namespaces::Namespace;
+use parking_lot::Mutex;
+use proto_ids::ClusterName;
+
+use super::{
+    context::{Context, Job},
+    meters::Known,
+    state::{ActiveIn, BackfillState, FINDINGS_MAX, NamespaceState, Verifier},
+};
+use crate::{completeness::Repaired, settings::RUNS_PER_SECOND};
+
+/// The longest pause between two backfills of a namespace.
+const PAUSE_MAX: Duration = Duration::from_secs(600);
+
+impl Verifier {
+    /// Starts and ends backfills. `needs_resync` is whether any shard has dropped tasks that the
+    /// remote cluster did not have.
+    pub(super) fn drive_backfills(&mut self, needs_resync: bool) {
+        let per_second = NonZeroU32::new(self.context.deps.settings.get(&RUNS_PER_SECOND));
+        let mut restarted = Vec::new();
+        for (id, state) in &mut self.namespaces {
+            state.collect_backfill();
+            let is_needed = state.is_remote_partial && state.active_in != ActiveIn::Third
+                || state.active_in == ActiveIn::Local
+                    && (needs_resync || state.backfill.has_many_missing);
+            if is_needed && !state.stored.needs_backfill {
+                state.backfill = BackfillState {
+                    has_many_missing: state.backfill.has_many_missing,
+                    ..BackfillState::default()
+                };
+            }
+            if is_needed && state.is_started {
+                restarted.push(id.clone());
+            }
+            let backfill = &mut state.backfill;
+            state.stored.needs_backfill = is_needed || backfill.job.is_some();
+            state.stored.backfill_runs = match state.stored.needs_backfill {
+                true => backfill.progress.lock().best().lacking.all(),
+                false => 0,
+            };
+            if state.namespace.handover || state.active_in == ActiveIn::Third {
+                backfill.job = None;
+            } else if let Some(per_second) = per_second
+                && is_needed
+                && state.is_available
+                && state.checked_at.is_some()
+                && backfill.job.is_none()
+                && backfill.next.is_due()
+            {
+                let (context, progress) = (self.context.clone(), backfill.progress.clone());
+                let namespace = state.namespace.clone();
+                let work = run(
+                    context,
+                    namespace,
+                    self.cluster.clone(),
+                    per_second,
+                    progress,
+                );
+                backfill.job = Some(
+                    self.context
+                        .spawn(format!("resync-{}-{id}", self.cluster), work),
+                );
+            }
+        }
+        for id in restarted {
+            self.restart(&id);
+        }
+    }
+}
+
+impl NamespaceState {
+    fn collect_backfill(&mut self) {
+        let backfill = &mut self.backfill;
+        if !backfill.job.as_ref().is_some_and(Job::is_finished) {
+            return;
+        }
+        backfill.job = None;
+        backfill.next.postpone(PAUSE_MAX);
+        let whole = backfill.progress.lock().whole;
+        if whole.is_some_and(|whole| whole.lacking.all() < FINDINGS_MAX as i64 / 2) {
+            backfill.has_many_missing = false;
+        }
+        // The backfill may have cleared the remote cluster's partial flag.
+        self.checked_at = None;
+    }
+}
+
+/// Compares all runs once, and resends the missing runs.
+async fn run(
+    context: Arc<Context>,
+    namespace: Arc<Namespace>,
+    cluster: ClusterName,
+    per_second: NonZeroU32,
+    known: Arc<Mutex<Known>>,
+) {
+    let Ok(_slot) = context.backfill_slots.acquire().await else {
+        return;
+    };
+    let mut check = context.check(&namespace, &cluster);
+    let sent = context.meters.sent.with_label_values(&[cluster.as_str()]);
+    let mut counted = 0;
+    let progress = |so_far: Repaired| {
+        sent.inc_by(
+            so_far
+                .sent
+                .abs_diff(std::mem::replace(&mut counted, so_far.sent)),
+        );
+        known.lock().so_far = so_far;
+    };
+    let repaired = check.repair(per_second, progress).await;
+    check.end().await;
+    let namespace = &namespace.name;
+    let whole = match repaired {
+        Ok(whole) => whole,
+        Err(reason) => {
+            tracing::debug!(%namespace, %cluster, %reason, "the cluster cannot be compared now");
+            return;
+        }
+    };
+    let before = known.lock().whole.replace(whole);
+    match whole.lacking.all() {
+        0 if before.is_some_and(|before| before.lacking.all() > 0) => {
+            tracing::info!(%namespace, %cluster, "resync complete: the remote cluster has every run of the namespace");
+        }
+        0 => {}
+        runs => {
+            tracing::info!(%namespace, %cluster, runs, "resending missing runs to the remote cluster")
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! Checks each namespace in the remote cluster now and then: whether it is partial, its dead letters,
+//! its settings, and the damage that the remote cluster has found.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use namespaces::Namespace;
+use proto_ids::NamespaceId;
+use proto_messages::{
+    meridian::replication::v1::CompareRunsResponse,
+    temporal::api::workflowservice::v1::DescribeNamespaceRequest,
+};
+use replication_peer::remotes;
+use tokio::time::Instant;
+
+use super::{
+    settings_diff::{Mismatches, mismatches},
+    state::{NamespaceState, UNDECIDED_PAUSE, Verifier},
+};
+use crate::completeness::{ComparisonError, key_of};
+
+/// The shortest time between two periodic checks of a namespace.
+const CHECK_EVERY: Duration = Duration::from_secs(10);
+/// The most periodic checks in one round. With many namespaces, each is checked less often.
+const PERIODIC_PER_ROUND: usize = 4;
+/// The most checks in one round, including those of new and changed namespaces.
+const CHECKS_PER_ROUND: usize = 32;
+/// How soon a failed check is retried.
+const RETRY_AFTER: Duration = Duration::from_secs(2);
+/// A namespace whose checks fail for this long loses its result if it would block passes.
+const FAILURE_MAX: Duration = Duration::from_secs(60);
+/// The most runs that are compared because the remote cluster reports them, and their longest id.
+const REPORTED_MAX: usize = 100;
+const ID_BYTES_MAX: usize = 4_096;
+
+struct RemoteNamespace {
+    summary: CompareRunsResponse,
+    /// `None` if the remote cluster did not describe the namespace.
+    mismatches: Option<Mismatches>,
+}
+
+impl Verifier {
+    pub(super) async fn check_namespaces(&mut self) {
+        let is_due = |state: &&NamespaceState| {
+            let every = if state.is_available {
+                CHECK_EVERY
+            } else {
+                RETRY_AFTER
+            };
+            state.checked_at.is_none_or(|at| at.elapsed() >= every)
+        };
+        let mut due: Vec<_> = self.namespaces.values().filter(is_due).collect();
+        due.sort_by_key(|state| state.checked_at);
+        let urgent = due
+            .iter()
+            .filter(|state| state.checked_at.is_none())
+            .count();
+        due.truncate((urgent + PERIODIC_PER_ROUND).min(CHECKS_PER_ROUND));
+        let ids: Vec<NamespaceId> = due.iter().map(|state| state.namespace.id.clone()).collect();
+        let mut reads = Vec::new();
+        for state in due {
+            reads.push(self.read_remote(&state.namespace));
+        }
+        let results = join_all(reads).await;
+        for (id, result) in ids.iter().zip(results) {
+            self.record_check(id, result);
+        }
+    }
+
+    async fn read_remote(&self, namespace: &Namespace) -> Result<RemoteNamespace, ComparisonError> {
+        let mut check = self.context.check(namespace, &self.cluster);
+        let describe = async {
+            let request = remotes::request(DescribeNamespaceRequest {
+                namespace: namespace.name.to_string(),
+                ..Default::default()
+            });
+            let mut client = self.context.deps.remotes.workflows(&self.cluster)?;
+            client.describe_namespace(request).await
+        };
+        let (summary, described) = tokio::join!(check.begin(), describe);
+        Ok(RemoteNamespace {
+            summary: summary?,
+            mismatches: described
+                .ok()
+                .map(|remote| mismatches(namespace, remote.into_inner())),
+        })
+    }
+
+    fn record_check(&mut self, id: &NamespaceId, result: Result<RemoteNamespace, ComparisonError>) {
+        let Some(state) = self.namespaces.get_mut(id) else {
+            return;
+        };
+        let now = Instant::now();
+        (state.checked_at, state.is_available) = (Some(now), result.is_ok());
+        let remote = match result {
+            Ok(remote) => remote,
+            Err(error) => {
+                let since = state.check_failure.take().map_or(now, |(since, _)| since);
+                state.check_failure = Some((since, error.to_string()));
+                state.settings = Default::default();
+                if since.elapsed() >= FAILURE_MAX && state.undecided() >= UNDECIDED_PAUSE {
+                    self.restart(id);
+                }
+                return;
+            }
+        };
+        state.check_failure = None;
+        state.is_remote_partial = remote.summary.is_partial;
+        state.stored.dead_letters = remote.summary.dead_letters;
+        if let Some(found) = remote.mismatches {
+            let reported = &state.stored.differing_settings;
+            state.stored.differing_settings = state.settings.observe(found, reported, now);
+        }
+        // The remote cluster's report is only a hint: this cluster checks its copy itself.
+        let is_valid = |id: &str| (1..=ID_BYTES_MAX).contains(&id.len()) && !id.contains('\0');
+        for finding in remote.summary.damaged_copies.iter().take(REPORTED_MAX) {
+            let key = key_of(finding.execution.as_ref());
+            let is_new = state.pending.get(&key).is_none_or(|run| !run.needs_scrub);
+            if state.is_started && is_new && is_valid(&key.0) && is_valid(&key.1) {
+                state.add_pending(key, self.read_time).needs_scrub = true;
+            }
+        }
+    }
+}

@@ -1,0 +1,166 @@
+//! A run that must be compared again, and the comparison of single runs.
+
+use std::collections::BTreeMap;
+
+use proto_ids::{FailoverVersion, Timestamp};
+use proto_messages::meridian::{
+    record::v1::VerificationPendingRun,
+    replication::v1::{RunStanding, run_difference::Kind},
+};
+use replication_ndc::branch;
+use replication_peer::wire;
+use tokio::time::Instant;
+
+use super::backoff::Backoff;
+use crate::{
+    completeness::{Check, ComparisonError, Key, PAGE, key_of},
+    results::kind_of,
+};
+
+/// The longest detail that is stored, in characters. A remote cluster supplies the text.
+const DETAIL_MAX: usize = 300;
+
+/// How the two copies of a run differ.
+#[derive(Clone, Debug)]
+pub(super) struct Difference {
+    pub kind: Kind,
+    /// Whether this cluster's copy is at fault.
+    pub is_local: bool,
+    pub detail: String,
+}
+
+/// A state of a run, and the result of comparing it.
+pub(super) struct Compared {
+    pub run: RunStanding,
+    pub difference: Option<Difference>,
+}
+
+/// A state of a run that the remote cluster did not have. It is compared again after the lag has
+/// drained, because the newest state of a busy run is always in flight.
+pub(super) struct Sighting {
+    pub run: RunStanding,
+    pub at: Instant,
+    /// A wall time before the state was read.
+    pub time: Timestamp,
+    pub failover_version: FailoverVersion,
+}
+
+#[derive(Default)]
+pub(super) struct PendingRun {
+    /// Set once the difference has outlasted the replication lag.
+    pub finding: Option<Difference>,
+    pub sighting: Option<Sighting>,
+    /// The run's writes before this time were compared.
+    pub verified_time: Timestamp,
+    /// Whether only a comparison that checks the stored bytes can resolve it.
+    pub needs_scrub: bool,
+    /// Whether it is no fault, and is kept only because a switchover must compare it.
+    pub is_expected: bool,
+    pub is_closed: bool,
+    pub next_check: Backoff,
+    pub next_repair: Backoff,
+}
+
+impl Difference {
+    pub fn is_damage(&self) -> bool {
+        matches!(self.kind, Kind::Damaged | Kind::Diverged)
+    }
+
+    /// Whether this difference, which was found for the state `old`, also applies to the run's state
+    /// `now`. It does not if the run has since moved to another branch, for example.
+    pub fn still_applies(&self, old: &RunStanding, now: &RunStanding) -> bool {
+        if self.is_local {
+            return !now.damaged.is_empty();
+        }
+        let items = |run: &RunStanding| wire::items_from_wire(&run.items);
+        let is_same_branch = branch::first_lacking(&items(now), &items(old)).is_none();
+        match self.kind {
+            Kind::Missing | Kind::Behind => is_same_branch,
+            Kind::NotCurrent => is_same_branch && old.is_current == now.is_current,
+            _ => old.items == now.items && old.activities == now.activities,
+        }
+    }
+}
+
+impl PendingRun {
+    /// Whether it is still unknown if the run differs or is only in flight.
+    pub fn is_undecided(&self) -> bool {
+        self.finding.is_none() && !self.is_expected
+    }
+
+    pub fn from_record(stored: VerificationPendingRun) -> (Key, Self) {
+        let finding = (stored.kind != 0).then(|| Difference {
+            kind: kind_of(&stored),
+            is_local: stored.is_local,
+            detail: stored.detail.clone(),
+        });
+        let pending = Self {
+            finding,
+            needs_scrub: stored.needs_scrub,
+            ..Self::default()
+        };
+        ((stored.workflow_id, stored.run_id), pending)
+    }
+
+    pub fn to_record(&self, (workflow_id, run_id): &Key) -> VerificationPendingRun {
+        let finding = self.finding.as_ref();
+        VerificationPendingRun {
+            workflow_id: workflow_id.clone(),
+            run_id: run_id.clone(),
+            needs_scrub: self.needs_scrub,
+            kind: finding.map_or(0, |finding| finding.kind as i32),
+            is_local: finding.is_some_and(|finding| finding.is_local),
+            detail: finding
+                .map(|finding| finding.detail.clone())
+                .unwrap_or_default(),
+        }
+    }
+}
+
+/// Reads runs and compares them with the remote cluster.
+pub(super) async fn compare_keys(
+    check: &Check,
+    keys: &[Key],
+    scrub: bool,
+) -> Result<Vec<Compared>, ComparisonError> {
+    compare_states(check, check.read_runs(keys, scrub).await?).await
+}
+
+/// Compares states of runs with the remote cluster.
+pub(super) async fn compare_states(
+    check: &Check,
+    runs: Vec<RunStanding>,
+) -> Result<Vec<Compared>, ComparisonError> {
+    let difference = |kind, is_local, detail: &str| Difference {
+        kind,
+        is_local,
+        detail: detail.chars().take(DETAIL_MAX).collect(),
+    };
+    let mut remote = BTreeMap::new();
+    for page in runs.chunks(PAGE) {
+        let intact = page
+            .iter()
+            .filter(|run| !run.gone && run.damaged.is_empty());
+        let intact: Vec<_> = intact.cloned().collect();
+        if intact.is_empty() {
+            continue;
+        }
+        for found in check.call(intact, false).await?.differences {
+            let kind = match found.kind() {
+                // A later release may know more kinds.
+                Kind::Unspecified => Kind::Behind,
+                kind => kind,
+            };
+            let key = key_of(found.execution.as_ref());
+            remote.insert(key, difference(kind, false, &found.detail));
+        }
+    }
+    let compared = runs.into_iter().map(|run| Compared {
+        difference: match run.damaged.as_str() {
+            "" => remote.get(&key_of(run.execution.as_ref())).cloned(),
+            damage => Some(difference(Kind::Damaged, true, damage)),
+        },
+        run,
+    });
+    Ok(compared.collect())
+}

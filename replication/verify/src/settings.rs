@@ -1,0 +1,42 @@
+//! The live settings of the verification.
+
+use std::time::Duration;
+
+use cluster_runtime::Key;
+
+pub(crate) static RUNS_PER_SECOND: Key<u32> = Key::new(
+    "worker.resyncRunsPerSecond",
+    1_000,
+    "Missing runs per second that are resent to a cluster; twice as many are compared. 0 disables resending and all other automatic repairs.",
+);
+
+pub(crate) static PASS_INTERVAL: Key<Duration> = Key::new(
+    "worker.resyncInterval",
+    Duration::from_secs(3_600),
+    "How often all runs are compared with another cluster and their stored bytes are checked. The interval grows if a pass takes longer. 0 means the default.",
+).default_if_zero();
+
+pub(crate) static ROUND_INTERVAL: Key<Duration> = Key::new(
+    "worker.verificationInterval",
+    Duration::from_secs(2),
+    "How often the runs that changed are compared with another cluster. Values above 30 s count as 30 s. 0 means the default.",
+).default_if_zero();
+
+pub(crate) static SCRUB_RUNS_PER_SECOND: Key<u32> = Key::new(
+    "worker.verificationRunsPerSecond",
+    20,
+    "Runs per second and remote cluster that the periodic full pass checks. 0 means the default.",
+)
+.default_if_zero();
+
+pub(crate) static REPLACEMENTS_PER_MINUTE: Key<u32> = Key::new(
+    "worker.verificationRepairsPerMinute",
+    60,
+    "Damaged or diverged standby copies per minute that are replaced from the active cluster. 0 disables replacing.",
+);
+
+pub(crate) static MIN_RUNS: Key<u32> = Key::new(
+    "system.verificationMinRuns",
+    2_000,
+    "Number of runs from which status, switchover and failover start from the stored verification result. Smaller namespaces are compared in full.",
+);
