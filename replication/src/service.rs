@@ -28,6 +28,7 @@ use crate::{
 
 mod admin;
 mod aside;
+mod change_log;
 mod compare;
 mod import;
 mod internal;

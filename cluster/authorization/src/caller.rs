@@ -42,8 +42,9 @@ const INTRODUCTION: &str = "DescribeCluster";
 
 /// What the replication service answers to other clusters; the rest is for operators.
 const EXTENSION: &str = "meridian.replication.v1.ReplicationExtensionService";
-const EXTENSION_BETWEEN_CLUSTERS: [&str; 5] = [
+const EXTENSION_BETWEEN_CLUSTERS: [&str; 6] = [
     "CompareRuns",
+    "GetVerification",
     "GetHistoryDigests",
     "GetNamespaceView",
     "GetHandoff",

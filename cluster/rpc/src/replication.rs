@@ -124,6 +124,26 @@ impl ReplicationClient {
         all
     }
 
+    /// Reads the change logs of every history member. The shards of a member that fails are left out.
+    pub async fn poll_shard_changes(&self, request: PollShardChangesRequest) -> Vec<ShardChanges> {
+        let responses = self
+            .0
+            .apply
+            .call_each(request, |target, request| async move {
+                let response = match target {
+                    Target::Local(service) => service.poll_shard_changes(request).await,
+                    Target::Remote(channel) => apply(channel).poll_shard_changes(request).await,
+                };
+                // The caller polls often and reports missing shards itself, so no warning is logged.
+                response.or_else(|_| Ok(Response::new(PollShardChangesResponse::default())))
+            });
+        responses
+            .await
+            .into_iter()
+            .flat_map(|response| response.shards)
+            .collect()
+    }
+
     /// What a history member tells of itself.
     pub async fn describe_member(
         &self,
@@ -214,6 +234,8 @@ by_shard! {
     apply list_shard_runs(ListShardRunsRequest) -> ListShardRunsResponse,
         |c, r| c.of_shard(r.shard_id);
     apply list_changed_runs(ListChangedRunsRequest) -> ListChangedRunsResponse,
+        |c, r| c.of_shard(r.shard_id);
+    apply list_shard_run_keys(ListShardRunKeysRequest) -> ListShardRunKeysResponse,
         |c, r| c.of_shard(r.shard_id);
     apply compare_shard_runs(CompareShardRunsRequest) -> CompareRunsResponse,
         |c, r| c.of_shard(r.shard_id);

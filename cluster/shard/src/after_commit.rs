@@ -79,7 +79,7 @@ impl Followers for Shard {
     fn write_committed(&self, proof: &Committed, runs: &[RunWrite]) {
         for run in runs {
             if run.is_change() {
-                self.0.changes.note(proof, &run.key);
+                self.0.changes.note(proof, run);
             }
             if let Some(progress) = &run.progress {
                 self.0.watchers.notify(proof, &run.key, progress);

@@ -21,6 +21,7 @@ mod after_commit;
 mod background;
 mod barriers;
 mod cache;
+mod change_log;
 mod changes;
 mod commit;
 mod controller;
@@ -49,8 +50,8 @@ mod txn;
 mod workflow_rules;
 
 pub use cluster_shard_state::{
-    AckRefused, ChangedRuns, EndOfRun, ExecutionMode, HistoryBatch, Outcome, QueuedTask, Reader,
-    RunProgress, reader_name,
+    AckRefused, ChangedRuns, EndOfRun, ExecutionMode, HistoryBatch, LogPage, LogPosition, LogRead,
+    LoggedNamespaces, Outcome, QueuedTask, Reader, RunCount, RunProgress, reader_name,
 };
 pub use controller::Shards;
 pub use dlq::{TaskDlq, dlq_name};

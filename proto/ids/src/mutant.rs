@@ -80,6 +80,8 @@ mutants! {
     HoldForgotten = "hold-forgotten",
     /// Buffered events are neither written to history nor counted before a namespace changes hands.
     BufferedNotCounted = "buffered-not-counted",
+    /// A comparison relies on the stored verification result although a shard has lost its change log.
+    LostWatchTrusted = "lost-watch-trusted",
     /// Timers fire half a second early, to forgive clocks that are wrong.
     TimerEarly = "timer-early",
     /// Events that come late for a closed run open it again.

@@ -51,6 +51,7 @@ wire!(crate::temporal::api::history::v1::HistoryEvent);
 wire!(crate::temporal::server::api::persistence::v1::ReplicationTaskInfo);
 wire!(crate::temporal::server::api::persistence::v1::WorkflowMutableState);
 wire!(crate::temporal::server::api::replication::v1::ReplicationTask);
+wire!(crate::meridian::record::v1::VerificationRecord);
 wire!(crate::meridian::replication::v1::DeadLetter);
 wire!(crate::meridian::replication::v1::EncodedReplicationResponse);
 wire!(crate::meridian::replication::v1::EncodedReplicationTask);

@@ -105,12 +105,16 @@ impl ReplicationHost {
             }
             return Ok(ListChangedRunsResponse::default());
         };
+        if let Some(resumed) = self.resume_watch(&shard, &request) {
+            return Ok(resumed);
+        }
         let changed = shard.changed_runs(&namespace_id, &request.watch, after, PAGE_MAX);
         Ok(ListChangedRunsResponse {
             began: changed.began,
             through: i64::try_from(changed.through).unwrap_or(i64::MAX),
             runs: self.standings(&shard, changed.runs, false).await?,
             more: changed.more,
+            resumed: None,
             sent_again_per_second: self.sent_again.per_second(shard.id(), &namespace_id),
         })
     }

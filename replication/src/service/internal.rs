@@ -9,10 +9,11 @@ use proto_messages::{
         FlushBufferedEventsRequest, FlushBufferedEventsResponse, FreezeNamespaceRequest,
         FreezeNamespaceResponse, GetHistoryDigestsResponse, GetShardHistoryDigestsRequest,
         GetShardReplicationStatusRequest, GetShardReplicationStatusResponse,
-        ListChangedRunsRequest, ListChangedRunsResponse, ListShardRunsRequest,
-        ListShardRunsResponse, ListShardUnreplicatedRequest, ListShardUnreplicatedResponse,
-        RepeatDeletionsRequest, RepeatDeletionsResponse, UnfreezeNamespaceRequest,
-        UnfreezeNamespaceResponse, UnreplicatedRun,
+        ListChangedRunsRequest, ListChangedRunsResponse, ListShardRunKeysRequest,
+        ListShardRunKeysResponse, ListShardRunsRequest, ListShardRunsResponse,
+        ListShardUnreplicatedRequest, ListShardUnreplicatedResponse, PollShardChangesRequest,
+        PollShardChangesResponse, RepeatDeletionsRequest, RepeatDeletionsResponse,
+        UnfreezeNamespaceRequest, UnfreezeNamespaceResponse, UnreplicatedRun,
     },
     temporal::api::common::v1::WorkflowExecution,
     time,
@@ -199,6 +200,20 @@ impl ReplicationApplyService for ReplicationHost {
     ) -> Result<Response<ListChangedRunsResponse>, Status> {
         let changed = self.changed_runs(request.into_inner()).await;
         changed.map(Response::new)
+    }
+
+    async fn poll_shard_changes(
+        &self,
+        request: Request<PollShardChangesRequest>,
+    ) -> Result<Response<PollShardChangesResponse>, Status> {
+        self.poll_changes(request.get_ref()).map(Response::new)
+    }
+
+    async fn list_shard_run_keys(
+        &self,
+        request: Request<ListShardRunKeysRequest>,
+    ) -> Result<Response<ListShardRunKeysResponse>, Status> {
+        self.run_keys(request.into_inner()).await.map(Response::new)
     }
 
     async fn compare_shard_runs(

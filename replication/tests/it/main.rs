@@ -13,6 +13,7 @@ mod rows;
 mod setbacks;
 mod standalone;
 mod two_clusters;
+mod verification;
 mod world;
 
 #[test]

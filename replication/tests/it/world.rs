@@ -59,6 +59,7 @@ use replication_failover::{Extension, ExtensionDeps, Switchovers};
 use replication_peer::{dlq::ReplicationDlq, remotes::Remotes};
 use replication_verify::{
     completeness::Check,
+    results::VerificationStore,
     resync::{self, ResyncDeps},
 };
 use schema_store::{conformance::memory_store, shard::ShardStore};
@@ -77,6 +78,7 @@ pub struct Cluster {
     pub dlq_service: Arc<DlqService>,
     pub tasks_aside: TaskDlq,
     pub remotes: Remotes,
+    pub verifications: VerificationStore,
     pub faults: Arc<Faults>,
     /// Those of its senders.
     pub settings: Settings,
@@ -220,9 +222,12 @@ async fn cluster(
     });
     let client = ReplicationClient::local(shard_count);
     client.set_local(host.clone(), host.clone());
+    let verifications = VerificationStore::new(store.queue.clone());
     let extension = Extension::new(ExtensionDeps {
         roster: Roster::new(membership.clone(), env.release.clone(), None),
         switchovers: Switchovers {
+            verifications: verifications.clone(),
+            settings: settings.clone(),
             manager: manager.clone(),
             clusters: clusters.clone(),
             shards: client.clone(),
@@ -259,6 +264,7 @@ async fn cluster(
         dlq_service,
         tasks_aside,
         remotes,
+        verifications,
         faults,
         settings,
         shard_store,
@@ -364,8 +370,9 @@ impl Cluster {
             membership: self.membership.clone(),
             shards: self.client.clone(),
             registry: self.registry.clone(),
+            store: self.verifications.clone(),
             env: Env::system(),
-            settings: Settings::new(),
+            settings: self.settings.clone(),
             metrics: Metrics::new(),
             tasks: tasks.clone(),
         });

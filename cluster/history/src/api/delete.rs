@@ -54,6 +54,7 @@ async fn delete_copy(engine: &Engine, shard: &Shard, key: RunKey) -> Result<Empt
     if namespace.is_some_and(|namespace| namespace.is_deleted()) {
         return Ok(Empty {});
     }
+    shard.renew_instance_id();
     tracing::warn!(
         namespace = %run.namespace_id, workflow_id = %run.workflow_id, run_id = %run.run_id,
         "an operator deleted a run from this cluster only"

@@ -48,7 +48,7 @@ use replication::{
 };
 use replication_failover::{Extension, ExtensionDeps, Switchovers};
 use replication_peer::dlq::ReplicationDlq;
-use replication_verify::resync::ResyncDeps;
+use replication_verify::{results::VerificationStore, resync::ResyncDeps};
 use tonic::service::RoutesBuilder;
 
 use crate::{
@@ -321,6 +321,7 @@ fn worker(
         tasks: tasks.clone(),
     });
     replication_verify::resync::start(ResyncDeps {
+        store: VerificationStore::new(context.store.queue.clone()),
         remotes: context.remotes(),
         membership: membership.clone(),
         shards: clients.replication.clone(),
@@ -410,6 +411,8 @@ fn frontend(
     let extension = Extension::new(ExtensionDeps {
         roster: context.roster(membership),
         switchovers: Switchovers {
+            verifications: VerificationStore::new(context.store.queue.clone()),
+            settings: context.settings.clone(),
             manager: context.manager.clone(),
             clusters: context.clusters.clone(),
             shards: clients.replication.clone(),

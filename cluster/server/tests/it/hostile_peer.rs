@@ -156,9 +156,12 @@ fn is_for_clusters(path: &str, rpc: &Rpc, shares: bool, is_authorized: bool) -> 
     match (method, service == ADMIN_SERVICE.name) {
         ("GetAuditReplicationEntries" | "Tally", _) => true,
         ("CompareRuns" | "GetHistoryDigests" | "GetNamespaceView" | "GetHandoff", _) => shares,
+        ("GetVerification", _) => shares,
         // An operator's command that is passed on.
         ("GetReplicationStatus", _) => !is_authorized,
-        ("ListUnreplicated" | "CheckCompleteness" | "Switchover", _) => shares && !is_authorized,
+        ("ListUnreplicated" | "CheckCompleteness" | "Switchover" | "Verify", _) => {
+            shares && !is_authorized
+        }
         ("GetSystemInfo", false) | ("DescribeCluster", true) => true,
         // It is told why they are refused.
         ("GetReplicationMessages" | "GetDLQReplicationMessages", true) => true,

@@ -239,8 +239,11 @@ impl Txn {
         } else {
             0
         };
+        let is_applied = self.mode == Mode::Replicating
+            && slot.mutable_state.last_version() == self.namespace.failover_version;
         Some(RunWrite {
             expected,
+            applied_from: is_applied.then(|| self.namespace.active_cluster.clone()),
             row: RowWrite::Put {
                 version: slot.row,
                 hot,
