@@ -30,6 +30,7 @@ use crate::{
 mod admin;
 mod aside;
 mod checkpoints;
+mod change_log;
 mod compare;
 mod import;
 mod internal;

@@ -22,6 +22,7 @@ mod background;
 mod barriers;
 mod branches;
 mod cache;
+mod change_log;
 mod changes;
 mod checksum;
 mod commit;
@@ -54,8 +55,8 @@ mod txn;
 mod workflow_rules;
 
 pub use cluster_shard_state::{
-    AckRefused, ChangedRuns, EndOfRun, ExecutionMode, HistoryBatch, Outcome, QueuedTask, Reader,
-    RunProgress, reader_name,
+    AckRefused, ChangedRuns, EndOfRun, ExecutionMode, HistoryBatch, LogPage, LogPosition, LogRead,
+    LoggedNamespaces, Outcome, QueuedTask, Reader, RunCount, RunProgress, reader_name,
 };
 pub use controller::Shards;
 pub use dlq::{TaskDlq, dlq_name};

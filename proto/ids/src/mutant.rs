@@ -90,6 +90,8 @@ mutants! {
     ScrubTrustsDigests = "scrub-trusts-digests",
     /// The scrub does not compare the rows of a run with their checksum.
     ScrubIgnoresChecksum = "scrub-ignores-checksum",
+    /// A comparison relies on the stored verification result although a shard has lost its change log.
+    LostWatchTrusted = "lost-watch-trusted",
     /// Timers fire half a second early, to forgive clocks that are wrong.
     TimerEarly = "timer-early",
     /// Events that come late for a closed run open it again.

@@ -16,6 +16,7 @@ mod scrub;
 mod setbacks;
 mod standalone;
 mod two_clusters;
+mod verification;
 mod world;
 
 #[test]
