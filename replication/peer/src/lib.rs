@@ -3,6 +3,7 @@
 //! - [`remotes`]: clients of other clusters.
 //! - [`tally`]: detects a cluster that runs on a stale database.
 //! - [`releases`]: tracks which release each cluster runs.
+//! - [`contact`]: stores when each cluster last responded.
 //! - [`wire`]: converts and validates the messages of Temporal's replication protocol.
 //! - [`route`]: identifies streams and maps shards between clusters.
 //! - [`digest`]: digests of histories, for comparing two clusters.
@@ -10,6 +11,7 @@
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
+pub mod contact;
 pub mod digest;
 pub mod dlq;
 pub mod releases;

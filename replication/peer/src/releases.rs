@@ -1,14 +1,14 @@
 //! Tracks the releases of remote clusters, and reports releases in the replication status.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use cluster_membership::{HostEntry, Roster};
 use cluster_runtime::{TaskKind, Tasks};
-use namespaces::{Clusters, clusters::release};
+use namespaces::{ClusterInfo, Clusters, clusters::release};
 use proto_ids::{ClusterName, Release};
 use proto_messages::{
     meridian::replication::v1::{self as api, ClusterRelease, HostRelease},
-    temporal::server::api::adminservice::v1::DescribeClusterRequest,
+    temporal::server::api::adminservice::v1::{DescribeClusterRequest, DescribeClusterResponse},
 };
 use tonic::Status;
 
@@ -19,7 +19,8 @@ const POLL_EVERY: Duration = Duration::from_secs(10);
 /// How long a status request waits for the list of hosts.
 const HOSTS_WITHIN: Duration = Duration::from_secs(2);
 
-/// Polls the remote clusters until the task group stops.
+/// Polls the remote clusters until the task group stops. Each response also records the time of
+/// last contact.
 ///
 /// Every frontend polls for itself, starting immediately, because it must know of a level 1 peer
 /// before it hands out task tokens.
@@ -31,10 +32,24 @@ pub fn start(remotes: Remotes, tasks: &Tasks) {
                 let peers = remotes.clusters().remotes();
                 let polls = peers.iter().map(|peer| poll(&remotes, &peer.name));
                 futures::future::join_all(polls).await;
-                tokio::time::sleep(POLL_EVERY).await;
+                tokio::select! {
+                    biased;
+                    () = tokio::time::sleep(POLL_EVERY) => {}
+                    () = wait_for_new_peer(remotes.clusters(), &peers) => {}
+                }
             }
         }
     });
+}
+
+/// Returns when a cluster is connected that is not in `known`.
+async fn wait_for_new_peer(clusters: &Clusters, known: &[Arc<ClusterInfo>]) {
+    let mut changes = clusters.watch();
+    let is_known = |peer: &Arc<ClusterInfo>| known.iter().any(|known| known.name == peer.name);
+    while clusters.remotes().iter().all(is_known) {
+        // The sender lives as long as `clusters`.
+        let _ = changes.changed().await;
+    }
 }
 
 /// Keeps the stored release on failure. Replication itself reports an unreachable cluster.
@@ -45,7 +60,15 @@ async fn poll(remotes: &Remotes, cluster: &ClusterName) {
     }
 }
 
-async fn update(remotes: &Remotes, cluster: &ClusterName) -> Result<(), Status> {
+/// Calls `DescribeCluster`, which every release and Temporal serve.
+///
+/// # Errors
+///
+/// Fails if the call fails, or if a different cluster responds at the address.
+pub async fn describe(
+    remotes: &Remotes,
+    cluster: &ClusterName,
+) -> Result<DescribeClusterResponse, Status> {
     let request = remotes::request(DescribeClusterRequest::default());
     let response = remotes.admin(cluster)?.describe_cluster(request).await?;
     let response = response.into_inner();
@@ -53,6 +76,14 @@ async fn update(remotes: &Remotes, cluster: &ClusterName) -> Result<(), Status> 
         return Err(Status::failed_precondition(
             "another cluster responded at this address",
         ));
+    }
+    Ok(response)
+}
+
+async fn update(remotes: &Remotes, cluster: &ClusterName) -> Result<(), Status> {
+    let response = describe(remotes, cluster).await?;
+    if let Some(contacts) = remotes.contacts() {
+        contacts.record(cluster).await;
     }
     let announced = release::announced(&response);
     let recorded = remotes.clusters().record_release(cluster, announced).await;

@@ -22,7 +22,7 @@ use tonic::{
     transport::Channel,
 };
 
-use crate::tally::Tallies;
+use crate::{contact::Contacts, tally::Tallies};
 
 /// Whether histories go over connections of which the directory says that replication is disabled, as Temporal
 /// Server has it by default.
@@ -48,6 +48,7 @@ pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct Remotes {
     clusters: Clusters,
     channels: Arc<dyn Fn(&str) -> Channels + Send + Sync>,
+    contacts: Option<Contacts>,
     token: ClusterToken,
     tallies: Option<Tallies>,
 }
@@ -66,9 +67,22 @@ impl Remotes {
         Self {
             clusters,
             channels: Arc::new(channels),
+            contacts: None,
             token: ClusterToken::default(),
             tallies: None,
         }
+    }
+
+    /// The same, storing when each cluster last responded.
+    #[must_use]
+    pub fn with_contacts(self, contacts: Contacts) -> Self {
+        let contacts = Some(contacts);
+        Self { contacts, ..self }
+    }
+
+    /// The times of last contact, if they are stored.
+    pub fn contacts(&self) -> Option<&Contacts> {
+        self.contacts.as_ref()
     }
 
     /// The same, showing a token.
