@@ -195,7 +195,9 @@ impl NodeContext {
     /// Clients of other clusters.
     pub(super) fn remotes(&self) -> Remotes {
         let remotes = Remotes::new(self.clusters.clone(), self.remote_channels.clone());
+        let (store, clock) = (self.store.queue.clone(), self.env.clock.clone());
         remotes
+            .with_contacts(replication_peer::contact::Contacts::new(store, clock))
             .with_token(self.cluster_token.clone())
             .with_tallies(self.store.queue.clone())
     }
