@@ -25,7 +25,7 @@ use proto_services::{
         replication_extension_service_server::ReplicationExtensionService,
     },
 };
-use replication_peer::{dlq::ReplicationDlq, releases, remotes, tally};
+use replication_peer::{dlq::ReplicationDlq, remotes, tally};
 use replication_verify::{compared::check_completeness, lacking::lacking};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -39,6 +39,8 @@ use crate::switchover::Switchovers;
 
 mod access;
 mod comparison;
+mod peers;
+mod replication_status;
 
 /// Runs in one message of the tail.
 const TAIL_PAGE: i32 = 500;
@@ -175,39 +177,7 @@ impl ReplicationExtensionService for Extension {
         &self,
         request: Request<GetReplicationStatusRequest>,
     ) -> Result<Response<GetReplicationStatusResponse>, Status> {
-        let status_request = GetShardReplicationStatusRequest {
-            shard_ids: Vec::new(),
-            remote_clusters: request.get_ref().remote_clusters.clone(),
-            streams_only: false,
-        };
-        let shards = &self.0.switchovers.shards;
-        let mut status = shards.get_shard_replication_status(status_request).await;
-        status.namespaces.retain(|n| {
-            let known = self.0.registry.by_id(&n.namespace_id.as_str().into());
-            self.check_peer(&request, known.as_deref()).is_ok()
-        });
-        let dlq = self.0.dead_letters.count().await.unwrap_or_else(|error| {
-            tracing::warn!(%error, "cannot count the dead-letter queue entries");
-            None
-        });
-        let Switchovers { clusters, env, .. } = &self.0.switchovers;
-        let hosts = match self.is_from_other_cluster(&request) {
-            true => Vec::new(),
-            false => releases::of_hosts(&self.0.roster).await,
-        };
-        let mut answer = Response::new(GetReplicationStatusResponse {
-            releases: releases::of_clusters(clusters, &env.release),
-            hosts,
-            cluster: self.0.switchovers.clusters.current_name().to_string(),
-            shards: status.shards,
-            namespaces: match request.get_ref().by_namespace {
-                true => status.namespaces,
-                false => Vec::new(),
-            },
-            dead_letters_known: dlq.is_some(),
-            dead_letters: dlq.unwrap_or_default(),
-            old_copies: self.old_copies().await,
-        });
+        let mut answer = Response::new(self.replication_status(&request).await);
         self.warn(&request, answer.metadata_mut());
         Ok(answer)
     }

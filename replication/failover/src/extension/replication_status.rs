@@ -1,0 +1,99 @@
+//! Builds the response of `GetReplicationStatus`.
+
+use proto_ids::ClusterName;
+use proto_messages::meridian::replication::v1::{
+    GetReplicationStatusRequest, GetReplicationStatusResponse, GetShardReplicationStatusRequest,
+    PeerStatus,
+};
+use replication_peer::releases;
+use tonic::Request;
+
+use super::{Extension, passed_on, peers};
+use crate::switchover::Switchovers;
+
+impl Extension {
+    pub(super) async fn replication_status(
+        &self,
+        request: &Request<GetReplicationStatusRequest>,
+    ) -> GetReplicationStatusResponse {
+        if request.get_ref().last_contact_only {
+            return GetReplicationStatusResponse {
+                cluster: self.0.switchovers.clusters.current_name().to_string(),
+                peers: self.peers(request).await,
+                ..Default::default()
+            };
+        }
+        let (outgoing, peers, old_copies) = tokio::join!(
+            self.outgoing_status(request),
+            self.peers(request),
+            self.old_copies(),
+        );
+        GetReplicationStatusResponse {
+            peers,
+            old_copies,
+            ..outgoing
+        }
+    }
+
+    async fn outgoing_status(
+        &self,
+        request: &Request<GetReplicationStatusRequest>,
+    ) -> GetReplicationStatusResponse {
+        let status_request = GetShardReplicationStatusRequest {
+            shard_ids: Vec::new(),
+            remote_clusters: request.get_ref().remote_clusters.clone(),
+            streams_only: false,
+        };
+        let shards = &self.0.switchovers.shards;
+        let mut status = shards.get_shard_replication_status(status_request).await;
+        status.namespaces.retain(|n| {
+            let known = self.0.registry.by_id(&n.namespace_id.as_str().into());
+            self.check_peer(request, known.as_deref()).is_ok()
+        });
+        let dlq = self.0.dead_letters.count().await.unwrap_or_else(|error| {
+            tracing::warn!(%error, "cannot count the dead-letter queue entries");
+            None
+        });
+        let Switchovers { clusters, env, .. } = &self.0.switchovers;
+        let hosts = match self.is_from_other_cluster(request) {
+            true => Vec::new(),
+            false => releases::of_hosts(&self.0.roster).await,
+        };
+        GetReplicationStatusResponse {
+            releases: releases::of_clusters(clusters, &env.release),
+            hosts,
+            cluster: clusters.current_name().to_string(),
+            shards: status.shards,
+            namespaces: match request.get_ref().by_namespace {
+                true => status.namespaces,
+                false => Vec::new(),
+            },
+            dead_letters_known: dlq.is_some(),
+            dead_letters: dlq.unwrap_or_default(),
+            ..Default::default()
+        }
+    }
+
+    /// Only operators receive these. A remote cluster must not make this one call third clusters.
+    async fn peers(&self, request: &Request<GetReplicationStatusRequest>) -> Vec<PeerStatus> {
+        let (remotes, options) = (&self.0.switchovers.remotes, request.get_ref());
+        if self.is_from_other_cluster(request) {
+            return Vec::new();
+        }
+        if options.last_contact_only {
+            return peers::last_contacts(remotes, options).await;
+        }
+        if !options.include_peers {
+            return Vec::new();
+        }
+        let here = self.0.switchovers.clusters.current_name();
+        let outgoing = |cluster: ClusterName| {
+            let request = passed_on(peers::outgoing_request(request, &here));
+            async move {
+                let response = self.client(&cluster)?.get_replication_status(request).await;
+                response.map(tonic::Response::into_inner)
+            }
+        };
+        peers::probe(remotes, options, outgoing).await
+    }
+}
