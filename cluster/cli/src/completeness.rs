@@ -142,9 +142,15 @@ impl Found {
                     "" => String::new(),
                     detail => format!(": {detail}"),
                 };
+                // JSON keeps the released values.
+                let what = match run.what {
+                    "lacks events" => "is missing events",
+                    "lacks state of an activity" => "has outdated activity state",
+                    what => what,
+                };
                 format!(
-                    "{} ({}) {}{events}{detail}",
-                    run.workflow_id, run.run_id, run.what
+                    "{} ({}) {what}{events}{detail}",
+                    run.workflow_id, run.run_id
                 )
             })
             .collect();

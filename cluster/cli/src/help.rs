@@ -29,9 +29,9 @@ Examples (west is down, so --address is a frontend of east):
   meridian namespace failover --address east:7233 --namespace orders --to east --accept-loss 10
 
 Exit codes:
-  0  The target is active, or the dry run was not refused
+  0  The target is active, or the dry run measured the loss and was not refused
   1  A check or the request failed
-  3  Refused because the loss is unknown; see --accept-unknown
+  3  The loss is unknown, in a dry run or with --accept-loss; see --accept-unknown
   4  A server is unreachable
   5  The change was made, but the target has not confirmed it
 
@@ -45,18 +45,36 @@ Runbook: docs/runbooks/rejoin.md";
 
 pub(crate) const STATUS: &str = "\
 Examples:
-  # Show lag and compare runs; west is the active cluster
+  # Show both directions and compare runs; west is the active cluster
   meridian replication status --address west:7233
 
   # Show lag only, as JSON
   meridian replication status --address west:7233 --streams-only --output json
 
 Exit codes:
-  0  Every compared namespace is complete (lag does not affect the exit code)
-  1  A namespace is incomplete or could not be compared, or a cluster's database is stale
-  4  A server is unreachable
+  0  Every compared namespace is complete (lag and pending verifications do not affect this)
+  1  A namespace is incomplete, differs or could not be compared, its active cluster is
+     unreachable, or a cluster's database is stale
+  4  The server at --address is unreachable
 
 Runbook: docs/runbooks/replication-lag.md";
+
+pub(crate) const VERIFY: &str = "\
+Examples:
+  # Show the stored results of all replicated namespaces
+  meridian verify
+
+  # Read every run of one namespace now
+  meridian verify --namespace orders --full
+
+  # Replace a damaged run in west with the copy in east
+  meridian verify --address west:7233 --repair -n orders -w order-42 -r RUN_ID --from east --yes
+
+Exit codes:
+  0  Every direction is verified and its result is current, or the run was replaced
+  1  Replicas differ, the request failed, or --repair was given without --yes
+  3  No difference is known, but a result is pending, stale or unknown
+  4  The server at --address is unreachable";
 
 pub(crate) const REPAIR: &str = "\
 Examples:
@@ -101,7 +119,7 @@ mod tests {
 
     #[test]
     fn every_example_parses() {
-        for help in [SWITCHOVER, FAILOVER, REJOIN, STATUS, REPAIR, DLQ] {
+        for help in [SWITCHOVER, FAILOVER, REJOIN, STATUS, VERIFY, REPAIR, DLQ] {
             let lines = help.lines().filter(|line| line.starts_with("  meridian "));
             let examples: Vec<&str> = lines.collect();
             assert!(!examples.is_empty(), "{help}");

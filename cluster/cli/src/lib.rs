@@ -24,9 +24,12 @@ mod dead_letters;
 mod grpc_error;
 mod help;
 mod inside;
+mod last_contact;
 mod namespaces;
 mod output;
 mod status;
+mod verification;
+mod verify;
 
 use std::process::ExitCode;
 
@@ -62,6 +65,13 @@ pub enum Command {
     /// Show replication status and repair missing runs.
     #[command(subcommand)]
     Replication(status::ReplicationCommand),
+    /// Show whether the replicas of each namespace are identical, and repair damaged runs.
+    ///
+    /// Each cluster continuously verifies that its peers have all of its runs and namespace settings,
+    /// and stores the result. This command prints the result of each direction with its age, the
+    /// findings and the next steps. It compares nothing itself unless you pass --full.
+    #[command(after_help = help::VERIFY)]
+    Verify(verify::VerifyArgs),
     /// List, read, replay and purge tasks in the dead-letter queues (DLQ).
     #[command(subcommand, after_help = help::DLQ)]
     Dlq(dead_letters::DlqCommand),
@@ -98,6 +108,7 @@ async fn run_command(command: Command) -> anyhow::Result<ExitCode> {
         Command::Namespace(command) => namespaces::run(command).await,
         Command::Cluster(command) => clusters::run(command).await,
         Command::Replication(command) => status::run(command).await,
+        Command::Verify(args) => verify::run(args).await,
         Command::Dlq(command) => dead_letters::run(command).await,
         Command::Audit(command) => audit::run(command).await,
         Command::Certs(command) => certificates::run(command),
@@ -127,6 +138,9 @@ fn fail_with(error: &anyhow::Error, escape: fn(&str) -> String) -> ExitCode {
 }
 
 fn code_of(error: &anyhow::Error) -> u8 {
+    if error.downcast_ref::<verify::Unsupported>().is_some() {
+        return UNKNOWN;
+    }
     match is_unreachable(error) {
         true => UNREACHABLE,
         false => REFUSED,

@@ -191,7 +191,10 @@ fn named(clusters: Vec<String>) -> Vec<ClusterReplicationConfig> {
 }
 
 /// The namespace as the server describes it now.
-async fn described(server: &Server, namespace: &str) -> anyhow::Result<DescribeNamespaceResponse> {
+pub(crate) async fn described(
+    server: &Server,
+    namespace: &str,
+) -> anyhow::Result<DescribeNamespaceResponse> {
     let request = DescribeNamespaceRequest {
         namespace: namespace.to_owned(),
         ..Default::default()

@@ -85,6 +85,19 @@ pub(crate) fn wire_span(d: Option<&prost_types::Duration>) -> Duration {
     proto_messages::time::duration_from_proto(d)
 }
 
+/// The wire's duration in milliseconds, if it is set.
+pub(crate) fn wire_millis(d: Option<&prost_types::Duration>) -> Option<u64> {
+    d.and_then(|d| u64::try_from(wire_span(Some(d)).as_millis()).ok())
+}
+
+/// An age in milliseconds, rounded down to whole seconds.
+pub(crate) fn age(millis: u64) -> String {
+    match millis {
+        0..60_000 => format!("{} s", millis / 1_000),
+        _ => span(Duration::from_millis(millis)),
+    }
+}
+
 /// How long ago a moment was.
 pub(crate) fn ago(at: Option<&prost_types::Timestamp>) -> Option<Duration> {
     let at = proto_messages::time::from_proto(at?);

@@ -9,44 +9,57 @@ use std::{
 
 use anyhow::Context;
 use clap::Subcommand;
-use proto_messages::{
-    meridian::replication::v1::{GetReplicationStatusRequest, GetReplicationStatusResponse},
-    temporal::api::{
-        replication::v1::NamespaceReplicationConfig, workflowservice::v1::ListNamespacesRequest,
-    },
+use proto_messages::meridian::replication::v1::{
+    GetReplicationStatusRequest, GetReplicationStatusResponse, GetVerificationRequest,
 };
 use proto_services::WARNING_HEADER;
 use serde::Serialize;
+use tokio::time::Instant;
 
 use crate::{
     GlobalArgs,
-    completeness::{self, Found},
+    completeness::Found,
     connect::Server,
-    namespaces::view,
     output,
+    verification::{self, RunFinding, Verification, VerificationState},
 };
 
+mod comparisons;
+mod incoming;
 mod releases;
 mod repair;
 
+use comparisons::Comparisons;
+use incoming::{Incoming, UnreachableActive};
 pub use repair::RepairArgs;
 
 /// Commands on replication.
 #[derive(Clone, Debug, Subcommand)]
 pub enum ReplicationCommand {
-    /// Show replication lag and missing runs for each remote cluster.
+    /// Show replication lag, missing runs and verification results for each remote cluster.
     ///
-    /// The first table covers outgoing replication only, from the cluster at --address to each
-    /// remote cluster. To see what a standby has received, point --address at the active cluster.
+    /// The first two tables show replication from the cluster at --address to each remote cluster,
+    /// and from each remote cluster to it. A cluster that does not respond within 3 seconds is
+    /// reported as unreachable, with the time of last contact.
     ///
-    /// The second table compares runs. It covers each namespace that is active in this cluster, and
-    /// each namespace whose active cluster is a partial replica.
+    /// The third table compares runs. It covers each namespace that is active in this cluster, and
+    /// each namespace whose active cluster is a partial replica. The fourth table shows the stored
+    /// results of `meridian verify`.
     #[command(after_help = crate::help::STATUS)]
     Status {
-        /// Show only the replication streams. Skips the comparison of runs, which is slow with many
-        /// runs.
+        /// Show only the replication streams. Skips all checks of namespaces, so an unreachable
+        /// cluster does not affect the exit code.
         #[arg(long)]
         streams_only: bool,
+        /// Time limit for comparing all namespaces. A namespace that was not compared in time is
+        /// reported as unknown.
+        #[arg(
+            long,
+            default_value = "60s",
+            value_parser = proto_ids::duration_argument,
+            conflicts_with = "streams_only"
+        )]
+        timeout: Duration,
         /// Where and how.
         #[command(flatten)]
         global: GlobalArgs,
@@ -63,12 +76,22 @@ pub enum ReplicationCommand {
 /// All that is printed.
 #[derive(Debug, Default, Serialize)]
 struct Status {
+    /// The addressed cluster.
+    cluster: String,
     /// What the server has to tell beside.
     warnings: Vec<String>,
     /// Of each cluster that is refused as an old copy: what happened, and the remedy.
     old_copies: Vec<String>,
+    /// Outgoing replication.
     remotes: Vec<Remote>,
+    /// `None` if the server is older than 0.3.0.
+    incoming: Option<Vec<Incoming>>,
+    unreachable_active_clusters: Vec<UnreachableActive>,
     namespaces: Vec<Held>,
+    /// Only the outgoing directions if a cluster is unreachable.
+    verifications: Vec<Verification>,
+    /// Why the verification results could not be read.
+    verification_error: Option<String>,
     releases: releases::Releases,
 }
 
@@ -101,16 +124,18 @@ struct Remote {
 }
 
 pub(crate) async fn run(command: ReplicationCommand) -> anyhow::Result<ExitCode> {
-    let (global, streams_only) = match command {
+    let (global, streams_only, timeout) = match command {
         ReplicationCommand::Status {
             global,
             streams_only,
-        } => (global, streams_only),
+            timeout,
+        } => (global, streams_only, timeout),
         ReplicationCommand::Repair(args) => return repair::run(args).await,
     };
     let server = global.connect.connect().await?;
     let request = GetReplicationStatusRequest {
         by_namespace: true,
+        include_peers: true,
         ..Default::default()
     };
     let status = server.replication().get_replication_status(request).await;
@@ -118,90 +143,132 @@ pub(crate) async fn run(command: ReplicationCommand) -> anyhow::Result<ExitCode>
     let warnings = status.metadata().get_all(WARNING_HEADER).iter();
     let warnings = warnings.filter_map(|line| Some(line.to_str().ok()?.to_owned()));
     let warnings = warnings.collect();
-    let status = status.into_inner();
-    let here = status.cluster.clone();
-    let namespaces = match streams_only {
-        true => Vec::new(),
-        false => held(&server, &here).await?,
-    };
-    let shown = Status {
+    let mut status = status.into_inner();
+    let peers = std::mem::take(&mut status.peers).into_iter();
+    let incoming = peers.map(|peer| Incoming::of(peer, &status.cluster));
+    let mut shown = Status {
+        cluster: status.cluster.clone(),
         releases: releases::Releases::of(&status),
         warnings,
         old_copies: status.old_copies.clone(),
-        remotes: summary(status, &complete(&namespaces)),
-        namespaces,
+        // Both fields of the response were added in 0.3.0.
+        incoming: (!status.releases.is_empty()).then(|| incoming.collect()),
+        ..Status::default()
     };
-    let with_releases = |status: &Status| [text(status), status.releases.text()].concat();
+    if !streams_only {
+        shown.check_namespaces(&server, timeout).await?;
+    }
+    shown.remotes = summary(status, &complete(&shown.namespaces));
+    let with_releases = |status: &Status| {
+        let mut lines = [text(status), status.releases.text()].concat();
+        let unreachable = status.unreachable_active_clusters.iter();
+        lines.extend(unreachable.flat_map(UnreachableActive::text));
+        lines
+    };
     global.output.print(&shown, with_releases)?;
-    let complete = shown
-        .namespaces
-        .iter()
-        .all(|h| h.completeness.is_complete());
-    Ok(match complete && shown.old_copies.is_empty() {
+    Ok(match shown.is_healthy() {
         true => ExitCode::SUCCESS,
         false => ExitCode::from(crate::REFUSED),
     })
 }
 
-/// The clusters that get what they lack of a namespace from this one: all where it is active here, else an active one that is partial.
-/// A cluster that does not answer is noted as `silent`, and not waited for again.
-async fn supplied(
-    server: &Server,
-    namespace: &str,
-    replication: NamespaceReplicationConfig,
-    here: &str,
-    silent: &mut BTreeSet<String>,
-) -> Vec<String> {
-    let (active, clusters) = (replication.active_cluster_name, replication.clusters);
-    if active == here {
-        let all = clusters.into_iter().map(|c| c.cluster_name);
-        return all.filter(|cluster| cluster != here).collect();
+impl Status {
+    /// Compares the namespaces, and reads their verification results.
+    async fn check_namespaces(&mut self, server: &Server, timeout: Duration) -> anyhow::Result<()> {
+        let deadline = Instant::now() + timeout;
+        let namespaces = comparisons::list(server, &self.cluster).await?;
+        let comparisons = Comparisons {
+            server,
+            here: &self.cluster,
+            unreachable: self.unreachable().map(str::to_owned).collect(),
+            deadline,
+            timeout,
+        };
+        let request = GetVerificationRequest {
+            namespace: String::new(),
+            // The server would wait for the unreachable cluster again.
+            local_only: !comparisons.unreachable.is_empty(),
+        };
+        let (compared, verifications) = tokio::join!(
+            comparisons.run(&namespaces),
+            verification::read(server, request)
+        );
+        self.namespaces = compared;
+        match verifications {
+            Ok(verifications) => self.verifications = verifications,
+            Err(error) => self.verification_error = Some(error.to_string()),
+        }
+        if let Some(incoming) = &self.incoming {
+            self.unreachable_active_clusters =
+                incoming::unreachable_active(incoming, &namespaces, &self.cluster);
+        }
+        Ok(())
     }
-    if silent.contains(&active) || clusters.iter().all(|c| c.cluster_name != here) {
-        return Vec::new();
-    }
-    match view::soon(server, namespace, &active).await {
-        Some(view) if view.is_partial => return vec![active],
-        Some(_) => {}
-        None => silent.extend([active]),
-    }
-    Vec::new()
-}
 
-/// The state of namespaces in the clusters that this one supplies.
-async fn held(server: &Server, here: &str) -> anyhow::Result<Vec<Held>> {
-    let mut request = ListNamespacesRequest {
-        page_size: 100,
-        ..Default::default()
-    };
-    let (mut found, mut silent) = (Vec::new(), BTreeSet::new());
-    loop {
-        let page = server.workflow().list_namespaces(request.clone()).await;
-        let page = page.context(server.cannot("list namespaces"))?.into_inner();
-        for namespace in page.namespaces {
-            let replication = namespace.replication_config.unwrap_or_default();
-            if !namespace.is_global_namespace {
-                continue;
-            }
-            let name = namespace.namespace_info.unwrap_or_default().name;
-            for cluster in supplied(server, &name, replication, here, &mut silent).await {
-                let question = completeness::question(&name, Some(here), &cluster);
-                let completeness = completeness::ask(server, question, None).await;
-                found.push(Held {
-                    namespace: name.clone(),
-                    cluster,
-                    completeness,
-                });
-            }
+    fn unreachable(&self) -> impl Iterator<Item = &str> {
+        let peers = self.incoming.iter().flatten();
+        let unreachable = peers.filter(|peer| !peer.reachable);
+        unreachable.map(|peer| peer.cluster.as_str())
+    }
+
+    /// A verification that is pending, stale or unknown is no failure: it found no difference.
+    fn is_healthy(&self) -> bool {
+        let mut compared = self.namespaces.iter();
+        compared.all(|held| held.completeness.is_complete())
+            && self.old_copies.is_empty()
+            && self.unreachable_active_clusters.is_empty()
+            && !self.verifications.iter().any(|v| self.still_differs(v))
+    }
+
+    /// False if a stored difference consists of missing runs, and this command's own, newer
+    /// comparison found them.
+    fn still_differs(&self, result: &Verification) -> bool {
+        let is_superseded = || {
+            result.from == self.cluster
+                && result.differing_settings.is_empty()
+                && !result.findings.iter().any(RunFinding::needs_replacement)
+                && self.namespaces.iter().any(|held| {
+                    (&held.namespace, &held.cluster) == (&result.namespace, &result.to)
+                        && held.completeness.is_complete()
+                })
+        };
+        result.state == VerificationState::Different && !is_superseded()
+    }
+
+    fn verification_text(&self) -> Vec<String> {
+        let mut text = Vec::new();
+        if let Some(error) = &self.verification_error {
+            text.extend([String::new(), format!("verification unknown: {error}")]);
         }
-        if page.next_page_token.is_empty() {
-            return Ok(found);
+        if !self.verifications.is_empty() {
+            text.push(String::new());
+            text.extend(verification::table(&self.verifications));
         }
-        request.next_page_token = page.next_page_token;
+        let mut states = self.verifications.iter().map(|result| result.state);
+        if states.any(|state| state != VerificationState::Verified) {
+            text.push("  run `meridian verify` for the causes and the next steps".to_owned());
+        }
+        text
     }
 }
 
 impl Remote {
+    /// The cells for streams, caught-up shards, lag and pending tasks.
+    fn cells(&self) -> [String; 4] {
+        [
+            format!("{}/{}", self.connected_shards, self.shards),
+            format!("{}/{}", self.caught_up_shards, self.shards),
+            match self.lag_ms_max {
+                Some(lag) => output::span(Duration::from_millis(lag as u64)),
+                None => "unknown".into(),
+            },
+            match self.pending_at_least {
+                true => format!("at least {}", self.pending_tasks),
+                false => self.pending_tasks.to_string(),
+            },
+        ]
+    }
+
     /// Warnings that the numbers of streams do not show.
     fn lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
@@ -238,19 +305,12 @@ fn text(status: &Status) -> Vec<String> {
             output::table(
                 &header,
                 status.remotes.iter().map(|r| {
-                    vec![
-                        r.cluster.clone(),
-                        format!("{}/{}", r.connected_shards, r.shards),
-                        format!("{}/{}", r.caught_up_shards, r.shards),
-                        match r.lag_ms_max {
-                            Some(lag) => output::span(Duration::from_millis(lag as u64)),
-                            None => "unknown".into(),
-                        },
-                        match r.pending_at_least {
-                            true => format!("at least {}", r.pending_tasks),
-                            false => r.pending_tasks.to_string(),
-                        },
-                    ]
+                    let [streams, caught_up, mut lag, pending] = r.cells();
+                    // Nothing is pending, but a lag of zero would look like a healthy peer.
+                    if r.lag_ms_max == Some(0) && status.unreachable().any(|c| c == r.cluster) {
+                        lag = "-".to_owned();
+                    }
+                    vec![r.cluster.clone(), streams, caught_up, lag, pending]
                 }),
             )
         }
@@ -260,17 +320,32 @@ fn text(status: &Status) -> Vec<String> {
             text.push(format!("  {}: {line}", remote.cluster));
         }
     }
+    match &status.incoming {
+        Some(incoming) => text.extend(incoming::text(incoming)),
+        None => text.push(
+            "incoming replication is unknown: the server is older than 0.3.0. Point --address at \
+             the sending cluster"
+                .to_owned(),
+        ),
+    }
     for refusal in &status.old_copies {
         text.push(format!("  {refusal}"));
     }
     for warning in &status.warnings {
         text.push(format!("warning: {warning}"));
     }
-    if status.namespaces.is_empty() {
+    text.extend(comparison_text(&status.namespaces));
+    text.extend(status.verification_text());
+    text
+}
+
+fn comparison_text(namespaces: &[Held]) -> Vec<String> {
+    let mut text = Vec::new();
+    if namespaces.is_empty() {
         return text;
     }
     let header = ["namespace", "cluster", "completeness"];
-    let rows = status.namespaces.iter().map(|h| {
+    let rows = namespaces.iter().map(|h| {
         vec![
             h.namespace.clone(),
             h.cluster.clone(),
@@ -279,7 +354,7 @@ fn text(status: &Status) -> Vec<String> {
     });
     text.push(String::new());
     text.extend(output::table(&header, rows));
-    for held in &status.namespaces {
+    for held in namespaces {
         for line in held
             .completeness
             .progress()
@@ -365,9 +440,7 @@ mod tests {
             ..Default::default()
         };
         text(&Status {
-            releases: Default::default(),
-            warnings: Vec::new(),
-            old_copies: Vec::new(),
+            incoming: Some(Vec::new()),
             remotes: summary(
                 GetReplicationStatusResponse {
                     shards: vec![shard],
@@ -376,6 +449,7 @@ mod tests {
                 &complete(&namespaces),
             ),
             namespaces,
+            ..Status::default()
         })
         .join("\n")
     }

@@ -18,7 +18,9 @@ use crate::{
     Format, GlobalArgs, REFUSED, UNCONFIRMED, UNKNOWN,
     completeness::{self, Found},
     connect::Server,
-    grpc_error, inside, output,
+    grpc_error, inside,
+    last_contact::LastContact,
+    output,
 };
 
 mod tail;
@@ -46,7 +48,8 @@ pub struct FailoverArgs {
     /// Cluster to make active.
     #[arg(long)]
     pub to: String,
-    /// Print the expected loss and change nothing.
+    /// Print the expected loss and change nothing. Exits with 3 if the loss is unknown, unless you
+    /// pass --accept-unknown.
     #[arg(long)]
     pub dry_run: bool,
     /// Refuse if more than this many workflows have changes that the target is missing. Without
@@ -89,6 +92,8 @@ struct Report {
     lacking: Found,
     /// Other clusters that answer, while the active one does not.
     thirds: Vec<Third>,
+    /// When the active cluster last responded to the addressed one. Read only if the loss is unknown.
+    last_contact: Option<LastContact>,
 }
 
 pub(super) async fn run(mut args: FailoverArgs) -> anyhow::Result<ExitCode> {
@@ -133,7 +138,10 @@ pub(super) async fn run(mut args: FailoverArgs) -> anyhow::Result<ExitCode> {
     }
     if args.dry_run {
         args.global.output.print(&report, forecast)?;
-        return Ok(ExitCode::SUCCESS);
+        return Ok(match report.lacking.known || args.accept_unknown {
+            true => ExitCode::SUCCESS,
+            false => ExitCode::from(UNKNOWN),
+        });
     }
     if args.global.output == Format::Text {
         // What it costs is said before anything is changed.
@@ -173,9 +181,12 @@ async fn look(
     if !lacking.known && !lacking.old_copy {
         lacking.reason = format!("cannot compare {from} with {}: {}", args.to, lacking.reason);
     }
-    let thirds = match lacking.known {
-        true => Vec::new(),
-        false => third::compare(args, server, &from, living).await,
+    let (thirds, last_contact) = match lacking.known {
+        true => (Vec::new(), None),
+        false => tokio::join!(
+            third::compare(args, server, &from, living),
+            LastContact::read(server, &from),
+        ),
     };
     Report {
         // A comparison that finds nothing lacking ends that.
@@ -183,6 +194,7 @@ async fn look(
         tail,
         lacking,
         thirds,
+        last_contact,
         confirmed: false,
         namespace: args.namespace.to_string(),
         to: args.to.clone(),
@@ -345,23 +357,29 @@ fn forecast(report: &Report) -> Vec<String> {
     if lacking.known {
         let Some(loss) = lacking.loss() else {
             lines.push(format!(
-                "  lacking   nothing as of now: {} has every write that {} acknowledged ({} runs compared)",
+                "  missing   nothing as of now: {} has every write that {} acknowledged ({} runs compared)",
                 report.to, report.from, lacking.checked_runs
             ));
             return lines;
         };
-        lines.push(format!("  lacking   {loss} in {}:", report.to));
+        lines.push(format!("  missing   {loss} in {}:", report.to));
         lines.extend(lacking.lines().iter().map(|l| format!("            {l}")));
         return lines;
     }
-    lines.push(format!("  lacking   unknown: {}", lacking.reason));
+    lines.push(format!("  missing   unknown: {}", lacking.reason));
+    if let Some(contact) = &report.last_contact {
+        lines.push(format!(
+            "            last contact with {}: {contact}; later writes, and the backlog at that \
+             time, may be missing",
+            report.from
+        ));
+    }
     lines.push(format!(
-        "            writes that {} acknowledged but did not replicate to {} stay in {} and are \
-         settled when it returns,",
+        "            writes that {} acknowledged but did not replicate to {} stay in {} and go \
+         through conflict resolution when it returns.",
         report.from, report.to, report.from
     ));
-    let rest = "by conflict resolution. If its database is lost, these writes are lost";
-    lines.push(format!("            {rest}"));
+    lines.push("            If its database is lost, these writes are lost".to_owned());
     if tail.known && tail.workflows == 0 {
         lines.push(format!(
             "            {} reports no events that {} has not acknowledged, but this does not rule out a loss",
@@ -434,6 +452,7 @@ mod tests {
             },
             lacking,
             thirds: Vec::new(),
+            last_contact: None,
         }
     }
 

@@ -2,4 +2,7 @@
 
 mod escaping;
 mod moves;
+mod pair;
 mod server;
+mod status;
+mod verify;

@@ -118,6 +118,23 @@ async fn a_forced_failover_keeps_to_the_loss_that_was_accepted() {
 }
 
 #[tokio::test]
+async fn a_dry_run_exits_with_3_if_the_loss_is_unknown() {
+    let measured = Answers {
+        found: Some(lacking(2)),
+        ..Default::default()
+    };
+    let cases: [(Answers, &[&str], u8); 3] = [
+        (measured, &["--dry-run"], 0),
+        (Answers::default(), &["--dry-run"], 3),
+        (Answers::default(), &["--dry-run", "--accept-unknown"], 0),
+    ];
+    for (answers, options, code) in cases {
+        let ended = failover(answers, options).await;
+        assert_eq!(ended, (ExitCode::from(code), false), "{options:?}");
+    }
+}
+
+#[tokio::test]
 async fn what_a_third_cluster_has_and_the_target_lacks_is_a_known_loss() {
     let cases: [(&[&str], u8); 4] = [
         (&["--accept-loss", "2", "--accept-unknown"], 1),
