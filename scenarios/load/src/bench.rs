@@ -7,6 +7,7 @@
 mod args;
 mod beside;
 mod drive;
+pub mod failover;
 mod metrics;
 mod observe;
 mod process;

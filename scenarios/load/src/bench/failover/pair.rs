@@ -1,0 +1,174 @@
+//! The two clusters of the benchmark, each in its own process, and the commands sent to them.
+
+use std::{
+    io::{BufRead, BufReader},
+    path::Path,
+    process::{Child, Command, Stdio},
+    time::{Duration, Instant},
+};
+
+use anyhow::{Context, ensure};
+use serde_json::Value;
+use tempfile::TempDir;
+
+use super::{FailoverBenchArgs, progress::Progress};
+
+/// `meridian up` registers this namespace in both clusters, active in west.
+pub(super) const NAMESPACE: &str = "default";
+
+/// The distance between the frontend ports of `meridian up`.
+const PORT_STEP: u16 = 100;
+/// The end of the last line that `meridian up` prints when the clusters are connected.
+const READY_LINE: &str = "Ctrl-C drains and stops";
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Dropping the pair kills both clusters, then deletes their data.
+pub(super) struct Pair {
+    pub west: Cluster,
+    pub east: Cluster,
+    _data: TempDir,
+}
+
+pub(super) struct Cluster {
+    pub name: &'static str,
+    pub address: String,
+    process: Process,
+}
+
+/// The result of one command.
+pub(super) struct Outcome {
+    /// `None` if a signal ended the command.
+    pub exit_code: Option<i32>,
+    pub elapsed: Duration,
+    /// Null if standard output is not JSON.
+    pub json: Value,
+    /// Standard error and standard output in one line, for error messages.
+    pub text: String,
+}
+
+/// A child process that is killed on drop.
+struct Process(Child);
+
+impl Pair {
+    pub(super) async fn start(args: &FailoverBenchArgs) -> anyhow::Result<Self> {
+        let _progress = Progress::new("starting two clusters".to_owned());
+        let parent = args.dir.clone().unwrap_or_else(std::env::temp_dir);
+        let data = TempDir::with_prefix_in("meridian-bench-", &parent);
+        let data = data.with_context(|| format!("cannot create a directory in {parent:?}"))?;
+        connect_clusters(args, data.path()).await?;
+        let west = Cluster::start(args, data.path(), "west", args.port_base)?;
+        let east = Cluster::start(args, data.path(), "east", args.port_base + PORT_STEP)?;
+        let mut pair = Self {
+            west,
+            east,
+            _data: data,
+        };
+        pair.west.wait_until_serving().await?;
+        pair.east.wait_until_serving().await?;
+        Ok(pair)
+    }
+}
+
+impl Cluster {
+    /// The process exits when its standard input closes, so it cannot outlive the benchmark.
+    fn start(
+        args: &FailoverBenchArgs,
+        data: &Path,
+        name: &'static str,
+        port: u16,
+    ) -> anyhow::Result<Self> {
+        let mut command = up(args, data)?;
+        command.args(["--only", name, "--until-input-ends"]);
+        let child = command.stdin(Stdio::piped()).stdout(Stdio::null()).spawn();
+        Ok(Self {
+            name,
+            address: format!("127.0.0.1:{port}"),
+            process: Process(child.with_context(|| format!("cannot start cluster {name}"))?),
+        })
+    }
+
+    async fn wait_until_serving(&mut self) -> anyhow::Result<()> {
+        let started = Instant::now();
+        loop {
+            let outcome = self.run("namespace describe").await?;
+            let is_running = self.process.0.try_wait()?.is_none();
+            ensure!(is_running, "cluster {} exited", self.name);
+            if outcome.exit_code == Some(0) {
+                return Ok(());
+            }
+            ensure!(
+                started.elapsed() < START_TIMEOUT,
+                "cluster {} did not start: {}",
+                self.name,
+                outcome.text
+            );
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    }
+
+    pub(super) fn pid(&self) -> u32 {
+        self.process.0.id()
+    }
+
+    /// Runs `meridian LINE` against this cluster. The namespace is [`NAMESPACE`] by default.
+    pub(super) async fn run(&self, line: &str) -> anyhow::Result<Outcome> {
+        let mut command = meridian()?;
+        command.args(line.split(' '));
+        command.args(["--address", &self.address, "--output", "json"]);
+        let started = Instant::now();
+        let output = tokio::task::spawn_blocking(move || command.output()).await?;
+        let elapsed = started.elapsed();
+        let output = output.with_context(|| format!("cannot run `meridian {line}`"))?;
+        let text = [&output.stderr, &output.stdout].map(|bytes| String::from_utf8_lossy(bytes));
+        Ok(Outcome {
+            exit_code: output.status.code(),
+            elapsed,
+            json: serde_json::from_slice(&output.stdout).unwrap_or_default(),
+            text: Vec::from_iter(text.iter().flat_map(|text| text.split_whitespace())).join(" "),
+        })
+    }
+}
+
+/// Runs `meridian up` once, which creates and connects the clusters.
+///
+/// It fails if a port is in use, so the benchmark never sends a command to another server.
+async fn connect_clusters(args: &FailoverBenchArgs, data: &Path) -> anyhow::Result<()> {
+    let child = up(args, data)?.stdout(Stdio::piped()).spawn();
+    let mut process = Process(child.context("cannot run `meridian up`")?);
+    let output = process.0.stdout.take().context("no standard output")?;
+    let is_ready = tokio::task::spawn_blocking(move || {
+        let mut lines = BufReader::new(output).lines().map_while(Result::ok);
+        lines.any(|line| line.ends_with(READY_LINE))
+    });
+    let is_ready = tokio::time::timeout(START_TIMEOUT, is_ready).await;
+    ensure!(
+        matches!(is_ready, Ok(Ok(true))),
+        "`meridian up` did not start the clusters; if a port is in use, change --port-base"
+    );
+    Ok(())
+}
+
+fn up(args: &FailoverBenchArgs, data: &Path) -> anyhow::Result<Command> {
+    let mut command = meridian()?;
+    command.args(["up", "--log", "error", "--data"]).arg(data);
+    command.args(["--port-base", &args.port_base.to_string()]);
+    command.args(["--shards", &args.shards.to_string()]);
+    Ok(command)
+}
+
+/// This binary, without the user's connection variables and profiles.
+fn meridian() -> anyhow::Result<Command> {
+    let program = std::env::current_exe().context("cannot find this program's file")?;
+    let mut command = Command::new(program);
+    cluster_cli_connection::isolate(&mut command);
+    command.stdin(Stdio::null());
+    Ok(command)
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        // Both calls fail only if the process has already exited.
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
