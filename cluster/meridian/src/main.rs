@@ -35,6 +35,14 @@ enum Command {
     Drill(scenarios::DrillArgs),
     /// Benchmark a Temporal-compatible server.
     Bench(scenarios_load::bench::BenchArgs),
+    /// Time status, failover and switchover commands as the number of open runs grows.
+    ///
+    /// Starts its own two clusters on SQLite in a temporary directory. For each size, it opens runs
+    /// that no worker polls, waits for a current verification result, measures the CPU use at rest,
+    /// and times the commands.
+    ///
+    /// Example: `meridian bench-failover --runs 20000,200000`
+    BenchFailover(scenarios_load::bench::failover::FailoverBenchArgs),
     /// Print a shell completion script.
     ///
     /// Example: `meridian completions bash > /etc/bash_completion.d/meridian`
@@ -122,7 +130,7 @@ fn main() -> ExitCode {
         }
     };
     let fail = match arguments.command {
-        Command::Operator(_) | Command::Bench(_) => cluster_cli::fail,
+        Command::Operator(_) | Command::Bench(_) | Command::BenchFailover(_) => cluster_cli::fail,
         _ => cluster_cli::fail_with_excerpt,
     };
     let ended = runtime.block_on(run(arguments.command));
@@ -140,6 +148,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Backup(args) => cluster_server::backup(args).await,
         Command::Drill(args) => scenarios::run(args).await,
         Command::Bench(args) => scenarios_load::bench::run(args).await,
+        Command::BenchFailover(args) => scenarios_load::bench::failover::run(args).await,
         Command::Completions { shell } => {
             let mut lines = Vec::new();
             clap_complete::generate(shell, &mut Arguments::command(), "meridian", &mut lines);

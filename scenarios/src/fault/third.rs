@@ -45,8 +45,9 @@ impl Hands<'_> {
 
     /// Runs of which the command says that events are lacking.
     async fn told_ahead(&self, to: &str, third: &str) -> anyhow::Result<Option<u64>> {
-        let line =
-            format!("namespace failover --to {to} --dry-run --output json --namespace {NAMESPACE}");
+        let line = format!(
+            "namespace failover --to {to} --dry-run --accept-unknown -o json -n {NAMESPACE}"
+        );
         let words: Vec<_> = line.split(' ').collect();
         let (code, printed) = self.type_in(to, &words)?.ended(&line).await?;
         if code != 0 {

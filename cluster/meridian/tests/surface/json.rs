@@ -23,6 +23,7 @@ const DOCUMENTS: &[Document] = &[
     ("audit list",                "$[]",          "Shown",    "cluster/cli/src/audit.rs"),
     ("audit verify",              "$",            "Verified", "cluster/cli/src/audit.rs"),
     ("bench",                     "$.sections[]", "Section",  "scenarios/load/src/bench/report.rs"),
+    ("bench-failover",            "$",            "FailoverBench", "scenarios/load/src/bench/failover/results.rs"),
     ("cluster describe",          "$[]",          "Shown",    "cluster/cli/src/clusters.rs"),
     ("cluster list",              "$[]",          "Shown",    "cluster/cli/src/clusters.rs"),
     ("dlq list",                  "$[]",          "Queue",    "cluster/cli/src/dead_letters.rs"),
@@ -39,6 +40,8 @@ const DOCUMENTS: &[Document] = &[
     ("replication repair",        "$",            "Found",    "cluster/cli/src/completeness.rs"),
     ("replication repair --query","$",            "Sent",     "cluster/cli/src/status/repair.rs"),
     ("replication status",        "$",            "Status",   "cluster/cli/src/status.rs"),
+    ("verify",                    "$",            "VerifyReport", "cluster/cli/src/verify.rs"),
+    ("verify --repair",           "$",            "Replacement", "cluster/cli/src/verify/replace.rs"),
 ];
 
 const FOLDERS: [&str; 5] = [
