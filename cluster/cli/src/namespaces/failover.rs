@@ -269,7 +269,7 @@ fn refusal(args: &FailoverArgs, report: &Report) -> Option<(u8, String)> {
         .iter()
         .map(|third| third.target_lacks.runs_left_behind());
     let elsewhere = usize::try_from(elsewhere.max().unwrap_or(0)).unwrap_or(usize::MAX);
-    let at_least = report.tail.workflows.max(elsewhere);
+    let at_least = report.tail.workflows.unwrap_or(0).max(elsewhere);
     let lacking = usize::try_from(report.lacking.runs_left_behind()).unwrap_or(usize::MAX);
     let (known, lost) = match report.lacking.known {
         true => (true, lacking),
@@ -380,15 +380,15 @@ fn forecast(report: &Report) -> Vec<String> {
         report.from, report.to, report.from
     ));
     lines.push("            If its database is lost, these writes are lost".to_owned());
-    if tail.known && tail.workflows == 0 {
+    if tail.workflows == Some(0) {
         lines.push(format!(
             "            {} reports no events that {} has not acknowledged, but this does not rule out a loss",
             report.from, report.to
         ));
-    } else if tail.known {
+    } else if let Some((workflows, events)) = tail.workflows.zip(tail.events) {
         lines.push(format!(
-            "            at least {} workflows have {} events that {} has not acknowledged",
-            tail.workflows, tail.events, report.to
+            "            at least {workflows} workflows have {events} events that {} has not acknowledged",
+            report.to
         ));
         for run in tail.runs.iter().take(TAIL_SHOWN) {
             lines.push(format!(
@@ -446,8 +446,8 @@ mod tests {
             tail: Tail {
                 known: true,
                 reason: String::new(),
-                workflows: 0,
-                events: 0,
+                workflows: Some(0),
+                events: Some(0),
                 runs: vec![],
             },
             lacking,

@@ -79,6 +79,7 @@ async fn standby_reports_an_unreachable_active_cluster_with_the_last_contact() {
     let (code, forecast) = json(standby, "namespace failover --to east --dry-run").await;
     assert_eq!(code, Some(3), "{forecast}");
     assert_eq!(forecast["last_contact"]["time"], contact["time"]);
+    assert_eq!(forecast["tail"].get("workflows"), Some(&Value::Null));
     let (code, _) = run(standby, "replication status --streams-only").await;
     assert_eq!(code, Some(0));
 }

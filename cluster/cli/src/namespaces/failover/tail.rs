@@ -18,8 +18,9 @@ pub(super) struct Tail {
     pub known: bool,
     /// Why not.
     pub reason: String,
-    pub workflows: usize,
-    pub events: i64,
+    /// `None` if unknown, as is `events`.
+    pub workflows: Option<usize>,
+    pub events: Option<i64>,
     pub runs: Vec<TailRun>,
 }
 
@@ -41,19 +42,20 @@ pub(super) async fn of(
     let unknown = |reason: String| Tail {
         known: false,
         reason,
-        workflows: 0,
-        events: 0,
+        workflows: None,
+        events: None,
         runs: Vec::new(),
     };
     match tokio::time::timeout(TAIL_WITHIN, ask_tail(args, server, namespace_id)).await {
         Ok(Ok(runs)) => Tail {
             known: true,
             reason: String::new(),
-            workflows: runs.len(),
-            events: runs
-                .iter()
-                .map(|r| (r.next_event_id - r.first_event_id).max(0))
-                .sum(),
+            workflows: Some(runs.len()),
+            events: Some(
+                runs.iter()
+                    .map(|r| (r.next_event_id - r.first_event_id).max(0))
+                    .sum(),
+            ),
             runs,
         },
         Ok(Err(error)) => unknown(output::explain(&error)),
