@@ -42,7 +42,9 @@ fn of_differences(result: &Verification, active: Option<&str>) -> Vec<String> {
             result.differing_settings.join(", ")
         ));
     }
-    if !result.findings.iter().all(RunFinding::needs_replacement) {
+    // A backfill counts its runs without listing them.
+    let has_unlisted = result.differing_runs > Some(result.findings.len() as i64);
+    if has_unlisted || !result.findings.iter().all(RunFinding::needs_replacement) {
         remedies.push(format!(
             "resend the runs with `meridian replication repair {namespace} {} {}`",
             shell_option("--from", &result.from),

@@ -66,7 +66,12 @@ async fn json_has_no_zero_for_what_was_not_compared() {
 
 #[tokio::test(start_paused = true)]
 async fn each_finding_has_its_remedy() {
+    let backfill = Verification {
+        findings: Vec::new(),
+        ..different("west", "east", "missing", "east", "a")
+    };
     for (finding, remedy) in [
+        (backfill, "next: resend the runs"),
         (
             different("west", "east", "behind", "east", "a"),
             "next: resend the runs with `meridian replication repair --namespace ns-0 --from west \
