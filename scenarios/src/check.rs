@@ -12,8 +12,13 @@ mod open;
 mod operations;
 mod queries;
 mod schedules;
+mod settings;
 mod shape;
+mod state;
+mod tail;
+mod terminations;
 mod timers;
+mod verification;
 
 use std::collections::BTreeMap;
 
@@ -26,13 +31,17 @@ use serde::Serialize;
 
 pub(crate) use acknowledged::{Holdings, lost, runs_of_lost};
 pub use checker::Checker;
-pub(crate) use equal::difference as equal_difference;
+pub(crate) use equal::{difference as equal_difference, judge as equal_histories};
 pub(crate) use families::successor;
 pub use limits::{Measured, within};
 pub(crate) use limits::{
     first_write_after, no_failed_calls, timer_lateness_ms, trouble_until, write_pause,
 };
 pub(crate) use open::open_runs;
+pub(crate) use settings::settings_kept;
+pub(crate) use state::{ClusterState, equal_state, parents_notified};
+pub(crate) use tail::lost_only_tail;
+pub(crate) use verification::no_false_alarm;
 
 use crate::{definition::Loss, oracle::Call};
 
@@ -94,9 +103,30 @@ pub struct Case {
     /// When the sides of a forced failover had met again. What a losing branch holds of signals, cancellations
     /// and terminations must then come back to every run that is still open.
     pub met_again_ms: Option<u64>,
+    /// The namespace's failover version at the end.
+    pub final_version: i64,
+    /// When each cluster was first seen to have that version, in milliseconds of the run.
+    pub final_version_seen_ms: BTreeMap<String, u64>,
+    /// Whether the disk of an active cluster was destroyed.
+    pub lost_disk: bool,
 }
 
 impl Case {
+    /// Returns whether a call was sent after `cluster` had the final failover version.
+    fn is_after_last_failover(&self, call: &Call, cluster: &str) -> bool {
+        let seen = self.final_version_seen_ms.get(cluster);
+        seen.is_some_and(|seen| call.sent_ms() > *seen)
+    }
+
+    /// Returns whether a call was acknowledged and no forced failover can have lost it. That holds
+    /// if both the cluster that received it and the active cluster had the final failover version.
+    fn must_survive(&self, call: &Call) -> bool {
+        call.acknowledged()
+            && (self.loss == Loss::None
+                || (self.is_after_last_failover(call, &call.cluster)
+                    && self.is_after_last_failover(call, &self.active)))
+    }
+
     pub(crate) fn surviving(&self) -> Option<&Histories> {
         self.clusters.iter().find(|c| c.cluster == self.active)
     }
@@ -160,6 +190,7 @@ pub fn judge(case: &Case) -> Vec<Judgement> {
     judgements.extend(queries::judge(case));
     judgements.extend(schedules::judge(case));
     judgements.extend(families::judge(case));
+    judgements.extend(terminations::judge(case));
     judgements
 }
 
@@ -330,6 +361,19 @@ mod crafted {
             losing: Vec::new(),
             unread: Vec::new(),
             met_again_ms: None,
+            final_version: 1,
+            final_version_seen_ms: BTreeMap::new(),
+            lost_disk: false,
+        }
+    }
+
+    /// Like [`case`], with a forced failover to east at 1 s that west learns of at 20 s.
+    pub(super) fn failed_over(events: Vec<HistoryEvent>) -> Case {
+        Case {
+            loss: Loss::AccountedFor,
+            final_version: 2,
+            final_version_seen_ms: [("east".into(), 1_000), ("west".into(), 20_000)].into(),
+            ..case(events)
         }
     }
 

@@ -189,6 +189,10 @@ pub struct Workload {
     /// Number of schedules per client. Each starts a workflow every second, and half of them are
     /// paused repeatedly.
     pub schedules: u32,
+    /// Whether clients also call the remaining mutating RPCs: namespace, search attribute, rule,
+    /// task queue and schedule changes, activity and workflow operator commands, and standalone
+    /// activities. Clients of different clusters change the same objects.
+    pub all_rpcs: bool,
     /// Number of other namespaces. Their workflows receive 40 signals per second in total.
     pub neighbours: u32,
     /// Every Nth order uses the same workflow ID in every cluster. 0 means none.
@@ -225,6 +229,7 @@ impl Default for Workload {
             mix: Vec::new(),
             heartbeats: false,
             schedules: 0,
+            all_rpcs: false,
             neighbours: 0,
             shared_order_every: 0,
             shared_starts: Vec::new(),

@@ -89,6 +89,62 @@ pub enum Op {
         /// The last number that it was told of; 0 for none.
         found: u64,
     },
+    /// A request whose effect is not looked up in a history. The call's workflow id is its target.
+    Request {
+        /// The protobuf package and the name of the RPC.
+        rpc: String,
+        /// The value that it writes, if a checker reads that back.
+        setting: Option<Setting>,
+    },
+}
+
+/// A value that a request writes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Setting {
+    /// The kind of object.
+    pub kind: SettingKind,
+    /// The object's name.
+    pub name: String,
+    /// The new value, or `None` if the object is removed.
+    pub value: Option<String>,
+}
+
+/// The kinds of objects whose changes are read back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SettingKind {
+    /// A key of the namespace's data.
+    NamespaceData,
+    /// A custom search attribute.
+    SearchAttribute,
+    /// A workflow rule.
+    WorkflowRule,
+    /// The rate limit of an activity task queue.
+    TaskQueueLimit,
+    /// A schedule. Its value is its note.
+    Schedule,
+}
+
+impl Setting {
+    /// The value of an object of which only the existence is checked.
+    pub const PRESENT: &str = "present";
+
+    /// Describes a write of `value`.
+    pub fn new(kind: SettingKind, name: &str, value: &str) -> Self {
+        Self {
+            value: Some(value.to_owned()),
+            ..Self::removed(kind, name)
+        }
+    }
+
+    /// Describes a removal.
+    pub fn removed(kind: SettingKind, name: &str) -> Self {
+        Self {
+            kind,
+            name: name.to_owned(),
+            value: None,
+        }
+    }
 }
 
 /// A change of a schedule that starts a workflow each second.
@@ -143,6 +199,7 @@ impl Op {
             Self::Activity { .. } => "activity",
             Self::Heartbeat { .. } => "heartbeat",
             Self::Attempt { .. } => "attempt",
+            Self::Request { .. } => "request",
         }
     }
 }
@@ -173,6 +230,11 @@ impl Call {
         self.error.is_none()
     }
 
+    /// Returns when the request was sent, in milliseconds of the run.
+    pub fn sent_ms(&self) -> u64 {
+        self.at_ms.saturating_sub(self.took_ms)
+    }
+
     /// The call in a few words.
     pub fn describe(&self) -> String {
         let detail = match &self.op {
@@ -190,6 +252,7 @@ impl Call {
             Op::Activity { activity_id } => format!(" {activity_id}"),
             Op::Heartbeat { number } => format!(" {number}"),
             Op::Attempt { found } => format!(" with heartbeat {found}"),
+            Op::Request { rpc, .. } => format!(" {}", rpc.rsplit('.').next().unwrap_or(rpc)),
         };
         format!(
             "{}{detail} of {} run {} acknowledged by {} at {:.3} s",
@@ -262,6 +325,15 @@ impl Oracle {
             }
         }
         kept.calls.push(call);
+    }
+
+    /// Withdraws the acknowledgement of calls whose only copy was destroyed. Checkers then treat
+    /// their outcome as unknown. The call log on disk keeps the acknowledgement.
+    pub fn mark_lost(&self, lost: &[Call]) {
+        let mut kept = self.kept.lock();
+        for call in kept.calls.iter_mut().filter(|call| lost.contains(call)) {
+            call.error = Some("DataLoss: not replicated before the disk was destroyed".to_owned());
+        }
     }
 
     /// How many calls were acknowledged, and how many were not.

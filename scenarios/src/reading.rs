@@ -1,6 +1,8 @@
 //! Reads what clusters hold, by the public API: which runs there are, and each run's history from each
 //! cluster's own data. The same reading serves convergence (are both sides equal yet?) and the judges.
 
+mod state;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
@@ -29,6 +31,8 @@ use scenarios_load::{
 };
 use tokio::time::Instant;
 use tonic::{Code, Status};
+
+pub(crate) use state::cluster_state;
 
 use crate::{
     check::{EVIDENCE_MAX, Histories, LosingBranch, RunKey, equal_difference, is_open, successor},

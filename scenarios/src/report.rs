@@ -284,6 +284,9 @@ mod tests {
             losing: Vec::new(),
             unread: Vec::new(),
             met_again_ms: None,
+            final_version: 1,
+            final_version_seen_ms: Default::default(),
+            lost_disk: false,
         };
         let timeline = Timeline::new(RunClock::start(std::time::SystemTime::now()));
         timeline.mark(Kind::Fault, Some("west"), "kill -9 <all>");

@@ -1,11 +1,14 @@
 //! Runs one drill from start to verdict: build the world, put load on it, do the steps, let everything
 //! finish, read what both sides hold, judge, report.
 
+mod destroyed;
 mod inspect;
 mod lists;
 mod measure;
 mod progress;
 mod settle;
+mod state;
+mod verification;
 
 use std::{
     path::{Path, PathBuf},
@@ -23,7 +26,7 @@ use crate::{
     oracle::Oracle,
     report::{Report, Verdict},
     timeline::{Kind, RunClock, Timeline},
-    workload::{Side, Workload},
+    workload::{FEATURE_SETTINGS, Side, Workload},
     world::{self, Machine, Skipped, World},
 };
 use inspect::Inspection;
@@ -68,6 +71,12 @@ pub(crate) async fn run(
     if let Some(program) = &options.worker {
         drill.workload.worker_command = vec![program.clone()];
     }
+    if drill.workload.all_rpcs {
+        for name in FEATURE_SETTINGS {
+            let setting = drill.world.settings.entry(name.to_owned());
+            setting.or_insert(toml::Value::Boolean(true));
+        }
+    }
     let dir = folder(&options.out, &drill.name)?;
     let clock = RunClock::start(machine.wall());
     let timeline = Timeline::new(clock);
@@ -100,6 +109,9 @@ pub(crate) async fn run(
             .judgements
             .push(inspection.end(&world, &course.sides).await);
     }
+    course.check_final_state(&case).await;
+    course.check_verification(&case).await;
+    save_metrics(&world, &dir).await?;
     course.judge_branches(&world);
     let open = check::open_runs(&case);
     if !open.is_empty() {
@@ -189,7 +201,7 @@ impl Course<'_> {
             Kind::Action
         };
         if let Action::Failover { to, .. } = action {
-            self.before_failover(to).await?;
+            self.before_failover(nth, to).await?;
         }
         let mut hands = Hands {
             world,
@@ -221,7 +233,7 @@ impl Course<'_> {
     }
 
     /// The part that the new active side lacks now.
-    async fn before_failover(&mut self, to: &str) -> anyhow::Result<()> {
+    async fn before_failover(&mut self, nth: usize, to: &str) -> anyhow::Result<()> {
         let side = self
             .sides
             .iter()
@@ -238,8 +250,10 @@ impl Course<'_> {
             fault.saturating_sub(u64::try_from(rpo.get().as_millis()).unwrap_or(u64::MAX));
         self.faults.forced(old.clone(), to, fault);
         let calls = self.oracle.calls();
-        let lacking = measure::lacking(side, &calls, from_ms.saturating_sub(10_000), fault).await;
-        self.faults.rpo = Some(lacking);
+        let (side, from_ms) = (side.clone(), from_ms.saturating_sub(10_000));
+        self.faults.rpo = Some(measure::lacking(&side, &calls, from_ms, fault).await);
+        self.excuse_destroyed_tail(nth, (&old, &side), from_ms)
+            .await;
         Ok(())
     }
 
@@ -326,6 +340,19 @@ impl Course<'_> {
             &self.timeline,
         )
     }
+}
+
+/// Writes the final metrics of each cluster's first process beside its logs.
+async fn save_metrics(world: &World, dir: &Path) -> anyhow::Result<()> {
+    for cluster in &world.clusters {
+        // A drill may leave the first process stopped.
+        if let Ok(metrics) = cluster.metrics().await {
+            let path = dir.join(&cluster.name).join("metrics.txt");
+            std::fs::write(&path, metrics)
+                .with_context(|| format!("cannot write {}", path.display()))?;
+        }
+    }
+    Ok(())
 }
 
 fn millis(d: Duration) -> u64 {

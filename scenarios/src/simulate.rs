@@ -1,6 +1,8 @@
 //! Drills in simulated time, one run per seed. Seeds run beside one another, each in a thread of its own. A seed that
 //! fails is run again with fewer troubles, less load and less time, until nothing more can be left out.
 
+#[cfg(test)]
+mod coverage;
 #[cfg(debug_assertions)]
 pub(crate) mod mutants;
 mod variant;

@@ -1,6 +1,7 @@
 //! The load of a drill: clients that start and signal workflows, workers on both sides, and probes that
 //! watch lag and roles. Every call goes to the oracle.
 
+mod api;
 mod clients;
 mod heartbeats;
 mod interventions;
@@ -15,10 +16,15 @@ mod workers;
 use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
-use scenarios_load::client::Client;
+use proto_services::temporal::{
+    api::operatorservice::v1::operator_service_client::OperatorServiceClient,
+    server::api::adminservice::v1::admin_service_client::AdminServiceClient,
+};
+use scenarios_load::{client::Client, connect::Api};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
+pub(crate) use api::{FEATURE_SETTINGS, PARKED};
 pub(crate) use clients::{FINISH, Traffic};
 pub(crate) use mix::FROM_MESSENGER;
 pub(crate) use probe::Markers;
@@ -55,6 +61,21 @@ impl Side {
                 client: Client::new(c.connections(), NAMESPACE, QUEUE),
             })
             .collect()
+    }
+
+    /// Returns a client of the workflow service.
+    pub(crate) fn api(&self) -> Api {
+        self.client.connections().api()
+    }
+
+    /// Returns a client of the operator service.
+    pub(crate) fn operator(&self) -> OperatorServiceClient {
+        OperatorServiceClient::new(self.client.connections().channel())
+    }
+
+    /// Returns a client of the admin service.
+    pub(crate) fn admin(&self) -> AdminServiceClient {
+        AdminServiceClient::new(self.client.connections().channel())
     }
 }
 

@@ -98,7 +98,7 @@ impl Holdings {
             Op::Reset { new_run_id } => self.runs.contains(new_run_id),
             Op::Delete => !self.runs.contains(&call.run_id),
             // They have judges of their own.
-            Op::Query { .. } | Op::Schedule { .. } => true,
+            Op::Query { .. } | Op::Schedule { .. } | Op::Request { .. } => true,
             Op::Signal { name } => self.signals.contains(&named(name)),
             Op::Cancel { reason } => self.cancellations.contains(&named(reason)),
             Op::Terminate { reason } => self.terminations.contains(&named(reason)),
@@ -293,6 +293,7 @@ fn should_have_come_back(case: &Case, surviving: &Histories, call: &Call) -> boo
         | Op::Delete
         | Op::Query { .. }
         | Op::Schedule { .. }
+        | Op::Request { .. }
         | Op::CompleteUpdate { .. }
         | Op::Reset { .. }
         | Op::WorkflowTask { .. }
@@ -310,8 +311,11 @@ fn open_long_after(case: &Case, surviving: &Histories, call: &Call, met_ms: u64)
     let at = |ms: u64| (i128::from(case.begun_unix_ms) + i128::from(ms)) * 1_000_000;
     let (sent, given) = (at(call.at_ms), at(met_ms.saturating_add(RETURN_MS)));
     let time = |event: Option<&HistoryEvent>| nanos(event.and_then(|e| e.event_time.as_ref()));
-    surviving.runs.iter().any(|((id, _), events)| {
-        *id == call.workflow_id && time(events.first()) <= sent && time(events.last()) > given
+    // A termination that names a run is not meant for a later run of the same id.
+    let names_run = matches!(call.op, Op::Terminate { .. }) && !call.run_id.is_empty();
+    surviving.runs.iter().any(|((id, run), events)| {
+        let is_target = *id == call.workflow_id && (!names_run || *run == call.run_id);
+        is_target && time(events.first()) <= sent && time(events.last()) > given
     })
 }
 

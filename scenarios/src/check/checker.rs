@@ -15,6 +15,14 @@ pub enum Checker {
     OneOpenRun,
     /// All clusters hold equal histories.
     EqualHistories,
+    /// All clusters describe equal workflows, activities, schedules and namespace settings.
+    EqualState,
+    /// No acknowledged change of a setting or schedule is undone by an earlier change.
+    Settings,
+    /// A termination ends no unrelated run.
+    Terminations,
+    /// The standing verification reports no difference between equal clusters.
+    Verification,
     /// Every timer fires once, and not early.
     Timers,
     /// Every workflow closes.

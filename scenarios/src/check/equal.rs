@@ -5,7 +5,7 @@ use proto_messages::temporal::api::history::v1::HistoryEvent;
 use super::{Case, Checker, Histories, Judgement, RunKey, run_name};
 
 /// Compares all clusters with the first.
-pub(super) fn judge(case: &Case) -> Judgement {
+pub(crate) fn judge(case: &Case) -> Judgement {
     let mut against: Vec<String> = case
         .clusters
         .iter()

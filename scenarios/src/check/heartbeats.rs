@@ -3,19 +3,16 @@
 use std::collections::BTreeMap;
 
 use super::{Case, Checker, Judgement};
-use crate::{definition::Loss, oracle::Op};
+use crate::oracle::Op;
 
 const RULE: &str = "the next activity attempt receives the last acknowledged heartbeat";
 
-/// Judges every attempt by the heartbeats before it. Where acknowledged writes may be lost, so may these.
+/// Checks every attempt against the earlier heartbeats that no forced failover can have lost.
 pub(super) fn judge(case: &Case) -> Option<Judgement> {
-    if case.loss == Loss::AccountedFor {
-        return None;
-    }
     // Each run has one activity and one who reports: numbers rise.
     let mut acknowledged: BTreeMap<&str, u64> = BTreeMap::new();
     let (mut attempts, mut against) = (0, Vec::new());
-    for call in case.calls.iter().filter(|call| call.acknowledged()) {
+    for call in case.calls.iter().filter(|call| case.must_survive(call)) {
         match &call.op {
             Op::Heartbeat { number } => {
                 let last = acknowledged.entry(&call.run_id).or_default();
@@ -58,6 +55,20 @@ mod tests {
         let calls = (0..).zip(ops);
         case.calls = calls.map(|(at, op)| acknowledged(op, at)).collect();
         judge(&case).map(|judgement| judgement.passed)
+    }
+
+    #[test]
+    fn after_a_forced_failover_only_heartbeats_of_the_winning_side_must_survive() {
+        let passes = |heartbeat_ms| {
+            let mut case = failed_over(good());
+            case.calls = vec![
+                acknowledged(Op::Heartbeat { number: 2 }, heartbeat_ms),
+                acknowledged(Op::Attempt { found: 1 }, 30_000),
+            ];
+            judge(&case).is_none_or(|judgement| judgement.passed)
+        };
+        assert!(passes(10_000), "west was still active");
+        assert!(!passes(25_000), "west forwarded it to east");
     }
 
     #[test]

@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
+use proto_messages::temporal::api::history::v1::HistoryEvent;
+use scenarios_load::script::nanos;
 
-use super::{Case, Checker, Judgement};
+use super::{Case, Checker, Judgement, is_open};
 use crate::{
     definition::Loss,
     oracle::{Call, Op, ScheduleOp},
@@ -29,17 +31,15 @@ pub(super) fn judge(case: &Case) -> Option<Judgement> {
         return None;
     }
     let mut started: BTreeMap<&str, Moments> = BTreeMap::new();
-    let runs = case
-        .surviving()
-        .into_iter()
-        .flat_map(|held| held.runs.keys());
-    for (workflow, _) in runs {
+    let runs = case.surviving().into_iter().flat_map(|held| &held.runs);
+    for ((workflow, _), events) in runs {
         let named = schedules.keys().find_map(|id| {
             let moment = workflow.strip_prefix(id)?.strip_prefix('-')?;
             Some((*id, moment.parse::<Timestamp>().ok()?.as_second()))
         });
         if let Some((id, moment)) = named {
-            *started.entry(id).or_default().entry(moment).or_default() += 1;
+            let runs = started.entry(id).or_default().entry(moment).or_default();
+            runs.push(events);
         }
     }
     let (mut moments, mut against) = (0, Vec::new());
@@ -67,13 +67,13 @@ pub(super) fn judge(case: &Case) -> Option<Judgement> {
     ))
 }
 
-/// How many runs there are for a moment, in seconds since the epoch.
-type Moments = BTreeMap<i64, u32>;
+/// The histories of the runs of each scheduled time, in seconds since the epoch.
+type Moments<'a> = BTreeMap<i64, Vec<&'a [HistoryEvent]>>;
 
 struct Judged<'a> {
     case: &'a Case,
     changes: Vec<&'a Call>,
-    started: Moments,
+    started: Moments<'a>,
 }
 
 impl Judged<'_> {
@@ -87,11 +87,16 @@ impl Judged<'_> {
             .collect();
         let is_whole = self.case.loss == Loss::None;
         for (moment, runs) in self.started.range(begun..) {
-            // After a forced failover both sides may have started it; one of the runs is given up.
-            if *runs > 1 && is_whole {
+            // After a forced failover, the losing side may have started it too, even while the
+            // winning side had paused the schedule.
+            let runs = runs.iter().filter(|events| {
+                is_whole || events.first().map(|e| e.version) == Some(self.case.final_version)
+            });
+            let runs = runs.count();
+            if runs > 1 {
                 faults.push(format!("{runs} runs for {}", shown(*moment)));
             }
-            if is_whole && self.is_surely_paused(*moment) {
+            if runs > 0 && self.is_surely_paused(*moment) {
                 faults.push(format!(
                     "a run for {} although the schedule was paused",
                     shown(*moment)
@@ -113,20 +118,50 @@ impl Judged<'_> {
                 None => faults.push("the schedule never started a workflow".to_owned()),
             }
         }
-        for call in self
-            .changes
-            .iter()
-            .filter(|call| call.acknowledged() && is_whole)
-        {
-            if let Op::Schedule {
-                change: ScheduleOp::Backfill { first, last },
-            } = call.op
-            {
-                let missing = (first..=last).filter(|moment| !self.started.contains_key(moment));
-                faults.extend(missing.map(|m| format!("{} was not backfilled", shown(m))));
-            }
-        }
+        faults.extend(self.changes.iter().flat_map(|c| self.backfill_faults(c)));
         faults
+    }
+
+    /// Checks that a backfill ran, and that it did not run again after it had finished.
+    fn backfill_faults(&self, call: &Call) -> Vec<String> {
+        let Op::Schedule {
+            change: ScheduleOp::Backfill { first, last },
+        } = call.op
+        else {
+            return Vec::new();
+        };
+        // Both sides may run a backfill that was sent to both, or replicated before the failover.
+        let is_on_one_side = self.case.is_after_last_failover(call, &self.case.active)
+            && self.changes.iter().filter(|c| c.op == call.op).count() == 1;
+        let fault = |moment| match self.started.get(&moment) {
+            None if self.case.must_survive(call) => {
+                Some(format!("{} was not backfilled", shown(moment)))
+            }
+            Some(runs) if is_on_one_side && self.ran_again(runs) => Some(format!(
+                "{} was backfilled again after its run had closed",
+                shown(moment)
+            )),
+            _ => None,
+        };
+        (first..=last).filter_map(fault).collect()
+    }
+
+    /// Returns whether one of the runs started well after another had closed.
+    fn ran_again(&self, runs: &[&[HistoryEvent]]) -> bool {
+        let time = |event: &HistoryEvent| nanos(event.event_time.as_ref());
+        let closed = runs.iter().filter(|events| !is_open(events));
+        let first_close = closed.filter_map(|events| events.last()).map(time).min();
+        let starts = runs.iter().filter_map(|events| events.first());
+        let margin = i128::from(self.near_ms()) * 1_000_000;
+        let times = first_close.zip(starts.map(time).max());
+        times.is_some_and(|(close, start)| start > close + margin)
+    }
+
+    /// Returns whether a pause takes precedence over all earlier changes. Reapplied changes are
+    /// ordered by the clocks of the clusters that accepted them.
+    fn is_binding(&self, pause: &Call) -> bool {
+        self.case.must_survive(pause)
+            && (self.case.loss == Loss::None || self.case.clocks_differ_ms == 0)
     }
 
     fn acknowledged(&self, op: &ScheduleOp) -> Option<&Call> {
@@ -147,7 +182,7 @@ impl Judged<'_> {
             };
             match (change, surely) {
                 (ScheduleOp::Pause, false) => since = since.or(Some(sent)),
-                (ScheduleOp::Pause, true) if call.acknowledged() => since = Some(call.at_ms),
+                (ScheduleOp::Pause, true) if self.is_binding(call) => since = Some(call.at_ms),
                 (ScheduleOp::Unpause, false) if call.acknowledged() => {
                     pauses.extend(since.take().map(|since| (since, call.at_ms)));
                 }
@@ -251,5 +286,61 @@ mod tests {
             judged(&life, &[1, 2, 5, 8, 9]),
             ["tick: a run for 1970-01-01T00:00:05Z although the schedule was paused"]
         );
+    }
+
+    /// Returns the evidence after a forced failover to east. Each run is given as (scheduled time,
+    /// failover version, start in seconds) and closes 2 s after its start.
+    fn after_failover(calls: &[(&str, ScheduleOp, u64)], runs: &[(i64, i64, i64)]) -> Vec<String> {
+        let mut case = failed_over(good());
+        case.begun_unix_ms = 1_000_000;
+        let calls = calls.iter().cloned().map(|(cluster, change, at)| Call {
+            cluster: cluster.to_owned(),
+            workflow_id: "tick".to_owned(),
+            ..acknowledged(Op::Schedule { change }, at)
+        });
+        case.calls = calls.collect();
+        for (n, (moment, version, start)) in runs.iter().enumerate() {
+            let mut events = good();
+            for event in &mut events {
+                event.version = *version;
+                event.event_time.get_or_insert_default().seconds += start - 1;
+            }
+            let run = (format!("tick-{}", shown(*moment)), format!("run-{n}"));
+            case.clusters[1].runs.insert(run, events);
+        }
+        judge(&case).expect("there is a schedule").evidence
+    }
+
+    #[test]
+    fn the_winning_side_starts_a_time_once_and_keeps_its_pause() {
+        let created = [("west", ScheduleOp::Create, 0)];
+        let (losing, winning) = ((1_005, 1, 1_005), (1_005, 2, 1_005));
+        assert_eq!(after_failover(&created, &[losing, winning]), [""; 0]);
+        assert_eq!(after_failover(&created, &[winning, winning]).len(), 1);
+        let paused = |cluster| {
+            [
+                (cluster, ScheduleOp::Pause, 2_000),
+                (cluster, ScheduleOp::Unpause, 9_000),
+            ]
+        };
+        assert_eq!(after_failover(&paused("east"), &[losing]), [""; 0]);
+        assert_eq!(after_failover(&paused("west"), &[winning]), [""; 0]);
+        assert_eq!(after_failover(&paused("east"), &[winning]).len(), 1);
+    }
+
+    #[test]
+    fn a_backfill_of_the_winner_runs_and_a_finished_one_does_not_run_again() {
+        let backfill = |cluster, at| [(cluster, ScheduleOp::Backfill { first: 7, last: 7 }, at)];
+        assert_eq!(after_failover(&backfill("west", 2_000), &[]), [""; 0]);
+        assert_eq!(
+            after_failover(&backfill("east", 2_000), &[]),
+            ["tick: 1970-01-01T00:00:07Z was not backfilled"]
+        );
+        let twice = [(7, 1, 1_002), (7, 2, 1_020)];
+        assert_eq!(
+            after_failover(&backfill("west", 2_000), &twice),
+            ["tick: 1970-01-01T00:00:07Z was backfilled again after its run had closed"]
+        );
+        assert_eq!(after_failover(&backfill("west", 500), &twice), [""; 0]);
     }
 }

@@ -1,7 +1,7 @@
 //! Takes the measures of a run: what was lacking at a forced failover, how long recovery took, how long
 //! writes paused.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use proto_messages::temporal::api::history::v1::{HistoryEvent, history_event::Attributes};
 
@@ -32,6 +32,8 @@ pub(super) struct Faults {
     pub(super) load_until_ms: u64,
     pub(super) converge_ms: Option<u64>,
     pub(super) rpo: Option<Lacking>,
+    /// Whether the disk of an active cluster was destroyed.
+    pub(super) lost_disk: bool,
     struck: Vec<u64>,
     mended: Vec<u64>,
     /// Forced failovers: from whom, to whom, and the fault that led to it.
@@ -114,6 +116,16 @@ impl Faults {
 
 /// Which writes acknowledged between two moments a side does not hold now.
 pub(super) async fn lacking(side: &Side, calls: &[Call], from_ms: u64, until_ms: u64) -> Lacking {
+    let lost = missing(side, calls, from_ms, until_ms).await;
+    let oldest = lost.iter().map(|c| c.at_ms).min();
+    Lacking {
+        writes: lost.len(),
+        age_ms: oldest.map_or(0, |at| until_ms.saturating_sub(at)),
+    }
+}
+
+/// Returns the calls that were acknowledged between two times and whose effect `side` is missing.
+pub(super) async fn missing(side: &Side, calls: &[Call], from_ms: u64, until_ms: u64) -> Vec<Call> {
     let recent = |call: &&Call| (from_ms..=until_ms).contains(&call.at_ms);
     let touched = calls.iter().filter(recent);
     let touched: BTreeSet<&str> = touched.map(|c| c.workflow_id.as_str()).collect();
@@ -125,12 +137,27 @@ pub(super) async fn lacking(side: &Side, calls: &[Call], from_ms: u64, until_ms:
     let held = Holdings::of(&reading::histories(side, &runs).await);
     // Nobody promised when a deletion is done elsewhere.
     let lost = lost(calls, &held).into_iter();
-    let lost: Vec<&Call> = lost.filter(recent).filter(|c| c.op != Op::Delete).collect();
-    let oldest = lost.iter().map(|c| c.at_ms).min();
-    Lacking {
-        writes: lost.len(),
-        age_ms: oldest.map_or(0, |at| until_ms.saturating_sub(at)),
+    let lost = lost.filter(recent).filter(|c| c.op != Op::Delete);
+    lost.cloned().collect()
+}
+
+/// Returns when each cluster began to report `version` without reporting another one afterwards.
+pub(super) fn version_seen_ms(entries: &[Entry], version: i64) -> BTreeMap<String, u64> {
+    let mut seen = BTreeMap::new();
+    for entry in entries.iter().filter(|entry| entry.kind == Kind::Role) {
+        let mut parts = entry.what.split(", ");
+        let reported = parts.find_map(|part| part.strip_prefix("version ")?.parse::<i64>().ok());
+        match (&entry.cluster, reported) {
+            (Some(cluster), Some(reported)) if reported == version => {
+                seen.entry(cluster.clone()).or_insert(entry.at_ms);
+            }
+            (Some(cluster), Some(_)) => {
+                seen.remove(cluster);
+            }
+            _ => {}
+        }
     }
+    seen
 }
 
 /// Whether a history holds a signal of this name.
@@ -160,6 +187,9 @@ mod tests {
             role(3_000, "west", "west active, version 1"),
             role(4_000, "west", "east active, version 2"),
         ];
+        let seen = [("east".to_owned(), 2_000), ("west".to_owned(), 4_000)];
+        assert_eq!(version_seen_ms(&entries, 2), seen.into());
+        assert!(version_seen_ms(&entries, 1).is_empty());
         assert_eq!(faults.met_again_ms(&entries), None);
         faults.forced("west".into(), "east", 1_000);
         assert_eq!(faults.met_again_ms(&entries), Some(4_000));

@@ -25,9 +25,12 @@ impl Course<'_> {
     /// Gives open workflows what they wait for, waits until all have ended and both sides are equal.
     pub(super) async fn settle(&mut self, world: &World) -> anyhow::Result<Case> {
         self.progress.say("waiting for the clusters to converge");
-        let active = self.active_side(world).await?;
+        let (final_version, active) = self.active_side(world).await?;
         let mut read = reading::converge(&self.sides, &self.oracle.calls(), self.drill).await;
         let first_took = read.took;
+        if self.drill.workload.all_rpcs {
+            self.check_parked_workflows(&read.clusters, &active).await;
+        }
         // A run that has ended may have led to others, which have to end, too.
         for _ in 0..GENERATIONS_MAX {
             let (open, stuck) = self.finish_open(&read, &active).await;
@@ -62,6 +65,12 @@ impl Course<'_> {
             losing: Vec::new(),
             unread: Vec::new(),
             met_again_ms: self.faults.met_again_ms(&self.timeline.entries()),
+            final_version,
+            final_version_seen_ms: measure::version_seen_ms(
+                &self.timeline.entries(),
+                final_version,
+            ),
+            lost_disk: self.faults.lost_disk,
         };
         self.read_losing_branches(&mut case).await;
         for side in &self.sides {
@@ -87,8 +96,8 @@ impl Course<'_> {
     }
 
     /// The active cluster by the newest record any cluster has. From here on only those count in which the namespace
-    /// lives by its word.
-    async fn active_side(&mut self, world: &World) -> anyhow::Result<String> {
+    /// lives by its word. Returns the failover version and the cluster.
+    async fn active_side(&mut self, world: &World) -> anyhow::Result<(i64, String)> {
         let mut newest = None;
         for cluster in &world.clusters {
             let described = match world::describe(&cluster.connections()).await {
@@ -108,13 +117,13 @@ impl Course<'_> {
             };
             newest = newest.max(Some((described.failover_version, named)));
         }
-        let (_, active) = newest.context("the drill has no namespace")?;
+        let (version, active) = newest.context("the drill has no namespace")?;
         let described = world::describe(&world.cluster(&active)?.connections()).await?;
         let homes = described.replication_config.unwrap_or_default().clusters;
         self.sides.retain(|side| {
             side.cluster == active || homes.iter().any(|home| home.cluster_name == side.cluster)
         });
-        Ok(active)
+        Ok((version, active))
     }
 
     /// Signals what is still open: an order may have lost its signal with the side that took it, which

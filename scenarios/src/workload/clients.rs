@@ -13,7 +13,7 @@ use tokio::{task::JoinSet, time::Instant};
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Status};
 
-use super::{Side, heartbeats, interventions, mix, schedules, updates};
+use super::{Side, api, heartbeats, interventions, mix, schedules, updates};
 use crate::{
     definition::{Drill, Kind, SharedStart},
     oracle::{Op, Oracle, repeatable},
@@ -47,6 +47,7 @@ pub(crate) struct Traffic {
     pub(super) mix_per_second: f64,
     pub(super) kinds: Vec<Kind>,
     heartbeats: bool,
+    all_rpcs: bool,
     /// How many schedules each client has.
     pub(super) schedules: u32,
 }
@@ -96,6 +97,7 @@ impl Traffic {
                 false => load.mix.clone(),
             },
             heartbeats: load.heartbeats,
+            all_rpcs: load.all_rpcs,
             schedules: load.schedules,
         }
     }
@@ -134,6 +136,9 @@ impl Traffic {
             loops.spawn(updates::run(self.clone(), n, *home));
             loops.spawn(mix::run(self.clone(), n, *home));
             loops.spawn(schedules::run(self.clone(), n, *home));
+            if self.all_rpcs {
+                loops.spawn(api::run(self.clone(), n, *home));
+            }
             let lanes = if self.heartbeats {
                 heartbeats::AT_ONCE
             } else {
@@ -325,6 +330,7 @@ async fn attempt(client: &Client, id: &str, op: &Op) -> Result<(), Status> {
         | Op::Delete
         | Op::Query { .. }
         | Op::Schedule { .. }
+        | Op::Request { .. }
         | Op::AcceptUpdate { .. }
         | Op::CompleteUpdate { .. }
         | Op::Reset { .. }

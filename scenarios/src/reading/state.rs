@@ -1,0 +1,254 @@
+//! Reads everything that the public API can describe of the drill's namespace from one cluster's
+//! own data.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt, stream};
+use proto_messages::temporal::api::{
+    enums::v1::TaskQueueType,
+    nexus::v1::Endpoint,
+    operatorservice::v1::{ListNexusEndpointsRequest, ListSearchAttributesRequest},
+    rules::v1::WorkflowRule,
+    taskqueue::v1::{TaskQueue, TaskQueueConfig},
+    workflowservice::v1::{
+        DescribeActivityExecutionRequest, DescribeActivityExecutionResponse,
+        DescribeBatchOperationRequest, DescribeBatchOperationResponse, DescribeScheduleRequest,
+        DescribeScheduleResponse, DescribeTaskQueueRequest, DescribeWorkflowExecutionRequest,
+        DescribeWorkflowExecutionResponse, ListActivityExecutionsRequest,
+        ListBatchOperationsRequest, ListSchedulesRequest, ListWorkflowRulesRequest,
+    },
+};
+use scenarios_load::{client::execution, connect::local};
+use tonic::{Code, Request, Response, Status};
+
+use super::{READ_AT_ONCE, READ_WITHIN};
+use crate::{
+    check::{ClusterState, RunKey},
+    workload::Side,
+    world::{self, NAMESPACE},
+};
+
+/// How often a rate-limited request is retried, and the backoff.
+const RETRIES: usize = 50;
+const BACKOFF: Duration = Duration::from_millis(200);
+
+/// Describes `runs` and `task_queues`, and every other object that the cluster lists.
+pub(crate) async fn cluster_state(
+    side: &Side,
+    runs: &BTreeSet<RunKey>,
+    task_queues: &BTreeSet<String>,
+) -> Result<ClusterState, Status> {
+    let request = ListSearchAttributesRequest {
+        namespace: NAMESPACE.to_owned(),
+    };
+    let attributes = read(request, async |r| {
+        side.operator().list_search_attributes(r).await
+    });
+    Ok(ClusterState {
+        cluster: side.cluster.clone(),
+        namespace: world::describe(side.client.connections()).await?,
+        search_attributes: attributes.await?,
+        rules: rules(side).await?,
+        endpoints: endpoints(side).await?,
+        task_queues: describe_all(task_queues, |name| task_queue(side, name)).await?,
+        workflows: describe_all(runs, |run| workflow(side, run)).await?,
+        activities: describe_all(&activity_ids(side).await?, |run| activity(side, run)).await?,
+        schedules: describe_all(&schedule_ids(side).await?, |id| schedule(side, id)).await?,
+        batches: describe_all(&batch_ids(side).await?, |id| batch(side, id)).await?,
+    })
+}
+
+/// Sends a request that the cluster must not forward, and retries it while it is rate limited.
+async fn read<R: Clone, T>(
+    request: R,
+    rpc: impl AsyncFn(Request<R>) -> Result<Response<T>, Status>,
+) -> Result<T, Status> {
+    let mut retries = 0;
+    loop {
+        match rpc(local(request.clone(), READ_WITHIN)).await {
+            Err(status) if status.code() == Code::ResourceExhausted && retries < RETRIES => {}
+            outcome => return outcome.map(Response::into_inner),
+        }
+        retries += 1;
+        tokio::time::sleep(BACKOFF).await;
+    }
+}
+
+/// Describes each key. Objects that do not exist are left out.
+async fn describe_all<K: Clone + Ord, T, F>(
+    keys: &BTreeSet<K>,
+    describe: impl Fn(K) -> F,
+) -> Result<BTreeMap<K, T>, Status>
+where
+    F: Future<Output = Result<T, Status>>,
+{
+    let describe = &describe;
+    stream::iter(keys.iter().cloned())
+        .map(|key| async move {
+            match describe(key.clone()).await {
+                Err(status) if status.code() == Code::NotFound => Ok(None),
+                outcome => outcome.map(|described| Some((key, described))),
+            }
+        })
+        .buffer_unordered(READ_AT_ONCE)
+        .try_filter_map(|found| async { Ok(found) })
+        .try_collect()
+        .await
+}
+
+/// Collects the items of every page. `page` returns them with the next page token.
+async fn all_pages<T>(
+    page: impl AsyncFn(Bytes) -> Result<(Vec<T>, Bytes), Status>,
+) -> Result<Vec<T>, Status> {
+    let (mut all, mut token) = (Vec::new(), Bytes::new());
+    loop {
+        let (items, next) = page(token).await?;
+        all.extend(items);
+        if next.is_empty() {
+            return Ok(all);
+        }
+        token = next;
+    }
+}
+
+async fn workflow(side: &Side, run: RunKey) -> Result<DescribeWorkflowExecutionResponse, Status> {
+    let request = DescribeWorkflowExecutionRequest {
+        namespace: NAMESPACE.to_owned(),
+        execution: Some(execution(&run.0, &run.1)),
+    };
+    read(request, async |r| {
+        side.api().describe_workflow_execution(r).await
+    })
+    .await
+}
+
+async fn activity_ids(side: &Side) -> Result<BTreeSet<RunKey>, Status> {
+    let listed = all_pages(async |next_page_token| {
+        let request = ListActivityExecutionsRequest {
+            namespace: NAMESPACE.to_owned(),
+            next_page_token,
+            ..Default::default()
+        };
+        let rpc = async |r| side.api().list_activity_executions(r).await;
+        let page = read(request, rpc).await?;
+        Ok((page.executions, page.next_page_token))
+    });
+    let listed = listed.await?.into_iter();
+    Ok(listed.map(|a| (a.activity_id, a.run_id)).collect())
+}
+
+async fn activity(
+    side: &Side,
+    (activity_id, run_id): RunKey,
+) -> Result<DescribeActivityExecutionResponse, Status> {
+    let request = DescribeActivityExecutionRequest {
+        namespace: NAMESPACE.to_owned(),
+        activity_id,
+        run_id,
+        include_input: true,
+        include_outcome: true,
+        include_heartbeat_details: true,
+        include_last_failure: true,
+        ..Default::default()
+    };
+    read(request, async |r| {
+        side.api().describe_activity_execution(r).await
+    })
+    .await
+}
+
+async fn schedule_ids(side: &Side) -> Result<BTreeSet<String>, Status> {
+    let listed = all_pages(async |next_page_token| {
+        let request = ListSchedulesRequest {
+            namespace: NAMESPACE.to_owned(),
+            next_page_token,
+            ..Default::default()
+        };
+        let page = read(request, async |r| side.api().list_schedules(r).await).await?;
+        Ok((page.schedules, page.next_page_token))
+    });
+    Ok(listed.await?.into_iter().map(|s| s.schedule_id).collect())
+}
+
+async fn schedule(side: &Side, schedule_id: String) -> Result<DescribeScheduleResponse, Status> {
+    let request = DescribeScheduleRequest {
+        namespace: NAMESPACE.to_owned(),
+        schedule_id,
+    };
+    read(request, async |r| side.api().describe_schedule(r).await).await
+}
+
+async fn batch_ids(side: &Side) -> Result<BTreeSet<String>, Status> {
+    let listed = all_pages(async |next_page_token| {
+        let request = ListBatchOperationsRequest {
+            namespace: NAMESPACE.to_owned(),
+            next_page_token,
+            ..Default::default()
+        };
+        let page = read(request, async |r| side.api().list_batch_operations(r).await).await?;
+        Ok((page.operation_info, page.next_page_token))
+    });
+    Ok(listed.await?.into_iter().map(|job| job.job_id).collect())
+}
+
+async fn batch(side: &Side, job_id: String) -> Result<DescribeBatchOperationResponse, Status> {
+    let request = DescribeBatchOperationRequest {
+        namespace: NAMESPACE.to_owned(),
+        job_id,
+    };
+    read(request, async |r| {
+        side.api().describe_batch_operation(r).await
+    })
+    .await
+}
+
+async fn task_queue(side: &Side, name: String) -> Result<TaskQueueConfig, Status> {
+    let request = DescribeTaskQueueRequest {
+        namespace: NAMESPACE.to_owned(),
+        task_queue: Some(TaskQueue {
+            name,
+            ..Default::default()
+        }),
+        task_queue_type: TaskQueueType::Activity.into(),
+        report_config: true,
+        ..Default::default()
+    };
+    let described = read(request, async |r| side.api().describe_task_queue(r).await);
+    Ok(described.await?.config.unwrap_or_default())
+}
+
+async fn rules(side: &Side) -> Result<BTreeMap<String, WorkflowRule>, Status> {
+    let listed = all_pages(async |next_page_token| {
+        let request = ListWorkflowRulesRequest {
+            namespace: NAMESPACE.to_owned(),
+            next_page_token,
+        };
+        let page = read(request, async |r| side.api().list_workflow_rules(r).await).await?;
+        Ok((page.rules, page.next_page_token))
+    });
+    let rules = match listed.await {
+        // Workflow rules are disabled by default.
+        Err(status) if status.code() == Code::Unimplemented => Vec::new(),
+        outcome => outcome?,
+    };
+    let by_id = |rule: WorkflowRule| (rule.spec.clone().unwrap_or_default().id, rule);
+    Ok(rules.into_iter().map(by_id).collect())
+}
+
+async fn endpoints(side: &Side) -> Result<BTreeMap<String, Endpoint>, Status> {
+    let listed = all_pages(async |next_page_token| {
+        let request = ListNexusEndpointsRequest {
+            next_page_token,
+            ..Default::default()
+        };
+        let rpc = async |r| side.operator().list_nexus_endpoints(r).await;
+        let page = read(request, rpc).await?;
+        Ok((page.endpoints, page.next_page_token))
+    });
+    let listed = listed.await?.into_iter();
+    Ok(listed.map(|e| (e.id.clone(), e)).collect())
+}

@@ -1,0 +1,69 @@
+//! Reads the standing verification results at the end of a drill.
+
+use std::time::Duration;
+
+use proto_messages::meridian::replication::v1::{GetVerificationRequest, Verification};
+use proto_services::meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient;
+use scenarios_load::{client::CALL_TIMEOUT, connect::timed};
+use tokio::time::Instant;
+use tonic::{Code, Status};
+
+use super::Course;
+use crate::{
+    check::{self, Case, Checker, Judgement},
+    workload::Side,
+    world::NAMESPACE,
+};
+
+/// How long results may take to become current and to drop differences that were repaired.
+const CURRENT_WITHIN: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+impl Course<'_> {
+    /// Checks for false alarms if the clusters have converged and implement verification.
+    pub(super) async fn check_verification(&mut self, case: &Case) {
+        let mut state = self.judgements.iter();
+        let has_converged = check::equal_histories(case).passed
+            && state.all(|result| result.passed || result.checker != Checker::EqualState);
+        if self.sides.len() < 2 || !has_converged {
+            return;
+        }
+        let deadline = Instant::now() + CURRENT_WITHIN;
+        loop {
+            let reads = futures::future::try_join_all(self.sides.iter().map(results_of));
+            let (is_final, judgement) = match reads.await {
+                Err(status) if status.code() == Code::Unimplemented => return,
+                Err(status) => {
+                    let (rule, errors) = ("verification results can be read", status.to_string());
+                    let (checker, good) = (Checker::Verification, String::new());
+                    let failed = Judgement::of(checker, rule, vec![errors], good, "request failed");
+                    (false, failed)
+                }
+                Ok(results) => {
+                    let results = results.concat();
+                    let judgement = check::no_false_alarm(&results);
+                    let is_current = results.iter().all(|result| result.is_current);
+                    (is_current && judgement.passed, judgement)
+                }
+            };
+            if is_final || Instant::now() >= deadline {
+                self.judgements.push(judgement);
+                return;
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+/// Returns the results of the directions that start at `side`.
+async fn results_of(side: &Side) -> Result<Vec<Verification>, Status> {
+    let request = GetVerificationRequest {
+        namespace: NAMESPACE.to_owned(),
+        local_only: true,
+    };
+    let mut client = ReplicationExtensionServiceClient::new(side.client.connections().channel());
+    let response = client
+        .get_verification(timed(request, CALL_TIMEOUT))
+        .await?;
+    Ok(response.into_inner().verifications)
+}
