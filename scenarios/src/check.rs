@@ -41,7 +41,7 @@ pub(crate) use open::open_runs;
 pub(crate) use settings::settings_kept;
 pub(crate) use state::{ClusterState, equal_state, parents_notified};
 pub(crate) use tail::lost_only_tail;
-pub(crate) use verification::no_false_alarm;
+pub(crate) use verification::{no_false_alarm, nothing_replaced};
 
 use crate::{definition::Loss, oracle::Call};
 

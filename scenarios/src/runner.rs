@@ -111,6 +111,7 @@ pub(crate) async fn run(
     }
     course.check_final_state(&case).await;
     course.check_verification(&case).await;
+    course.check_replaced_runs(&world).await;
     save_metrics(&world, &dir).await?;
     course.judge_branches(&world);
     let open = check::open_runs(&case);

@@ -44,6 +44,10 @@ pub(crate) struct ClusterState {
 impl ClusterState {
     /// Clears the fields that describe a cluster's own storage and not the replicated state.
     fn clear_local_fields(&mut self) {
+        for failover in &mut self.namespace.failover_history {
+            // In a switchover, both clusters record the change by their own clocks.
+            failover.failover_time = None;
+        }
         for workflow in self.workflows.values_mut() {
             if let Some(info) = &mut workflow.workflow_execution_info {
                 // Each cluster counts its own transactions.

@@ -36,9 +36,38 @@ pub(crate) fn no_false_alarm(results: &[Verification]) -> Judgement {
     )
 }
 
+/// The counter of runs that verification took for damaged or diverged, and replaced.
+const REPLACED: &str = "meridian_verification_runs_replaced_total";
+
+/// Checks that no run was replaced. `metrics` has each cluster's name and Prometheus text.
+pub(crate) fn nothing_replaced(metrics: &[(&str, String)]) -> Judgement {
+    let counted = metrics.iter().flat_map(|(cluster, text)| {
+        let lines = text.lines();
+        let lines = lines.filter(|line| line.starts_with(REPLACED) && !line.ends_with(" 0"));
+        lines.map(move |line| format!("{cluster}: {line}"))
+    });
+    Judgement::of(
+        Checker::Verification,
+        "verification replaces no undamaged run",
+        counted.collect(),
+        format!("{} clusters", metrics.len()),
+        "counters are not zero",
+    )
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_replaced_run_fails() {
+        let passes = |count: u32| {
+            let text = format!("{REPLACED}{{remote_cluster=\"east\"}} {count}\n");
+            nothing_replaced(&[("west", text)]).passed
+        };
+        assert!(passes(0));
+        assert!(!passes(10));
+    }
 
     #[test]
     fn only_a_current_result_with_a_difference_fails() {

@@ -11,8 +11,9 @@ use tonic::{Code, Status};
 use super::Course;
 use crate::{
     check::{self, Case, Checker, Judgement},
+    definition::Action,
     workload::Side,
-    world::NAMESPACE,
+    world::{NAMESPACE, World},
 };
 
 /// How long results may take to become current and to drop differences that were repaired.
@@ -20,6 +21,21 @@ const CURRENT_WITHIN: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Course<'_> {
+    /// Checks that verification replaced no run, unless a step may have damaged one.
+    pub(super) async fn check_replaced_runs(&mut self, world: &World) {
+        let mut steps = self.drill.steps.iter();
+        if self.sides.len() < 2 || !steps.all(|step| keeps_stored_data(&step.action)) {
+            return;
+        }
+        let mut metrics = Vec::new();
+        for cluster in &world.clusters {
+            if let Ok(text) = cluster.metrics().await {
+                metrics.push((cluster.name.as_str(), text));
+            }
+        }
+        self.judgements.push(check::nothing_replaced(&metrics));
+    }
+
     /// Checks for false alarms if the clusters have converged and implement verification.
     pub(super) async fn check_verification(&mut self, case: &Case) {
         let mut state = self.judgements.iter();
@@ -52,6 +68,36 @@ impl Course<'_> {
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
+    }
+}
+
+/// Returns whether a step is known to neither damage nor roll back stored data.
+fn keeps_stored_data(action: &Action) -> bool {
+    match action {
+        Action::OneOf { actions } => actions.iter().all(keeps_stored_data),
+        Action::Switchover { meanwhile, .. } => meanwhile.as_deref().is_none_or(keeps_stored_data),
+        _ => matches!(
+            action,
+            Action::Run { .. }
+                | Action::Command { .. }
+                | Action::Failover { .. }
+                | Action::Kill { .. }
+                | Action::Start { .. }
+                | Action::Restart { .. }
+                | Action::Freeze { .. }
+                | Action::Thaw { .. }
+                | Action::Partition { .. }
+                | Action::Delay { .. }
+                | Action::Heal {}
+                | Action::Reconnect { .. }
+                | Action::SetClock { .. }
+                | Action::HurtStore { .. }
+                | Action::MendStore { .. }
+                | Action::ExpectActive { .. }
+                | Action::ExpectLogged { .. }
+                | Action::ExpectReplication { .. }
+                | Action::WaitConverged { .. }
+        ),
     }
 }
 

@@ -1,16 +1,12 @@
 //! Tests that the simulated workload covers the RPC table: every served mutating RPC must succeed
 //! in a simulated drill or have an exemption.
 
-use std::{collections::BTreeSet, path::Path};
+use std::collections::BTreeSet;
 
-use proto_rpcs::{ADMIN_SERVICE, Access, SERVICES};
+use proto_rpcs::{Access, SERVICES};
 
 use super::{Reduction, one, tests::options};
-use crate::{
-    definition::Drill,
-    oracle::{Call, Op},
-    runner::Options,
-};
+use crate::{definition::Drill, runner::Options};
 
 /// Mutating RPCs that the workload does not call, with the reason.
 const EXEMPTIONS: &[(&str, &[&str])] = &[
@@ -82,15 +78,15 @@ const DRILL: &str = r#"
     activity_pollers = 1
 "#;
 
-/// Returns the served mutating RPCs as (package, service, RPC).
-fn mutating_rpcs() -> impl Iterator<Item = (&'static str, &'static str, &'static str)> {
+/// Returns the served mutating RPCs as (service, RPC).
+fn mutating_rpcs() -> impl Iterator<Item = (&'static str, &'static str)> {
     SERVICES.into_iter().flat_map(|service| {
-        let (package, name) = service.name.rsplit_once('.').expect("a full name");
+        let (_, name) = service.name.rsplit_once('.').expect("a full name");
         // Administrative access covers reads too. The audit log has those that change something.
         let mutating = service.rpcs.iter().filter(|rpc| {
             rpc.is_served && !rpc.is_refusing && (rpc.access == Access::Write || rpc.is_audited)
         });
-        mutating.map(move |rpc| (package, name, rpc.name))
+        mutating.map(move |rpc| (name, rpc.name))
     })
 }
 
@@ -109,27 +105,6 @@ fn successes(metrics: &str, rpc: &str) -> i64 {
     sum("service_requests{") - sum("service_error_with_type{")
 }
 
-/// Returns the RPCs that succeeded in the drill whose output is in `dir`.
-fn succeeded(dir: &Path) -> BTreeSet<String> {
-    let read = |file: &str| std::fs::read_to_string(dir.join(file)).expect(file);
-    let metrics = read("west/metrics.txt");
-    let calls = read("calls.jsonl");
-    let calls = calls.lines().map(serde_json::from_str::<Call>);
-    let calls = calls.map(|call| call.expect("a call"));
-    let acknowledged: Vec<Op> = calls.filter(Call::acknowledged).map(|c| c.op).collect();
-    let succeeded = mutating_rpcs().filter(|(package, _, name)| {
-        // Metrics do not distinguish admin RPCs from public RPCs of the same name.
-        if !ADMIN_SERVICE.name.starts_with(package) {
-            return successes(&metrics, name) > 0;
-        }
-        let full = format!("{package}.{name}");
-        let mut ops = acknowledged.iter();
-        ops.any(|op| matches!(op, Op::Request { rpc, .. } if *rpc == full))
-    });
-    let names = succeeded.map(|(_, service, rpc)| format!("{service}.{rpc}"));
-    names.collect()
-}
-
 #[test]
 fn every_mutating_rpc_succeeds_in_simulation_or_is_exempt() {
     let dir = tempfile::tempdir().expect("a folder");
@@ -146,10 +121,18 @@ fn every_mutating_rpc_succeeds_in_simulation_or_is_exempt() {
     let ended = one(&drill, &options, 1, without_faults);
     assert!(ended.broken().is_none(), "{}", ended.report.text());
 
-    let succeeded = succeeded(&dir.path().join("coverage-1"));
+    let metrics = std::fs::read_to_string(dir.path().join("coverage-1/west/metrics.txt"));
+    let metrics = metrics.expect("the metrics of west");
     let expected: BTreeSet<String> = mutating_rpcs()
-        .map(|(_, service, rpc)| format!("{service}.{rpc}"))
-        .filter(|rpc| !succeeded.contains(rpc))
+        .filter(|(service, rpc)| {
+            let prefix = if *service == "AdminService" {
+                "Admin"
+            } else {
+                ""
+            };
+            successes(&metrics, &format!("{prefix}{rpc}")) == 0
+        })
+        .map(|(service, rpc)| format!("{service}.{rpc}"))
         .collect();
     let exempt = EXEMPTIONS.iter().flat_map(|(_reason, rpcs)| *rpcs);
     let exempt: BTreeSet<String> = exempt.map(|rpc| (*rpc).to_owned()).collect();
