@@ -55,6 +55,11 @@ impl ClusterState {
                 // The stored size includes local task ids and losing branches.
                 info.history_size_bytes = 0;
             }
+            // Replication has no field for the worker of an attempt that is still running.
+            let activities = workflow.pending_activities.iter_mut();
+            for started in activities.filter(|activity| activity.last_started_time.is_some()) {
+                started.last_worker_identity.clear();
+            }
         }
         for activity in self.activities.values_mut() {
             // The token encodes the transition count.
@@ -63,6 +68,9 @@ impl ClusterState {
                 // As for workflows.
                 info.state_transition_count = 0;
                 info.state_size_bytes = 0;
+                if info.last_started_time.is_some() && info.close_time.is_none() {
+                    info.last_worker_identity.clear();
+                }
             }
         }
     }
