@@ -29,8 +29,8 @@ use crate::{
 
 mod admin;
 mod aside;
-mod checkpoints;
 mod change_log;
+mod checkpoints;
 mod compare;
 mod import;
 mod internal;

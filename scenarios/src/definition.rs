@@ -14,8 +14,8 @@ use serde::Deserialize;
 
 pub use span::Span;
 pub use step::{
-    Action, Certificates, Damage, Ends, Flow, Line, Replacement, Share, SharedStart, Step, StoreCalls,
-    StoredRow, SwitchoverStep, Untrusted, Way,
+    Action, Certificates, Damage, Ends, Flow, Line, Replacement, Share, SharedStart, Step,
+    StoreCalls, StoredRow, SwitchoverStep, Untrusted, Way,
 };
 
 /// One drill.

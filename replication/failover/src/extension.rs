@@ -40,10 +40,10 @@ use crate::switchover::Switchovers;
 mod access;
 mod comparison;
 mod full_pass;
-mod repair_run;
-mod verification;
 mod peers;
+mod repair_run;
 mod replication_status;
+mod verification;
 
 /// Runs in one message of the tail.
 const TAIL_PAGE: i32 = 500;

@@ -10,8 +10,8 @@ mod told;
 mod words;
 
 pub use words::{
-    Certificates, Damage, Ends, Flow, Replacement, Share, SharedStart, StoreCalls, StoredRow, SwitchoverStep,
-    Untrusted, Way,
+    Certificates, Damage, Ends, Flow, Replacement, Share, SharedStart, StoreCalls, StoredRow,
+    SwitchoverStep, Untrusted, Way,
 };
 
 /// One step and what to tell the reader about it.
