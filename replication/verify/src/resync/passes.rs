@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use proto_ids::NamespaceId;
+use proto_ids::{NamespaceId, Timestamp};
 use proto_messages::meridian::{
     record::v1::{VerificationPass, verification_pass::Kind as PassKind},
     replication::v1::{ListShardRunKeysRequest, RunCountChange, ShardRunKey},
@@ -306,6 +306,17 @@ impl Verifier {
             // A requested pass can overtake the scheduled one.
             if pass.kind() == PassKind::Scheduled && pass.start_time < stored.full_pass_time {
                 continue;
+            }
+            if pass.kind() == PassKind::Requested {
+                // The operator waits until the result is as new as the pass. It must not be while a
+                // difference that the pass found is undecided.
+                let before_pass = Timestamp::from_nanos(pass.start_time - 1);
+                for run in state.pending.values_mut() {
+                    if run.needs_scrub && run.is_undecided() {
+                        run.verified_time = run.verified_time.min(before_pass);
+                        stored.verified_time = stored.verified_time.min(before_pass.nanos());
+                    }
+                }
             }
             stored.full_pass_time = pass.start_time;
             stored.checked_runs = count.checked_runs;
