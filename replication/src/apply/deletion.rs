@@ -132,6 +132,7 @@ fn resend_tasks(run: &MutableState) -> Vec<Task> {
             first_event_id: last.event_id,
             next_event_id: last.event_id.next(),
             new_run_id: None,
+            digest: None,
         },
     });
     last_event
