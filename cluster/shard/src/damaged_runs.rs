@@ -50,7 +50,8 @@ struct Entry {
 impl DamagedRuns {
     pub(crate) fn new(shard: ShardId, store: Arc<dyn QueueStore>) -> Self {
         Self {
-            queue: format!("damaged-runs/{shard}"),
+            // The prefix keeps the queue out of the dead-letter metric, also on 0.2.0 hosts.
+            queue: format!("{}damaged-runs/{shard}", crate::TOMBSTONES),
             store,
             entries: Mutex::default(),
         }

@@ -12,6 +12,7 @@ use proto_messages::{
         server::api::replication::v1::replication_task::Attributes,
     },
 };
+use schema_store::memory::{RowDamage, RunRow};
 use tonic::{Code, Status};
 
 use crate::{
@@ -248,4 +249,21 @@ async fn winning_and_losing_branches_both_have_their_digest() {
         let branches = versions.await.unwrap().histories;
         assert!(branches.iter().any(|branch| branch.digest == Some(losing)));
     }
+}
+
+#[tokio::test]
+async fn repairing_a_row_that_holds_another_run_leaves_that_run_alone() {
+    const OTHER: &str = "7b1f0c52-4e0a-4d57-9a55-0c1d2e3f4a5b";
+    let world = split().await;
+    world.east.start("other", OTHER).await;
+    world.east.signal("other", OTHER, "unrelated").await;
+    world.fail_over("west", 1);
+    let rows = &world.east.rows;
+    assert!(rows.damage(RUN, RunRow::Run, RowDamage::Duplicate, 0));
+    world.east.reload_shard("wf").await;
+    assert_eq!(repair(&world.east, "west", false).await.unwrap(), 0);
+    converge(&world, &["shared"]).await;
+    world.east.reload_shard("other").await;
+    let other = world.east.history("other", OTHER).await;
+    assert_eq!(signals(&other), ["unrelated"]);
 }

@@ -316,10 +316,13 @@ pub(crate) fn is_of_databases(
     record.cluster_id == own.cluster_id && record.remote_cluster_id == remote.cluster_id
 }
 
+/// The dead-letter metric counts every queue without such a prefix, also on hosts of release 0.2.0.
+const QUEUE_PREFIX: &str = "tombstones/verification";
+
 fn record_queue(cluster: &ClusterName) -> String {
-    format!("verification/{cluster}")
+    format!("{QUEUE_PREFIX}/{cluster}")
 }
 
 fn request_queue(cluster: &ClusterName) -> String {
-    format!("verification-requests/{cluster}")
+    format!("{QUEUE_PREFIX}-requests/{cluster}")
 }
