@@ -7,7 +7,7 @@ use cluster_runtime::Key;
 pub(crate) static RUNS_PER_SECOND: Key<u32> = Key::new(
     "worker.resyncRunsPerSecond",
     1_000,
-    "Missing runs per second that are resent to a cluster; twice as many are compared. 0 disables resending and all other automatic repairs.",
+    "Missing runs per second that are resent to a cluster; twice as many are compared. 0 disables resending, and replacing the damaged copies that verification finds.",
 );
 
 pub(crate) static PASS_INTERVAL: Key<Duration> = Key::new(

@@ -12,7 +12,7 @@ use proto_messages::temporal::api::{
     enums::v1::NamespaceState,
     errordetails::v1::{NamespaceNotActiveFailure, NamespaceUnavailableFailure},
 };
-use proto_rpcs::{LongPoll, Priority, QuotaClass, Rpc};
+use proto_rpcs::{Access, LongPoll, Priority, QuotaClass, Rpc};
 use tokio::time::{Instant, timeout};
 use tonic::{Code, Status};
 
@@ -71,6 +71,15 @@ fn stopping() -> Ended {
     Ended::Answered(Err(status::unavailable("Frontend is stopping")))
 }
 
+/// Whether a call waits for the end of a handover. The pause after a database rollback can last
+/// until an operator acts, so stored data stays readable. Calls that need a worker still wait.
+fn must_wait(row: &Rpc, namespace: &Namespace) -> bool {
+    let reads_store = row.access == Access::ReadOnly && !matches!(row.quota, QuotaClass::Long);
+    row.waits_for_handover
+        && namespace.handover
+        && !(reads_store && namespace.is_held_since_restore())
+}
+
 impl Host {
     pub(super) async fn serve(
         &self,
@@ -101,7 +110,7 @@ impl Host {
         }
         let mut named_active: Option<ClusterName> = None;
         loop {
-            if row.waits_for_handover && namespace.handover {
+            if must_wait(row, &namespace) {
                 self.wait_for_handover(&namespace, retry_until).await?;
             }
             namespace = self.newest(namespace);

@@ -94,7 +94,7 @@ async fn a_restored_cluster_writes_nothing_until_a_failover_has_raised_the_versi
     .input(0);
 
     let (both, _) = Process::up_with(&up).await;
-    client(west)
+    let before = client(west)
         .start("before", "1", &waits)
         .await
         .expect("start");
@@ -118,6 +118,8 @@ async fn a_restored_cluster_writes_nothing_until_a_failover_has_raised_the_versi
     assert_eq!(replication.state(), ReplicationState::Handover);
     let refused = client(west).start("new", "3", &waits).await;
     assert!(refused.is_err(), "{refused:?}");
+    let stored = client(west).history("before", &before, Whose::Own).await;
+    assert!(!stored.expect("reads are served").is_empty());
     let at_west = format!("127.0.0.1:{west}");
     let refused = [
         "namespace",

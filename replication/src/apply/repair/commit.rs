@@ -144,7 +144,7 @@ fn build(
     };
     let (mut run, _) = MutableState::replay(key.clone(), branch, batches, ctx.limits)?;
     run.sync_non_history(plan.remote.non_history.clone());
-    if let Some(old) = &plan.local.state {
+    if let Some(old) = plan.local.own_state() {
         if is_active && old.versions.current().digest == run.versions.current().digest {
             // The history is the same, and the active cluster's state is the more recent.
             run.sync_non_history(NonHistoryState {

@@ -28,6 +28,9 @@ pub(super) struct LocalCopy {
     pub(super) tokens: Vec<BranchToken>,
     /// Whether the state or an event is unreadable, or a branch fails its digest.
     pub(super) is_damaged: bool,
+    /// Whether the state names another run's history, because the row was overwritten. The repair
+    /// must neither delete that history nor reapply its events.
+    pub(super) is_foreign: bool,
 }
 
 impl LocalCopy {
@@ -40,6 +43,7 @@ impl LocalCopy {
             batches: Vec::new(),
             tokens: Vec::new(),
             is_damaged: false,
+            is_foreign: false,
         };
         let state = match shard.read_stored(key, MutableState::clone).await {
             Ok(state) => state,
@@ -55,6 +59,10 @@ impl LocalCopy {
             let mut batches = read_branch(shard, key, &history.branch, last.next()).await?;
             batches.retain(|b| history.version_of(b.first_event_id()) == Some(b.version()));
             let events = flatten(&batches);
+            if owner(&history.branch.tree_id, &events) != key.run_id.as_str() {
+                (copy.is_damaged, copy.is_foreign) = (true, true);
+                continue;
+            }
             let is_verified = history.digest == Some(BranchDigest::EMPTY.extend_all(&events));
             copy.is_damaged |= events.len() as i64 != last.get();
             copy.is_damaged |= history.digest.is_some() && !is_verified;
@@ -89,8 +97,7 @@ impl LocalCopy {
                 }
                 let batches = read_branch(shard, &self.key, &token, i64::MAX.into()).await?;
                 let events = flatten(&batches);
-                let last_reset = events.iter().rev().find_map(reset);
-                if last_reset.map_or(tree, |(_, new_run)| new_run) == run_id {
+                if owner(tree, &events) == run_id {
                     self.branches.push(BranchCopy {
                         events,
                         is_verified: false,
@@ -107,8 +114,13 @@ impl LocalCopy {
 
     /// The run's buffered events.
     pub(super) fn buffered(&self) -> Vec<HistoryEvent> {
-        let events = self.state.iter().flat_map(|state| state.buffered.iter());
-        events.cloned().collect()
+        let events = self.own_state().map(|state| state.buffered.iter());
+        events.into_iter().flatten().cloned().collect()
+    }
+
+    /// The state, unless it is unreadable or belongs to another run.
+    pub(super) fn own_state(&self) -> Option<&MutableState> {
+        self.state.as_ref().filter(|_| !self.is_foreign)
     }
 
     /// The first event that differs from `other`'s event of the same id and version.
@@ -122,6 +134,12 @@ impl LocalCopy {
 pub(super) fn flatten(batches: &[EventBatch]) -> Vec<HistoryEvent> {
     let events = batches.iter().flat_map(|batch| &batch.events);
     events.cloned().collect()
+}
+
+/// The id of the run that a branch of `tree` with these events belongs to.
+fn owner<'a>(tree: &'a str, events: &'a [HistoryEvent]) -> &'a str {
+    let last_reset = events.iter().rev().find_map(reset);
+    last_reset.map_or(tree, |(_, new_run)| new_run)
 }
 
 /// The base run and the new run, if the event records a reset.

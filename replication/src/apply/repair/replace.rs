@@ -115,7 +115,7 @@ impl Applier {
             ));
         }
         let is_active = at.namespace.is_active_in(&self.here().name);
-        if is_active || local.state.is_none() {
+        if is_active || local.own_state().is_none() {
             let unlisted = local.add_unlisted_branches(&at.shard, &remote.branch);
             unlisted.await.map_err(status::shard)?;
         }
@@ -261,7 +261,7 @@ impl Applier {
             return Ok(orphans);
         }
         let successor = |copy: &LocalCopy| {
-            let run_id = &copy.state.as_ref()?.execution_info.new_run_id;
+            let run_id = &copy.own_state()?.execution_info.new_run_id;
             (!run_id.is_empty()).then(|| RunKey {
                 run_id: run_id.clone(),
                 ..copy.key.clone()
@@ -294,7 +294,9 @@ pub(super) fn reapplied_of(
 /// Adds the active cluster's latest events to a copy that lags, if the stored digest proves that
 /// the result is the original history.
 fn keep_local_tail(local: &LocalCopy, remote: &mut RemoteCopy) {
-    let Some(state) = &local.state else { return };
+    let Some(state) = local.own_state() else {
+        return;
+    };
     let history = state.versions.current();
     let last = remote.items.last().copied().unwrap_or_default().event_id;
     let tail = local.batches.iter().filter(|b| b.first_event_id() > last);
