@@ -47,10 +47,11 @@ fn folder() -> &'static Path {
 
 #[test]
 fn every_released_entry_is_still_offered() {
-    let releases = snapshot::releases(&folder().join("released"));
+    let mut releases = snapshot::releases(&folder().join("released"));
     assert!(releases.len() >= 2, "released snapshots are missing");
     let mut today = TODAY.clone();
-    for (_, released) in &releases {
+    for (_, released) in &mut releases {
+        released.correct(include_str!("corrections.txt"));
         cli::add_hidden_choices(&Program::current(), released, &mut today);
     }
     let conflicts = std::fs::read_to_string(folder().join("conflicts.txt")).expect("conflicts");

@@ -46,6 +46,15 @@ impl Surface {
         surface
     }
 
+    /// Replaces the attributes that `corrections` lists for entries of this surface.
+    pub fn correct(&mut self, corrections: &str) {
+        for (key, corrected) in Self::parse(corrections).0 {
+            if let Some(attributes) = self.0.get_mut(&key) {
+                attributes.extend(corrected);
+            }
+        }
+    }
+
     /// Describes how `later` breaks the entry `key` of this surface, if it does.
     fn break_in(&self, key: &str, later: &Self) -> Option<String> {
         let Some(now) = later.0.get(key) else {
@@ -141,6 +150,16 @@ fn an_ignored_key_may_be_implemented_but_not_restricted() {
     let breaks = |today| check(&released, "", &Surface::parse(today)).len();
     assert_eq!(breaks("a | type=string"), 0);
     assert_eq!(breaks("a | type=duration"), 1);
+}
+
+#[test]
+fn a_correction_allows_only_the_listed_value() {
+    let mut released = Surface::parse("a | type=x\nb | type=x");
+    released.correct("# A reason.\na | type=y");
+    let released = [("1".into(), released)];
+    let breaks = |today| check(&released, "", &Surface::parse(today)).len();
+    assert_eq!(breaks("a | type=y\nb | type=x"), 0);
+    assert_eq!(breaks("a | type=z\nb | type=y"), 2);
 }
 
 #[test]

@@ -101,6 +101,19 @@ pub async fn start_with_worker(
     serve(name, MemoryStore::new().store(), config, roles).await
 }
 
+/// Stops the cluster and starts it on the same store with the worker role, at a new address.
+pub async fn restart_with_worker(
+    cluster: Cluster,
+    change: impl FnOnce(&mut NodeConfig),
+) -> Cluster {
+    let (name, store) = (cluster.name, cluster.store.clone());
+    stop([cluster]).await;
+    let mut config = configuration(name);
+    change(&mut config);
+    let roles = [Role::Frontend, Role::History, Role::Matching, Role::Worker];
+    serve(name, store, config, roles).await
+}
+
 async fn serve<const N: usize>(
     name: &'static str,
     store: Store,

@@ -1,6 +1,6 @@
 //! Namespace settings that change on both sides of a partition, and deletion across clusters.
 
-use cluster_server::config::RedirectionPolicy;
+use cluster_server::config::{NodeConfig, RedirectionPolicy};
 use proto_messages::{
     attributes::SearchAttributeValue,
     temporal::api::{
@@ -14,7 +14,7 @@ use proto_messages::{
 };
 
 use super::pair::*;
-use crate::cluster::{Cluster, pair, register, stop, until};
+use crate::cluster::{Cluster, pair, register, restart_with_worker, stop, until};
 
 const DAY: i64 = 86_400;
 
@@ -80,7 +80,8 @@ async fn lists(cluster: &Cluster, query: &str, expected: &[&str]) {
 #[tokio::test]
 async fn settings_changed_on_both_sides_converge() {
     // Without the worker role, namespace changes arrive only when the test pulls them.
-    let (west, east) = pair(|config| config.redirection = RedirectionPolicy::Noop).await;
+    let no_forwarding = |config: &mut NodeConfig| config.redirection = RedirectionPolicy::Noop;
+    let (west, east) = pair(no_forwarding).await;
     for (one, other) in [(&west, &east), (&east, &west)] {
         one.allow(other, true, false).await;
     }
@@ -107,6 +108,11 @@ async fn settings_changed_on_both_sides_converge() {
         config.workflow_execution_retention_ttl.unwrap().seconds,
         30 * DAY
     );
+    // The worker role replicates the runs.
+    let west = restart_with_worker(west, no_forwarding).await;
+    let east = restart_with_worker(east, no_forwarding).await;
+    west.connect(&east).await;
+    east.connect(&west).await;
     alike(&west, &east, &["alice", "europe"]).await;
     for cluster in [&west, &east] {
         lists(cluster, "Customer = 'alice'", &["alice"]).await;
