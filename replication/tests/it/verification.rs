@@ -398,3 +398,26 @@ async fn a_repair_needs_a_run_and_another_cluster_of_the_namespace() {
         assert_eq!(refused.code(), tonic::Code::InvalidArgument, "{refused}");
     }
 }
+
+#[tokio::test]
+async fn an_older_summary_of_a_run_does_not_hide_its_buffered_signal() {
+    let world = World::new(1, 1).await;
+    let (_west, east) = replicated(&world).await;
+    east.stop().await;
+    let (mut check, run_id) = (world.check(), run("wf-0"));
+    world.west.signal("wf-0", &run_id, "late").await;
+    world.west.start_task("wf-0", &run_id, 2).await;
+    check.all(|_| ()).await.unwrap();
+    assert_eq!(workflows(&check.findings()), ["wf-0"]);
+
+    world.west.signal("wf-0", &run_id, "buffered").await;
+    let _east = world.east.pull().await;
+    until("the workflow task's start arrives", || async {
+        world.east.history("wf-0", &run_id).await.len() == 4
+    })
+    .await;
+    // The check reads the run a second time, as it does for a pending run that has changed.
+    check.all(|_| ()).await.unwrap();
+    let found = check.findings();
+    assert_eq!((found.lacking_runs, found.buffered_runs), (0, 1));
+}

@@ -410,11 +410,11 @@ impl Check {
                 }
                 _ => self.buffered.remove(&key),
             };
-            if run.gone {
-                self.open.remove(&key);
-            } else if run.damaged.is_empty() {
+            // An older summary that is compared again would undo the count of buffered events.
+            self.open.remove(&key);
+            if !run.gone && run.damaged.is_empty() {
                 asked.push(run);
-            } else {
+            } else if !run.gone {
                 let difference = RunDifference {
                     execution: run.execution.clone(),
                     kind: Kind::Damaged as i32,
