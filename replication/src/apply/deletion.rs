@@ -54,6 +54,8 @@ impl Applier {
         let deleted = at.shard.delete_run_for_good(key).await;
         deleted.map_err(status::shard)?;
         if may_be_kept {
+            // The active cluster's stored verification result may still count this copy.
+            at.shard.renew_instance_id();
             let requested =
                 tokio::time::timeout(RESEND_REQUEST_TIMEOUT, self.request_resend(at, key));
             if !matches!(requested.await, Ok(Ok(()))) {

@@ -421,3 +421,18 @@ async fn an_older_summary_of_a_run_does_not_hide_its_buffered_signal() {
     let found = check.findings();
     assert_eq!((found.lacking_runs, found.buffered_runs), (0, 1));
 }
+
+#[tokio::test]
+async fn a_deletion_by_a_former_active_cluster_changes_the_standbys_instance_id() {
+    let world = World::new(1, 1).await;
+    let _pulling = replicated(&world).await;
+    let shard = world.east.shard("wf-0").await;
+    let before = shard.instance_id();
+    // West has not received this failover, and east cannot ask north to resend the run.
+    let mut failed_over = namespace("north", 3);
+    failed_over.clusters.push("north".into());
+    world.east.registry.set(vec![failed_over]);
+    world.west.delete("wf-0", &run("wf-0")).await;
+    until("the id changes", || async { shard.instance_id() != before }).await;
+    assert_eq!(world.east.read("wf-0", &run("wf-0"), |_| ()).await, None);
+}

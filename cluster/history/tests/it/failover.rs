@@ -3,6 +3,9 @@
 
 use std::time::Duration;
 
+use cluster_core::{Task, TaskKind};
+use cluster_shard::Txn;
+use proto_ids::RunKey;
 use proto_messages::{
     meridian::history::v1 as history,
     temporal::api::{
@@ -113,4 +116,38 @@ async fn a_predecessors_workflow_task_is_settled_without_traffic() {
     let again = again.expect("scheduled again at once");
     assert_eq!(again.workflow_execution, flight.workflow_execution);
     assert!(in_task(&again).contains(&E::WorkflowTaskFailed));
+}
+
+#[tokio::test]
+async fn a_deletion_that_runs_after_a_failover_changes_the_shards_instance_id() {
+    let world = World::new().await;
+    let run = world.start("deleted").await;
+    let task = world.poll().await;
+    world.complete(&task, complete_workflow("")).await.unwrap();
+    let key = RunKey::new(NS, "deleted", run.as_str());
+    let (namespace_id, workflow_id) = (&key.namespace_id, &key.workflow_id);
+    let shard = world.shards.for_workflow(namespace_id, workflow_id).await;
+    let shard = shard.unwrap();
+    let before = shard.instance_id();
+
+    world.fail_over("there", 2);
+    let add_task = async |txn: &mut Txn| {
+        let task = Task {
+            version: txn.peek(&key.run_id).await?.unwrap().last_version(),
+            fire_at: None,
+            kind: TaskKind::DeleteExecution,
+        };
+        txn.add_tasks(&key.run_id, vec![task])
+    };
+    let added = shard.replicate(namespace_id, workflow_id, add_task).await;
+    added.unwrap();
+    let renewed = async {
+        while shard.instance_id() == before {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    let renewed = tokio::time::timeout(Duration::from_secs(15), renewed).await;
+    renewed.expect("a new instance id within 15 s");
+    let gone = world.describe("deleted").await.unwrap_err();
+    assert_eq!(gone.code(), Code::NotFound);
 }

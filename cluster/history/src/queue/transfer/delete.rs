@@ -30,13 +30,24 @@ pub async fn requested(
     task: &QueuedTask,
     mode: ExecutionMode,
 ) -> Outcome {
+    let failover_version = || {
+        let namespace = deps.registry.by_id(&task.run.namespace_id);
+        namespace.map(|namespace| namespace.failover_version)
+    };
+    let version_before = failover_version();
     if mode == ExecutionMode::Active {
         match close::close(deps, shard, &task.run).await {
             Outcome::Done => {}
             outcome => return outcome,
         }
     }
-    remove(shard, &task.run, Cause::Asked).await
+    let outcome = remove(shard, &task.run, Cause::Asked).await;
+    let is_active = mode == ExecutionMode::Active && failover_version() == version_before;
+    if !is_active && matches!(outcome, Outcome::Done) {
+        // The active cluster may keep the run, and its verification result counts this copy.
+        shard.renew_instance_id();
+    }
+    outcome
 }
 
 /// Its retention has passed. A standby keeps it while an open run has not heard of its end: after a cut that outlasts the
