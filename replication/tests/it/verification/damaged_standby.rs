@@ -76,3 +76,15 @@ async fn damage_that_the_target_has_found_blocks_a_switchover() {
     assert_eq!(workflows(&found), [DAMAGED]);
     assert_eq!(found.differences[0].kind(), Kind::Damaged);
 }
+
+#[tokio::test]
+async fn a_damaged_copy_of_a_run_that_the_active_cluster_deleted_blocks_no_switchover() {
+    let world = World::new(1, 1).await;
+    let _pulling = replicated(&world).await;
+    store_finding(&world).await;
+    // Retention deletes a run in the same way, without replicating the deletion.
+    drop_row(&world.west, DAMAGED).await;
+    let (_, found) = compare(&world, Purpose::Switchover).await;
+    assert!(is_complete(&found), "{found:?}");
+    assert_ne!(scrub(&world).await, "");
+}

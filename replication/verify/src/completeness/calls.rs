@@ -22,7 +22,9 @@ use replication_peer::{
 use tokio::time::Instant;
 use tonic::{Code, Status};
 
-use super::{Check, ComparisonError, LOOK_EVERY, Look, PAGE, execution_of, here, is_complete};
+use super::{
+    Check, ComparisonError, LOOK_EVERY, Look, PAGE, execution_of, here, is_complete, key_of,
+};
 use crate::results::kind_name;
 
 /// Runs that are sent again at a time.
@@ -69,8 +71,22 @@ impl Check {
         Ok((look, changed.more))
     }
 
+    /// Reads the target's summary. Ignores its damaged copies of runs that this cluster does not
+    /// have: the target does not need those runs, and no repair could replace them.
+    pub(super) async fn begin(&mut self) -> Result<(), ComparisonError> {
+        self.read_target().await?;
+        let damaged = self.damaged_in_target.iter();
+        let keys: Vec<_> = damaged.map(|d| key_of(d.execution.as_ref())).collect();
+        let runs = self.read_runs(&keys, false).await?;
+        for gone in runs.iter().filter(|run| run.gone) {
+            self.damaged_in_target
+                .retain(|damaged| damaged.execution != gone.execution);
+        }
+        Ok(())
+    }
+
     /// Checks that the target is no old copy, and reads its dead letters and its damaged runs.
-    pub(crate) async fn begin(&mut self) -> Result<CompareRunsResponse, ComparisonError> {
+    pub(crate) async fn read_target(&mut self) -> Result<CompareRunsResponse, ComparisonError> {
         let checked = tally::check(&self.remotes, &self.to).await;
         checked.map_err(|doubt| match doubt {
             Doubt::OldCopy(copy) => ComparisonError::OldCopy(copy.to_string()),

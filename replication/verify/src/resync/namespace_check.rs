@@ -77,7 +77,7 @@ impl Verifier {
             let mut client = self.context.deps.remotes.workflows(&self.cluster)?;
             client.describe_namespace(request).await
         };
-        let (summary, described) = tokio::join!(check.begin(), describe);
+        let (summary, described) = tokio::join!(check.read_target(), describe);
         Ok(RemoteNamespace {
             summary: summary?,
             mismatches: described
