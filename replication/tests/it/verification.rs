@@ -438,3 +438,35 @@ async fn a_deletion_by_a_former_active_cluster_changes_the_standbys_instance_id(
     until("the id changes", || async { shard.instance_id() != before }).await;
     assert_eq!(world.east.read("wf-0", &run("wf-0"), |_| ()).await, None);
 }
+
+fn scrubbed_runs(cluster: &Cluster) -> u64 {
+    let text = cluster.metrics.text();
+    let mut lines = text.lines();
+    let line = lines.find(|line| line.starts_with("meridian_scrub_runs_total"));
+    line.map_or(0, |line| line.rsplit(' ').next().unwrap().parse().unwrap())
+}
+
+#[tokio::test]
+async fn a_lagging_run_that_a_pass_found_is_not_scrubbed_in_every_round() {
+    let world = World::new(1, 1).await;
+    let (_west, east) = replicated(&world).await;
+    verify_once(&world).await;
+    east.stop().await;
+    world.west.signal("wf-0", &run("wf-0"), "late").await;
+    let intervals = ["worker.verificationInterval", "worker.resyncInterval"];
+    let settings = Settings::of(intervals.map(|name| (name, Duration::from_millis(50))));
+    world.west.settings.publish(settings.published());
+    let _verifier = world.west.resync();
+    until("a pass has scrubbed every run", || async {
+        scrubbed_runs(&world.west) >= 8
+    })
+    .await;
+    configure(&world, 1_000);
+    // Damage stops waiting for the lag after 10 s. Lag must keep its backoff beyond that.
+    tokio::time::sleep(Duration::from_secs(11)).await;
+    let before = scrubbed_runs(&world.west);
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    let scrubbed = scrubbed_runs(&world.west) - before;
+    assert!(scrubbed <= 1, "{scrubbed} scrubs in 2 s");
+    wait_for_pending(&world, 1).await;
+}

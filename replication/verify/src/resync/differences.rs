@@ -125,7 +125,7 @@ impl Verifier {
             }
         }
         let results = stream::iter(work)
-            .map(|(id, due, check)| async move { (id, recheck(&check, due).await) });
+            .map(|(id, due, check)| async move { (id, recheck(check, due).await) });
         let results: Vec<_> = results.buffered(CONCURRENCY).collect().await;
         for (id, rechecked) in results {
             let Some(mut state) = self.namespaces.remove(&id) else {
@@ -148,7 +148,7 @@ impl Verifier {
         let mut due = Due::default();
         for (key, run) in &state.pending {
             let sighting = run.sighting.as_ref();
-            let outlasted = sighting.filter(|s| self.has_outlasted_lag(state, s, run.needs_scrub));
+            let outlasted = sighting.filter(|s| self.has_outlasted_lag(state, s));
             let is_decidable = run.is_undecided() && outlasted.is_some();
             if !is_decidable && !run.next_check.is_due() {
                 continue;
@@ -167,12 +167,7 @@ impl Verifier {
     }
 
     /// Whether replication can no longer explain a difference that was seen at `sighting`.
-    fn has_outlasted_lag(
-        &self,
-        state: &NamespaceState,
-        sighting: &Sighting,
-        is_damage: bool,
-    ) -> bool {
+    fn has_outlasted_lag(&self, state: &NamespaceState, sighting: &Sighting) -> bool {
         let namespace = &state.namespace;
         let is_stable = state.is_available
             && !namespace.handover
@@ -193,7 +188,7 @@ impl Verifier {
             // Each standby lags behind the active cluster, whose own results show what is missing.
             ActiveIn::Third => false,
         };
-        is_stable && (has_drained || is_damage && waited >= DAMAGE_WAIT)
+        is_stable && (has_drained || sighting.is_damage && waited >= DAMAGE_WAIT)
     }
 
     fn record_recheck(
@@ -232,25 +227,15 @@ impl Verifier {
         let had_finding = run.finding.is_some();
         run.sighting = match (sighting, earlier) {
             (Some(sighting), Some(earlier)) => {
-                let found = earlier.difference;
-                match found
-                    .as_ref()
-                    .is_none_or(|d| self.has_outlasted_lag(state, &sighting, d.is_damage()))
-                {
-                    true => {
-                        run.verified_time = sighting.time;
-                        run.finding = found.filter(|d| {
-                            !run.is_expected && d.still_applies(&sighting.run, &now.run)
-                        });
-                        None
-                    }
-                    false => Some(sighting),
-                }
+                self.decide_sighting(state, &mut run, sighting, earlier.difference, &now.run)
             }
-            (sighting, _) => sighting,
+            (sighting, _) => sighting.map(|sighting| Sighting {
+                is_damage: difference.is_damage(),
+                ..sighting
+            }),
         };
         if run.sighting.is_none() {
-            run.sighting = Some(state.sighting(now.run, self.round_time));
+            run.sighting = Some(state.sighting(now.run, self.round_time, &difference));
         }
         if let Some(finding) = &mut run.finding {
             // The active cluster's copy is the valid one.
@@ -267,6 +252,27 @@ impl Verifier {
             }
         }
         state.pending.insert(key, run);
+    }
+
+    /// Sets the run's finding from `found`, the difference of the sighted state. Returns the sighting
+    /// instead if the lag can still explain that difference.
+    fn decide_sighting(
+        &self,
+        state: &NamespaceState,
+        run: &mut PendingRun,
+        mut sighting: Sighting,
+        found: Option<Difference>,
+        now: &RunStanding,
+    ) -> Option<Sighting> {
+        if let Some(found) = &found {
+            sighting.is_damage = found.is_damage();
+            if !self.has_outlasted_lag(state, &sighting) {
+                return Some(sighting);
+            }
+        }
+        run.verified_time = sighting.time;
+        run.finding = found.filter(|d| !run.is_expected && d.still_applies(&sighting.run, now));
+        None
     }
 
     fn log_finding(
@@ -309,10 +315,10 @@ impl NamespaceState {
         let key = key_of(run.execution.as_ref());
         let needs_scrub = self.pending.get(&key).is_some_and(|run| run.needs_scrub);
         if let Some(difference) = difference {
-            let sighting = self.sighting(run, now);
+            let sighting = self.sighting(run, now, &difference);
             let pending = self.add_pending(key, verified_time);
             pending.needs_scrub |= is_scrubbed || difference.is_damage();
-            pending.sighting.get_or_insert(sighting);
+            pending.sighting.get_or_insert(sighting).is_damage |= difference.is_damage();
         } else if needs_scrub {
             self.add_pending(key, verified_time);
         } else if run.buffered_events > 0 {
@@ -326,24 +332,26 @@ impl NamespaceState {
         }
     }
 
-    fn sighting(&self, run: RunStanding, time: Timestamp) -> Sighting {
+    fn sighting(&self, run: RunStanding, time: Timestamp, difference: &Difference) -> Sighting {
         Sighting {
             run,
             at: Instant::now(),
             time,
             failover_version: self.namespace.failover_version,
+            is_damage: difference.is_damage(),
         }
     }
 }
 
-async fn recheck(check: &Check, due: Due) -> Result<Vec<Rechecked>, ComparisonError> {
+async fn recheck(check: Check, due: Due) -> Result<Vec<Rechecked>, ComparisonError> {
     // The earlier states come first: a run that is deleted in between is then gone, not missing.
-    let earlier = compare_states(check, due.sighted).await?.into_iter();
+    let earlier = compare_states(&check, due.sighted).await?.into_iter();
     let mut earlier: BTreeMap<Key, Compared> = earlier
         .map(|one| (key_of(one.run.execution.as_ref()), one))
         .collect();
-    let mut now = compare_keys(check, &due.plain, false).await?;
-    now.extend(compare_keys(check, &due.scrubbed, true).await?);
+    let mut now = compare_keys(&check, &due.plain, false).await?;
+    let check = check.in_background();
+    now.extend(compare_keys(&check, &due.scrubbed, true).await?);
     let pairs = now.into_iter().map(|now| {
         let earlier = earlier.remove(&key_of(now.run.execution.as_ref()));
         (now, earlier)

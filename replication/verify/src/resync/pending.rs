@@ -43,6 +43,8 @@ pub(super) struct Sighting {
     /// A wall time before the state was read.
     pub time: Timestamp,
     pub failover_version: FailoverVersion,
+    /// Whether the difference is damage, which does not wait for the lag to drain.
+    pub is_damage: bool,
 }
 
 #[derive(Default)]
