@@ -245,14 +245,19 @@ async fn derived_rows_are_rebuilt_once() {
 }
 
 #[tokio::test]
-async fn missing_digest_is_computed_and_then_stored_without_replication() {
-    let west = &replicated().await.west;
+async fn missing_digest_is_computed_only_by_a_scrub_and_stored_without_replication() {
+    let World { west, east } = &replicated().await;
+    let original = list(west, false).await.branch_digest;
+    assert!(!original.is_empty());
     rewrite(west, |run| run.versions.current_mut().digest = None).await;
     let shard = west.shard("wf").await;
     let before = west.read("wf", RUN, MutableState::clone).await.unwrap();
     let end = *shard.replication_watermark().borrow();
-    let computed = list(west, false).await.branch_digest;
-    assert_eq!(list(west, true).await.branch_digest, computed);
+    let listed = list(west, false).await;
+    assert!(listed.branch_digest.is_empty() && !listed.last_event_digest.is_empty());
+    assert_eq!(compare(east, listed).await, None);
+    let computed = list(west, true).await.branch_digest;
+    assert_eq!(computed, original);
     assert_eq!(*shard.replication_watermark().borrow(), end);
     west.reload_shard("wf").await;
     let mut after = west.read("wf", RUN, MutableState::clone).await.unwrap();

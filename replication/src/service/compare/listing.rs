@@ -35,8 +35,8 @@ struct Summary {
 }
 
 impl ReplicationHost {
-    /// Summarizes runs from the cache or the store. Reads events only where a digest is missing,
-    /// or for a peer of an earlier release.
+    /// Summarizes runs from the cache or the store. Reads only the last event of an open run, and
+    /// only if its digest is missing or a peer runs an earlier release.
     pub(super) async fn standings(
         &self,
         shard: &Shard,
@@ -133,7 +133,8 @@ impl ReplicationHost {
         })
     }
 
-    /// Completes a summary with the digests that have to be computed from events.
+    /// Completes a summary with the digest of the last event, where that is needed. A missing branch
+    /// digest stays empty: computing it reads the whole history, which only a scrub does.
     async fn add_digests(
         &self,
         shard: &Shard,
@@ -145,9 +146,6 @@ impl ReplicationHost {
         if self.may_have_own_events(key) {
             standing.branch_digest.clear();
             standing.state_digest.clear();
-        } else if standing.branch_digest.is_empty() {
-            let digest = events::digest_through(shard, key, branch, last).await?;
-            standing.branch_digest = digest.as_bytes().to_vec().into();
         }
         if summary.is_open && (standing.branch_digest.is_empty() || self.has_older_peer(key)) {
             // An event that is not stored yet has no digest, and is compared by its id alone.
