@@ -74,13 +74,13 @@ pub async fn damaged_copies(
     for finding in results.damaged_copies(&namespace.id) {
         if finding.cluster != cluster.as_str() && finding.kind == kind_name(Kind::Damaged) {
             let run = finding.execution.clone().unwrap_or_default();
+            // Without `scrub`, the shard reuses a recent finding while the run is unchanged.
             let request = ListShardRunsRequest {
                 shard_id: shards
                     .shard_of(namespace.id.as_str(), &run.workflow_id)
                     .get(),
                 namespace_id: namespace.id.to_string(),
                 executions: vec![run],
-                scrub: true,
                 ..Default::default()
             };
             let runs = shards.list_shard_runs(request).await?.runs;

@@ -88,3 +88,16 @@ async fn a_damaged_copy_of_a_run_that_the_active_cluster_deleted_blocks_no_switc
     assert!(is_complete(&found), "{found:?}");
     assert_ne!(scrub(&world).await, "");
 }
+
+#[tokio::test]
+async fn reporting_known_damage_does_not_scrub_the_run_again() {
+    let world = World::new(1, 1).await;
+    let _pulling = replicated(&world).await;
+    verify_once(&world).await;
+    store_finding(&world).await;
+    let before = scrubbed_runs(&world.east);
+    let (_, found) = compare(&world, Purpose::Report).await;
+    assert_eq!(workflows(&found), [DAMAGED]);
+    assert!(before > 0);
+    assert_eq!(scrubbed_runs(&world.east), before);
+}
