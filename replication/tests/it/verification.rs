@@ -19,6 +19,8 @@ use tokio::time::Instant;
 
 use crate::world::{Cluster, NAMESPACE, Pulling, World, key, namespace, outline, until};
 
+mod damaged_standby;
+
 const RUN: &str = "6a7e2b30-4c9c-4f6a-9a6c-d4c1a5b0e001";
 const WORKFLOWS: [&str; 4] = ["wf-0", "wf-1", "wf-2", "wf-3"];
 
@@ -397,4 +399,74 @@ async fn a_repair_needs_a_run_and_another_cluster_of_the_namespace() {
             .unwrap_err();
         assert_eq!(refused.code(), tonic::Code::InvalidArgument, "{refused}");
     }
+}
+
+#[tokio::test]
+async fn an_older_summary_of_a_run_does_not_hide_its_buffered_signal() {
+    let world = World::new(1, 1).await;
+    let (_west, east) = replicated(&world).await;
+    east.stop().await;
+    let (mut check, run_id) = (world.check(), run("wf-0"));
+    world.west.signal("wf-0", &run_id, "late").await;
+    world.west.start_task("wf-0", &run_id, 2).await;
+    check.all(|_| ()).await.unwrap();
+    assert_eq!(workflows(&check.findings()), ["wf-0"]);
+
+    world.west.signal("wf-0", &run_id, "buffered").await;
+    let _east = world.east.pull().await;
+    until("the workflow task's start arrives", || async {
+        world.east.history("wf-0", &run_id).await.len() == 4
+    })
+    .await;
+    // The check reads the run a second time, as it does for a pending run that has changed.
+    check.all(|_| ()).await.unwrap();
+    let found = check.findings();
+    assert_eq!((found.lacking_runs, found.buffered_runs), (0, 1));
+}
+
+#[tokio::test]
+async fn a_deletion_by_a_former_active_cluster_changes_the_standbys_instance_id() {
+    let world = World::new(1, 1).await;
+    let _pulling = replicated(&world).await;
+    let shard = world.east.shard("wf-0").await;
+    let before = shard.instance_id();
+    // West has not received this failover, and east cannot ask north to resend the run.
+    let mut failed_over = namespace("north", 3);
+    failed_over.clusters.push("north".into());
+    world.east.registry.set(vec![failed_over]);
+    world.west.delete("wf-0", &run("wf-0")).await;
+    until("the id changes", || async { shard.instance_id() != before }).await;
+    assert_eq!(world.east.read("wf-0", &run("wf-0"), |_| ()).await, None);
+}
+
+fn scrubbed_runs(cluster: &Cluster) -> u64 {
+    let text = cluster.metrics.text();
+    let mut lines = text.lines();
+    let line = lines.find(|line| line.starts_with("meridian_scrub_runs_total"));
+    line.map_or(0, |line| line.rsplit(' ').next().unwrap().parse().unwrap())
+}
+
+#[tokio::test]
+async fn a_lagging_run_that_a_pass_found_is_not_scrubbed_in_every_round() {
+    let world = World::new(1, 1).await;
+    let (_west, east) = replicated(&world).await;
+    verify_once(&world).await;
+    east.stop().await;
+    world.west.signal("wf-0", &run("wf-0"), "late").await;
+    let intervals = ["worker.verificationInterval", "worker.resyncInterval"];
+    let settings = Settings::of(intervals.map(|name| (name, Duration::from_millis(50))));
+    world.west.settings.publish(settings.published());
+    let _verifier = world.west.resync();
+    until("a pass has scrubbed every run", || async {
+        scrubbed_runs(&world.west) >= 8
+    })
+    .await;
+    configure(&world, 1_000);
+    // Damage stops waiting for the lag after 10 s. Lag must keep its backoff beyond that.
+    tokio::time::sleep(Duration::from_secs(11)).await;
+    let before = scrubbed_runs(&world.west);
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    let scrubbed = scrubbed_runs(&world.west) - before;
+    assert!(scrubbed <= 1, "{scrubbed} scrubs in 2 s");
+    wait_for_pending(&world, 1).await;
 }
