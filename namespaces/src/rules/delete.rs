@@ -12,7 +12,7 @@ use crate::{
     rules::{
         ReplicatedDeletion, Topology,
         change::{Change, Stamp},
-        endpoint,
+        endpoint, settings,
     },
 };
 
@@ -60,6 +60,16 @@ pub fn delete(
     let after = mark_deleted(before, name, delay, stamp);
     let is_shared = before.is_replicated() && before.lives_in(current);
     if is_shared && before.deletion.is_none() {
+        let is_incomplete = before.is_held_since_restore() || before.is_partial();
+        if is_incomplete && settings::stores_stamps(topology) {
+            return Err(Refusal::Precondition(format!(
+                "cluster {current} may be missing workflows of namespace {}, and the deletion would \
+                 also delete them in the other clusters. Fail over to a cluster that has all \
+                 workflows and delete the namespace there, or remove the other clusters from the \
+                 cluster list first",
+                before.name
+            )));
+        }
         let deletion = ReplicatedDeletion::of(before, stamp.now);
         return Ok(deletion.announce(topology, after));
     }

@@ -206,3 +206,22 @@ async fn a_cluster_that_is_not_the_master_names_the_remedy() {
     );
     assert!(refused.contains("If west is down, set clusterMetadata.masterClusterName to east"));
 }
+
+async fn roll_back(cluster: &Cluster) {
+    cluster.registry.epoch().suspect(0, "lost".to_owned());
+    crate::rollback::sync(cluster).await;
+}
+
+#[tokio::test]
+async fn a_cluster_that_may_be_missing_workflows_deletes_no_other_copy() {
+    let ([west, _, _], id) = three_clusters().await;
+    roll_back(&west).await;
+    for state in ["held", "partial"] {
+        let refused = west.manager.delete(&id, Duration::ZERO).await.unwrap_err();
+        let text = refused.to_string();
+        assert!(text.contains("may be missing workflows"), "{state}: {text}");
+        take_over(&west).await;
+    }
+    west.manager.note_filled(&id, &"east".into()).await.unwrap();
+    west.manager.delete(&id, Duration::ZERO).await.unwrap();
+}

@@ -17,7 +17,7 @@ async fn pair() -> (Cluster, Cluster, i64) {
     (west, east, pulled)
 }
 
-async fn sync(host: &Cluster) -> i64 {
+pub(crate) async fn sync(host: &Cluster) -> i64 {
     let guard = RollbackGuard {
         store: host.store.clone(),
         clusters: host.clusters.clone(),
