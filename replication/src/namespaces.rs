@@ -31,6 +31,8 @@ use tonic::{Code, Status};
 
 use crate::puller::is_worth_a_line;
 
+mod collisions;
+
 /// Pause between two pulls that brought nothing.
 const PULL_EVERY: Duration = Duration::from_millis(300);
 
@@ -390,6 +392,7 @@ pub async fn replay(
 pub struct Refresher {
     remotes: Remotes,
     manager: Manager,
+    collisions: Arc<collisions::Collisions>,
 }
 
 /// The result of a refresh.
@@ -404,7 +407,11 @@ pub enum Refreshed {
 impl Refresher {
     /// Over the clients of remote clusters.
     pub fn new(remotes: Remotes, manager: Manager) -> Self {
-        Self { remotes, manager }
+        Self {
+            remotes,
+            manager,
+            collisions: Arc::default(),
+        }
     }
 
     /// Fetches a namespace from a cluster and merges it as if the queue had brought it.
@@ -425,14 +432,12 @@ impl Refresher {
         if !answer.is_global_namespace {
             return Ok(Refreshed::NotOurs);
         }
-        match self.manager.merge(source, &attributes(id, answer)).await {
+        let task = attributes(id, answer);
+        let merged = self.collisions.merge(&self.manager, source, &task).await;
+        match merged {
             Ok(Changed::Ignored) => Ok(Refreshed::NotOurs),
             Ok(_) => Ok(Refreshed::Known),
             Err(refusal) if is_worth_another_try(&refusal) => {
-                Err(Status::unavailable(refusal.to_string()))
-            }
-            // The deletion that frees the name may still be in the source's namespace queue.
-            Err(refusal @ Refusal::Collision { .. }) => {
                 Err(Status::unavailable(refusal.to_string()))
             }
             Err(refusal) => Err(Status::invalid_argument(refusal.to_string())),
