@@ -64,6 +64,9 @@ pub struct Namespace {
     /// When a hand-over that was not finished is undone; unset while there is none. Ending it takes a write,
     /// so that of finishing and undoing exactly one happens.
     pub handover_until: Timestamp,
+    /// Whether a detected rollback paused writes, so that the automatic recovery may resume them.
+    /// False after a declared restore, which only an operator ends. Not replicated.
+    pub held_by_rollback: bool,
     /// The last failovers, oldest first.
     pub failover_history: Vec<(Timestamp, FailoverVersion)>,
     /// The configuration of its task queues, of those that have one.

@@ -78,6 +78,8 @@ struct Row {
     deposed_at: i64,
     #[prost(message, repeated, tag = "22")]
     replicated_deletions: Vec<ReplicatedDeletion>,
+    #[prost(bool, tag = "23")]
+    held_by_rollback: bool,
 }
 
 /// Times in nanoseconds since the epoch.
@@ -165,6 +167,7 @@ impl Namespace {
             failover_notification_version: self.failover_notification_version,
             handover: self.handover,
             handover_until: self.handover_until.nanos(),
+            held_by_rollback: self.held_by_rollback,
             task_queues: Some(task_queue::to_message(self))
                 .filter(|all| *all != Default::default()),
             workflow_rules: self.workflow_rules.clone(),
@@ -214,6 +217,7 @@ impl Namespace {
             notification_version: record.notification_version,
             handover: row.handover,
             handover_until: Timestamp::from_nanos(row.handover_until),
+            held_by_rollback: row.held_by_rollback,
             worker_versioning: row
                 .task_queues
                 .as_ref()
@@ -289,6 +293,7 @@ mod tests {
             notification_version: 9,
             handover: true,
             handover_until: Timestamp::from_millis(5),
+            held_by_rollback: true,
             failover_history: vec![(Timestamp::from_millis(1_234), FailoverVersion::new(102))],
             task_queues: [(("q".to_owned(), 2), Default::default())].into(),
             worker_versioning: [("q".to_owned(), Default::default())].into(),

@@ -255,7 +255,7 @@ impl RecoveryDeps {
 
     async fn held(&self) -> Result<Vec<Arc<Namespace>>, Refusal> {
         let (here, mut all) = (self.guard.clusters.current_name(), self.replicated().await?);
-        all.retain(|n| n.is_held_since_restore() && n.is_active_in(&here));
+        all.retain(|n| n.held_by_rollback && n.is_held_since_restore() && n.is_active_in(&here));
         Ok(all)
     }
 

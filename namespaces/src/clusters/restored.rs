@@ -82,11 +82,12 @@ pub async fn settle(own: &OwnCluster, store: &Store, random: &Random) -> Result<
 }
 
 async fn hold(store: &dyn NamespaceStore, mut namespace: Namespace) -> Result<(), Refusal> {
-    if namespace.is_held_since_restore() {
+    if namespace.is_held_since_restore() && !namespace.held_by_rollback {
         return Ok(());
     }
     namespace.handover = true;
     namespace.handover_until = Timestamp::MAX;
+    namespace.held_by_rollback = false;
     let version = store.namespace_version().await?;
     namespace.notification_version = version;
     // Told to nobody: it is this cluster that has lost something.

@@ -182,6 +182,7 @@ fn needs_hold(topology: &Topology, namespace: &Namespace) -> bool {
 fn hold(topology: &Topology, namespace: &mut Namespace) {
     namespace.handover = true;
     namespace.handover_until = Timestamp::MAX;
+    namespace.held_by_rollback = true;
     let is_meridian_peer = |name: &&ClusterName| {
         let known = topology.clusters.get(*name);
         **name != topology.current && known.is_some_and(|peer| peer.release.is_some())

@@ -30,6 +30,7 @@ pub(super) fn fail_over(
     namespace.active_cluster = to.clone();
     namespace.handover = false;
     namespace.handover_until = Timestamp::ZERO;
+    namespace.held_by_rollback = false;
     raise(topology, namespace, stamp)?;
     if moved {
         remember(namespace, stamp);

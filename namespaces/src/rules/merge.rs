@@ -251,6 +251,7 @@ impl<'a> Message<'a> {
         namespace.handover = self.replication.state() == ReplicationState::Handover;
         if !namespace.handover {
             namespace.handover_until = Timestamp::ZERO;
+            namespace.held_by_rollback = false;
         }
         namespace.failover_version = FailoverVersion::new(self.task.failover_version);
         namespace.failover_history = self

@@ -1,9 +1,12 @@
 //! Holding namespaces after the database went back in time.
 
-use cluster_runtime::Env;
+use cluster_runtime::{Env, Random};
 use namespaces::{
-    clusters::rollback::{RollbackGuard, Stage},
-    rules::Update,
+    clusters::{
+        restored,
+        rollback::{RollbackGuard, Stage},
+    },
+    rules::{OwnCluster, Update},
 };
 
 use crate::{Cluster, described, orders, pull, start, start_on};
@@ -66,4 +69,30 @@ async fn a_forgotten_failover_to_this_cluster_does_not_resume_writes() {
     assert_eq!(fail_over(&west, "east").await, 2);
     pull(&west, &east, pulled).await;
     assert!(is_held(&east));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_later_rollback_leaves_a_declared_restore_to_the_operator() {
+    let (west, ..) = pair().await;
+    let may_resume = async |host: &Cluster| {
+        let namespace = host.manager.get(&"orders".into()).await.unwrap();
+        assert!(namespace.is_held_since_restore());
+        namespace.held_by_rollback
+    };
+    west.registry.epoch().suspect(0, "lost".to_owned());
+    sync(&west).await;
+    assert!(may_resume(&west).await);
+
+    west.tasks.kill().await;
+    let own = OwnCluster {
+        name: "west".into(),
+        ..Default::default()
+    };
+    let random = Random::system();
+    restored::settle(&own, &west.store, &random).await.unwrap();
+    let west = start_on(west.store.clone(), "west", 1).await;
+    let epoch = sync(&west).await;
+    west.registry.epoch().suspect(epoch, "lost".to_owned());
+    assert!(sync(&west).await > epoch);
+    assert!(!may_resume(&west).await);
 }
