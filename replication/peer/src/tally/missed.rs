@@ -28,10 +28,20 @@ pub async fn missed_counts(remotes: &Remotes, peer: &ClusterName) -> Result<i64,
         return compare(remotes, peer, &own_id, recorded).await;
     }
     // An earlier release sends its record only with its own next request.
+    let count = || tallies.store.queue_ack_get(COUNTED, peer.as_str());
+    let before = count().await.map_err(unavailable)?;
     tokio::time::sleep(EVERY + GLANCE).await;
+    let has_advanced = count().await.map_err(unavailable)? > before;
     let key = format!("{peer}/{own_id}");
     let missed = tallies.store.queue_ack_get(MISSED, &key).await;
-    Ok(missed.map_err(unavailable)?.unwrap_or(0))
+    observed_missed(missed.map_err(unavailable)?, has_advanced)
+        .ok_or_else(|| Status::unavailable(format!("cluster {peer} has not sent its counter yet")))
+}
+
+/// Returns the missed counts that a peer's requests have shown, or `None` if no request arrived.
+/// Each periodic request either records missed counts or advances the count.
+fn observed_missed(recorded: Option<i64>, has_advanced: bool) -> Option<i64> {
+    recorded.or(has_advanced.then_some(0))
 }
 
 /// Compares the stored count with the one that a peer has recorded, and reports a rollback if it is
@@ -67,5 +77,17 @@ pub(super) async fn report(remotes: &Remotes, peer: &ClusterName, own_id: &str, 
     };
     if let Err(error) = reported.await {
         tracing::warn!(remote_cluster = %peer, %error, "cannot record a database rollback");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_silent_peer_does_not_prove_that_the_database_is_current() {
+        assert_eq!(observed_missed(None, false), None);
+        assert_eq!(observed_missed(None, true), Some(0));
+        assert_eq!(observed_missed(Some(7), false), Some(7));
     }
 }
