@@ -11,6 +11,7 @@ use cluster_runtime::{CancellationToken, TaskKind, Tasks, retry, task::Task};
 use namespaces::{Changed, Manager, Refusal};
 use proto_ids::{ClusterName, NamespaceId, maps::HashMap};
 use proto_messages::Wire;
+use proto_messages::temporal::api::enums::v1::NamespaceState;
 use proto_messages::temporal::server::api::{
     adminservice::v1::{
         GetNamespaceReplicationMessagesRequest, GetNamespaceRequest, GetNamespaceResponse,
@@ -429,7 +430,8 @@ impl Refresher {
             Err(status) if status.code() == Code::NotFound => return Ok(Refreshed::NotOurs),
             Err(status) => return Err(status),
         };
-        if !answer.is_global_namespace {
+        let state = answer.info.as_ref().map(|info| info.state());
+        if !answer.is_global_namespace || state == Some(NamespaceState::Deleted) {
             return Ok(Refreshed::NotOurs);
         }
         let task = attributes(id, answer);

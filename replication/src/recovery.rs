@@ -72,6 +72,19 @@ enum RecoveryError {
     Refused(#[from] Refusal),
 }
 
+impl RecoveryError {
+    /// Returns true if the `held` namespaces must stay paused. They need only their own clusters.
+    /// If none is held, no peer may have checked the age of the database, so every error blocks.
+    fn blocks(&self, held: &[Arc<Namespace>]) -> bool {
+        match self {
+            Self::NoResponse { peer, .. } => {
+                held.is_empty() || held.iter().any(|namespace| namespace.lives_in(peer))
+            }
+            _ => true,
+        }
+    }
+}
+
 /// Starts the reconciler as a task of the group.
 pub fn start(deps: RecoveryDeps, tasks: &Tasks) {
     tasks.spawn_restarting(TaskKind::Background, "rollback-recovery", move || {
@@ -131,8 +144,12 @@ impl RecoveryDeps {
         // What does not return in time is resent after the writes have resumed.
         let _ = tokio::time::timeout(REFILL_WITHIN, refills).await;
         // A peer may have become active meanwhile.
-        self.ask_peers().await?;
+        let unreachable = self.ask_peers().await?;
         self.resume(&rollback).await?;
+        // That peer may know of a lost failover to this cluster, which must still be held.
+        if let Some(error) = unreachable {
+            return Err(error);
+        }
         self.advance(&rollback, Stage::Recovered, None).await?;
         tracing::warn!(
             evidence = rollback.evidence,
@@ -144,15 +161,20 @@ impl RecoveryDeps {
     }
 
     /// Merges the namespace records of all clusters that share a namespace with this one, and
-    /// checks how far behind they find its database.
-    async fn ask_peers(&self) -> Result<(), RecoveryError> {
+    /// checks how far behind they find its database. Returns the error of a peer that no held
+    /// namespace needs, if there is one.
+    async fn ask_peers(&self) -> Result<Option<RecoveryError>, RecoveryError> {
         let (here, shared) = (self.guard.clusters.current_name(), self.replicated().await?);
         let peers: BTreeSet<_> = shared.iter().flat_map(|n| &n.clusters).collect();
         let peers = peers.into_iter().filter(|peer| **peer != here);
         let responses = join_all(peers.map(|peer| self.ask_peer(peer, &shared))).await;
+        let held = self.held().await?;
         let errors = responses.into_iter().filter_map(Result::err);
-        let worst = errors.min_by_key(|error| !matches!(error, RecoveryError::Stale { .. }));
-        worst.map_or(Ok(()), Err)
+        let is_stale = |error: &RecoveryError| matches!(error, RecoveryError::Stale { .. });
+        match errors.min_by_key(|error| (!is_stale(error), !error.blocks(&held))) {
+            Some(error) if error.blocks(&held) => Err(error),
+            other => Ok(other),
+        }
     }
 
     async fn ask_peer(
@@ -312,4 +334,26 @@ impl RecoveryDeps {
 
 fn reason(rollback: &Rollback) -> String {
     format!("the database went back in time: {}", rollback.evidence)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unreachable_peer_does_not_block_namespaces_of_other_clusters() {
+        let held = [Arc::new(Namespace {
+            clusters: vec!["west".into(), "east".into()],
+            ..Default::default()
+        })];
+        let down = |peer: &str| RecoveryError::NoResponse {
+            peer: peer.into(),
+            status: Status::unavailable("down"),
+        };
+        assert!(down("east").blocks(&held));
+        assert!(!down("north").blocks(&held));
+        assert!(down("north").blocks(&[]));
+        let peer = "north".into();
+        assert!(RecoveryError::Stale { peer, missed: 2 }.blocks(&held));
+    }
 }

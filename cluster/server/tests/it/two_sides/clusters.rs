@@ -188,6 +188,11 @@ async fn a_namespace_is_fetched_from_a_cluster_that_shares_it() {
             "{name}"
         );
     }
+    let id = known(&west, "shared").unwrap().id.clone();
+    let delay = std::time::Duration::from_secs(3_600);
+    west.node.manager().delete(&id, delay).await.unwrap();
+    let deleted = refresher.refresh(&"west".into(), &id).await;
+    assert_eq!(deleted.unwrap(), Refreshed::NotOurs);
     register(&west, "twice", &["west", "east"]).await;
     register(&east, "twice", &[]).await;
     let id = known(&west, "twice").unwrap().id.clone();
