@@ -160,6 +160,12 @@ impl Namespace {
         self.handover && self.handover_until == Timestamp::MAX
     }
 
+    /// Whether writes are paused for a planned failover, which drains replication. The pause after
+    /// a restore or rollback does not.
+    pub(crate) fn is_in_planned_handover(&self) -> bool {
+        self.handover && !self.is_held_since_restore()
+    }
+
     /// Whether this cluster may lack runs from before it had the namespace.
     pub fn is_partial(&self) -> bool {
         self.lacks_past_of.is_some()

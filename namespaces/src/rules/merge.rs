@@ -196,7 +196,8 @@ impl<'a> Message<'a> {
         if known.failover_version.get() < self.task.failover_version {
             self.apply_failover(&mut namespace);
             namespace.failover_notification_version = stamp.notification_version;
-            if known.is_active_in(current) && !known.handover && !namespace.is_active_in(current) {
+            let was_writable = known.is_active_in(current) && !known.is_in_planned_handover();
+            if was_writable && !namespace.is_active_in(current) {
                 namespace.deposed_at = stamp.now;
             }
         }

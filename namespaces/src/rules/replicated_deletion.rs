@@ -131,7 +131,7 @@ pub(crate) fn merge_deletion(
         });
     }
     let deleted_at = Timestamp::from_nanos(task.deleted_at.unwrap_or_default());
-    let is_writable = known.is_active_in(here) && !known.handover;
+    let is_writable = known.is_active_in(here) && !known.is_in_planned_handover();
     if source.is_some() && (is_writable || deleted_at < known.deposed_at) {
         return Err(Refusal::Precondition(format!(
             "namespace {} was deleted in another cluster while it was still active in cluster \

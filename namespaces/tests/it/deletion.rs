@@ -144,7 +144,19 @@ async fn a_cluster_that_took_over_keeps_the_namespace() {
 
 #[tokio::test]
 async fn a_cluster_that_was_active_after_the_deletion_waits_for_an_operator() {
+    check_deletion_waits_for_an_operator(false).await;
+}
+
+#[tokio::test]
+async fn a_cluster_that_is_paused_by_a_rollback_waits_for_an_operator() {
+    check_deletion_waits_for_an_operator(true).await;
+}
+
+async fn check_deletion_waits_for_an_operator(is_rolled_back: bool) {
     let ([west, east, _], old) = three_clusters().await;
+    if is_rolled_back {
+        roll_back(&west).await;
+    }
     take_over(&east).await;
     east.manager.delete(&old, Duration::ZERO).await.unwrap();
     let [failover, mut deletion] = messages(&east, "west", None).await.try_into().unwrap();
