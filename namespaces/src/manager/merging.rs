@@ -122,6 +122,15 @@ impl Manager {
         {
             self.endpoints().await?.shadow(namespace);
         }
+        // The database may have lost the registration, and the runs with it. Only a Meridian peer,
+        // whose messages have task queues, sends the runs back and clears the mark.
+        if let Merge::Create(namespace) = &mut merged
+            && task.namespace_operation() == NamespaceOperation::Update
+            && task.task_queues.is_some()
+            && namespace.is_active_in(&topology.current)
+        {
+            namespace.lacks_past_of = source.cloned();
+        }
         if let Merge::Create(namespace) | Merge::Update(namespace) = &mut merged {
             self.0.clusters.keep_held(known, namespace).await?;
         }

@@ -96,3 +96,15 @@ async fn a_later_rollback_leaves_a_declared_restore_to_the_operator() {
     assert!(sync(&west).await > epoch);
     assert!(!may_resume(&west).await);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_namespace_whose_registration_was_lost_returns_as_partial() {
+    let (west, _, pulled) = pair().await;
+    fail_over(&west, "east").await;
+    let east = start("east", 2).await;
+    east.clusters.upsert(described(&west)).await.unwrap();
+    pull(&west, &east, pulled).await;
+    let namespace = east.manager.get(&"orders".into()).await.unwrap();
+    assert_eq!(namespace.active_cluster.as_str(), "east");
+    assert_eq!(namespace.lacks_past_of, Some("west".into()));
+}
