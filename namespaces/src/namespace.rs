@@ -171,6 +171,13 @@ impl Namespace {
         self.lacks_past_of.is_some()
     }
 
+    /// Whether this cluster, `here`, may clear the partial mark of a `peer` that has all its runs.
+    /// A partial active cluster may do so for the peer it awaits, or each would wait for the other.
+    pub fn can_vouch_for(&self, here: &ClusterName, peer: &ClusterName) -> bool {
+        let awaited = self.lacks_past_of.as_ref();
+        awaited.is_none_or(|awaited| awaited == peer && self.is_active_in(here))
+    }
+
     /// Whether it has been deleted.
     pub fn is_deleted(&self) -> bool {
         self.state == NamespaceState::Deleted as i32

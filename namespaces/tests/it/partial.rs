@@ -60,3 +60,16 @@ async fn the_mark_stays_while_writes_are_held_back() {
     east.manager.note_filled(&id, &west).await.unwrap();
     assert!(!is_partial(&east, &id));
 }
+
+#[test]
+fn of_two_clusters_that_await_each_other_the_active_one_vouches() {
+    let awaiting = |peer: &str| namespaces::Namespace {
+        is_global: true,
+        active_cluster: "west".into(),
+        lacks_past_of: Some(peer.into()),
+        ..Default::default()
+    };
+    assert!(awaiting("east").can_vouch_for(&"west".into(), &"east".into()));
+    assert!(!awaiting("west").can_vouch_for(&"east".into(), &"west".into()));
+    assert!(!awaiting("east").can_vouch_for(&"west".into(), &"north".into()));
+}
