@@ -64,6 +64,9 @@ pub struct Namespace {
     /// When a hand-over that was not finished is undone; unset while there is none. Ending it takes a write,
     /// so that of finishing and undoing exactly one happens.
     pub handover_until: Timestamp,
+    /// Whether a detected rollback paused writes, so that the automatic recovery may resume them.
+    /// False after a declared restore, which only an operator ends. Not replicated.
+    pub held_by_rollback: bool,
     /// The last failovers, oldest first.
     pub failover_history: Vec<(Timestamp, FailoverVersion)>,
     /// The configuration of its task queues, of those that have one.
@@ -157,9 +160,22 @@ impl Namespace {
         self.handover && self.handover_until == Timestamp::MAX
     }
 
+    /// Whether writes are paused for a planned failover, which drains replication. The pause after
+    /// a restore or rollback does not.
+    pub(crate) fn is_in_planned_handover(&self) -> bool {
+        self.handover && !self.is_held_since_restore()
+    }
+
     /// Whether this cluster may lack runs from before it had the namespace.
     pub fn is_partial(&self) -> bool {
         self.lacks_past_of.is_some()
+    }
+
+    /// Whether this cluster, `here`, may clear the partial mark of a `peer` that has all its runs.
+    /// A partial active cluster may do so for the peer it awaits, or each would wait for the other.
+    pub fn can_vouch_for(&self, here: &ClusterName, peer: &ClusterName) -> bool {
+        let awaited = self.lacks_past_of.as_ref();
+        awaited.is_none_or(|awaited| awaited == peer && self.is_active_in(here))
     }
 
     /// Whether it has been deleted.

@@ -11,6 +11,7 @@ use cluster_runtime::{CancellationToken, TaskKind, Tasks, retry, task::Task};
 use namespaces::{Changed, Manager, Refusal};
 use proto_ids::{ClusterName, NamespaceId, maps::HashMap};
 use proto_messages::Wire;
+use proto_messages::temporal::api::enums::v1::NamespaceState;
 use proto_messages::temporal::server::api::{
     adminservice::v1::{
         GetNamespaceReplicationMessagesRequest, GetNamespaceRequest, GetNamespaceResponse,
@@ -30,6 +31,8 @@ use schema_store::{StoreError, queue::QueueStore};
 use tonic::{Code, Status};
 
 use crate::puller::is_worth_a_line;
+
+mod collisions;
 
 /// Pause between two pulls that brought nothing.
 const PULL_EVERY: Duration = Duration::from_millis(300);
@@ -390,6 +393,7 @@ pub async fn replay(
 pub struct Refresher {
     remotes: Remotes,
     manager: Manager,
+    collisions: Arc<collisions::Collisions>,
 }
 
 /// The result of a refresh.
@@ -404,7 +408,11 @@ pub enum Refreshed {
 impl Refresher {
     /// Over the clients of remote clusters.
     pub fn new(remotes: Remotes, manager: Manager) -> Self {
-        Self { remotes, manager }
+        Self {
+            remotes,
+            manager,
+            collisions: Arc::default(),
+        }
     }
 
     /// Fetches a namespace from a cluster and merges it as if the queue had brought it.
@@ -422,17 +430,16 @@ impl Refresher {
             Err(status) if status.code() == Code::NotFound => return Ok(Refreshed::NotOurs),
             Err(status) => return Err(status),
         };
-        if !answer.is_global_namespace {
+        let state = answer.info.as_ref().map(|info| info.state());
+        if !answer.is_global_namespace || state == Some(NamespaceState::Deleted) {
             return Ok(Refreshed::NotOurs);
         }
-        match self.manager.merge(source, &attributes(id, answer)).await {
+        let task = attributes(id, answer);
+        let merged = self.collisions.merge(&self.manager, source, &task).await;
+        match merged {
             Ok(Changed::Ignored) => Ok(Refreshed::NotOurs),
             Ok(_) => Ok(Refreshed::Known),
             Err(refusal) if is_worth_another_try(&refusal) => {
-                Err(Status::unavailable(refusal.to_string()))
-            }
-            // The deletion that frees the name may still be in the source's namespace queue.
-            Err(refusal @ Refusal::Collision { .. }) => {
                 Err(Status::unavailable(refusal.to_string()))
             }
             Err(refusal) => Err(Status::invalid_argument(refusal.to_string())),

@@ -144,7 +144,19 @@ async fn a_cluster_that_took_over_keeps_the_namespace() {
 
 #[tokio::test]
 async fn a_cluster_that_was_active_after_the_deletion_waits_for_an_operator() {
+    check_deletion_waits_for_an_operator(false).await;
+}
+
+#[tokio::test]
+async fn a_cluster_that_is_paused_by_a_rollback_waits_for_an_operator() {
+    check_deletion_waits_for_an_operator(true).await;
+}
+
+async fn check_deletion_waits_for_an_operator(is_rolled_back: bool) {
     let ([west, east, _], old) = three_clusters().await;
+    if is_rolled_back {
+        roll_back(&west).await;
+    }
     take_over(&east).await;
     east.manager.delete(&old, Duration::ZERO).await.unwrap();
     let [failover, mut deletion] = messages(&east, "west", None).await.try_into().unwrap();
@@ -205,4 +217,23 @@ async fn a_cluster_that_is_not_the_master_names_the_remedy() {
         "{refused}"
     );
     assert!(refused.contains("If west is down, set clusterMetadata.masterClusterName to east"));
+}
+
+async fn roll_back(cluster: &Cluster) {
+    cluster.registry.epoch().suspect(0, "lost".to_owned());
+    crate::rollback::sync(cluster).await;
+}
+
+#[tokio::test]
+async fn a_cluster_that_may_be_missing_workflows_deletes_no_other_copy() {
+    let ([west, _, _], id) = three_clusters().await;
+    roll_back(&west).await;
+    for state in ["held", "partial"] {
+        let refused = west.manager.delete(&id, Duration::ZERO).await.unwrap_err();
+        let text = refused.to_string();
+        assert!(text.contains("may be missing workflows"), "{state}: {text}");
+        take_over(&west).await;
+    }
+    west.manager.note_filled(&id, &"east".into()).await.unwrap();
+    west.manager.delete(&id, Duration::ZERO).await.unwrap();
 }
