@@ -120,7 +120,7 @@ pub struct Check {
     is_background: bool,
     /// Whether the target said at the beginning that it is partial.
     is_partial: bool,
-    /// Whether this cluster is: then it cannot vouch for the target.
+    /// Whether this cluster is partial and cannot vouch for the target.
     is_partial_here: bool,
     /// Whether it started from the stored verification result.
     is_resumed: bool,
@@ -146,6 +146,7 @@ impl Check {
         to: ClusterName,
         random: &Random,
     ) -> Self {
+        let can_vouch = namespace.can_vouch_for(&remotes.clusters().current_name(), &to);
         Self {
             shards,
             remotes,
@@ -165,7 +166,7 @@ impl Check {
             compared: false,
             is_background: false,
             is_partial: false,
-            is_partial_here: namespace.is_partial(),
+            is_partial_here: !can_vouch,
             is_resumed: false,
             damaged_in_target: Vec::new(),
             has_repeated_deletions: false,
