@@ -2,7 +2,11 @@
 
 use cluster_core::{
     BranchDigest,
-    component::{close::Terminate, signal::Signal},
+    component::{
+        activity::{ActivityRef, CompleteActivity},
+        close::Terminate,
+        signal::Signal,
+    },
 };
 use cluster_shard::{ShardError, Txn};
 use proto_messages::{
@@ -17,6 +21,7 @@ use tonic::{Code, Status};
 
 use crate::{
     forms::{Stream, apply},
+    losing_side::{assert_activity, deliver, pause, start_attempt, with_activity},
     reapplying::RUN,
     two_clusters::{continue_as_new, equal, signals},
     world::{Cluster, NAMESPACE, World, key, namespace, until},
@@ -266,4 +271,45 @@ async fn repairing_a_row_that_holds_another_run_leaves_that_run_alone() {
     world.east.reload_shard("other").await;
     let other = world.east.history("other", OTHER).await;
     assert_eq!(signals(&other), ["unrelated"]);
+}
+
+#[tokio::test]
+async fn a_repair_of_the_active_copy_keeps_and_resends_its_activity_state() {
+    let world = with_activity().await;
+    world.fail_over("west", 1);
+    pause(&world.west).await;
+    world.west.forget_backlog("wf", "east/1").await;
+    assert!(
+        world
+            .west
+            .rows
+            .damage(RUN, RunRow::History, RowDamage::Flip, 641)
+    );
+    assert_eq!(repair(&world.west, "east", true).await.unwrap(), 0);
+    deliver(&world.west, &world.east).await;
+    assert_activity(&world, true, "row 900").await;
+}
+
+#[tokio::test]
+async fn the_active_copy_is_not_replaced_while_an_activity_result_is_buffered() {
+    let world = with_activity().await;
+    let west = &world.west;
+    world.fail_over("west", 1);
+    start_attempt(west, 2).await;
+    west.signal("wf", RUN, "wake").await;
+    let scheduled = west.history("wf", RUN).await.last().unwrap().event_id;
+    west.start_task("wf", RUN, scheduled).await;
+    let complete = CompleteActivity {
+        activity: ActivityRef::Id("pay".into()),
+        result: None,
+        identity: "worker".into(),
+    };
+    west.ask(&key("wf", RUN), complete).await;
+    let refused = repair(west, "east", true).await.unwrap_err();
+    assert!(refused.message().contains("buffered events"), "{refused}");
+    west.complete_task("wf", RUN, scheduled + 1, Vec::new())
+        .await;
+    assert_eq!(repair(west, "east", true).await.unwrap(), 0);
+    let pending = west.read("wf", RUN, |run| run.activities.values().count());
+    assert_eq!(pending.await, Some(0));
 }

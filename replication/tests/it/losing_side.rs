@@ -42,7 +42,7 @@ use crate::{
 const SCHEDULE: &str = "temporal-sys-scheduler:bill";
 
 /// Applies every task of one cluster to the other, one at a time.
-async fn deliver(from: &Cluster, to: &Cluster) {
+pub async fn deliver(from: &Cluster, to: &Cluster) {
     for task in Stream::all(from, to).await {
         let request = ApplyRequest {
             shard_id: 1,
@@ -75,7 +75,7 @@ fn pay() -> ActivityRef {
     ActivityRef::Id("pay".into())
 }
 
-async fn start_attempt(cluster: &Cluster, attempt: i32) {
+pub async fn start_attempt(cluster: &Cluster, attempt: i32) {
     let start = StartActivity {
         scheduled_event_id: 5.into(),
         attempt,
@@ -86,7 +86,7 @@ async fn start_attempt(cluster: &Cluster, attempt: i32) {
     cluster.ask(&key("wf", RUN), start).await;
 }
 
-async fn pause(cluster: &Cluster) {
+pub async fn pause(cluster: &Cluster) {
     let pause = PauseActivity {
         activities: Selection::All,
         identity: "operator".into(),
@@ -97,7 +97,7 @@ async fn pause(cluster: &Cluster) {
 }
 
 /// Both clusters have an activity in its second attempt. East has taken over, unknown to west.
-async fn with_activity() -> World {
+pub async fn with_activity() -> World {
     let world = World::new(1, 1).await;
     let west = &world.west;
     let mut command = schedule_activity("pay");
@@ -122,7 +122,7 @@ async fn with_activity() -> World {
     world
 }
 
-async fn assert_activity(world: &World, is_paused: bool, details: &'static str) {
+pub async fn assert_activity(world: &World, is_paused: bool, details: &'static str) {
     for cluster in [&world.west, &world.east] {
         let state = |run: &MutableState| {
             let a = &run.activities[&5.into()];

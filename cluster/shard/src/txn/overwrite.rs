@@ -3,11 +3,26 @@
 use std::sync::atomic::Ordering;
 
 use cluster_core::{EventBatch, MutableState, Task};
+use proto_ids::RunId;
 
 use super::{CurrentChange, Txn};
-use crate::error::ShardError;
+use crate::{checksum::RunChecksum, error::ShardError};
 
 impl Txn {
+    /// [`Self::peek`], but returns `None` if the run's rows failed their checksum when they were
+    /// loaded. An overwrite starts a new checksum, so it must not copy such state.
+    pub async fn peek_intact(
+        &mut self,
+        run_id: &RunId,
+    ) -> Result<Option<&MutableState>, ShardError> {
+        let Some(at) = self.locked.find(run_id).await? else {
+            return Ok(None);
+        };
+        let run = &self.locked.cached.runs[at];
+        let is_intact = run.checksum.as_ref().is_none_or(RunChecksum::is_intact);
+        Ok(is_intact.then_some(&run.mutable_state))
+    }
+
     /// Stages `ms` and its whole history in place of the stored run, which may be missing or
     /// unreadable. `events` go to the current branch of `ms`, which must be a new branch.
     ///

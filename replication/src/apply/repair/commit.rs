@@ -2,10 +2,10 @@
 
 use cluster_core::{
     BranchDigest, BranchToken, EventBatch, MutableState, NonHistoryState, Task, TaskKind,
-    VersionItem,
+    VersionItem, request::is_reappliable,
 };
 use cluster_shard::{ShardError, Txn};
-use proto_ids::{FailoverVersion, RunId};
+use proto_ids::{EventId, FailoverVersion, RunId};
 use proto_messages::temporal::api::history::v1::HistoryEvent;
 use replication_ndc::Reappliable;
 
@@ -55,7 +55,22 @@ pub(super) async fn stage(
     }
     let is_active = txn.namespace().is_active_in(&here.name);
     let (run_id, batches) = (&plan.local.key.run_id, &plan.remote.batches);
-    let (run, tasks) = build(txn, plan, batches.clone(), here)?;
+    // Read under the lock: a pause or a heartbeat adds no event, so `is_covered` ignores it.
+    let latest = match is_active && plan.local.own_state().is_some() {
+        true => txn.peek_intact(run_id).await?.cloned(),
+        false => None,
+    };
+    if let Some(latest) = &latest
+        && latest.versions.current().items == plan.remote.items
+        && !latest.buffered.iter().all(is_reappliable)
+    {
+        return Err(ApplyError::Blocked(
+            "the run has buffered events that a repair would lose; retry after its workflow task \
+             completes or times out"
+                .to_owned(),
+        ));
+    }
+    let (run, tasks) = build(txn, plan, latest.as_ref(), batches.clone(), here)?;
     let activities = run.activities.values().map(|activity| VersionItem {
         event_id: activity.scheduled_event_id,
         version: activity.version,
@@ -127,10 +142,25 @@ async fn is_covered(
     )
 }
 
-/// Replays the new history on a new branch. Returns the state and all of its tasks.
+/// The last event up to which `old` describes the new history.
+fn last_shared_event(plan: &Replacement<'_>, old: &MutableState, new: &MutableState) -> EventId {
+    let history = new.versions.current();
+    if old.versions.current().digest == history.digest {
+        return history.last().unwrap_or_default().event_id;
+    }
+    let events = plan.local.batches.iter().flat_map(|batch| &batch.events);
+    let shared = events
+        .zip(&plan.remote.branch.events)
+        .take_while(|(own, other)| BranchDigest::is_same_event(own, other));
+    EventId::new(shared.last().map_or(0, |(own, _)| own.event_id))
+}
+
+/// Replays the new history on a new branch. Returns the state and all of its tasks. `latest` is
+/// the active cluster's intact state, whose activity state is kept.
 fn build(
     txn: &Txn,
     plan: &Replacement<'_>,
+    latest: Option<&MutableState>,
     batches: Vec<EventBatch>,
     here: &LocalCluster,
 ) -> Result<(MutableState, Vec<Task>), ApplyError> {
@@ -144,7 +174,11 @@ fn build(
     };
     let (mut run, _) = MutableState::replay(key.clone(), branch, batches, ctx.limits)?;
     run.sync_non_history(plan.remote.non_history.clone());
-    if let Some(old) = plan.local.own_state() {
+    if let Some(latest) = latest {
+        let last_shared = last_shared_event(plan, latest, &run);
+        run.keep_activity_state(latest, last_shared);
+    }
+    if let Some(old) = latest.or(plan.local.own_state()) {
         if is_active && old.versions.current().digest == run.versions.current().digest {
             // The history is the same, and the active cluster's state is the more recent.
             run.sync_non_history(NonHistoryState {
@@ -164,6 +198,7 @@ fn build(
     keep_tasks(&run, &mut tasks);
     if is_active {
         tasks.extend(resend_last_batch(&run));
+        tasks.extend(run.resend_activities());
     }
     Ok((run, tasks))
 }
