@@ -313,3 +313,25 @@ async fn the_active_copy_is_not_replaced_while_an_activity_result_is_buffered() 
     let pending = west.read("wf", RUN, |run| run.activities.values().count());
     assert_eq!(pending.await, Some(0));
 }
+
+#[tokio::test]
+async fn a_standby_that_cannot_request_its_activity_state_is_compared_again() {
+    let world = with_activity().await;
+    let east = &world.east;
+    world.fail_over("west", 1);
+    let shard = east.shard("wf").await;
+    let before = shard.instance_id();
+    repair(east, "west", false).await.unwrap();
+    assert_eq!(shard.instance_id(), before);
+
+    // West fails after east has fetched its copy.
+    east.faults.commits.close();
+    let fail = async {
+        east.faults.commits.one_waits().await;
+        world.west.corrupt("wf").await;
+        east.faults.commits.open().await;
+    };
+    let (repaired, ()) = tokio::join!(repair(east, "west", false), fail);
+    assert_eq!(repaired.unwrap(), 0);
+    assert_ne!(shard.instance_id(), before);
+}

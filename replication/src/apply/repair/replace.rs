@@ -178,6 +178,12 @@ impl Applier {
         replaced.with_label_values(&[at.source.as_str()]).inc();
         tracing::warn!(run = %key, remote_cluster = %at.source, reapplied = plan.missing.len(),
             "replaced a run with a remote cluster's copy");
+        if !is_active && let Err(error) = source.resend_activities(&activities).await {
+            // The active cluster's stored result still counts the dropped state as verified.
+            shard.renew_instance_id();
+            tracing::warn!(run = %key, %error,
+                "cannot request the activity state of a replaced run; verification will resend it");
+        }
         for lost in to_reapply {
             let key = RunKey {
                 run_id: lost.run_id,
@@ -191,10 +197,6 @@ impl Applier {
             if let Err(error) = shard.delete_branch(branch).await {
                 tracing::warn!(run = %key, %error, "cannot delete the history of a replaced run");
             }
-        }
-        if !is_active && let Err(error) = source.resend_activities(&activities).await {
-            tracing::warn!(run = %key, %error,
-                "cannot request the activity state of a replaced run; verification will resend it");
         }
         Ok(true)
     }
