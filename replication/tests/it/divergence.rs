@@ -30,7 +30,10 @@ use crate::{
 /// Both clusters have a run with one signal, and are disconnected. Both accept writes under version
 /// 1, so east ends up like a standby whose active cluster lost those writes in a rollback.
 async fn split() -> World {
-    let world = World::new(1, 1).await;
+    split_of(World::new(1, 1).await).await
+}
+
+async fn split_of(world: World) -> World {
     let (west, east) = world.connect().await;
     world.west.start("wf", RUN).await;
     world.west.signal("wf", RUN, "shared").await;
@@ -334,4 +337,18 @@ async fn a_standby_that_cannot_request_its_activity_state_is_compared_again() {
     let (repaired, ()) = tokio::join!(repair(east, "west", false), fail);
     assert_eq!(repaired.unwrap(), 0);
     assert_ne!(shard.instance_id(), before);
+}
+
+#[tokio::test]
+async fn a_repair_sends_temporal_only_the_losing_events_that_it_has_not_received() {
+    let world = split_of(World::beside_temporal(1, 1).await).await;
+    let (west, east) = (&world.west, &world.east);
+    // A terminated run takes no events, so east returns no reapplication marks, like Temporal.
+    east.registry.set(vec![namespace("east", 2)]);
+    east.ask(&key("wf", RUN), Terminate::default()).await;
+    signal_all(west, &["received 1", "received 2"]).await;
+    deliver(west, east).await;
+    signal_all(west, &["not received"]).await;
+    world.fail_over("east", 2);
+    assert_eq!(repair(west, "east", false).await.unwrap(), 1);
 }

@@ -9,8 +9,9 @@ use proto_messages::{
         api::{common::v1::WorkflowExecution, history::v1::HistoryEvent},
         server::api::{
             adminservice::v1::{
-                AddTasksRequest, GetWorkflowExecutionRawHistoryV2Request,
-                GetWorkflowExecutionRawHistoryV2Response, ReapplyEventsRequest, add_tasks_request,
+                AddTasksRequest, DescribeMutableStateRequest,
+                GetWorkflowExecutionRawHistoryV2Request, GetWorkflowExecutionRawHistoryV2Response,
+                ReapplyEventsRequest, add_tasks_request,
             },
             enums::v1::TaskType,
             persistence::v1::ReplicationTaskInfo,
@@ -92,6 +93,30 @@ impl RemoteRun<'_> {
             let items = wire::items_from_wire(&page.version_history.unwrap_or_default().items);
             items.last().copied().unwrap_or_default()
         }))
+    }
+
+    /// Returns the version history of every branch that the cluster has of the run.
+    pub(super) async fn branches(self, namespace: String) -> Result<Vec<Vec<VersionItem>>, Status> {
+        let wanted = DescribeMutableStateRequest {
+            namespace,
+            execution: Some(self.execution()),
+            skip_force_reload: true,
+            ..Default::default()
+        };
+        let mut admin = self.remotes.admin(self.cluster)?;
+        let response = admin
+            .describe_mutable_state(request(wanted))
+            .await?
+            .into_inner();
+        let state = response
+            .database_mutable_state
+            .or(response.cache_mutable_state);
+        let versions = state.and_then(|state| state.execution_info?.version_histories);
+        let histories = versions.unwrap_or_default().histories;
+        Ok(histories
+            .iter()
+            .map(|history| wire::items_from_wire(&history.items))
+            .collect())
     }
 
     /// Has the cluster, which must be active, reapply events of this run.

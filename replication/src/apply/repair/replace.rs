@@ -11,7 +11,7 @@
 use std::collections::BTreeSet;
 
 use cluster_audit::{Action, Actor};
-use cluster_core::BranchDigest;
+use cluster_core::{BranchDigest, VersionItem};
 use cluster_shard::Txn;
 use proto_ids::{ClusterName, RunId, RunKey};
 use proto_messages::{
@@ -126,7 +126,12 @@ impl Applier {
         } else {
             self.orphans(at, &local, &remote).await?
         };
-        let missing = missing_events(at, &local, &orphans, &remote);
+        let mut missing = missing_events(at, &local, &orphans, &remote);
+        let (remotes, id) = (&self.deps().remotes, &local.key.namespace_id);
+        if !is_active && !missing.is_empty() && remotes.is_temporal(&at.source, id).await {
+            self.drop_known_to_temporal(at, &local, &mut missing)
+                .await?;
+        }
         let plan = Replacement {
             failover_version,
             local: &local,
@@ -152,6 +157,35 @@ impl Applier {
         };
         audit.end(begun, failure, after).await;
         Ok(replaced?.then_some(missing.len()))
+    }
+
+    /// Removes the events that an active Temporal cluster has already received. It reapplied them
+    /// then, but returns no record of that and would reapply them again.
+    ///
+    /// Events that it has not received stay, because the repair deletes their branch.
+    async fn drop_known_to_temporal(
+        &self,
+        at: &ApplyTarget,
+        local: &LocalCopy,
+        missing: &mut Vec<HistoryEvent>,
+    ) -> Result<(), Status> {
+        let source = self.remote_run(&at.source, &local.key);
+        let branches = source.branches(at.namespace.name.to_string()).await?;
+        let marks = local
+            .own_state()
+            .map(|state| reapplied_of(&state.execution_info.reapplied, &local.key.run_id));
+        let marks = marks.unwrap_or_default();
+        missing.retain(|event| {
+            let item = VersionItem {
+                event_id: event.event_id.into(),
+                version: event.version.into(),
+            };
+            // A content key is negative, and names no event of a branch.
+            let is_received =
+                event.event_id > 0 && branches.iter().any(|items| branch::contains(items, item));
+            !is_received && !marks.contains(&(event.event_id, event.version))
+        });
+        Ok(())
     }
 
     /// Steps 2 to 4. Returns false if the local copy has changed.
