@@ -16,6 +16,9 @@ use proto_messages::temporal::api::history::v1::{
     WorkflowExecutionUpdateAcceptedEventAttributes, history_event::Attributes,
 };
 
+/// How the reason of a repair begins if verification requests the repair instead of an operator.
+pub const AUTOMATIC_REPAIR_REASON: &str = "verification found the copy";
+
 /// The events of one branch of one copy.
 #[derive(Clone, Debug, Default)]
 pub struct BranchCopy {
@@ -64,6 +67,14 @@ impl BranchCopy {
         first.map(|event| event.event_id.into())
     }
 
+    /// The first difference, if both events have the same time. They are then one event, and one
+    /// copy is damaged even if it matches its digest: the digest may be younger than the damage.
+    pub fn first_altered_event(&self, other: &Self) -> Option<EventId> {
+        let time = |copy: &Self, id: EventId| copy.event(id.get()).map(|event| event.event_time);
+        self.first_difference(other)
+            .filter(|id| time(self, *id) == time(other, *id))
+    }
+
     fn event(&self, event_id: i64) -> Option<&HistoryEvent> {
         let found = self.events.binary_search_by_key(&event_id, |e| e.event_id);
         found.ok().map(|at| &self.events[at])
@@ -73,11 +84,19 @@ impl BranchCopy {
     /// one copy is damaged. Independent events differ in both time and attributes, and damage
     /// rarely changes both.
     fn has_damaged_twin(&self, event: &HistoryEvent, other: &Self) -> bool {
-        !(self.is_verified && other.is_verified)
-            && self.event(event.event_id).is_some_and(|own| {
-                own.version == event.version
-                    && (own.event_time == event.event_time || own.attributes == event.attributes)
-            })
+        let Some(own) = self
+            .event(event.event_id)
+            .filter(|own| own.version == event.version)
+        else {
+            return false;
+        };
+        let has_same_time = own.event_time == event.event_time;
+        if self.is_verified && other.is_verified {
+            return has_same_time
+                && !BranchDigest::is_same_event(own, event)
+                && self.first_difference(other) == Some(EventId::new(event.event_id));
+        }
+        has_same_time || own.attributes == event.attributes
     }
 
     /// Whether the branches hold independent events under the same id and version.
@@ -304,9 +323,13 @@ mod tests {
     #[test]
     fn a_damaged_event_is_not_reapplied() {
         let kept = [signal(3, 10, "pay 100", "")];
-        for damaged in [signal(3, 10, "pay 900", ""), signal(3, 99, "pay 100", "")] {
+        // Between verified copies, only an equal time shows that the events are one event.
+        for (damaged, count) in [
+            (signal(3, 10, "pay 900", ""), 0),
+            (signal(3, 99, "pay 100", ""), 1),
+        ] {
             let mut discarded = verified(&[damaged]);
-            assert_eq!(missing(&kept, discarded.clone(), &[], 1).len(), 1);
+            assert_eq!(missing(&kept, discarded.clone(), &[], 1).len(), count);
             discarded.is_verified = false;
             assert_eq!(missing(&kept, discarded, &[], 1), []);
         }

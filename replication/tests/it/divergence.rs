@@ -12,10 +12,12 @@ use cluster_shard::{ShardError, Txn};
 use proto_messages::{
     meridian::replication::v1::{Outcome, RepairRunRequest},
     temporal::{
-        api::common::v1::WorkflowExecution,
+        api::{common::v1::WorkflowExecution, history::v1::history_event},
         server::api::replication::v1::replication_task::Attributes,
     },
 };
+use replication_ndc::divergence::AUTOMATIC_REPAIR_REASON;
+use replication_peer::wire;
 use schema_store::memory::{RowDamage, RunRow};
 use tonic::{Code, Status};
 
@@ -66,16 +68,23 @@ async fn converge(world: &World, expected: &[&str]) {
     }
 }
 
-async fn repair(cluster: &Cluster, from: &str, replace_active: bool) -> Result<i32, Status> {
-    let request = RepairRunRequest {
+fn repair_request(workflow: &str, from: &str) -> RepairRunRequest {
+    RepairRunRequest {
         namespace_id: NAMESPACE.to_owned(),
         execution: Some(WorkflowExecution {
-            workflow_id: "wf".to_owned(),
+            workflow_id: workflow.to_owned(),
             run_id: RUN.to_owned(),
         }),
         from_cluster: from.to_owned(),
         reason: "a test".to_owned(),
+        replace_active: false,
+    }
+}
+
+async fn repair(cluster: &Cluster, from: &str, replace_active: bool) -> Result<i32, Status> {
+    let request = RepairRunRequest {
         replace_active,
+        ..repair_request("wf", from)
     };
     let response = cluster.client.repair_shard_run(request).await?;
     Ok(response.reapplied_events)
@@ -351,4 +360,46 @@ async fn a_repair_sends_temporal_only_the_losing_events_that_it_has_not_received
     signal_all(west, &["not received"]).await;
     world.fail_over("east", 2);
     assert_eq!(repair(west, "east", false).await.unwrap(), 1);
+}
+
+#[tokio::test]
+async fn only_an_operator_chooses_between_two_copies_of_one_event_that_match_their_digests() {
+    let world = split().await;
+    let (west, east) = (&world.west, &world.east);
+    world.fail_over("west", 1);
+    signal_all(west, &["pay 900"]).await;
+    // East stores the same event with other content, and computes its digest from that content.
+    let mut task = Stream::all(west, east).await.pop().unwrap();
+    let Some(Attributes::HistoryTaskAttributes(history)) = &mut task.attributes else {
+        panic!("the last task has events");
+    };
+    history.run_state = None;
+    for blob in history.events.iter_mut().chain(&mut history.events_batches) {
+        let mut events = wire::events_from_blob(blob).unwrap();
+        for event in &mut events {
+            if let Some(history_event::Attributes::WorkflowExecutionSignaledEventAttributes(a)) =
+                &mut event.attributes
+                && a.signal_name == "pay 900"
+            {
+                a.signal_name = "pay 100".to_owned();
+            }
+        }
+        *blob = wire::events_to_blob(&events);
+    }
+    apply(&world, &task).await.unwrap();
+
+    let automatic = RepairRunRequest {
+        reason: format!("{AUTOMATIC_REPAIR_REASON} diverged"),
+        ..repair_request("wf", "west")
+    };
+    let refused = east.client.repair_shard_run(automatic).await.unwrap_err();
+    assert_eq!(refused.code(), Code::DataLoss);
+    let resent = Stream::all(west, east).await.pop().unwrap();
+    assert_ne!(apply(&world, &resent).await.ok(), Some(Outcome::Duplicate));
+    assert_eq!(
+        signals(&east.history("wf", RUN).await),
+        ["shared", "pay 100"]
+    );
+    assert_eq!(repair(west, "east", true).await.unwrap(), 0);
+    converge(&world, &["shared", "pay 100"]).await;
 }

@@ -14,7 +14,7 @@ use super::{
     commit::resend_last_batch,
     local_copy::{LocalCopy, flatten},
     remote_copy::RemoteCopy,
-    replace::reapplied_of,
+    replace::{check_automatic, reapplied_of},
 };
 use crate::apply::{
     context::{Applier, ApplyTarget, Mismatch},
@@ -80,6 +80,7 @@ impl Applier {
             )));
         };
         if local.is_damaged || local.first_difference(&remote.branch).is_some() {
+            check_automatic(at, &local, &remote)?;
             let reason = format!(
                 "events from {} contradict the local history at event {}",
                 mismatch.source, mismatch.event_id

@@ -19,7 +19,7 @@ use proto_messages::{
 };
 use replication_ndc::{
     branch,
-    divergence::{BranchCopy, KeptCopy},
+    divergence::{AUTOMATIC_REPAIR_REASON, BranchCopy, KeptCopy},
 };
 use tonic::Status;
 
@@ -60,6 +60,9 @@ impl Applier {
                 let text = format!("cluster {} does not have {key}", at.source);
                 return Err(cluster_rpc::status::not_found(text));
             };
+            if request.reason.starts_with(AUTOMATIC_REPAIR_REASON) {
+                check_automatic(&at, &local, &remote)?;
+            }
             if let Some(reapplied) = self.replace(&at, local, remote, &request.reason).await? {
                 return Ok(reapplied);
             }
@@ -315,6 +318,24 @@ impl Applier {
             orphans.push(copy);
         }
         Ok(orphans)
+    }
+}
+
+/// Rejects an automatic repair if the local copy may be the only intact copy. Either copy may have
+/// been damaged before it had a digest, so an operator has to choose.
+pub(super) fn check_automatic(
+    at: &ApplyTarget,
+    local: &LocalCopy,
+    remote: &RemoteCopy,
+) -> Result<(), Status> {
+    let mut branches = local.branches.iter();
+    match branches.find_map(|own| own.first_altered_event(&remote.branch)) {
+        Some(event_id) if !local.is_damaged => Err(Status::data_loss(format!(
+            "event {event_id} of {} is damaged either here or in cluster {}; compare both \
+             histories, then replace the damaged copy with `meridian verify --repair`",
+            local.key, at.source
+        ))),
+        _ => Ok(()),
     }
 }
 

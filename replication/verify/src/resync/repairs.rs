@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use proto_ids::NamespaceId;
 use proto_messages::meridian::replication::v1::RepairRunRequest;
+use replication_ndc::divergence::AUTOMATIC_REPAIR_REASON;
 use tokio::time::Instant;
 
 use super::{
@@ -132,7 +133,7 @@ impl Verifier {
             execution: Some(execution_of(key)),
             from_cluster: self.cluster.to_string(),
             reason: format!(
-                "verification found the copy {}: {}",
+                "{AUTOMATIC_REPAIR_REASON} {}: {}",
                 kind_name(found.kind),
                 found.detail
             ),
