@@ -9,7 +9,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cluster_core::{BranchDigest, VersionItem, request::is_reappliable};
+use cluster_core::{
+    BranchDigest, VersionItem, component::schedule::drop_finished_actions, request::is_reappliable,
+};
 use proto_ids::{EventId, FailoverVersion};
 use proto_messages::temporal::api::history::v1::{
     HistoryEvent, WorkflowExecutionSignaledEventAttributes,
@@ -141,6 +143,7 @@ impl KeptCopy<'_> {
         let mut missing = Vec::new();
         for branch in discarded {
             let is_ordinary = is_ordinary(branch);
+            let (mut events, mut ids) = (Vec::new(), Vec::new());
             for (key, event) in content_keys(&branch.events) {
                 let is_twin = |kept: &BranchCopy| kept.has_damaged_twin(event, branch);
                 let is_past = event.version < self.failover_version.get() && event.event_id > 0;
@@ -152,12 +155,15 @@ impl KeptCopy<'_> {
                     || self.reapplied.contains(&(key, 0))
                     || self.reapplied.contains(&(event_id, version));
                 if known.insert(key) && !is_present {
-                    missing.push(HistoryEvent {
-                        event_id,
-                        version,
-                        ..event.clone()
-                    });
+                    events.push(event.clone());
+                    ids.push((event_id, version));
                 }
+            }
+            // This needs the original event ids, and must not change the content keys.
+            drop_finished_actions(&mut events, &branch.events);
+            for (mut event, id) in events.into_iter().zip(ids) {
+                (event.event_id, event.version) = id;
+                missing.push(event);
             }
         }
         missing

@@ -23,7 +23,10 @@ use tonic::{Code, Status};
 
 use crate::{
     forms::{Stream, apply},
-    losing_side::{assert_activity, deliver, pause, start_attempt, with_activity},
+    losing_side::{
+        SCHEDULE, assert_activity, backfill_and_trigger, deliver, patch, pause, start_attempt,
+        starting, with_activity, with_schedule,
+    },
     reapplying::RUN,
     two_clusters::{continue_as_new, equal, signals},
     world::{Cluster, NAMESPACE, World, key, namespace, until},
@@ -402,4 +405,22 @@ async fn only_an_operator_chooses_between_two_copies_of_one_event_that_match_the
     );
     assert_eq!(repair(west, "east", true).await.unwrap(), 0);
     converge(&world, &["shared", "pay 100"]).await;
+}
+
+#[tokio::test]
+async fn a_repair_reapplies_only_the_unfinished_part_of_a_backfill_or_trigger() {
+    // Under version 1 the copies diverge, and the patches get content keys.
+    for version in [1, 2] {
+        let world = with_schedule().await;
+        let (west, east) = (&world.west, &world.east);
+        backfill_and_trigger(west, &[1, 3, 7]).await;
+        let unfinished = starting(west).await;
+        world.fail_over("east", version);
+        patch(east, "east", Default::default()).await;
+        let request = repair_request(SCHEDULE, "east");
+        west.client.repair_shard_run(request).await.unwrap();
+        // Any request makes the schedule decide.
+        patch(east, "tick", Default::default()).await;
+        assert_eq!(starting(east).await, unfinished, "version {version}");
+    }
 }

@@ -39,7 +39,7 @@ use crate::{
     world::{Cluster, World, key, namespace},
 };
 
-const SCHEDULE: &str = "temporal-sys-scheduler:bill";
+pub const SCHEDULE: &str = "temporal-sys-scheduler:bill";
 
 /// Applies every task of one cluster to the other, one at a time.
 pub async fn deliver(from: &Cluster, to: &Cluster) {
@@ -209,7 +209,7 @@ async fn a_run_that_the_winner_keeps_returns_to_the_cluster_that_deleted_it() {
 }
 
 /// Both clusters have a paused hourly schedule. East has taken over, unknown to west.
-async fn with_schedule() -> World {
+pub async fn with_schedule() -> World {
     let hourly = IntervalSpec {
         interval: Some(prost_types::Duration {
             seconds: 3_600,
@@ -260,7 +260,7 @@ async fn with_schedule() -> World {
     world
 }
 
-async fn patch(cluster: &Cluster, request_id: &str, patch: SchedulePatch) {
+pub async fn patch(cluster: &Cluster, request_id: &str, patch: SchedulePatch) {
     let request = PatchSchedule {
         patch,
         request_id: request_id.into(),
@@ -271,7 +271,7 @@ async fn patch(cluster: &Cluster, request_id: &str, patch: SchedulePatch) {
 
 /// Backfills the hours 1 to 4 of 1970, and triggers at hours 7 and 8. Reports the starts at these
 /// hours as done, each in a batch of its own.
-async fn backfill_and_trigger(cluster: &Cluster, done: &[i64]) {
+pub async fn backfill_and_trigger(cluster: &Cluster, done: &[i64]) {
     let hour = |n: i64| {
         Some(prost_types::Timestamp {
             seconds: n * 3_600,
@@ -317,7 +317,7 @@ async fn backfill_and_trigger(cluster: &Cluster, done: &[i64]) {
 }
 
 /// The hours and request ids of the workflows that the schedule is about to start.
-async fn starting(cluster: &Cluster) -> Vec<(i64, String)> {
+pub async fn starting(cluster: &Cluster) -> Vec<(i64, String)> {
     let starts = |run: &MutableState| run.schedule.as_deref().unwrap().starting.clone();
     let starts = cluster.read(SCHEDULE, RUN, starts).await.unwrap();
     let hour_and_id = |s: stored::ScheduledStart| (s.nominal / 3_600_000_000_000, s.request_id);
