@@ -2,21 +2,31 @@
 
 use cluster_core::{
     BranchDigest,
-    component::{close::Terminate, signal::Signal},
+    component::{
+        activity::{ActivityRef, CompleteActivity},
+        close::Terminate,
+        signal::Signal,
+    },
 };
 use cluster_shard::{ShardError, Txn};
 use proto_messages::{
     meridian::replication::v1::{Outcome, RepairRunRequest},
     temporal::{
-        api::common::v1::WorkflowExecution,
+        api::{common::v1::WorkflowExecution, history::v1::history_event},
         server::api::replication::v1::replication_task::Attributes,
     },
 };
+use replication_ndc::divergence::AUTOMATIC_REPAIR_REASON;
+use replication_peer::wire;
 use schema_store::memory::{RowDamage, RunRow};
 use tonic::{Code, Status};
 
 use crate::{
     forms::{Stream, apply},
+    losing_side::{
+        SCHEDULE, assert_activity, backfill_and_trigger, deliver, patch, pause, start_attempt,
+        starting, with_activity, with_schedule,
+    },
     reapplying::RUN,
     two_clusters::{continue_as_new, equal, signals},
     world::{Cluster, NAMESPACE, World, key, namespace, until},
@@ -25,7 +35,10 @@ use crate::{
 /// Both clusters have a run with one signal, and are disconnected. Both accept writes under version
 /// 1, so east ends up like a standby whose active cluster lost those writes in a rollback.
 async fn split() -> World {
-    let world = World::new(1, 1).await;
+    split_of(World::new(1, 1).await).await
+}
+
+async fn split_of(world: World) -> World {
     let (west, east) = world.connect().await;
     world.west.start("wf", RUN).await;
     world.west.signal("wf", RUN, "shared").await;
@@ -58,16 +71,23 @@ async fn converge(world: &World, expected: &[&str]) {
     }
 }
 
-async fn repair(cluster: &Cluster, from: &str, replace_active: bool) -> Result<i32, Status> {
-    let request = RepairRunRequest {
+fn repair_request(workflow: &str, from: &str) -> RepairRunRequest {
+    RepairRunRequest {
         namespace_id: NAMESPACE.to_owned(),
         execution: Some(WorkflowExecution {
-            workflow_id: "wf".to_owned(),
+            workflow_id: workflow.to_owned(),
             run_id: RUN.to_owned(),
         }),
         from_cluster: from.to_owned(),
         reason: "a test".to_owned(),
+        replace_active: false,
+    }
+}
+
+async fn repair(cluster: &Cluster, from: &str, replace_active: bool) -> Result<i32, Status> {
+    let request = RepairRunRequest {
         replace_active,
+        ..repair_request("wf", from)
     };
     let response = cluster.client.repair_shard_run(request).await?;
     Ok(response.reapplied_events)
@@ -266,4 +286,141 @@ async fn repairing_a_row_that_holds_another_run_leaves_that_run_alone() {
     world.east.reload_shard("other").await;
     let other = world.east.history("other", OTHER).await;
     assert_eq!(signals(&other), ["unrelated"]);
+}
+
+#[tokio::test]
+async fn a_repair_of_the_active_copy_keeps_and_resends_its_activity_state() {
+    let world = with_activity().await;
+    world.fail_over("west", 1);
+    pause(&world.west).await;
+    world.west.forget_backlog("wf", "east/1").await;
+    assert!(
+        world
+            .west
+            .rows
+            .damage(RUN, RunRow::History, RowDamage::Flip, 641)
+    );
+    assert_eq!(repair(&world.west, "east", true).await.unwrap(), 0);
+    deliver(&world.west, &world.east).await;
+    assert_activity(&world, true, "row 900").await;
+}
+
+#[tokio::test]
+async fn the_active_copy_is_not_replaced_while_an_activity_result_is_buffered() {
+    let world = with_activity().await;
+    let west = &world.west;
+    world.fail_over("west", 1);
+    start_attempt(west, 2).await;
+    west.signal("wf", RUN, "wake").await;
+    let scheduled = west.history("wf", RUN).await.last().unwrap().event_id;
+    west.start_task("wf", RUN, scheduled).await;
+    let complete = CompleteActivity {
+        activity: ActivityRef::Id("pay".into()),
+        result: None,
+        identity: "worker".into(),
+    };
+    west.ask(&key("wf", RUN), complete).await;
+    let refused = repair(west, "east", true).await.unwrap_err();
+    assert!(refused.message().contains("buffered events"), "{refused}");
+    west.complete_task("wf", RUN, scheduled + 1, Vec::new())
+        .await;
+    assert_eq!(repair(west, "east", true).await.unwrap(), 0);
+    let pending = west.read("wf", RUN, |run| run.activities.values().count());
+    assert_eq!(pending.await, Some(0));
+}
+
+#[tokio::test]
+async fn a_standby_that_cannot_request_its_activity_state_is_compared_again() {
+    let world = with_activity().await;
+    let east = &world.east;
+    world.fail_over("west", 1);
+    let shard = east.shard("wf").await;
+    let before = shard.instance_id();
+    repair(east, "west", false).await.unwrap();
+    assert_eq!(shard.instance_id(), before);
+
+    // West fails after east has fetched its copy.
+    east.faults.commits.close();
+    let fail = async {
+        east.faults.commits.one_waits().await;
+        world.west.corrupt("wf").await;
+        east.faults.commits.open().await;
+    };
+    let (repaired, ()) = tokio::join!(repair(east, "west", false), fail);
+    assert_eq!(repaired.unwrap(), 0);
+    assert_ne!(shard.instance_id(), before);
+}
+
+#[tokio::test]
+async fn a_repair_sends_temporal_only_the_losing_events_that_it_has_not_received() {
+    let world = split_of(World::beside_temporal(1, 1).await).await;
+    let (west, east) = (&world.west, &world.east);
+    // A terminated run takes no events, so east returns no reapplication marks, like Temporal.
+    east.registry.set(vec![namespace("east", 2)]);
+    east.ask(&key("wf", RUN), Terminate::default()).await;
+    signal_all(west, &["received 1", "received 2"]).await;
+    deliver(west, east).await;
+    signal_all(west, &["not received"]).await;
+    world.fail_over("east", 2);
+    assert_eq!(repair(west, "east", false).await.unwrap(), 1);
+}
+
+#[tokio::test]
+async fn only_an_operator_chooses_between_two_copies_of_one_event_that_match_their_digests() {
+    let world = split().await;
+    let (west, east) = (&world.west, &world.east);
+    world.fail_over("west", 1);
+    signal_all(west, &["pay 900"]).await;
+    // East stores the same event with other content, and computes its digest from that content.
+    let mut task = Stream::all(west, east).await.pop().unwrap();
+    let Some(Attributes::HistoryTaskAttributes(history)) = &mut task.attributes else {
+        panic!("the last task has events");
+    };
+    history.run_state = None;
+    for blob in history.events.iter_mut().chain(&mut history.events_batches) {
+        let mut events = wire::events_from_blob(blob).unwrap();
+        for event in &mut events {
+            if let Some(history_event::Attributes::WorkflowExecutionSignaledEventAttributes(a)) =
+                &mut event.attributes
+                && a.signal_name == "pay 900"
+            {
+                a.signal_name = "pay 100".to_owned();
+            }
+        }
+        *blob = wire::events_to_blob(&events);
+    }
+    apply(&world, &task).await.unwrap();
+
+    let automatic = RepairRunRequest {
+        reason: format!("{AUTOMATIC_REPAIR_REASON} diverged"),
+        ..repair_request("wf", "west")
+    };
+    let refused = east.client.repair_shard_run(automatic).await.unwrap_err();
+    assert_eq!(refused.code(), Code::DataLoss);
+    let resent = Stream::all(west, east).await.pop().unwrap();
+    assert_ne!(apply(&world, &resent).await.ok(), Some(Outcome::Duplicate));
+    assert_eq!(
+        signals(&east.history("wf", RUN).await),
+        ["shared", "pay 100"]
+    );
+    assert_eq!(repair(west, "east", true).await.unwrap(), 0);
+    converge(&world, &["shared", "pay 100"]).await;
+}
+
+#[tokio::test]
+async fn a_repair_reapplies_only_the_unfinished_part_of_a_backfill_or_trigger() {
+    // Under version 1 the copies diverge, and the patches get content keys.
+    for version in [1, 2] {
+        let world = with_schedule().await;
+        let (west, east) = (&world.west, &world.east);
+        backfill_and_trigger(west, &[1, 3, 7]).await;
+        let unfinished = starting(west).await;
+        world.fail_over("east", version);
+        patch(east, "east", Default::default()).await;
+        let request = repair_request(SCHEDULE, "east");
+        west.client.repair_shard_run(request).await.unwrap();
+        // Any request makes the schedule decide.
+        patch(east, "tick", Default::default()).await;
+        assert_eq!(starting(east).await, unfinished, "version {version}");
+    }
 }

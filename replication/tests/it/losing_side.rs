@@ -39,10 +39,10 @@ use crate::{
     world::{Cluster, World, key, namespace},
 };
 
-const SCHEDULE: &str = "temporal-sys-scheduler:bill";
+pub const SCHEDULE: &str = "temporal-sys-scheduler:bill";
 
 /// Applies every task of one cluster to the other, one at a time.
-async fn deliver(from: &Cluster, to: &Cluster) {
+pub async fn deliver(from: &Cluster, to: &Cluster) {
     for task in Stream::all(from, to).await {
         let request = ApplyRequest {
             shard_id: 1,
@@ -75,7 +75,7 @@ fn pay() -> ActivityRef {
     ActivityRef::Id("pay".into())
 }
 
-async fn start_attempt(cluster: &Cluster, attempt: i32) {
+pub async fn start_attempt(cluster: &Cluster, attempt: i32) {
     let start = StartActivity {
         scheduled_event_id: 5.into(),
         attempt,
@@ -86,7 +86,7 @@ async fn start_attempt(cluster: &Cluster, attempt: i32) {
     cluster.ask(&key("wf", RUN), start).await;
 }
 
-async fn pause(cluster: &Cluster) {
+pub async fn pause(cluster: &Cluster) {
     let pause = PauseActivity {
         activities: Selection::All,
         identity: "operator".into(),
@@ -97,7 +97,7 @@ async fn pause(cluster: &Cluster) {
 }
 
 /// Both clusters have an activity in its second attempt. East has taken over, unknown to west.
-async fn with_activity() -> World {
+pub async fn with_activity() -> World {
     let world = World::new(1, 1).await;
     let west = &world.west;
     let mut command = schedule_activity("pay");
@@ -122,7 +122,7 @@ async fn with_activity() -> World {
     world
 }
 
-async fn assert_activity(world: &World, is_paused: bool, details: &'static str) {
+pub async fn assert_activity(world: &World, is_paused: bool, details: &'static str) {
     for cluster in [&world.west, &world.east] {
         let state = |run: &MutableState| {
             let a = &run.activities[&5.into()];
@@ -209,7 +209,7 @@ async fn a_run_that_the_winner_keeps_returns_to_the_cluster_that_deleted_it() {
 }
 
 /// Both clusters have a paused hourly schedule. East has taken over, unknown to west.
-async fn with_schedule() -> World {
+pub async fn with_schedule() -> World {
     let hourly = IntervalSpec {
         interval: Some(prost_types::Duration {
             seconds: 3_600,
@@ -260,7 +260,7 @@ async fn with_schedule() -> World {
     world
 }
 
-async fn patch(cluster: &Cluster, request_id: &str, patch: SchedulePatch) {
+pub async fn patch(cluster: &Cluster, request_id: &str, patch: SchedulePatch) {
     let request = PatchSchedule {
         patch,
         request_id: request_id.into(),
@@ -271,7 +271,7 @@ async fn patch(cluster: &Cluster, request_id: &str, patch: SchedulePatch) {
 
 /// Backfills the hours 1 to 4 of 1970, and triggers at hours 7 and 8. Reports the starts at these
 /// hours as done, each in a batch of its own.
-async fn backfill_and_trigger(cluster: &Cluster, done: &[i64]) {
+pub async fn backfill_and_trigger(cluster: &Cluster, done: &[i64]) {
     let hour = |n: i64| {
         Some(prost_types::Timestamp {
             seconds: n * 3_600,
@@ -317,7 +317,7 @@ async fn backfill_and_trigger(cluster: &Cluster, done: &[i64]) {
 }
 
 /// The hours and request ids of the workflows that the schedule is about to start.
-async fn starting(cluster: &Cluster) -> Vec<(i64, String)> {
+pub async fn starting(cluster: &Cluster) -> Vec<(i64, String)> {
     let starts = |run: &MutableState| run.schedule.as_deref().unwrap().starting.clone();
     let starts = cluster.read(SCHEDULE, RUN, starts).await.unwrap();
     let hour_and_id = |s: stored::ScheduledStart| (s.nominal / 3_600_000_000_000, s.request_id);

@@ -11,7 +11,7 @@
 use std::collections::BTreeSet;
 
 use cluster_audit::{Action, Actor};
-use cluster_core::BranchDigest;
+use cluster_core::{BranchDigest, VersionItem};
 use cluster_shard::Txn;
 use proto_ids::{ClusterName, RunId, RunKey};
 use proto_messages::{
@@ -19,7 +19,7 @@ use proto_messages::{
 };
 use replication_ndc::{
     branch,
-    divergence::{BranchCopy, KeptCopy},
+    divergence::{AUTOMATIC_REPAIR_REASON, BranchCopy, KeptCopy},
 };
 use tonic::Status;
 
@@ -60,6 +60,9 @@ impl Applier {
                 let text = format!("cluster {} does not have {key}", at.source);
                 return Err(cluster_rpc::status::not_found(text));
             };
+            if request.reason.starts_with(AUTOMATIC_REPAIR_REASON) {
+                check_automatic(&at, &local, &remote)?;
+            }
             if let Some(reapplied) = self.replace(&at, local, remote, &request.reason).await? {
                 return Ok(reapplied);
             }
@@ -126,7 +129,12 @@ impl Applier {
         } else {
             self.orphans(at, &local, &remote).await?
         };
-        let missing = missing_events(at, &local, &orphans, &remote);
+        let mut missing = missing_events(at, &local, &orphans, &remote);
+        let (remotes, id) = (&self.deps().remotes, &local.key.namespace_id);
+        if !is_active && !missing.is_empty() && remotes.is_temporal(&at.source, id).await {
+            self.drop_known_to_temporal(at, &local, &mut missing)
+                .await?;
+        }
         let plan = Replacement {
             failover_version,
             local: &local,
@@ -154,6 +162,35 @@ impl Applier {
         Ok(replaced?.then_some(missing.len()))
     }
 
+    /// Removes the events that an active Temporal cluster has already received. It reapplied them
+    /// then, but returns no record of that and would reapply them again.
+    ///
+    /// Events that it has not received stay, because the repair deletes their branch.
+    async fn drop_known_to_temporal(
+        &self,
+        at: &ApplyTarget,
+        local: &LocalCopy,
+        missing: &mut Vec<HistoryEvent>,
+    ) -> Result<(), Status> {
+        let source = self.remote_run(&at.source, &local.key);
+        let branches = source.branches(at.namespace.name.to_string()).await?;
+        let marks = local
+            .own_state()
+            .map(|state| reapplied_of(&state.execution_info.reapplied, &local.key.run_id));
+        let marks = marks.unwrap_or_default();
+        missing.retain(|event| {
+            let item = VersionItem {
+                event_id: event.event_id.into(),
+                version: event.version.into(),
+            };
+            // A content key is negative, and names no event of a branch.
+            let is_received =
+                event.event_id > 0 && branches.iter().any(|items| branch::contains(items, item));
+            !is_received && !marks.contains(&(event.event_id, event.version))
+        });
+        Ok(())
+    }
+
     /// Steps 2 to 4. Returns false if the local copy has changed.
     async fn carry_out(&self, at: &ApplyTarget, plan: &Replacement<'_>) -> Result<bool, Status> {
         let (here, key) = (self.here(), &plan.local.key);
@@ -178,6 +215,12 @@ impl Applier {
         replaced.with_label_values(&[at.source.as_str()]).inc();
         tracing::warn!(run = %key, remote_cluster = %at.source, reapplied = plan.missing.len(),
             "replaced a run with a remote cluster's copy");
+        if !is_active && let Err(error) = source.resend_activities(&activities).await {
+            // The active cluster's stored result still counts the dropped state as verified.
+            shard.renew_instance_id();
+            tracing::warn!(run = %key, %error,
+                "cannot request the activity state of a replaced run; verification will resend it");
+        }
         for lost in to_reapply {
             let key = RunKey {
                 run_id: lost.run_id,
@@ -191,10 +234,6 @@ impl Applier {
             if let Err(error) = shard.delete_branch(branch).await {
                 tracing::warn!(run = %key, %error, "cannot delete the history of a replaced run");
             }
-        }
-        if !is_active && let Err(error) = source.resend_activities(&activities).await {
-            tracing::warn!(run = %key, %error,
-                "cannot request the activity state of a replaced run; verification will resend it");
         }
         Ok(true)
     }
@@ -279,6 +318,24 @@ impl Applier {
             orphans.push(copy);
         }
         Ok(orphans)
+    }
+}
+
+/// Rejects an automatic repair if the local copy may be the only intact copy. Either copy may have
+/// been damaged before it had a digest, so an operator has to choose.
+pub(super) fn check_automatic(
+    at: &ApplyTarget,
+    local: &LocalCopy,
+    remote: &RemoteCopy,
+) -> Result<(), Status> {
+    let mut branches = local.branches.iter();
+    match branches.find_map(|own| own.first_altered_event(&remote.branch)) {
+        Some(event_id) if !local.is_damaged => Err(Status::data_loss(format!(
+            "event {event_id} of {} is damaged either here or in cluster {}; compare both \
+             histories, then replace the damaged copy with `meridian verify --repair`",
+            local.key, at.source
+        ))),
+        _ => Ok(()),
     }
 }
 
