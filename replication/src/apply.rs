@@ -29,6 +29,7 @@ mod context;
 mod deleted;
 mod deletion;
 mod error;
+mod finished_actions;
 pub(crate) mod pointer;
 pub(crate) mod rebuild;
 mod reopen;
@@ -46,9 +47,8 @@ use absorb::Work;
 use activity::Taken;
 use admission::{Admission, Claim};
 use backfill::Pulled;
-use context::{ApplyTarget, LocalCluster, Mismatch, Progress};
+use context::{ApplyTarget, LocalCluster, Mismatch, Progress, Resolution};
 use error::{ApplyError, gap_to_wire};
-use repair::Resolution;
 
 /// Transactions one task may need: each pull of a gap, each branch that wins in the middle, and each write
 /// of the local side in between costs one.

@@ -51,7 +51,7 @@ impl DamagedRuns {
     pub(crate) fn new(shard: ShardId, store: Arc<dyn QueueStore>) -> Self {
         Self {
             // The prefix keeps the queue out of the dead-letter metric, also on 0.2.0 hosts.
-            queue: format!("{}damaged-runs/{shard}", crate::TOMBSTONES),
+            queue: format!("tombstones/damaged-runs/{shard}"),
             store,
             entries: Mutex::default(),
         }

@@ -12,34 +12,28 @@
 
 use std::{sync::Arc, time::Duration};
 
-use proto_ids::{ClusterName, FormatLevel};
+use proto_ids::ClusterName;
 use proto_messages::meridian::replication::v1::{TallyRequest, TallyResponse};
 use tokio::time::Instant;
-use tonic::{Code, Status};
+use tonic::Status;
 
-use crate::{
-    dlq::unavailable,
-    remotes::{Remotes, request},
-};
+use crate::{dlq::unavailable, remotes::Remotes};
 
 mod missed;
+mod protocol;
 mod state;
 
 pub use missed::missed_counts;
+pub use protocol::is_passing;
+use protocol::{COUNTED, EVERY, GLANCE, announces_tally, exchange};
 pub(crate) use state::Tallies;
 pub use state::{Doubt, OldCopy};
 
-/// Positions in a queue without messages, since those never fall: what this store has counted, by the cluster that asks.
-const COUNTED: &str = "tally-counted";
-/// The same for what was heard, by cluster and id of its store.
+/// Positions in a queue without messages: the counts that peers reported, by cluster and id of its store.
 const HEARD: &str = "tally-heard";
 
-/// How often another cluster counts. A copy that is younger may pass for the original.
-const EVERY: Duration = Duration::from_secs(5);
 /// How often one is asked that keeps no tally: it may be replaced by one that does.
 const WITHOUT_EVERY: Duration = Duration::from_secs(60);
-/// How long those wait for an answer who can go on without it.
-const GLANCE: Duration = Duration::from_secs(1);
 
 /// The longest id of a store; a UUID has 36 characters.
 pub const ID_LENGTH_MAX: usize = 64;
@@ -225,73 +219,6 @@ async fn ask(remotes: &Remotes, cluster: &ClusterName, purpose: Purpose) -> Resu
     Err(Status::unavailable(format!("cluster {cluster} did not report its cluster ID")).into())
 }
 
-/// Sends a request. Returns `None` if the cluster keeps no tally, and fails if it must keep one.
-async fn exchange(
-    remotes: &Remotes,
-    cluster: &ClusterName,
-    mut question: TallyRequest,
-) -> Result<Option<TallyResponse>, Status> {
-    question.cluster_name = remotes.clusters().current_name().to_string();
-    let has_counted = question.heard > 0;
-    let status = match remotes.extension(cluster)?.tally(request(question)).await {
-        Ok(response) => return Ok(Some(response.into_inner())),
-        Err(status) if is_passing(&status) => return Err(status),
-        Err(status) => status,
-    };
-    if is_required(
-        has_counted,
-        announces_tally(remotes, cluster),
-        status.code(),
-    ) {
-        return Err(Status::failed_precondition(format!(
-            "cannot check whether the database of cluster {cluster} is stale: {}. Allow this \
-             cluster to call ReplicationExtensionService/Tally there",
-            cluster_rpc::status::summary(&status)
-        )));
-    }
-    Ok(None)
-}
-
-/// Whether a cluster that rejects the request with `code` must fail the check.
-///
-/// Proxies and authorizers in front of a Temporal cluster reject unknown calls with many codes. A
-/// Meridian cluster is excused only behind a proxy that has never offered the call.
-fn is_required(has_counted: bool, announces_tally: bool, code: Code) -> bool {
-    has_counted || (announces_tally && code != Code::Unimplemented)
-}
-
-/// Whether the cluster runs a release of Meridian that keeps tallies.
-fn announces_tally(remotes: &Remotes, cluster: &ClusterName) -> bool {
-    let known = remotes.clusters().get(cluster);
-    let level = known.and_then(|known| Some(known.release.as_ref()?.format_level));
-    level >= Some(FormatLevel::V2)
-}
-
 fn is_storable(cluster_id: &str) -> bool {
     cluster_id.len() <= ID_LENGTH_MAX && !cluster_id.contains('\0')
-}
-
-/// Whether a call may succeed later; else the cluster does not offer it.
-pub fn is_passing(status: &Status) -> bool {
-    // With a source it was made here, of a connection that broke.
-    std::error::Error::source(status).is_some()
-        || matches!(
-            status.code(),
-            Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::ResourceExhausted
-        )
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_meridian_cluster_cannot_pass_with_an_error() {
-        for code in [Code::PermissionDenied, Code::Internal, Code::NotFound] {
-            assert!(is_required(false, true, code), "{code}");
-            assert!(!is_required(false, false, code), "{code} from Temporal");
-        }
-        assert!(is_required(true, false, Code::Unimplemented));
-        assert!(!is_required(false, true, Code::Unimplemented));
-    }
 }

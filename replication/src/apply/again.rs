@@ -34,7 +34,7 @@ use tonic::{Code, Status};
 use super::{
     context::{Applier, ApplyTarget, LocalCluster},
     error::ApplyError,
-    pointer, reopen, schedule, status,
+    finished_actions, pointer, reopen, status,
     transaction::loaded,
 };
 
@@ -52,7 +52,7 @@ impl Applier {
         if lost.is_empty() {
             return Ok(());
         }
-        let lost = &schedule::without_finished_actions(&at.shard, key, lost).await?;
+        let lost = &finished_actions::without_finished_actions(&at.shard, key, lost).await?;
         // The namespace may have failed over since the task was admitted.
         let registry = &self.deps().registry;
         let namespace = registry

@@ -82,3 +82,15 @@ impl LocalCluster {
         version.get() != 0 && (version.get() - self.initial_version) % self.increment == 0
     }
 }
+
+/// What happens to the task after its mismatch is resolved.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Resolution {
+    /// The local copy has changed. Apply the task again.
+    Retry,
+    /// Both copies agree with the events, so the task's digest is outdated. Apply the task again
+    /// and compare only its events.
+    RetryWithoutDigests,
+    /// The events are not part of the winning copy, and whatever must survive is reapplied.
+    Discard,
+}

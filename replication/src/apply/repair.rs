@@ -8,4 +8,3 @@ mod remote_copy;
 mod replace;
 
 pub use limiter::RepairLimiter;
-pub(super) use mismatch::Resolution;

@@ -4,16 +4,10 @@
 //! other cluster has already started, which later events record, before it acts on a trigger or a
 //! backfill.
 
-use cluster_core::{
-    EventBatch, MutableState, VersionItem,
-    component::schedule::{drop_finished_actions, requests_actions},
-};
+use cluster_core::{EventBatch, MutableState, VersionItem};
 use cluster_shard::{ReadError, Shard};
-use proto_ids::{EventId, RunKey};
-use proto_messages::{
-    schedule::ID_PREFIX,
-    temporal::api::{enums::v1::EventType, history::v1::HistoryEvent},
-};
+use proto_ids::EventId;
+use proto_messages::{schedule::ID_PREFIX, temporal::api::enums::v1::EventType};
 use replication_ndc::{Missing, branch};
 use tonic::{Code, Status};
 
@@ -21,7 +15,7 @@ use super::{
     absorb::Work,
     backfill::work_of,
     context::{Applier, ApplyTarget, Progress},
-    rebuild, status,
+    status,
 };
 
 /// Bytes of events that are fetched ahead. A schedule continues as new well below this size.
@@ -119,40 +113,4 @@ fn closes_schedule(batch: &EventBatch) -> bool {
                 | EventType::WorkflowExecutionTerminated
         )
     })
-}
-
-/// Returns the events that a run lost, without the triggers and backfill times that their stored
-/// branch has finished.
-pub(super) async fn without_finished_actions(
-    shard: &Shard,
-    key: &RunKey,
-    lost: &[HistoryEvent],
-) -> Result<Vec<HistoryEvent>, Status> {
-    let mut lost = lost.to_vec();
-    let mut patches = lost.iter().filter(|event| requests_actions(event));
-    let Some(first) = patches.next() else {
-        return Ok(lost);
-    };
-    let last = patches.next_back().unwrap_or(first);
-    let first = EventId::new(first.event_id);
-    let last = VersionItem {
-        event_id: last.event_id.into(),
-        version: last.version.into(),
-    };
-    let longest_branch = |run: &MutableState| {
-        let branches = run.versions.histories.iter();
-        branches
-            .filter(|local| run.schedule.is_some() && branch::contains(&local.items, last))
-            .filter_map(|local| Some((local.last()?.event_id.next(), local.branch.clone())))
-            .max_by_key(|(end, _)| *end)
-    };
-    let (end, branch) = match shard.read(key, longest_branch).await {
-        Ok(Some(found)) => found,
-        Ok(None) | Err(ReadError::NotFound) => return Ok(lost),
-        Err(error) => return Err(status::read(error)),
-    };
-    let batches = rebuild::read_from(shard, key, &branch, first, end).await;
-    let batches = batches.map_err(status::shard)?;
-    drop_finished_actions(&mut lost, batches.iter().flat_map(|batch| &batch.events));
-    Ok(lost)
 }

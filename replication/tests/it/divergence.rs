@@ -6,13 +6,17 @@ use cluster_core::{
         activity::{ActivityRef, CompleteActivity},
         close::Terminate,
         signal::Signal,
+        workflow_task::CompleteWorkflowTask,
     },
 };
 use cluster_shard::{ShardError, Txn};
 use proto_messages::{
     meridian::replication::v1::{Outcome, RepairRunRequest},
     temporal::{
-        api::{common::v1::WorkflowExecution, history::v1::history_event},
+        api::{
+            common::v1::WorkflowExecution, history::v1::history_event,
+            workflowservice::v1::RespondWorkflowTaskCompletedRequest,
+        },
         server::api::replication::v1::replication_task::Attributes,
     },
 };
@@ -188,8 +192,17 @@ async fn a_copy_that_continued_as_new_is_reopened_and_loses_its_successor() {
     let world = split().await;
     let east = &world.east;
     east.start_task("wf", RUN, 2).await;
-    east.complete_task("wf", RUN, 4, vec![continue_as_new()])
-        .await;
+    let complete = CompleteWorkflowTask {
+        scheduled_event_id: 2.into(),
+        started_event_id: 4.into(),
+        attempt: 1,
+        request: Box::new(RespondWorkflowTaskCompletedRequest {
+            commands: vec![continue_as_new()],
+            ..Default::default()
+        }),
+        queries_pending: false,
+    };
+    east.ask(&key("wf", RUN), complete).await;
     let successor = east.current("wf").await.unwrap();
     assert_ne!(successor, RUN);
     east.signal("wf", &successor, "lost").await;

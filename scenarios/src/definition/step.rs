@@ -2,26 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Deserializer, de::Error};
+use serde::Deserialize;
 
 use super::Span;
 
+mod entry;
 mod told;
 mod words;
 
+pub use entry::Step;
 pub use words::{
     Certificates, Damage, Ends, Flow, Replacement, Share, SharedStart, StoreCalls, StoredRow,
     SwitchoverStep, Untrusted, Way,
 };
-
-/// One step and what to tell the reader about it.
-#[derive(Clone, Debug)]
-pub struct Step {
-    /// Text shown while the step runs and on the timeline. If unset, a description of the action.
-    pub say: Option<String>,
-    /// The action.
-    pub action: Action,
-}
 
 /// The action of a step. Each is finished before the next begins, while the load goes on.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
@@ -497,24 +490,4 @@ pub struct Line {
 
 fn once() -> u32 {
     1
-}
-
-impl Step {
-    /// The text to show for it.
-    pub fn describe(&self) -> String {
-        self.say.clone().unwrap_or_else(|| self.action.describe())
-    }
-}
-
-impl<'de> Deserialize<'de> for Step {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let mut table = toml::Table::deserialize(deserializer)?;
-        let say = match table.remove("say") {
-            Some(toml::Value::String(text)) => Some(text),
-            Some(_) => return Err(D::Error::custom("`say` must be a string")),
-            None => None,
-        };
-        let action = Action::deserialize(toml::Value::Table(table)).map_err(D::Error::custom)?;
-        Ok(Self { say, action })
-    }
 }

@@ -49,6 +49,13 @@ const EXEMPTIONS: &[(&str, &[&str])] = &[
         ],
     ),
     (
+        "arrives over HTTP; the workload's Nexus endpoints target namespaces, which skips HTTP",
+        &[
+            "NexusService.DispatchNexusTask",
+            "NexusService.CompleteNexusOperation",
+        ],
+    ),
+    (
         "needs a failed start of a handler workflow, which only injected faults cause",
         &["WorkflowService.RespondNexusTaskFailed"],
     ),

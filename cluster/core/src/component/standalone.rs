@@ -6,6 +6,7 @@
 
 mod apply;
 mod events;
+mod last_attempt;
 mod record;
 mod replica;
 mod request;
@@ -14,7 +15,7 @@ mod told;
 mod tree;
 mod view;
 
-pub(crate) use self::request::{record_last_attempt, settle};
+pub(crate) use self::{last_attempt::record_last_attempt, request::settle};
 pub use self::{
     request::EndActivity,
     state::OwnActivity,

@@ -4,7 +4,7 @@ use proto_ids::ClusterName;
 use proto_messages::meridian::replication::v1::TallyRequest;
 use tonic::Status;
 
-use super::{COUNTED, EVERY, GLANCE, exchange};
+use super::protocol::{COUNTED, EVERY, GLANCE, exchange};
 use crate::{dlq::unavailable, remotes::Remotes};
 
 /// Positions by peer and own cluster id: the most counts that were found missing.

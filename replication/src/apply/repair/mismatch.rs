@@ -17,22 +17,10 @@ use super::{
     replace::{check_automatic, reapplied_of},
 };
 use crate::apply::{
-    context::{Applier, ApplyTarget, Mismatch},
+    context::{Applier, ApplyTarget, Mismatch, Resolution},
     error::ApplyError,
     status,
 };
-
-/// What happens to the task after its mismatch is resolved.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::apply) enum Resolution {
-    /// The local copy has changed. Apply the task again.
-    Retry,
-    /// Both copies agree with the events, so the task's digest is outdated. Apply the task again
-    /// and compare only its events.
-    RetryWithoutDigests,
-    /// The events are not part of the winning copy, and whatever must survive is reapplied.
-    Discard,
-}
 
 impl Applier {
     pub(in crate::apply) async fn resolve_mismatch(
