@@ -52,7 +52,7 @@ pub(super) async fn take(
         Admission::Drop => return Ok(Taken::Skipped),
         Admission::Gap(missing) => return Err(ApplyError::Gap(missing)),
     }
-    if !run.is_running() || !run.activities.contains_key(&scheduled) {
+    if !run.activities.contains_key(&scheduled) {
         return Ok(Taken::Skipped);
     }
     sync(txn, run_id, in_flight(attributes)).await

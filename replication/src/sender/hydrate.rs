@@ -71,7 +71,8 @@ pub(super) async fn message(
             let found = shard
                 .read(&row.run, |run| {
                     let activity = run.activities.get(scheduled_event_id)?;
-                    run.is_running().then(|| activity_attributes(run, activity))
+                    // Also for a closed run, which still describes its pending activities.
+                    Some(activity_attributes(run, activity))
                 })
                 .await;
             present(found)?.flatten().map(|attributes| {

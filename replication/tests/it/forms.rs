@@ -100,6 +100,12 @@ impl Stream {
 
     /// The next task, which is of this type.
     async fn next(&mut self, wanted: Type) -> ReplicationTask {
+        let task = self.next_of_any_type().await;
+        assert_eq!(task.task_type(), wanted, "{task:?}");
+        task
+    }
+
+    async fn next_of_any_type(&mut self) -> ReplicationTask {
         let next = async {
             loop {
                 let message = self.messages.message().await.unwrap().unwrap();
@@ -110,9 +116,7 @@ impl Stream {
             }
         };
         let task = tokio::time::timeout(std::time::Duration::from_secs(20), next).await;
-        let task = task.expect("a task comes");
-        assert_eq!(task.task_type(), wanted, "{task:?}");
-        task
+        task.expect("a task comes")
     }
 }
 
@@ -171,6 +175,26 @@ async fn a_repair_by_state_brings_the_activities_that_the_stream_has_sent_before
 }
 
 #[tokio::test]
+async fn a_closed_run_replicates_the_last_state_of_its_activities() {
+    let world = World::new(1, 1).await;
+    begin_activity(&world).await;
+    world.west.ask(&key("wf", RUN), Terminate::default()).await;
+    let _pulling = world.connect().await;
+    let has_attempt = || async {
+        let check = |run: &MutableState| {
+            !run.is_running() && run.activities.values().any(|a| a.is_started())
+        };
+        world.east.read("wf", RUN, check).await == Some(true)
+    };
+    until("the stream brings the attempt", has_attempt).await;
+
+    let shard = world.east.shard("wf").await;
+    shard.delete_run(&key("wf", RUN)).await.unwrap();
+    world.west.send_again("wf", RUN).await;
+    until("the resent run has the attempt", has_attempt).await;
+}
+
+#[tokio::test]
 async fn rows_become_tasks_by_what_their_run_is_when_they_are_sent() {
     let world = World::new(1, 1).await;
     let west = &world.west;
@@ -198,16 +222,21 @@ async fn rows_become_tasks_by_what_their_run_is_when_they_are_sent() {
     west.send_again("wf", RUN).await;
     let apart = Settings::of([(MULTIPLE_BATCHES.name(), false)]);
     west.settings.publish(apart.published());
-    // Nothing was acknowledged, so all comes again: but for the activity, whose run has closed.
+    // Nothing was acknowledged, so six batches and the activity are sent again.
     let mut stream = Stream::open(&world).await;
     let mut new_runs = Vec::new();
-    for _ in 0..6 {
-        let task = stream.next(Type::HistoryV2Task).await;
-        let Some(Attributes::HistoryTaskAttributes(a)) = task.attributes else {
-            panic!("{task:?}");
-        };
-        new_runs.push(a.new_run_events.map(|_| a.new_run_id));
+    for _ in 0..7 {
+        match stream.next_of_any_type().await.attributes {
+            Some(Attributes::HistoryTaskAttributes(a)) => {
+                new_runs.push(a.new_run_events.map(|_| a.new_run_id));
+            }
+            Some(Attributes::SyncActivityTaskAttributes(a)) => {
+                assert_eq!(a.started_time, activity.started_time);
+            }
+            other => panic!("{other:?}"),
+        }
     }
+    assert_eq!(new_runs.len(), 6);
     assert_eq!(new_runs.pop(), Some(west.current("wf").await));
     assert!(new_runs.iter().all(Option::is_none));
     // The new run has a row of its own.

@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use cluster_core::{
     EventBatch, MutableState, Task, TaskKind,
-    component::activity::{ActivityInfo, ActivityRef, Heartbeat, StartActivity},
+    component::{
+        activity::{ActivityInfo, ActivityRef, Heartbeat, StartActivity},
+        close::Terminate,
+    },
 };
 use proto_ids::{EventId, Timestamp};
 use proto_messages::temporal::api::{
@@ -165,6 +168,21 @@ fn an_attempt_that_ran_on_the_losing_side_and_waits_on_the_winning_one_has_its_t
     let applied = ms.sync_activity(state, &run.limits).expect("it wins");
     let mut kinds = applied.tasks.iter().map(|task| &task.kind);
     assert!(kinds.any(|kind| matches!(kind, TaskKind::ActivityRetry { attempt: 2, .. })));
+}
+
+#[test]
+fn a_closed_run_takes_and_resends_activity_state_and_arms_nothing() {
+    let (mut run, scheduled) = with_activity();
+    let mut state = run.ms.activities[&scheduled].clone();
+    (state.attempt, state.started_time) = (2, run.now);
+    run.ask(Terminate::default()).expect("it terminates");
+    assert!(run.ms.resend_activities().is_empty());
+
+    let applied = run.ms.sync_activity(state, &run.limits);
+    assert!(applied.expect("it is newer").tasks.is_empty());
+    let taken = &run.ms.activities[&scheduled];
+    assert_eq!((taken.attempt, taken.is_started()), (2, true));
+    assert_eq!(run.ms.resend_activities().len(), 1);
 }
 
 #[test]

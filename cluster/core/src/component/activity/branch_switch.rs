@@ -38,7 +38,7 @@ impl MutableState {
     /// losing branch, and a losing branch may have closed an activity that is pending again. Each
     /// receiver keeps the newest state, so all clusters end with the same one.
     pub fn resend_activities(&self) -> Vec<Task> {
-        if !self.is_running() || mutant::is(Mutant::ActivityStateDropped) {
+        if mutant::is(Mutant::ActivityStateDropped) {
             return Vec::new();
         }
         let changed = self.activities.values().filter(|a| a.has_own_state());

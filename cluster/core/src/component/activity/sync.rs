@@ -20,9 +20,6 @@ impl MutableState {
     }
 
     fn take_activity(&mut self, incoming: ActivityInfo) -> Option<Applied> {
-        if !self.is_running() {
-            return None;
-        }
         let id = incoming.scheduled_event_id;
         if age(&incoming) <= age(self.activities.get(&id)?) {
             return None;
@@ -30,6 +27,7 @@ impl MutableState {
         let mut applied = Applied::default();
         applied.delta.items.insert(item_key(&id));
         self.break_transitions(&applied.delta.items);
+        let is_closed = !self.is_running();
         let local = self.activities.0.get_mut(&id)?;
         // Both sides of a forced failover count on from the same attempt: by the other writer it is another one.
         let is_other = !local.is_attempt(incoming.attempt, incoming.stamp)
@@ -61,6 +59,17 @@ impl MutableState {
         local.last_worker_identity = incoming.last_worker_identity;
         local.last_attempt_complete_time = incoming.last_attempt_complete_time;
         let version = local.version;
+        // A closed run still describes its pending activities, but nothing dispatches them.
+        if is_closed {
+            if pause_changed {
+                applied.tasks.push(Task {
+                    version,
+                    fire_at: None,
+                    kind: TaskKind::Visibility,
+                });
+            }
+            return Some(applied);
+        }
         // A run that lost to another one is kept, but has no pending tasks.
         if self.execution_info.zombie {
             return Some(applied);
@@ -86,7 +95,8 @@ impl MutableState {
     }
 
     /// Whether in-flight state of an activity that another cluster has is known here, or of no use: what
-    /// [`Self::sync_activity`] would leave out.
+    /// [`Self::sync_activity`] would leave out. Always true for a closed run: its activities never
+    /// execute again, and Temporal clusters and earlier releases do not replicate their state.
     pub fn knows_activity(&self, other: &ActivityInfo) -> bool {
         let local = self.activities.get(&other.scheduled_event_id);
         !self.is_running() || local.is_none_or(|local| age(other) <= age(local))

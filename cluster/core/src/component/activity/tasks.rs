@@ -12,7 +12,8 @@ use crate::{
 };
 
 pub(super) fn is_pending(ms: &MutableState, kind: &TaskKind) -> bool {
-    if !ms.is_running() {
+    // A closed run still replicates the last state of its activities.
+    if !ms.is_running() && !matches!(kind, TaskKind::SyncActivity { .. }) {
         return false;
     }
     let pending = |id: &EventId| ms.activities.get(id);

@@ -162,9 +162,7 @@ pub(super) fn of_backfill(a: &BackfillHistoryTaskAttributes) -> Result<IncomingS
 }
 
 pub(super) fn of_closed(a: &SyncWorkflowStateTaskAttributes) -> Result<IncomingState, Malformed> {
-    let mut state = of_snapshot(a.workflow_state.as_ref())?;
-    state.activities.clear();
-    Ok(state)
+    of_snapshot(a.workflow_state.as_ref())
 }
 
 pub(super) fn of_machines(a: &SyncHsmAttributes) -> Result<IncomingState, Malformed> {
