@@ -3,7 +3,7 @@
 //! when timers come near. What is done is tracked per category, so that rows can be trimmed behind a contiguous
 //! prefix.
 
-mod attribute_backfill;
+pub(crate) mod attribute_backfill;
 mod executor;
 mod recover;
 mod redispatch;

@@ -5,11 +5,13 @@ use std::collections::BTreeMap;
 
 use cluster_core::{MutableState, task::Category};
 use cluster_shard_state::{AckLevels, QueuedTask, Reader};
-use proto_ids::{ShardId, TaskId, Timestamp};
+use namespaces::Namespace;
+use proto_ids::{FormatLevel, ShardId, TaskId, Timestamp};
 use schema_store::{Store, execution::RunRecord, visibility::VisibilityRecord};
 
 use crate::{
     error::ShardError,
+    queue::attribute_backfill::{index_by_field, needs_scan, scan_queue},
     record::{self, RecordError},
 };
 
@@ -109,6 +111,25 @@ impl StoredShard {
 /// The visibility row that a run has to have, but for its version.
 pub fn visibility_of(run: &MutableState) -> VisibilityRecord {
     crate::queue::visibility::record_of(run, 0)
+}
+
+/// Moves the search attributes of `row`, which [`visibility_of`] built for `run`, to the fields
+/// that they have in `namespace`.
+pub fn index_attributes(run: &MutableState, namespace: &Namespace, row: &mut VisibilityRecord) {
+    let aliases = &namespace.custom_search_attribute_aliases;
+    index_by_field(run, aliases, &mut row.search_attributes);
+}
+
+/// Returns true if the shard has yet to reindex its runs for the namespace's search attributes.
+pub async fn is_reindex_pending(
+    store: &Store,
+    shard: ShardId,
+    namespace: &Namespace,
+) -> Result<bool, ShardError> {
+    let mut aliases = namespace.custom_search_attribute_aliases.iter();
+    let has_attributes = aliases.next().is_some();
+    let queue = scan_queue(FormatLevel::V3, shard);
+    Ok(has_attributes && needs_scan(&*store.queue, &queue, namespace).await?)
 }
 
 /// Whether a task of this category is executed by the cluster itself, one way or another.

@@ -11,7 +11,7 @@ use cluster_core::{
 use cluster_server::is_dead_letters;
 use cluster_shard::{
     reader_name,
-    stored::{StoredShard, visibility_of},
+    stored::{StoredShard, index_attributes, is_reindex_pending, visibility_of},
     tombstones,
 };
 use futures::FutureExt;
@@ -199,7 +199,11 @@ impl<'a> Stored<'a> {
                 .state_transition_count
                 .min(row.state_transition_count);
         }
-        let is_visible = row.as_ref().is_some_and(|row| is_same(row, &wanted));
+        let is_as_stored = row.as_ref().is_some_and(|row| is_same(row, &wanted));
+        index_attributes(run, &self.namespace, &mut wanted);
+        // After an attribute moves to another field, the shard's scan adds the visibility task.
+        let is_visible = row.as_ref().is_some_and(|row| is_same(row, &wanted))
+            || (is_as_stored && is_reindex_pending(&self.store, shard, &self.namespace).await?);
         let mut tasks = part.tasks_of(run);
         // Lists that were lost are filled from the runs.
         let is_filled = self.store.visibility.visibility_is_complete(shard).await?;

@@ -24,7 +24,7 @@ use cluster_runtime::{TaskKind, retry};
 use futures::future::try_join_all;
 use namespaces::Namespace;
 use proto_ids::{
-    FormatLevel, NamespaceId, RunKey,
+    FormatLevel, NamespaceId, RunKey, ShardId,
     maps::{HashMap, HashSet},
 };
 use proto_messages::{
@@ -62,7 +62,7 @@ struct Backfill<'s> {
 ///
 /// A value that the run has set in the field itself is newer and wins. A value of the wrong type is
 /// not indexed.
-pub(super) fn index_by_field(
+pub(crate) fn index_by_field(
     run: &MutableState,
     aliases: &Aliases,
     row: &mut TypedSearchAttributes,
@@ -142,6 +142,31 @@ fn scan_key(namespace: &Namespace) -> String {
     format!("{}/{hash:016x}", namespace.id)
 }
 
+/// Returns the queue in which a shard records its scans.
+pub(crate) fn scan_queue(level: FormatLevel, shard: ShardId) -> String {
+    format!("search-attribute-backfill/{level}/{shard}")
+}
+
+/// Returns true if the namespace's current attributes have no scan that is still valid.
+///
+/// An attribute can be removed and registered again, and rows written in between are missing its
+/// field. A scan therefore expires with the next configuration change if it, or a later scan,
+/// found affected runs. Other namespaces are scanned once for each set of attributes.
+pub(crate) async fn needs_scan(
+    store: &dyn QueueStore,
+    queue: &str,
+    namespace: &Namespace,
+) -> Result<bool, ShardError> {
+    let Some(scanned) = store.queue_ack_get(queue, &scan_key(namespace)).await? else {
+        return Ok(true);
+    };
+    if scanned >= namespace.config_version {
+        return Ok(false);
+    }
+    let found = store.queue_ack_get(queue, namespace.id.as_str()).await?;
+    Ok(found.is_some_and(|found| found >= scanned))
+}
+
 impl Shard {
     /// Starts the task that scans this shard whenever search attributes are registered.
     pub(super) fn start_attribute_backfill(&self) {
@@ -182,7 +207,7 @@ impl<'s> Backfill<'s> {
         Self {
             shard,
             store: &*shard.0.host.deps.store.queue,
-            queue: format!("search-attribute-backfill/{level}/{}", shard.id()),
+            queue: scan_queue(level, shard.id()),
         }
     }
 
@@ -216,7 +241,7 @@ impl<'s> Backfill<'s> {
         let mut due = Namespaces::default();
         let mut outdated = HashSet::default();
         for namespace in candidates {
-            if self.needs_scan(namespace).await? {
+            if needs_scan(self.store, &self.queue, namespace).await? {
                 let key = upgrade_key(namespace);
                 if self.store.queue_ack_get(&self.queue, &key).await?.is_none() {
                     outdated.insert(namespace.id.clone());
@@ -236,23 +261,6 @@ impl<'s> Backfill<'s> {
             self.record_version(&scan_key(namespace), namespace).await?;
         }
         Ok(())
-    }
-
-    /// Returns true if the namespace's current attributes have no scan that is still valid.
-    ///
-    /// An attribute can be removed and registered again, and rows written in between are missing its
-    /// field. A scan therefore expires with the next configuration change if it, or a later scan,
-    /// found affected runs. Other namespaces are scanned once for each set of attributes.
-    async fn needs_scan(&self, namespace: &Namespace) -> Result<bool, ShardError> {
-        let (store, queue) = (self.store, self.queue.as_str());
-        let Some(scanned) = store.queue_ack_get(queue, &scan_key(namespace)).await? else {
-            return Ok(true);
-        };
-        if scanned >= namespace.config_version {
-            return Ok(false);
-        }
-        let found = store.queue_ack_get(queue, namespace.id.as_str()).await?;
-        Ok(found.is_some_and(|found| found >= scanned))
     }
 
     async fn scan(
