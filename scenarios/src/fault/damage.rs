@@ -16,6 +16,7 @@ use scenarios_load::{
 };
 use scenarios_sim::{MemoryStore, RowDamage, RowKey, RunRow};
 use tokio::time::Instant;
+use tonic::Code;
 
 use super::{Done, Hands, poison::sum_of};
 use crate::{
@@ -32,6 +33,8 @@ const IDLE_EVENTS: usize = 5;
 const SETUP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Longer than the lag of visibility rows.
 const SETTLE: Duration = Duration::from_secs(2);
+/// How long the repair of one run is retried while it returns `UNAVAILABLE`.
+const REPAIR_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_EVERY: Duration = Duration::from_secs(1);
 
 /// The counters of the scrub's findings: name and `kind` label.
@@ -98,6 +101,7 @@ impl Hands<'_> {
         self.timeline.mark(Kind::Note, Some(cluster), text);
         let done = self.expect_repair(&damaged, &namespace_id, within).await?;
         if matches!(done, Done::Expected(true, _)) {
+            self.replay_task_dead_letters(cluster).await?;
             let ids = damaged.targets.into_iter().map(|target| target.workflow_id);
             self.end_all(&active, &ids.collect::<Vec<_>>()).await?;
         }
@@ -240,8 +244,31 @@ impl Hands<'_> {
                 reason: "the drill damaged the run".to_owned(),
                 replace_active: true,
             };
-            let repaired = client.repair_run(timed(request, CALL_TIMEOUT)).await;
+            let begun = Instant::now();
+            let repaired = loop {
+                let result = client
+                    .repair_run(timed(request.clone(), CALL_TIMEOUT))
+                    .await;
+                // The repair is unavailable while the run has buffered events.
+                let is_unavailable = matches!(&result, Err(s) if s.code() == Code::Unavailable);
+                if !is_unavailable || begun.elapsed() > REPAIR_TIMEOUT {
+                    break result;
+                }
+                tokio::time::sleep(POLL_EVERY).await;
+            };
             repaired.with_context(|| format!("cannot repair {}", target.workflow_id))?;
+        }
+        Ok(())
+    }
+
+    /// Replays the tasks that were dead-lettered while their runs could not be read, as the
+    /// operator would. A task that still fails returns to its queue, where the final audit finds it.
+    async fn replay_task_dead_letters(&self, cluster: &str) -> anyhow::Result<()> {
+        for kind in ["transfer", "timer", "visibility"] {
+            let replayed = self
+                .run(cluster, &["dlq", "replay", "--kind", kind])
+                .await?;
+            anyhow::ensure!(replayed.is_done(), "{}", replayed.text);
         }
         Ok(())
     }
