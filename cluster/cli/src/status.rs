@@ -220,19 +220,28 @@ impl Status {
             && !self.verifications.iter().any(|v| self.still_differs(v))
     }
 
-    /// False if a stored difference consists of missing runs, and this command's own, newer
-    /// comparison found them.
+    /// False if this command's own, newer comparison has checked every stored difference again.
+    /// It covers the runs that a standby was missing, and the standby's damaged copies.
     fn still_differs(&self, result: &Verification) -> bool {
-        let is_superseded = || {
-            result.from == self.cluster
-                && result.differing_settings.is_empty()
-                && !result.findings.iter().any(RunFinding::needs_replacement)
-                && self.namespaces.iter().any(|held| {
-                    (&held.namespace, &held.cluster) == (&result.namespace, &result.to)
-                        && held.completeness.is_complete()
-                })
+        let is_outgoing = result.from == self.cluster;
+        let standby = if is_outgoing {
+            &result.to
+        } else {
+            &result.from
         };
-        result.state == VerificationState::Different && !is_superseded()
+        let is_rechecked = |finding: &RunFinding| {
+            (finding.kind == "damaged" && finding.cluster == *standby)
+                || (is_outgoing && !finding.needs_replacement())
+        };
+        let is_listed = result.differing_runs == i64::try_from(result.findings.len()).ok();
+        let is_superseded = result.differing_settings.is_empty()
+            && (is_outgoing || (result.to == self.cluster && is_listed))
+            && result.findings.iter().all(is_rechecked)
+            && self.namespaces.iter().any(|held| {
+                (&held.namespace, &held.cluster) == (&result.namespace, standby)
+                    && held.completeness.is_complete()
+            });
+        result.state == VerificationState::Different && !is_superseded
     }
 
     fn verification_text(&self) -> Vec<String> {

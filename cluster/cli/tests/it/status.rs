@@ -87,7 +87,12 @@ async fn only_a_known_difference_in_the_verification_fails_the_status() {
             1,
             "1 runs",
         ),
-        // The command's own comparison is newer, and found the run.
+        // The command's own comparison is newer, and found the run intact.
+        (
+            different("east", "west", "damaged", "east", "a"),
+            0,
+            "1 runs",
+        ),
         (
             different("west", "east", "missing", "east", "a"),
             0,
