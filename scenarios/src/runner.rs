@@ -161,6 +161,8 @@ impl Course<'_> {
                 if error.is::<Skipped>() {
                     return Err(error);
                 }
+                // If the clusters cannot be inspected afterwards, there is no report to show it.
+                self.progress.say(&format!("the step failed: {error:#}"));
                 self.judge_step(&step.describe(), false, format!("{error:#}"));
                 break;
             }
