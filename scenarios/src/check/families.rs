@@ -47,6 +47,17 @@ pub(super) fn judge(case: &Case) -> Option<Judgement> {
                 ));
             }
         }
+        for (event, started, closed) in closed_children(events) {
+            let first = runs.get(closed).and_then(|run| begun(run));
+            let is_same_chain =
+                closed == started || first.is_none_or(|a| a.first_execution_run_id == started);
+            if !is_same_chain {
+                against.push(format!(
+                    "{}: event {event} reports the close of run {closed}, but the child is run {started}",
+                    run_name(key)
+                ));
+            }
+        }
         // After a forced failover a child may have been started by a branch that lost.
         let parent = begun(events)
             .and_then(parent)
@@ -74,6 +85,38 @@ pub(super) fn judge(case: &Case) -> Option<Judgement> {
             format!("{relations} references"),
             "runs have a missing parent, child or successor",
         )
+    })
+}
+
+/// Each close of a child in a parent's history: the event id, the started run and the closed run.
+fn closed_children(events: &[HistoryEvent]) -> impl Iterator<Item = (i64, &str, &str)> {
+    events.iter().filter_map(|event| {
+        let (started_event_id, closed) = match event.attributes.as_ref()? {
+            Attributes::ChildWorkflowExecutionCompletedEventAttributes(a) => {
+                (a.started_event_id, &a.workflow_execution)
+            }
+            Attributes::ChildWorkflowExecutionFailedEventAttributes(a) => {
+                (a.started_event_id, &a.workflow_execution)
+            }
+            Attributes::ChildWorkflowExecutionCanceledEventAttributes(a) => {
+                (a.started_event_id, &a.workflow_execution)
+            }
+            Attributes::ChildWorkflowExecutionTimedOutEventAttributes(a) => {
+                (a.started_event_id, &a.workflow_execution)
+            }
+            Attributes::ChildWorkflowExecutionTerminatedEventAttributes(a) => {
+                (a.started_event_id, &a.workflow_execution)
+            }
+            _ => return None,
+        };
+        let started = events.iter().find(|e| e.event_id == started_event_id)?;
+        let Attributes::ChildWorkflowExecutionStartedEventAttributes(started) =
+            started.attributes.as_ref()?
+        else {
+            return None;
+        };
+        let started = started.workflow_execution.as_ref()?.run_id.as_str();
+        Some((event.event_id, started, closed.as_ref()?.run_id.as_str()))
     })
 }
 

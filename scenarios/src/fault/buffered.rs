@@ -14,6 +14,8 @@ use scenarios_load::{
     connect::timed,
     script::{Script, Step as ScriptStep},
 };
+use tokio::time::Instant;
+use tonic::Code;
 
 use super::{Done, Hands, switchover::Planned};
 use crate::{
@@ -26,6 +28,8 @@ const QUEUE: &str = "held-tasks";
 
 /// How long a workflow task may take to come.
 const POLL_MAX: Duration = Duration::from_secs(30);
+
+const RETRY_EVERY: Duration = Duration::from_millis(200);
 
 /// (workflow id, run id).
 type Run = (String, String);
@@ -140,10 +144,18 @@ pub(super) async fn end(client: &Client, runs: &[Run]) -> anyhow::Result<()> {
             ..Default::default()
         };
         let mut api = client.connections().api();
-        let ended = api.terminate_workflow_execution(timed(request, CALL_TIMEOUT));
-        ended
-            .await
-            .with_context(|| format!("cannot terminate workflow {id}"))?;
+        let deadline = Instant::now() + CALL_TIMEOUT;
+        let ended = loop {
+            let call = api.terminate_workflow_execution(timed(request.clone(), CALL_TIMEOUT));
+            let result = call.await;
+            // Retry as an SDK does: a host may not have loaded the new active cluster yet.
+            let is_unavailable = matches!(&result, Err(s) if s.code() == Code::Unavailable);
+            if !is_unavailable || Instant::now() >= deadline {
+                break result;
+            }
+            tokio::time::sleep(RETRY_EVERY).await;
+        };
+        ended.with_context(|| format!("cannot terminate workflow {id}"))?;
     }
     Ok(())
 }
