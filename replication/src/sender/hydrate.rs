@@ -83,7 +83,7 @@ pub(super) async fn message(
         TaskKind::SyncWorkflowState => {
             let found = shard
                 .read(&row.run, |run| {
-                    (!run.is_running()).then(|| state::to_wire(run))
+                    (!run.is_running()).then(|| state::closed_to_wire(run))
                 })
                 .await;
             present(found)?.flatten().map(|workflow_state| {
