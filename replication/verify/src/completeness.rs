@@ -26,11 +26,13 @@ use tonic::Status;
 
 mod calls;
 mod described;
+mod key;
 mod repair;
 mod resume;
 mod summary;
 mod told;
 
+pub(crate) use key::{Key, execution_of, key_of};
 pub use repair::{Repaired, Runs};
 pub use resume::Purpose;
 pub(crate) use summary::closed;
@@ -66,9 +68,6 @@ pub enum ComparisonError {
     #[error("{0}")]
     OldCopy(String),
 }
-
-/// A run, by (workflow id, run id).
-pub(crate) type Key = (String, String);
 
 /// A run that the target was not found to have.
 struct Open {
@@ -477,19 +476,6 @@ impl Check {
         shards
             .shard_of(self.namespace_id.as_str(), workflow_id)
             .get()
-    }
-}
-
-pub(crate) fn key_of(execution: Option<&WorkflowExecution>) -> Key {
-    execution
-        .map(|e| (e.workflow_id.clone(), e.run_id.clone()))
-        .unwrap_or_default()
-}
-
-pub(crate) fn execution_of((workflow_id, run_id): &Key) -> WorkflowExecution {
-    WorkflowExecution {
-        workflow_id: workflow_id.clone(),
-        run_id: run_id.clone(),
     }
 }
 
