@@ -494,6 +494,7 @@ fn take_outside_step(step: &Step, run: &mut Run) -> Option<Result<(), Refusal>> 
             run.ask(ChildClosed {
                 first_run_id: Default::default(),
                 is_displaced: false,
+                initiated_version: Default::default(),
                 initiated_event_id,
                 child: WorkflowExecution {
                     workflow_id,

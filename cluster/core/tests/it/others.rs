@@ -8,7 +8,7 @@ use cluster_core::{
         external_signal::ExternalSignaled,
     },
 };
-use proto_ids::RunId;
+use proto_ids::{FailoverVersion, RunId};
 use proto_messages::temporal::api::{
     command::v1::{
         Command, RequestCancelExternalWorkflowExecutionCommandAttributes,
@@ -65,6 +65,7 @@ fn child_closed(initiated: i64, workflow_id: &str) -> ChildClosed {
     ChildClosed {
         first_run_id: Default::default(),
         is_displaced: false,
+        initiated_version: FailoverVersion::new(1),
         initiated_event_id: id(initiated),
         child: execution(workflow_id, "c-run"),
         event: Box::new(HistoryEvent {
@@ -120,6 +121,30 @@ fn news_of_a_childs_end_waits_for_the_parents_decision_to_start_it() {
     run.complete(vec![start_child("c")])
         .must(child_closed(5, "c"));
     assert_eq!(run.names_from(6)[1], "ChildWorkflowExecutionCompleted");
+}
+
+#[test]
+fn a_parent_ignores_the_close_of_a_child_that_another_branch_initiated() {
+    let of_other_branch = || ChildClosed {
+        initiated_version: FailoverVersion::new(2),
+        first_run_id: RunId::new("c-run"),
+        ..child_closed(5, "c")
+    };
+    for (started, is_recorded) in [("own-run", false), ("c-run", true)] {
+        let mut run = Run::new();
+        run.poll().complete(vec![start_child("c")]);
+        assert!(matches!(
+            run.ask(of_other_branch()),
+            Err(Refusal::NotReady(_))
+        ));
+        run.must(ChildStarted {
+            initiated_event_id: id(5),
+            result: Ok(RunId::new(started)),
+            header: None,
+        });
+        run.must(of_other_branch());
+        assert_eq!(run.ms.children.get(&id(5)).is_none(), is_recorded);
+    }
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use proto_ids::{EventId, RunId, RunKey};
+use proto_ids::{EventId, FailoverVersion, RunId, RunKey};
 use proto_messages::{
     meridian::history::v1::{
         Empty, RecordChildExecutionCompletedRequest, ScheduleFirstWorkflowTaskRequest,
@@ -39,6 +39,7 @@ pub async fn record_completed(
     loop {
         let core_request = ChildClosed {
             initiated_event_id: initiated,
+            initiated_version: FailoverVersion::new(request.parent_initiated_event_version),
             child: child.clone(),
             event: event.clone(),
             first_run_id: RunId::new(&request.child_first_run_id),

@@ -1,7 +1,7 @@
 //! Reports about children: from the task that starts one, and from the child that closed.
 
 use proto_ids::{
-    EventId, RunId,
+    EventId, FailoverVersion, RunId,
     mutant::{self, Mutant},
 };
 use proto_messages::temporal::api::{
@@ -82,6 +82,8 @@ fn child_started(child: &ChildExecutionInfo, run_id: &str, header: Option<Header
 pub struct ChildClosed {
     /// The initiated event.
     pub initiated_event_id: EventId,
+    /// The version of the initiated event that started the child; 0 if unknown.
+    pub initiated_version: FailoverVersion,
     /// The child.
     pub child: WorkflowExecution,
     /// Its close event.
@@ -120,7 +122,11 @@ impl Decide for ChildClosed {
             decision.reply = Reply::Duplicate;
             return Ok(());
         }
-        if !is_started && self.is_displaced {
+        // The close of a child that another branch initiated does not prove this child's start.
+        // The child retries, because the start may still resolve to its run.
+        let is_other_branch =
+            self.initiated_version.get() != 0 && self.initiated_version != child.version;
+        if !is_started && (self.is_displaced || is_other_branch) {
             return Err(Refusal::NotReady(
                 "the parent has not recorded which run is its child yet".to_owned(),
             ));
