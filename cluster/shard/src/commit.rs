@@ -6,6 +6,7 @@ mod driver;
 mod lane;
 mod port;
 mod resolve;
+mod sequence;
 mod ticket;
 mod write;
 

@@ -6,10 +6,7 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 use cluster_runtime::{CancellationToken, retry};
 use cluster_shard_state::merge;
 use proto_ids::mutant::{self, Mutant};
-use schema_store::{
-    CommitError,
-    execution::{CommitBatch, LANE_COMMITS_KEPT},
-};
+use schema_store::{CommitError, execution::CommitBatch};
 use tokio::time::Instant;
 use tracing::Instrument;
 
@@ -18,6 +15,7 @@ use super::{
     lane::{Lane, LastCommit},
     port::{Followers, Owner, Workflow},
     resolve::{self, CommitOutcome},
+    sequence::Unresolved,
     ticket::{Committed, Failure},
     write::{Progress, Write},
 };
@@ -36,6 +34,7 @@ pub(crate) struct Driver<S: Owner> {
     host: Arc<Host>,
     /// Number of the last batch.
     seq: i64,
+    unresolved: Unresolved,
     pauses: retry::Pauses,
     /// How long the last round took: what a write has to wait even when the lane keeps up.
     round: Duration,
@@ -47,6 +46,7 @@ impl<S: Owner + Followers> Driver<S> {
             lane,
             host,
             seq: 0,
+            unresolved: Unresolved::default(),
             pauses: PAUSES.pauses(),
             round: Duration::ZERO,
         }
@@ -266,10 +266,19 @@ impl<S: Owner + Followers> Driver<S> {
         }
     }
 
-    /// Skips a number whose record would replace that of the last stored batch.
     fn next_seq(&self) -> i64 {
-        let (next, last) = (self.seq + 1, *self.lane.last.lock());
-        next + i64::from(last.is_some_and(|last| (next - last.seq) % LANE_COMMITS_KEPT == 0))
+        let last = *self.lane.last.lock();
+        self.unresolved
+            .next_seq(self.seq, last.map(|last| last.seq))
+    }
+
+    /// Resolves the unknown outcome of the last batch.
+    async fn resolve(&mut self, shards: &[S]) -> CommitOutcome {
+        let outcome = resolve::resolve(&self.host, self.lane.name(), self.seq, shards).await;
+        if shards.iter().all(|shard| shard.is_lost()) {
+            self.unresolved.add(self.seq);
+        }
+        outcome
     }
 
     /// Commits the batch, unless the database is missing something that this host has seen.
@@ -353,7 +362,7 @@ impl<S: Owner + Followers> Driver<S> {
                 if mutant::is(Mutant::UnknownTakenForFailure) {
                     CommitOutcome::NotStored("the outcome is unknown")
                 } else {
-                    resolve::resolve(&self.host, self.lane.name(), self.seq, &prepared.shards).await
+                    self.resolve(&prepared.shards).await
                 }
             }
             Err(CommitError::Full(text)) => CommitOutcome::Full(text),
