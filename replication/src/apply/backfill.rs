@@ -106,15 +106,7 @@ impl Applier {
         if !matches!(here, Err(ReadError::NotFound)) {
             return false;
         }
-        let wanted = GetWorkflowExecutionRawHistoryV2Request {
-            execution: Some(WorkflowExecution {
-                workflow_id: key.workflow_id.to_string(),
-                run_id: key.run_id.to_string(),
-            }),
-            maximum_page_size: 1,
-            namespace_id: key.namespace_id.to_string(),
-            ..Default::default()
-        };
+        let wanted = whole_history_request(key, 1);
         let Ok(mut admin) = self.deps().remotes.admin(&at.source) else {
             return false;
         };
@@ -151,6 +143,24 @@ impl Applier {
     }
 }
 
+/// The request for the first page of a run's current branch.
+pub(super) fn whole_history_request(
+    key: &RunKey,
+    maximum_page_size: i32,
+) -> GetWorkflowExecutionRawHistoryV2Request {
+    GetWorkflowExecutionRawHistoryV2Request {
+        namespace_id: key.namespace_id.to_string(),
+        execution: Some(WorkflowExecution {
+            workflow_id: key.workflow_id.to_string(),
+            run_id: key.run_id.to_string(),
+        }),
+        // Temporal rejects a request without any bound. A bound without an event id is open.
+        start_event_version: 1,
+        maximum_page_size,
+        ..Default::default()
+    }
+}
+
 pub(super) fn work_of(
     key: &RunKey,
     page: GetWorkflowExecutionRawHistoryV2Response,
@@ -176,4 +186,19 @@ pub(super) fn work_of(
             .map(wire::non_history_from_wire)
             .unwrap_or_default(),
     }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::range::Bounds;
+
+    #[test]
+    fn a_request_for_the_whole_history_has_a_bound_that_excludes_nothing() {
+        let request = whole_history_request(&RunKey::new("n", "w", "r"), 1);
+        let start = (request.start_event_id, request.start_event_version);
+        let end = (request.end_event_id, request.end_event_version);
+        assert_ne!((start, end), ((0, 0), (0, 0)), "Temporal rejects this");
+        assert_eq!(Bounds::new(start, end), Bounds::default());
+    }
 }

@@ -27,6 +27,7 @@ use replication_peer::{
 use tonic::{Code, Status};
 
 use super::local_copy::flatten;
+use crate::apply::backfill::whole_history_request;
 
 /// Batches in one page.
 const PAGE: i32 = 1_000;
@@ -223,14 +224,9 @@ impl RemoteRun<'_> {
         next_page_token: Bytes,
     ) -> Result<Option<GetWorkflowExecutionRawHistoryV2Response>, Status> {
         let wanted = GetWorkflowExecutionRawHistoryV2Request {
-            namespace_id: self.key.namespace_id.to_string(),
-            execution: Some(self.execution()),
-            // Temporal rejects a request without any bound. A bound without an event id is open.
-            start_event_version: 1,
-            maximum_page_size,
             next_page_token,
             with_checkpoints: true,
-            ..Default::default()
+            ..whole_history_request(self.key, maximum_page_size)
         };
         let mut admin = self.remotes.admin(self.cluster)?;
         let call = admin.get_workflow_execution_raw_history_v2(request(wanted));
