@@ -28,6 +28,7 @@ pub mod namespaces;
 pub mod puller;
 pub mod range;
 pub mod recovery;
+mod resend;
 pub mod sender;
 pub mod service;
 pub mod watermark;

@@ -33,6 +33,7 @@ use super::{
     error::ApplyError,
     pointer, status,
 };
+use crate::resend::resend_last_batch;
 
 /// How long a standby waits for the active cluster to accept a request to resend a run.
 const RESEND_REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -127,17 +128,7 @@ async fn take_over_deletion(txn: &mut Txn, key: &RunKey) -> Result<Outcome, Appl
 
 /// Tasks that send the run's last event and its activities. A receiver fetches the earlier events.
 fn resend_tasks(run: &MutableState) -> Vec<Task> {
-    let last_event = run.versions.current().last().map(|last| Task {
-        version: last.version,
-        fire_at: None,
-        kind: TaskKind::ReplicateHistory {
-            first_event_id: last.event_id,
-            next_event_id: last.event_id.next(),
-            new_run_id: None,
-            digest: None,
-        },
-    });
-    last_event
+    resend_last_batch(run)
         .into_iter()
         .chain(run.resend_activities())
         .collect()

@@ -28,6 +28,7 @@ use tonic::Status;
 use super::{ReplicationHost, run_key};
 use crate::{
     apply::status,
+    resend::resend_last_batch,
     sender::{BY_STATE, by_state::Snapshot},
 };
 
@@ -310,15 +311,10 @@ fn last_tasks(run: &MutableState) -> Vec<Task> {
     if !run.is_running() && !run.execution_info.has_foreign_state {
         return vec![task(TaskKind::SyncWorkflowState)];
     }
-    let Some(last) = run.versions.current().last() else {
+    let Some(last_batch) = resend_last_batch(run) else {
         return Vec::new();
     };
-    let mut tasks = vec![task(TaskKind::ReplicateHistory {
-        first_event_id: last.event_id,
-        next_event_id: last.event_id.next(),
-        new_run_id: None,
-        digest: run.versions.current().digest,
-    })];
+    let mut tasks = vec![last_batch];
     let changed = run
         .activities
         .iter()

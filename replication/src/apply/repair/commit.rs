@@ -1,8 +1,8 @@
 //! The transaction that replaces a run's history, state, tasks and current pointer.
 
 use cluster_core::{
-    BranchDigest, BranchToken, EventBatch, MutableState, NonHistoryState, Task, TaskKind,
-    VersionItem, request::is_reappliable,
+    BranchDigest, BranchToken, EventBatch, MutableState, NonHistoryState, Task, VersionItem,
+    request::is_reappliable,
 };
 use cluster_shard::{ShardError, Txn};
 use proto_ids::{EventId, FailoverVersion, RunId};
@@ -10,12 +10,15 @@ use proto_messages::temporal::api::history::v1::HistoryEvent;
 use replication_ndc::Reappliable;
 
 use super::{local_copy::LocalCopy, remote_copy::RemoteCopy};
-use crate::apply::{
-    again,
-    context::LocalCluster,
-    error::ApplyError,
-    pointer,
-    transaction::{keep_tasks, loaded},
+use crate::{
+    apply::{
+        again,
+        context::LocalCluster,
+        error::ApplyError,
+        pointer,
+        transaction::{keep_tasks, loaded},
+    },
+    resend::resend_last_batch,
 };
 
 /// The copies that a repair has read.
@@ -93,22 +96,6 @@ pub(super) async fn stage(
         to_reapply,
         activities,
     }))
-}
-
-/// The task that sends a run's last batch again. A peer whose copy differs then repairs it.
-pub(super) fn resend_last_batch(run: &MutableState) -> Option<Task> {
-    let history = run.versions.current();
-    let last = history.last()?;
-    Some(Task {
-        version: last.version,
-        fire_at: None,
-        kind: TaskKind::ReplicateHistory {
-            first_event_id: last.event_id,
-            next_event_id: last.event_id.next(),
-            new_run_id: None,
-            digest: history.digest,
-        },
-    })
 }
 
 /// Whether the run has no events beyond those that the repair has read in either cluster.

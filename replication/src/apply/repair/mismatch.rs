@@ -11,15 +11,17 @@ use replication_ndc::divergence::{BranchCopy, KeptCopy};
 use tonic::Status;
 
 use super::{
-    commit::resend_last_batch,
     local_copy::{LocalCopy, flatten},
     remote_copy::RemoteCopy,
     replace::{check_automatic, reapplied_of},
 };
-use crate::apply::{
-    context::{Applier, ApplyTarget, Mismatch, Resolution},
-    error::ApplyError,
-    status,
+use crate::{
+    apply::{
+        context::{Applier, ApplyTarget, Mismatch, Resolution},
+        error::ApplyError,
+        status,
+    },
+    resend::resend_last_batch,
 };
 
 impl Applier {
