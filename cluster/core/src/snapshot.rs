@@ -37,13 +37,7 @@ impl MutableState {
         }
         let mut to = self.to_replica();
         to.chasm_nodes = self.callback_nodes(latest);
-        for (id, activity) in self.activities.iter() {
-            let info = to.activity_infos.entry(id.get()).or_default();
-            info.changes = activity.changes;
-            if activity.is_started() && info.started_event_id == 0 {
-                info.started_event_id = TRANSIENT_EVENT;
-            }
-        }
+        self.add_activity_attempts(&mut to);
         let info = to.execution_info.get_or_insert_default();
         info.workflow_run_expiration_time = self.run_deadline().and_then(|(end, _)| at(end));
         info.update_count = self.updates.len() as i64;
@@ -58,6 +52,17 @@ impl MutableState {
             *last_change = last_change.or(self.transitions.after_break());
         }
         Ok((latest, to))
+    }
+
+    /// Adds the activities' change counts to a replica, and the started attempts that no event records.
+    pub fn add_activity_attempts(&self, to: &mut WorkflowMutableState) {
+        for (id, activity) in self.activities.iter() {
+            let info = to.activity_infos.entry(id.get()).or_default();
+            info.changes = activity.changes;
+            if activity.is_started() && info.started_event_id == 0 {
+                info.started_event_id = TRANSIENT_EVENT;
+            }
+        }
     }
 
     fn complete_execution_state(&self, to: &mut WorkflowMutableState) {

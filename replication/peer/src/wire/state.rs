@@ -31,13 +31,7 @@ pub fn to_wire(run: &MutableState) -> WorkflowMutableState {
 /// The state of a closed run that is resent, with the attempts that no event records.
 pub fn closed_to_wire(run: &MutableState) -> WorkflowMutableState {
     let mut state = to_wire(run);
-    for (id, activity) in run.activities.iter() {
-        let info = state.activity_infos.entry(id.get()).or_default();
-        info.changes = activity.changes;
-        if activity.is_started() && info.started_event_id == 0 {
-            info.started_event_id = cluster_core::TRANSIENT_EVENT;
-        }
-    }
+    run.add_activity_attempts(&mut state);
     state
 }
 
