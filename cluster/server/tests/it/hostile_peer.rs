@@ -431,8 +431,12 @@ async fn a_hostile_peer_reaches_nothing_that_it_does_not_share() {
             cluster_name: "north".into(),
             ..Default::default()
         });
+        extension.tally(proto_messages::meridian::replication::v1::TallyRequest {
+            cluster_name: "north".into(),
+            ..Default::default()
+        });
     }
-    assert_eq!(west.metric(REFUSED) - before, 16.0);
+    assert_eq!(west.metric(REFUSED) - before, 17.0);
 
     // Acknowledge what was never sent.
     let refused = admin
