@@ -86,6 +86,10 @@ mutants! {
     BufferedNotCounted = "buffered-not-counted",
     /// The namespace settings with the higher config version replace all others, whichever cluster is active.
     SettingsReplacedWhole = "settings-replaced-whole",
+    /// Replicated events whose ids and versions are already stored are not compared.
+    DuplicatesNotChecked = "duplicates-not-checked",
+    /// New replicated events are not checked against their source's digest.
+    AppendsNotChecked = "appends-not-checked",
     /// The scrub does not read the events of a branch that has a stored digest.
     ScrubTrustsDigests = "scrub-trusts-digests",
     /// The scrub does not compare the rows of a run with their checksum.

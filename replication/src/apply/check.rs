@@ -6,7 +6,10 @@
 
 use cluster_core::{BranchDigest, Durability, EventBatch, Transition, VersionHistory};
 use cluster_shard::{ShardError, Txn};
-use proto_ids::{EventId, RunKey};
+use proto_ids::{
+    EventId, RunKey,
+    mutant::{self, Mutant},
+};
 use proto_messages::temporal::api::history::v1::HistoryEvent;
 use replication_ndc::{BatchDecision, Incoming, Plan, Target, batch_decision::closest};
 use replication_peer::wire::Checkpoint;
@@ -37,11 +40,11 @@ pub(super) async fn check(
     let first = incoming.first;
     let next = batches.last().map_or(first, EventBatch::next_event_id);
     let first_new = local.last_shared.next();
-    if first < first_new {
+    if first < first_new && !mutant::is(Mutant::DuplicatesNotChecked) {
         let range = (first, next.min(first_new));
         check_duplicates(txn, key, &local, range, batches, checkpoints).await?;
     }
-    if first_new < next {
+    if first_new < next && !mutant::is(Mutant::AppendsNotChecked) {
         for checkpoint in checkpoints {
             if first <= checkpoint.event_id.next() && checkpoint.event_id < next {
                 check_append(txn, key, &local, batches, checkpoint).await?;
