@@ -222,6 +222,7 @@ impl Pullers {
             status: status.clone(),
             meters: self.0.meters.clone(),
             failures: Mutex::default(),
+            last_task: Mutex::default(),
         };
         let reconnects = self.0.reconnects.clone();
         let cancel = CancellationToken::new();

@@ -2,6 +2,7 @@
 //!
 //! - [`remotes`]: clients of other clusters.
 //! - [`tally`]: detects a cluster that runs on a stale database.
+//! - [`last_task`]: shows a sender that its database lost a task that it had sent.
 //! - [`releases`]: tracks which release each cluster runs.
 //! - [`contact`]: stores when each cluster last responded.
 //! - [`wire`]: converts and validates the messages of Temporal's replication protocol.
@@ -14,6 +15,7 @@
 pub mod contact;
 pub mod digest;
 pub mod dlq;
+pub mod last_task;
 pub mod releases;
 pub mod remotes;
 pub mod route;

@@ -75,12 +75,14 @@ impl PullStream {
         self.key.to_headers(request.metadata_mut());
         add_version_headers(&mut request);
         add_store(&mut request, self.deps.remotes.clusters());
+        self.last_task.lock().to_headers(request.metadata_mut());
         let opened =
             stream_encoded_replication_messages(channel, INTERNAL_MESSAGE_BYTES_MAX, request);
-        let messages = opened.await?.into_inner();
+        let (headers, messages, _) = opened.await?.into_parts();
         // An old copy may write a second history under a version of the first. Asked only now, so that it is about who answered.
         let admitted = Box::pin(tally::check_together(&self.deps.remotes, &self.cluster));
         admitted.await.map_err(Status::from)?;
+        self.last_task.lock().connect(&headers);
         let rejected = Box::pin(tally::until_rejected(&self.deps.remotes, &self.cluster));
         tokio::select! {
             biased;
@@ -175,6 +177,10 @@ impl<'a> Connection<'a> {
         let (lane, incoming) = self.lanes.arrive(&message)?;
         if incoming == Reception::Repeated {
             return Ok(());
+        }
+        if let Some(task) = message.replication_tasks.last() {
+            let task_id = TaskId::new(task.source_task_id);
+            self.stream.last_task.lock().receive(task_id);
         }
         let tasks = message.replication_tasks.into_iter().zip(undecoded);
         for (task, undecoded) in tasks {

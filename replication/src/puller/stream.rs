@@ -15,7 +15,7 @@ use proto_messages::{
     temporal::server::api::{common::v1::HistoryDlqKey, replication::v1::ReplicationTask},
     time,
 };
-use replication_peer::{dlq, route::StreamKey, wire};
+use replication_peer::{dlq, last_task::LastTask, route::StreamKey, wire};
 use tonic::{Code, Request, Status};
 
 use super::{
@@ -42,6 +42,7 @@ pub(super) struct PullStream {
     pub status: Arc<Mutex<PullStatus>>,
     pub meters: Received,
     pub failures: Mutex<Failures>,
+    pub last_task: Mutex<LastTask>,
 }
 
 /// Why a connection ended.

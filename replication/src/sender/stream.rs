@@ -143,7 +143,12 @@ impl SendStream {
     /// Returns when this cluster must not send to the other one any more.
     async fn until_disabled(&self) -> End {
         let mut directory = self.clusters.watch();
+        let own_id = self.clusters.current().cluster_id.clone();
         loop {
+            // The receiver attributes tasks to the id that it read when the stream opened.
+            if self.clusters.current().cluster_id != own_id {
+                return End::Closed(Status::unavailable("the source cluster's ID changed"));
+            }
             let name = &self.peer.name;
             match self.clusters.get(name) {
                 Some(peer) if !remotes::may_replicate(&peer, &self.settings) => {

@@ -18,6 +18,7 @@ use proto_messages::{
 use proto_services::temporal::server::api::adminservice::v1::admin_service_server::AdminService;
 use replication_peer::{
     dlq::CATEGORY,
+    last_task,
     route::{End, StreamKey},
 };
 use tonic::{Request, Response, Status, Streaming, codegen::BoxStream};
@@ -34,12 +35,18 @@ impl AdminService for ReplicationHost {
         let key = StreamKey::from_headers(request.metadata())?;
         let peer = self.peer(&key, request.metadata()).await?;
         let shard = self.shard(key.server.shard.get()).await?;
+        let own_id = self.deps.clusters.current().cluster_id.clone();
+        if let Some(task_id) = last_task::received_from(request.metadata(), &own_id) {
+            Box::pin(self.check_last_task(&shard, &peer, &own_id, task_id)).await?;
+        }
         let source = Arc::new(self.source(shard).towards(&peer));
         let stale = self.until_stale(&peer);
         let messages = self.senders.open(key, peer, source, request.into_inner());
-        Ok(Response::new(Box::pin(futures::StreamExt::take_until(
-            messages, stale,
-        ))))
+        let messages: BoxStream<StreamWorkflowReplicationMessagesResponse> =
+            Box::pin(futures::StreamExt::take_until(messages, stale));
+        let mut response = Response::new(messages);
+        last_task::add_sender_id(response.metadata_mut(), &own_id);
+        Ok(response)
     }
 
     async fn get_workflow_execution_raw_history_v2(

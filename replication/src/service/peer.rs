@@ -5,8 +5,9 @@
 
 use std::time::Duration;
 
+use cluster_shard::Shard;
 use futures::future::BoxFuture;
-use proto_ids::ClusterName;
+use proto_ids::{ClusterName, TaskId};
 use proto_messages::temporal::server::api::adminservice::v1::DescribeClusterRequest;
 use replication_peer::{
     remotes::{self, CLIENT_STORE},
@@ -17,7 +18,7 @@ use tokio::time::Instant;
 use tonic::{Status, metadata::MetadataMap};
 
 use super::ReplicationHost;
-use crate::sender::Peer;
+use crate::{apply::status, sender::Peer};
 
 /// How long an id counts that a cluster was asked for. All its streams come at the same time.
 const ASKED_FOR: Duration = Duration::from_secs(10);
@@ -82,6 +83,27 @@ impl ReplicationHost {
             incarnation,
             shard_count: theirs,
             is_temporal: store_id.is_none(),
+        })
+    }
+
+    /// Reports a database rollback if the shard has lost a task that the peer has received.
+    ///
+    /// The stream must not open after an error: its tasks would replace the peer's evidence.
+    pub(super) async fn check_last_task(
+        &self,
+        shard: &Shard,
+        peer: &Peer,
+        own_id: &str,
+        task_id: TaskId,
+    ) -> Result<(), Status> {
+        let is_lost = shard.replication_has_lost(task_id).await;
+        if !is_lost.map_err(status::shard)? {
+            return Ok(());
+        }
+        let evidence = format!("cluster {} has seen writes that are missing", peer.name);
+        let reported = self.deps.clusters.report_rollback(own_id, &evidence).await;
+        reported.map_err(|error| {
+            Status::unavailable(format!("cannot record a database rollback: {error}"))
         })
     }
 

@@ -61,6 +61,18 @@ impl Shard {
         }
     }
 
+    /// Returns true if a replication task that this shard once sent is neither stored nor trimmed.
+    /// The database has then lost the task's commit.
+    pub async fn replication_has_lost(&self, id: TaskId) -> Result<bool, ShardError> {
+        let is_trimmed = || id <= self.0.queues.state.lock().replication.dropped();
+        if is_trimmed() || !self.replication_read(id, id.next(), 1).await?.is_empty() {
+            return Ok(false);
+        }
+        // A later owner may have written or trimmed the task.
+        self.confirm().await?;
+        Ok(!is_trimmed())
+    }
+
     /// Waits until clients can bear more background work, and grants so many pieces of it: from one to `most`. A piece costs `each`
     /// times as much as sending one run. Dropping the future takes nothing.
     pub async fn background_turn(&self, each: f64, most: usize) -> usize {
