@@ -14,7 +14,7 @@ use proto_messages::{
     temporal::server::api::replication::v1::SyncActivityTaskAttributes,
 };
 use replication_ndc::Missing;
-use replication_peer::wire::{EventCheck, IncomingHistory, IncomingTask, Kind};
+use replication_peer::wire::{EventCheck, IncomingHistory, IncomingTask, Kind, items_from_wire};
 use tonic::Status;
 use tracing::Instrument;
 
@@ -32,6 +32,7 @@ mod error;
 mod finished_actions;
 pub(crate) mod pointer;
 pub(crate) mod rebuild;
+mod refill;
 mod reopen;
 mod repair;
 mod schedule;
@@ -201,6 +202,7 @@ impl Applier {
             check,
             is_pulled: false,
         };
+        Box::pin(self.refill_lost_tail(at, &work, progress)).await?;
         Box::pin(self.prefetch_schedule(at, &work, progress)).await?;
         for _ in 0..ROUNDS_MAX {
             match self.round(at, &mut work, progress).await? {
@@ -215,7 +217,8 @@ impl Applier {
                 Round::Gap(missing) => {
                     let base = work.non_history.base.as_ref();
                     if !base::share(at, key, base, &work.items).await?
-                        && self.close(at, key, missing, progress).await? == Pulled::Gone
+                        && Box::pin(self.fill_gap(at, &mut work, missing, progress)).await?
+                            == Pulled::Gone
                     {
                         return Ok(Outcome::Skipped);
                     }
@@ -370,7 +373,12 @@ impl Applier {
                 Ok(Taken::Applied) => Ok(Outcome::Applied),
                 Ok(Taken::Duplicate) => Ok(Outcome::Duplicate),
                 Ok(Taken::Skipped) => Ok(Outcome::Skipped),
-                Err(cluster_shard::TxnError::Decided(ApplyError::Gap(missing))) => {
+                Err(cluster_shard::TxnError::Decided(ApplyError::Gap(mut missing))) => {
+                    let history = attributes.version_history.as_ref();
+                    let items = history
+                        .map(|h| items_from_wire(&h.items))
+                        .unwrap_or_default();
+                    missing.before = self.end_of_own_branch(at, &items).unwrap_or(missing.before);
                     match self.close(at, key, missing, progress).await? {
                         Pulled::All => continue,
                         Pulled::Gone => Ok(Outcome::Skipped),

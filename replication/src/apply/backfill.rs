@@ -1,6 +1,6 @@
 //! Pulls events that are missing from the cluster that has them. Both ends are exclusive; batches come as
 //! they were written, page by page, and each page is applied before the next is asked for, so that a long
-//! history needs little memory.
+//! history needs little memory. The active cluster applies all pages together; see `refill`.
 
 use std::sync::Arc;
 
@@ -55,6 +55,9 @@ impl Applier {
             before = %missing.before.event_id,
             "events are missing and are pulled from their source"
         );
+        if at.namespace.is_active_in(&self.here().name) {
+            return Box::pin(self.refill(at, key, missing, progress)).await;
+        }
         let mut token = bytes::Bytes::new();
         loop {
             let page = match self.pull(source, key, missing, token).await {

@@ -78,7 +78,7 @@ impl Applier {
 }
 
 /// The part of the task's branch that is not stored here, unless the task brings all of it.
-async fn missing_beyond(shard: &Shard, work: &Work) -> Result<Option<Missing>, Status> {
+pub(super) async fn missing_beyond(shard: &Shard, work: &Work) -> Result<Option<Missing>, Status> {
     let (Some(end), Some(first), Some(last)) =
         (work.items.last(), work.batches.first(), work.batches.last())
     else {

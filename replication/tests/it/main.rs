@@ -10,6 +10,7 @@ mod laws;
 mod losing_side;
 mod pulling;
 mod reapplying;
+mod refill;
 mod resets;
 mod rows;
 mod scrub;
