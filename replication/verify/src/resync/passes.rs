@@ -33,7 +33,8 @@ const FOREIGN_ACTIVE_SLOWDOWN: f64 = 10.0;
 /// The pause after a shard could not be listed.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 
-/// When the next page may be read. The fast passes share one rate and take turns.
+/// When the next page may be read. The fast passes share one rate and take turns, except that a
+/// rescan goes first.
 pub(super) struct PassTurns {
     fast: Instant,
     slow: Instant,
@@ -153,7 +154,7 @@ impl Verifier {
                     Step::WaitUntil(other) => Step::WaitUntil(other.min(ready)),
                     _ => Step::WaitUntil(ready),
                 };
-            } else if !self.is_blocked(pass) {
+            } else if !self.is_blocked(pass) && !self.waits_for_rescan(kind) {
                 turns.last_index = index;
                 *turns.of(kind) = began + self.read_page(index).await;
                 if !self.record.passes[index].shard_ids.is_empty() {
@@ -217,6 +218,14 @@ impl Verifier {
         self.namespaces_of(pass).any(|state| {
             state.pending.len() >= UNDECIDED_PAUSE && state.undecided() >= UNDECIDED_PAUSE
         })
+    }
+
+    /// Whether a fast pass leaves its turn to a rescan. No result is current until the rescan ends,
+    /// so sharing the rate would only keep every namespace stale for longer.
+    fn waits_for_rescan(&self, kind: PassKind) -> bool {
+        let mut passes = self.record.passes.iter();
+        matches!(kind, PassKind::First | PassKind::Requested)
+            && passes.any(|pass| pass.kind() == PassKind::Rescan && !self.is_blocked(pass))
     }
 
     /// The runs per second that the pass may compare.
