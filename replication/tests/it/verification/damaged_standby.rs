@@ -101,3 +101,16 @@ async fn reporting_known_damage_does_not_scrub_the_run_again() {
     assert!(before > 0);
     assert_eq!(scrubbed_runs(&world.east), before);
 }
+
+#[tokio::test]
+async fn a_repair_resends_missing_runs_but_not_damaged_copies() {
+    let world = World::new(1, 1).await;
+    let _pulling = replicated(&world).await;
+    damage(&world).await;
+    drop_row(&world.east, "wf-2").await;
+    let mut check = world.check();
+    check.all(|_| ()).await.unwrap();
+    assert_eq!(check.findings().lacking_runs, 2);
+    assert_eq!(check.send_again().await, Ok(1));
+    wait_for_run(&world.east, "wf-2").await;
+}

@@ -259,7 +259,7 @@ impl Check {
         Ok(())
     }
 
-    /// Sends what is lacking again; returns how many runs. One that cannot be read here is left out.
+    /// Sends what is lacking again; returns how many runs. One that cannot be read here, or is damaged in the target, is left out.
     pub async fn send_again(&mut self) -> Result<i64, ComparisonError> {
         self.send_again_at(0.0).await
     }
@@ -270,7 +270,14 @@ impl Check {
         if !std::mem::replace(&mut self.has_repeated_deletions, true) {
             self.repeat_deletions().await?;
         }
-        let runs = self.open.keys().map(execution_of).collect();
+        // A resend cannot repair a copy that the target reports as damaged from its first event, and
+        // the target would dead-letter it. Such a copy has to be replaced.
+        let resendable = self.open.iter().filter(|(_, open)| {
+            let found = &open.difference;
+            let is_damaged = found.kind() == Kind::Damaged && found.first_event_id <= 1;
+            !is_damaged || !open.standing.damaged.is_empty()
+        });
+        let runs = resendable.map(|(key, _)| execution_of(key)).collect();
         self.resend(runs, per_second).await
     }
 

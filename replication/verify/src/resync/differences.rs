@@ -25,6 +25,10 @@ const CONCURRENCY: usize = 8;
 const RECHECKS_PER_ROUND: usize = 4_000;
 /// The longest pause between comparisons of a pending run.
 const RECHECK_PAUSE_MAX: Duration = Duration::from_secs(30);
+/// The same for a damaged remote copy, while few runs are pending.
+const REMOTE_DAMAGE_PAUSE: Duration = Duration::from_secs(3);
+/// The pause grows with the pending runs, so that at most this many are scrubbed per second.
+const REMOTE_DAMAGE_RECHECKS_PER_SECOND: u64 = 5;
 /// State can be visible before it is stored with its replication task, but not for this long.
 const WRITE_DELAY: Duration = Duration::from_millis(1_500);
 /// Damage does not depend on the lag, so it is a finding after this long even if streams are stuck.
@@ -201,7 +205,8 @@ impl Verifier {
         let Some(mut run) = state.pending.remove(&key) else {
             return;
         };
-        run.next_check.postpone(RECHECK_PAUSE_MAX);
+        let pause_max = recheck_pause_max(now.difference.as_ref(), state.pending.len());
+        run.next_check.postpone(pause_max);
         let Some(difference) = now.difference else {
             if now.run.buffered_events > 0 {
                 state.pending.insert(
@@ -343,6 +348,16 @@ impl NamespaceState {
     }
 }
 
+/// The longest pause before a run is compared again. Replacing a damaged remote copy changes nothing
+/// in this cluster's logs, so only a recheck notices the repair.
+fn recheck_pause_max(difference: Option<&Difference>, pending_runs: usize) -> Duration {
+    if !difference.is_some_and(|found| found.kind == Kind::Damaged && !found.is_local) {
+        return RECHECK_PAUSE_MAX;
+    }
+    Duration::from_secs(pending_runs as u64 / REMOTE_DAMAGE_RECHECKS_PER_SECOND)
+        .clamp(REMOTE_DAMAGE_PAUSE, RECHECK_PAUSE_MAX)
+}
+
 async fn recheck(check: Check, due: Due) -> Result<Vec<Rechecked>, ComparisonError> {
     // The earlier states come first: a run that is deleted in between is then gone, not missing.
     let earlier = compare_states(&check, due.sighted).await?.into_iter();
@@ -357,4 +372,28 @@ async fn recheck(check: Check, due: Due) -> Result<Vec<Rechecked>, ComparisonErr
         (now, earlier)
     });
     Ok(pairs.collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn damaged_remote_copies_are_rechecked_often_while_they_are_few() {
+        for (kind, is_local, pending_runs, seconds) in [
+            (Kind::Damaged, false, 8, 3),
+            (Kind::Damaged, false, 50, 10),
+            (Kind::Damaged, false, 1_000, 30),
+            (Kind::Damaged, true, 8, 30),
+            (Kind::Missing, false, 8, 30),
+        ] {
+            let found = Difference {
+                kind,
+                is_local,
+                detail: String::new(),
+            };
+            let pause = recheck_pause_max(Some(&found), pending_runs);
+            assert_eq!(pause, Duration::from_secs(seconds), "{found:?}");
+        }
+    }
 }
