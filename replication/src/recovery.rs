@@ -63,7 +63,7 @@ enum RecoveryError {
     #[error("cluster {peer} has not responded")]
     NoResponse { peer: ClusterName, status: Status },
     #[error(
-        "cluster {peer} has seen {missed} counts that it is missing, one for every five seconds"
+        "cluster {peer} has recorded a counter that is higher by {missed}; it rises every five seconds"
     )]
     Stale { peer: ClusterName, missed: i64 },
     #[error("the stored state of the recovery has changed")]

@@ -64,7 +64,7 @@ pub enum NamespaceCommand {
     /// Preview conflict resolution after a forced failover, before the clusters reconnect.
     ///
     /// Shows which events of the losing cluster will be kept, which will be reapplied to the
-    /// winning history, and which will remain only on a side branch. Changes nothing.
+    /// winning history, and which will remain only on the losing branch. Changes nothing.
     ///
     /// The command reads both clusters directly: point --address at one and --also at the other.
     #[command(after_help = crate::help::REJOIN)]

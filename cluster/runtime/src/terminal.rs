@@ -70,6 +70,13 @@ fn needs_escape(c: char) -> bool {
     c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
+/// Returns the count and the noun, with a plural `s` unless the count is 1.
+pub fn counted(count: impl fmt::Display, noun: &str) -> String {
+    let count = count.to_string();
+    let ending = if count == "1" { "" } else { "s" };
+    format!("{count} {noun}{ending}")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -106,5 +113,11 @@ mod tests {
         }
         assert_eq!(shell_option("--to", "a b"), "--to 'a b'");
         assert_eq!(shell_option("--to", "-x"), "--to=-x");
+    }
+
+    #[test]
+    fn only_a_count_of_one_is_singular() {
+        let texts = [0, 1, 11].map(|count| counted(count, "run"));
+        assert_eq!(texts, ["0 runs", "1 run", "11 runs"]);
     }
 }

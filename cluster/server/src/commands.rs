@@ -319,7 +319,7 @@ async fn open_alone(config: &NodeConfig) -> anyhow::Result<Store> {
         .context("cannot read the cluster membership")?;
     anyhow::ensure!(
         living.is_empty(),
-        "{} processes of the cluster were running within the last minute: stop them all, wait a \
+        "the cluster was running within the last minute (processes: {}): stop them all, wait a \
          minute, then retry",
         living.len()
     );

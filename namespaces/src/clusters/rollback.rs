@@ -72,7 +72,7 @@ impl Rollback {
         let (evidence, obstacle) = (&self.evidence, &self.obstacle);
         if self.stage == Stage::Stale {
             return format!(
-                "the database of cluster {cluster} is an old copy ({obstacle}), so writes to \
+                "the database of cluster {cluster} is stale ({obstacle}), so writes to \
                  replicated namespaces are paused there. Stop {cluster}, run `meridian schema \
                  restored --config FILE`, then restart it. See docs/runbooks/restored-database.md"
             );

@@ -24,7 +24,7 @@ impl Manager {
         source: &ClusterName,
         task: &NamespaceTaskAttributes,
     ) -> Result<Changed, Refusal> {
-        let acting = self.acting("ReplicateNamespace", format!("cluster {source} says so"));
+        let acting = self.acting("ReplicateNamespace", format!("replicated from cluster {source}"));
         acting.write(&Request::Merge(Some(source), task)).await
     }
 
@@ -41,7 +41,7 @@ impl Manager {
     ) -> Result<Changed, Refusal> {
         let acting = self.acting(
             "ReplicateTaskQueueConfig",
-            format!("cluster {source} says so"),
+            format!("replicated from cluster {source}"),
         );
         acting.write(&Request::MergeTaskQueue(source, told)).await
     }

@@ -196,17 +196,17 @@ fn text(plan: &Plan) -> Vec<String> {
     } = plan;
     let mut lines = vec![
         format!(
-            "{}   {winner} wins (version {})   {loser} has events of {} runs that {winner} lacks",
+            "{}   {winner} wins (version {})   {loser} has events of {} that {winner} is missing",
             plan.namespace,
             plan.failover_version,
-            plan.runs.len()
+            cluster_runtime::terminal::counted(plan.runs.len(), "run")
         ),
         format!(
             "  runs      {} only behind, {} diverged, {} started on both sides, {} closed on one side",
             totals.behind, totals.diverged, totals.started_on_both, totals.closed_on_one_side
         ),
         format!(
-            "  events    {} kept unchanged, {} reapplied (delivered again), {} on a side branch only",
+            "  events    {} kept unchanged, {} reapplied, {} only on the losing branch",
             totals.kept, totals.delivered_again, totals.side_branch_only
         ),
     ];

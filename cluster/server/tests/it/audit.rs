@@ -124,7 +124,7 @@ async fn a_failover_is_told_in_both_clusters() {
         (registered.proof, registered.before.as_str()),
         (Proof::Server, "")
     );
-    assert_eq!(moved.why, "cluster west says so");
+    assert_eq!(moved.why, "replicated from cluster west");
     assert!(moved.before.starts_with("active in west of"), "{moved:?}");
     stop([west, east]).await;
 }

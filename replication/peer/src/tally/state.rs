@@ -12,7 +12,7 @@ use tonic::Status;
 /// A cluster has forgotten what it once told this one.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "cluster {cluster} is refused: its database is an old copy (counter {count}, expected at least {heard}), \
+    "cluster {cluster} is refused: its database is stale (counter {count}, expected at least {heard}), \
      probably restored from a backup. Stop it, run `meridian schema restored --config FILE`, then restart it; \
      the missing runs are then resent. See docs/runbooks/restored-database.md"
 )]

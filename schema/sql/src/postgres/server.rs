@@ -264,6 +264,10 @@ impl Host {
             (_, sqlx::Error::Io(cause)) => StoreError::Unavailable(format!(
                 "PostgreSQL at {place} cannot be reached ({cause}): check that it is running and that the address is correct"
             )),
+            // The driver reads a closed connection as a zero byte.
+            _ if text.contains("SSLRequest: 0x00") => StoreError::Unavailable(format!(
+                "PostgreSQL at {place} closed the connection without a response: check that it is running"
+            )),
             _ => StoreError::Unavailable(format!("PostgreSQL at {place}: {text}")),
         }
     }

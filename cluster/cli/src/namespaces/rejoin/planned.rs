@@ -81,13 +81,13 @@ impl Planned {
             (self.kept, "kept".to_owned()),
             (
                 self.count(Fate::DeliveredAgain) as i64,
-                format!("delivered again ({kinds})"),
+                format!("reapplied ({kinds})"),
             ),
             (
                 self.count(Fate::PerhapsDeliveredAgain) as i64,
                 "possibly reapplied".to_owned(),
             ),
-            (self.side_branch_only, "on a side branch only".to_owned()),
+            (self.side_branch_only, "only on the losing branch".to_owned()),
         ];
         let fates = fates.iter().filter(|(count, _)| *count > 0);
         let mut fates: Vec<_> = fates
