@@ -271,9 +271,7 @@ impl ReplicationExtensionService for Extension {
             .await?;
         let here = self.0.switchovers.clusters.current_name();
         let Some(namespace) = namespace.filter(|n| n.lives_in(&here)) else {
-            return Err(Status::not_found(format!(
-                "the namespace has not been replicated to cluster {here} yet"
-            )));
+            return Err(self.namespace_missing(&request));
         };
         let filled_by = ClusterName::new(&request.get_ref().filled_by);
         if !filled_by.is_empty() {
@@ -288,6 +286,7 @@ impl ReplicationExtensionService for Extension {
         Ok(Response::new(CompareRunsResponse {
             shards: state.shards,
             damaged_copies: state.damaged_copies,
+            rollback: state.rollback,
             ..answer
         }))
     }

@@ -295,6 +295,11 @@ async fn a_damaged_active_copy_is_reported_and_not_replaced() {
     let damaged = wait_for_state(&world, "west", State::Different).await;
     assert_eq!(findings(&damaged), [("wf-3", "damaged", "west")]);
     assert_eq!(damaged.repaired_runs, 0);
+    let (_, found) = compare(&world, Purpose::Report).await;
+    assert_eq!(
+        (found.source_cluster.as_str(), found.source_damaged_runs),
+        ("west", 1)
+    );
 
     *world.west.faults.corrupt.lock() = None;
     wait_for_state(&world, "west", State::Verified).await;
@@ -469,4 +474,34 @@ async fn a_lagging_run_that_a_pass_found_is_not_scrubbed_in_every_round() {
     let scrubbed = scrubbed_runs(&world.west) - before;
     assert!(scrubbed <= 1, "{scrubbed} scrubs in 2 s");
     wait_for_pending(&world, 1).await;
+}
+
+#[tokio::test]
+async fn a_failover_makes_the_result_stale_until_the_next_round() {
+    let world = World::new(1, 1).await;
+    let _pulling = replicated(&world).await;
+    verify_once(&world).await;
+    world.fail_over("west", 11);
+    assert!(!result(&world, "west").await.is_current);
+    let (check, found) = compare(&world, Purpose::Switchover).await;
+    assert!(check.is_resumed() && found.is_estimate);
+
+    let _verifier = world.west.resync();
+    until("the result is current", || async {
+        result(&world, "west").await.is_current
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_comparison_names_a_different_namespace_of_the_same_name() {
+    let world = World::new(1, 1).await;
+    let mut other = namespace("east", 2);
+    other.id = "another-id".into();
+    world.east.registry.set(vec![other]);
+    let error = world.check().all(|_| ()).await.unwrap_err().to_string();
+    assert!(
+        error.contains("east has a different namespace named orders"),
+        "{error}"
+    );
 }

@@ -5,6 +5,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use cluster_runtime::terminal::counted;
 use namespaces::{ClusterInfo, Clusters, Namespace};
 use proto_ids::{ClusterName, NamespaceId, Timestamp};
 use proto_messages::{
@@ -38,6 +39,8 @@ pub struct VerificationStore(Arc<dyn QueueStore>);
 pub struct Results {
     from: ClusterName,
     to: ClusterName,
+    /// Describes a rollback from which this cluster has not recovered.
+    rollback: Option<String>,
     pub(crate) record: VerificationRecord,
 }
 
@@ -57,6 +60,7 @@ impl VerificationStore {
         let mut results = Results {
             from: clusters.current_name(),
             to: cluster.clone(),
+            rollback: clusters.explain_rollback(),
             record: VerificationRecord::default(),
         };
         let Some(remote) = clusters.get(cluster) else {
@@ -157,7 +161,14 @@ impl Results {
             confirmed.clone().count() as i64 + stored.omitted_runs + stored.backfill_runs;
         let passes = self.record.passes.iter();
         let counts = passes.filter_map(|pass| pass.namespaces.get(namespace.id.as_str()));
-        let is_current = age.is_some_and(|age| age <= CURRENT_WITHIN) && self.rescan().is_none();
+        let is_blocked = self.obstacle(stored).is_some();
+        let is_recent = age.is_some_and(|age| age <= CURRENT_WITHIN);
+        let is_rescanning = self.rescan().is_some();
+        let is_outdated = predates_failover(stored, namespace);
+        let is_current = is_recent && !is_blocked && !is_rescanning && !is_outdated;
+        let is_running = now.since(Timestamp::from_nanos(self.record.save_time)) <= CURRENT_WITHIN;
+        let is_catching_up =
+            is_running && !is_blocked && (is_rescanning || (is_outdated && is_recent));
         let state = if differing_runs > 0 || !stored.differing_settings.is_empty() {
             State::Different
         } else if age.is_some() {
@@ -173,10 +184,11 @@ impl Results {
             from_cluster: self.from.to_string(),
             to_cluster: self.to.to_string(),
             state: state as i32,
-            detail: self.detail(stored, is_current),
+            detail: self.detail(&namespace.id, stored, is_current, is_catching_up),
             verified_time: at(stored.verified_time).map(time::to_proto),
             age: age.map(time::duration_to_proto),
             is_current,
+            is_catching_up,
             full_pass_time: at(stored.full_pass_time).map(time::to_proto),
             checked_runs: stored.checked_runs,
             pass_checked_runs: counts.map(|count| count.checked_runs).max().unwrap_or(0),
@@ -254,22 +266,48 @@ impl Results {
         errors.into_iter().find(|error| !error.is_empty())
     }
 
-    fn detail(&self, stored: &VerificationNamespace, is_current: bool) -> String {
+    /// Why the result cannot be relied on, however recent it is.
+    fn obstacle<'a>(&'a self, stored: &'a VerificationNamespace) -> Option<&'a str> {
+        let remote = Some(stored.remote_rollback.as_str()).filter(|text| !text.is_empty());
+        self.rollback.as_deref().or(self.error(stored)).or(remote)
+    }
+
+    fn detail(
+        &self,
+        id: &NamespaceId,
+        stored: &VerificationNamespace,
+        is_current: bool,
+        is_catching_up: bool,
+    ) -> String {
+        let runs_read = |pass: &VerificationPass| {
+            let count = pass.namespaces.get(id.as_str());
+            counted(count.map_or(0, |count| count.checked_runs), "run")
+        };
+        let requested = self.record.passes.iter().find(|pass| {
+            pass.kind() == PassKind::Requested && pass.namespaces.contains_key(id.as_str())
+        });
         let to = &self.to;
         let waiting = stored.pending.iter().filter(|run| run.kind == 0).count();
-        if let Some(error) = self.error(stored) {
-            error.to_owned()
+        if let Some(obstacle) = self.obstacle(stored) {
+            obstacle.to_owned()
         } else if stored.needs_backfill {
             format!("cluster {to} needs a backfill; see `meridian replication status`")
         } else if stored.full_pass_time == 0 {
             "the first full pass has not finished".to_owned()
-        } else if let Some(rescan) = self.rescan() {
-            let shards = rescan.shard_ids.len();
-            format!("comparing {shards} shards again, because they were reloaded or fell behind")
+        } else if let Some(rescan) = self.rescan().filter(|_| is_catching_up) {
+            let (shards, runs) = (counted(rescan.shard_ids.len(), "shard"), runs_read(rescan));
+            format!(
+                "comparing shards that were reloaded or fell behind: {runs} read, {shards} left"
+            )
+        } else if is_catching_up {
+            "the result predates the last change of active cluster".to_owned()
         } else if is_current {
-            String::new()
+            let runs = requested.map(runs_read);
+            runs.map(|runs| format!("a requested full pass is running: {runs} read"))
+                .unwrap_or_default()
         } else if waiting > 0 {
-            format!("waiting for the replication of {waiting} runs to cluster {to}")
+            let runs = counted(waiting, "run");
+            format!("waiting for the replication of {runs} to cluster {to}")
         } else {
             let from = &self.from;
             format!(
@@ -289,6 +327,13 @@ impl Results {
             detail: run.detail.clone(),
         }
     }
+}
+
+/// Whether writes from before the last change of active cluster may not have been compared.
+fn predates_failover(stored: &VerificationNamespace, namespace: &Namespace) -> bool {
+    stored.verified_time != 0
+        && (stored.failover_version != namespace.failover_version.get()
+            || stored.verified_time < stored.failover_time)
 }
 
 /// The value of [`VerificationFinding::kind`].
@@ -325,4 +370,91 @@ fn record_queue(cluster: &ClusterName) -> String {
 
 fn request_queue(cluster: &ClusterName) -> String {
     format!("{QUEUE_PREFIX}-requests/{cluster}")
+}
+
+#[cfg(test)]
+mod tests {
+    use proto_messages::meridian::record::v1::VerificationPassCount;
+
+    use super::*;
+
+    const NOW: i64 = 1_000_000_000_000;
+
+    /// Returns a result that was verified just now, after `change`.
+    fn result(change: impl FnOnce(&mut Results, &mut VerificationNamespace)) -> Verification {
+        let mut stored = VerificationNamespace {
+            verified_time: NOW,
+            full_pass_time: 1,
+            ..Default::default()
+        };
+        let mut results = Results {
+            from: ClusterName::new("west"),
+            to: ClusterName::new("east"),
+            rollback: None,
+            record: VerificationRecord {
+                save_time: NOW,
+                ..Default::default()
+            },
+        };
+        let namespace = Namespace {
+            id: NamespaceId::new("id"),
+            ..Default::default()
+        };
+        stored.failover_version = namespace.failover_version.get();
+        change(&mut results, &mut stored);
+        results.record.namespaces.insert("id".to_owned(), stored);
+        results.of(&namespace, Timestamp::from_nanos(NOW))
+    }
+
+    fn pass(kind: PassKind) -> VerificationPass {
+        let mut pass = VerificationPass {
+            kind: kind as i32,
+            shard_ids: vec![1],
+            ..Default::default()
+        };
+        let count = VerificationPassCount {
+            checked_runs: 70,
+            ..Default::default()
+        };
+        pass.namespaces.insert("id".to_owned(), count);
+        pass
+    }
+
+    #[test]
+    fn a_failing_comparison_or_a_rollback_makes_a_recent_result_stale() {
+        assert!(result(|_, _| ()).is_current);
+        for found in [
+            result(|results, _| results.record.error = "cause".into()),
+            result(|_, stored| stored.error = "cause".into()),
+            result(|results, _| results.rollback = Some("cause".into())),
+            result(|_, stored| stored.remote_rollback = "cause".into()),
+        ] {
+            assert!(!found.is_current && !found.is_catching_up);
+            assert_eq!(found.detail, "cause");
+        }
+    }
+
+    #[test]
+    fn a_result_from_before_a_failover_is_stale() {
+        assert!(!result(|_, stored| stored.failover_version += 1).is_current);
+        assert!(!result(|_, stored| stored.failover_time = NOW + 1).is_current);
+        assert!(result(|_, stored| stored.failover_time = NOW).is_current);
+    }
+
+    #[test]
+    fn passes_show_their_progress_while_the_worker_runs() {
+        let rescan = |save_time| {
+            result(|results, _| {
+                results.record.save_time = save_time;
+                results.record.passes.push(pass(PassKind::Rescan));
+            })
+        };
+        assert!(rescan(NOW).detail.ends_with("70 runs read, 1 shard left"));
+        assert!(rescan(1).detail.contains("worker service"));
+        let full = result(|results, _| results.record.passes.push(pass(PassKind::Requested)));
+        assert_eq!(
+            full.detail,
+            "a requested full pass is running: 70 runs read"
+        );
+    }
 }

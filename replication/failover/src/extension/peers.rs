@@ -97,6 +97,7 @@ async fn probe_one(
         Ok(Ok(response)) => {
             status.shards = response.shards;
             status.namespaces = response.namespaces;
+            status.database_error = response.database_error;
         }
         Ok(Err(error)) if error.code() == Code::Unimplemented => {
             status.error = "Temporal clusters do not report their replication progress".to_owned();

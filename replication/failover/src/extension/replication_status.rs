@@ -50,7 +50,16 @@ impl Extension {
             let known = self.0.registry.by_id(&n.namespace_id.as_str().into());
             self.check_peer(request, known.as_deref()).is_ok()
         });
-        let dlq = self.0.dead_letters.count().await.unwrap_or_else(|error| {
+        let mut dlq = self.0.dead_letters.count().await;
+        if dlq.is_err() {
+            // One broken connection does not mean that the database is down.
+            dlq = self.0.dead_letters.count().await;
+        }
+        let database_error = match &dlq {
+            Err(error) => error.to_string(),
+            Ok(_) => String::new(),
+        };
+        let dlq = dlq.unwrap_or_else(|error| {
             tracing::warn!(%error, "cannot count the dead-letter queue entries");
             None
         });
@@ -62,6 +71,7 @@ impl Extension {
         GetReplicationStatusResponse {
             releases: releases::of_clusters(clusters, &env.release),
             hosts,
+            database_error,
             cluster: clusters.current_name().to_string(),
             shards: status.shards,
             namespaces: match request.get_ref().by_namespace {

@@ -73,7 +73,10 @@ impl Extension {
         namespace: &Namespace,
     ) -> Result<CompareRunsResponse, Status> {
         let deps = &self.0.switchovers;
-        let mut response = CompareRunsResponse::default();
+        let mut response = CompareRunsResponse {
+            rollback: deps.clusters.explain_rollback().unwrap_or_default(),
+            ..Default::default()
+        };
         let caller = ClusterName::new(&request.get_ref().progress_of);
         if !caller.is_empty() {
             check_speaks_for(request.extensions(), caller.as_str())?;
@@ -86,6 +89,27 @@ impl Extension {
                 damaged_copies(shards, store, &deps.clusters, namespace, &caller).await?;
         }
         Ok(response)
+    }
+
+    /// The error for a comparison of a namespace that this cluster does not have.
+    pub(super) fn namespace_missing(&self, request: &Request<CompareRunsRequest>) -> Status {
+        let here = self.0.switchovers.clusters.current_name();
+        let (name, id) = (
+            &request.get_ref().namespace,
+            &request.get_ref().namespace_id,
+        );
+        let other = self.0.registry.by_name(&name.as_str().into());
+        let is_conflict = other.is_some_and(|other| {
+            other.id.as_str() != id.as_str() && self.check_peer(request, Some(&*other)).is_ok()
+        });
+        Status::not_found(match is_conflict {
+            true => format!(
+                "cluster {here} has a different namespace named {name}, with another id. One of \
+                 the two must be deleted, which deletes its workflows; see \
+                 docs/reference/compatibility.md"
+            ),
+            false => format!("the namespace has not been replicated to cluster {here} yet"),
+        })
     }
 
     pub(super) fn wall_time(&self) -> Timestamp {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster_runtime::terminal::shell_option;
+use cluster_runtime::terminal::{counted, shell_option};
 use proto_messages::{
     meridian::replication::v1::{
         Completeness, FreezeNamespaceRequest, GetShardReplicationStatusRequest,
@@ -101,7 +101,11 @@ impl Run {
     fn describe(&self, cost: &Cost, found: Option<&Completeness>) -> String {
         let ms = |d: Duration| format!("{:.1} ms", d.as_secs_f64() * 1e3);
         let loss = match found {
-            Some(found) => format!("loss 0 ({} workflow runs compared)", found.checked_runs),
+            Some(found) => {
+                let about = if found.is_estimate { "about " } else { "" };
+                let runs = counted(found.checked_runs, "workflow run");
+                format!("loss 0 ({about}{runs} compared)")
+            }
             None => "loss unknown (--accept-unknown)".to_owned(),
         };
         format!(
@@ -175,24 +179,8 @@ impl Run {
         if completeness::is_complete(&found) {
             return Ok(Some(found));
         }
-        let entries = match found.dead_letters {
-            0 => "",
-            _ => ", and replay the target's DLQ with `meridian dlq replay`",
-        };
-        let mut kinds = found.differences.iter().map(|difference| difference.kind());
-        let damage = match kinds.any(|kind| matches!(kind, Kind::Damaged | Kind::Diverged)) {
-            true => "; some runs are damaged or diverged, see `meridian verify`",
-            false => "",
-        };
         Err(Stop::Refused(Box::new(SwitchoverResult {
-            reason: format!(
-                "{} is incomplete: missing data of {}; resend the data with `meridian replication repair \
-                 {} {}`{entries}{damage}",
-                self.to,
-                completeness::names(&found),
-                shell_option("--namespace", self.namespace.name.as_str()),
-                shell_option("--to", self.to.as_str())
-            ),
+            reason: explain_incomplete(&found, self.namespace.name.as_str(), self.to.as_str()),
             completeness: Some(found),
             ..Default::default()
         })))
@@ -274,5 +262,57 @@ impl Run {
             true => Err("too many tasks are pending to count them"),
             false => Ok(sum + count(n)),
         })
+    }
+}
+
+/// Why a comparison blocks the switchover to `to`, and the remedies in order.
+fn explain_incomplete(found: &Completeness, namespace: &str, to: &str) -> String {
+    let names = completeness::names(found);
+    let source_damage = format!(
+        "{} has {}; run `meridian verify` and the `meridian verify --repair` commands that it prints",
+        found.source_cluster,
+        counted(found.source_damaged_runs, "damaged run")
+    );
+    if found.source_damaged_runs == found.lacking_runs && found.dead_letters == 0 {
+        return format!("{source_damage}. Affected: {names}");
+    }
+    let entries = match found.dead_letters {
+        0 => "",
+        _ => ", and replay the target's DLQ with `meridian dlq replay`",
+    };
+    let missing = format!(
+        "{to} is incomplete: missing data of {names}; resend the data with `meridian replication repair {} {}`{entries}",
+        shell_option("--namespace", namespace),
+        shell_option("--to", to)
+    );
+    let mut kinds = found.differences.iter().map(|difference| difference.kind());
+    if found.source_damaged_runs > 0 {
+        format!("{source_damage}. Also, {missing}")
+    } else if kinds.any(|kind| matches!(kind, Kind::Damaged | Kind::Diverged)) {
+        format!("{missing}; some runs are damaged or diverged, see `meridian verify`")
+    } else {
+        missing
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn damage_in_the_active_cluster_is_not_blamed_on_the_target() {
+        let explain = |lacking_runs| {
+            let found = Completeness {
+                source_cluster: "west".to_owned(),
+                source_damaged_runs: 8,
+                lacking_runs,
+                ..Default::default()
+            };
+            explain_incomplete(&found, "orders", "east")
+        };
+        assert!(explain(8).starts_with("west has 8 damaged runs"));
+        assert!(!explain(8).contains("east"));
+        assert!(explain(9).starts_with("west has 8 damaged runs"));
+        assert!(explain(9).contains("east is incomplete"));
     }
 }

@@ -161,8 +161,9 @@ impl Check {
 
     async fn send_compare(
         &self,
-        request: CompareRunsRequest,
+        mut request: CompareRunsRequest,
     ) -> Result<CompareRunsResponse, ComparisonError> {
+        request.namespace = self.namespace.to_string();
         let mut client = self.remotes.extension(&self.to);
         let client = client.as_mut().map_err(|status| self.unknown(status))?;
         // Most calls are answered without it being asked for again.

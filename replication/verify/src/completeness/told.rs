@@ -46,7 +46,12 @@ impl Check {
             .collect();
         let buffered_runs = buffered.len();
         differences.extend(buffered.into_iter().take(TOLD_MAX - differences.len()));
+        let standings = self.open.values().map(|open| &open.standing);
+        let damaged_runs = standings.filter(|run| !run.damaged.is_empty()).count();
         Completeness {
+            source_cluster: self.remotes.clusters().current_name().to_string(),
+            source_damaged_runs: i64::try_from(damaged_runs).unwrap_or(i64::MAX),
+            is_estimate: self.is_resumed,
             unknown: String::new(),
             old_copy: false,
             checked_runs: i64::try_from(self.checked).unwrap_or(i64::MAX),

@@ -42,7 +42,7 @@ struct RemoteNamespace {
 impl Verifier {
     pub(super) async fn check_namespaces(&mut self) {
         let is_due = |state: &&NamespaceState| {
-            let every = if state.is_available {
+            let every = if state.is_available && state.stored.remote_rollback.is_empty() {
                 CHECK_EVERY
             } else {
                 RETRY_AFTER
@@ -107,6 +107,7 @@ impl Verifier {
         state.check_failure = None;
         state.is_remote_partial = remote.summary.is_partial;
         state.stored.dead_letters = remote.summary.dead_letters;
+        state.stored.remote_rollback = remote.summary.rollback;
         if let Some(found) = remote.mismatches {
             let reported = &state.stored.differing_settings;
             state.stored.differing_settings = state.settings.observe(found, reported, now);

@@ -43,7 +43,9 @@ pub(super) enum RoundError {
     Store(#[from] StoreError),
     #[error(transparent)]
     Remote(#[from] ComparisonError),
-    #[error("{count} shards of cluster {cluster} did not respond, or run a release before 0.3.0")]
+    #[error(
+        "cluster {cluster} has shards that did not respond or run a release before 0.3.0 (count: {count})"
+    )]
     Shards { cluster: ClusterName, count: usize },
 }
 

@@ -98,7 +98,8 @@ impl Verifier {
             }
             return Ok(());
         }
-        let (record, now) = (self.to_record(), self.context.now());
+        let (mut record, now) = (self.to_record(), self.context.now());
+        record.save_time = now.nanos();
         let is_due = self.saved_at.is_none_or(|at| at.elapsed() >= SAVE_EVERY);
         if !is_due && essentials(&record, now) == essentials(&self.saved, now) {
             return Ok(());
@@ -185,13 +186,16 @@ impl Verifier {
 /// Removes from a record what changes all the time in an idle cluster.
 fn essentials(record: &VerificationRecord, now: Timestamp) -> VerificationRecord {
     let mut record = record.clone();
+    record.save_time = 0;
     record
         .passes
         .retain(|pass| pass.kind() != PassKind::Scheduled);
     for namespace in record.namespaces.values_mut() {
         let is_recent = namespace.verified_time >= now.minus(CURRENT_WITHIN / 2).nanos();
         let includes_pass = namespace.verified_time >= namespace.full_pass_time;
-        namespace.verified_time = i64::from(is_recent) + 2 * i64::from(includes_pass);
+        let includes_failover = namespace.verified_time >= namespace.failover_time;
+        namespace.verified_time =
+            i64::from(is_recent) + 2 * i64::from(includes_pass) + 4 * i64::from(includes_failover);
     }
     record
 }

@@ -131,6 +131,17 @@ impl NamespaceState {
             .count()
     }
 
+    /// Records when the failover version changed. An older result is not current.
+    fn observe_failover(&mut self, now: Timestamp) {
+        let (stored, version) = (&mut self.stored, self.namespace.failover_version.get());
+        if stored.failover_version != version && stored.verified_time != 0 {
+            stored.failover_time = now.nanos();
+        }
+        stored.failover_version = version;
+        // The wall clock may have been set back.
+        stored.failover_time = stored.failover_time.min(now.nanos());
+    }
+
     fn to_record(&self) -> VerificationNamespace {
         let check_error = self.check_failure.as_ref().map(|(_, error)| error);
         VerificationNamespace {
@@ -237,6 +248,7 @@ impl Verifier {
             };
             state.compare_error.clear();
             state.namespace = namespace.clone();
+            state.observe_failover(self.context.now());
             self.namespaces.insert(namespace.id.clone(), state);
         }
         for id in before.keys() {
