@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cluster_runtime::terminal::counted;
 use proto_messages::meridian::replication::v1::{
     CheckCompletenessRequest, Completeness, run_difference::Kind,
 };
@@ -37,6 +38,15 @@ pub(crate) struct Found {
     /// How fast a backfill goes, on average over the last half minute.
     pub sent_again_per_second: f64,
     pub runs: Vec<Lacking>,
+    /// The cluster whose runs were compared.
+    #[serde(skip)]
+    pub source_cluster: String,
+    /// How many of `lacking_runs` are damaged in the source cluster.
+    #[serde(skip)]
+    pub source_damaged_runs: i64,
+    /// Whether `checked_runs` is an estimate.
+    #[serde(skip)]
+    pub is_estimate: bool,
 }
 
 /// A run that is lacking, whole or in part.
@@ -80,6 +90,12 @@ impl Found {
         }
     }
 
+    /// The number of compared runs, as text.
+    pub(crate) fn compared(&self) -> String {
+        let about = if self.is_estimate { "about " } else { "" };
+        format!("{about}{} compared", counted(self.checked_runs, "run"))
+    }
+
     /// In a cell of a table.
     pub(crate) fn brief(&self) -> String {
         if self.old_copy {
@@ -92,13 +108,22 @@ impl Found {
             0 => String::new(),
             runs => format!("; {runs} with buffered events"),
         };
-        let open = self.checked_runs - self.checked_closed_runs;
-        match self.lacking_runs {
-            0 if self.dead_letters == 0 => {
-                format!("complete ({} runs compared){buffered}", self.checked_runs)
-            }
+        let damage = format!(
+            "{} has {}; run `meridian verify` for the repair commands",
+            self.source_cluster,
+            counted(self.source_damaged_runs, "damaged run")
+        );
+        let and_damage = match self.source_damaged_runs {
+            0 => String::new(),
+            _ => format!("; {damage}"),
+        };
+        // The server counts the source's damaged runs as open and missing.
+        let open = self.checked_runs - self.checked_closed_runs - self.source_damaged_runs;
+        match self.lacking_runs - self.source_damaged_runs {
+            0 if self.is_complete() => format!("complete ({}){buffered}", self.compared()),
+            0 if self.dead_letters == 0 => format!("DAMAGED: {damage}"),
             lacking => format!(
-                "INCOMPLETE: has {} of {} open and {} of {} closed runs{}{buffered}",
+                "INCOMPLETE: has {} of {} open and {} of {} closed runs{}{buffered}{and_damage}",
                 (open - (lacking - self.lacking_closed_runs)).max(0),
                 open,
                 self.checked_closed_runs - self.lacking_closed_runs,
@@ -135,6 +160,7 @@ impl Found {
                 let (first, last) = (run.first_event_id, run.next_event_id - 1);
                 let events = match first <= last {
                     true if run.what.ends_with("events") => format!(" {first}..{last}"),
+                    true if run.what == "is damaged" => format!(" (events {first}..{last})"),
                     true => format!(" events {first}..{last}"),
                     false => String::new(),
                 };
@@ -165,7 +191,7 @@ impl Found {
 fn and_letters(letters: i64) -> String {
     match letters {
         0 => String::new(),
-        letters => format!(", {letters} dead letters"),
+        letters => format!(", {}", counted(letters, "dead letter")),
     }
 }
 
@@ -204,6 +230,9 @@ impl From<Completeness> for Found {
             sent_again: found.sent_again,
             sent_again_per_second: found.sent_again_per_second,
             runs: runs.collect(),
+            source_cluster: found.source_cluster,
+            source_damaged_runs: found.source_damaged_runs,
+            is_estimate: found.is_estimate,
         }
     }
 }
@@ -296,6 +325,24 @@ mod tests {
             found.brief(),
             "INCOMPLETE: has 99 of 100 open and 980 of 1000 closed runs"
         );
+    }
+
+    #[test]
+    fn the_summary_names_the_damaged_cluster_and_marks_an_estimate() {
+        let brief = |lacking_runs, source_damaged_runs| {
+            let found = Found::from(Completeness {
+                checked_runs: 13,
+                lacking_runs,
+                source_cluster: "west".into(),
+                source_damaged_runs,
+                is_estimate: true,
+                ..Default::default()
+            });
+            found.brief()
+        };
+        assert_eq!(brief(0, 0), "complete (about 13 runs compared)");
+        assert!(brief(8, 8).starts_with("DAMAGED: west has 8 damaged runs;"));
+        assert!(brief(9, 8).starts_with("INCOMPLETE: has 4 of 5 open"));
     }
 
     #[test]

@@ -54,7 +54,7 @@ Examples:
 Exit codes:
   0  Every compared namespace is complete (lag and pending verifications do not affect this)
   1  A namespace is incomplete, differs or could not be compared, its active cluster is
-     unreachable, or a cluster's database is stale
+     unreachable or cannot read its database, or a cluster's database is stale
   4  The server at --address is unreachable
 
 Runbook: docs/runbooks/replication-lag.md";

@@ -198,6 +198,14 @@ impl Status {
             Ok(verifications) => self.verifications = verifications,
             Err(error) => self.verification_error = Some(error.to_string()),
         }
+        // The stored result learns of a stale peer only at its next check.
+        for result in &mut self.verifications {
+            if result.state == VerificationState::Verified
+                && names_any(&self.old_copies, [result.from.as_str(), result.to.as_str()])
+            {
+                result.state = VerificationState::Stale;
+            }
+        }
         if let Some(incoming) = &self.incoming {
             self.unreachable_active_clusters =
                 incoming::unreachable_active(incoming, &namespaces, &self.cluster);
@@ -343,23 +351,37 @@ fn text(status: &Status) -> Vec<String> {
     for warning in &status.warnings {
         text.push(format!("warning: {warning}"));
     }
-    text.extend(comparison_text(&status.namespaces));
+    text.extend(comparison_text(status));
     text.extend(status.verification_text());
     text
 }
 
-fn comparison_text(namespaces: &[Held]) -> Vec<String> {
+/// Whether a warning about a stale or rolled-back database names one of the clusters.
+fn names_any(warnings: &[String], clusters: [&str; 2]) -> bool {
+    clusters.iter().any(|cluster| {
+        let name = format!("cluster {cluster} ");
+        warnings.iter().any(|warning| warning.contains(&name))
+    })
+}
+
+fn comparison_text(status: &Status) -> Vec<String> {
+    let namespaces = &status.namespaces;
     let mut text = Vec::new();
     if namespaces.is_empty() {
         return text;
     }
     let header = ["namespace", "cluster", "completeness"];
     let rows = namespaces.iter().map(|h| {
-        vec![
-            h.namespace.clone(),
-            h.cluster.clone(),
-            h.completeness.brief(),
-        ]
+        let is_unreliable = h.completeness.is_complete()
+            && names_any(
+                &status.old_copies,
+                [status.cluster.as_str(), h.cluster.as_str()],
+            );
+        let summary = match is_unreliable {
+            true => "unreliable: a database went back in time".to_owned(),
+            false => h.completeness.brief(),
+        };
+        vec![h.namespace.clone(), h.cluster.clone(), summary]
     });
     text.push(String::new());
     text.extend(output::table(&header, rows));

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cluster_runtime::terminal::counted;
 use proto_messages::meridian::replication::v1::{self as api, GetVerificationRequest};
 use serde::Serialize;
 use tonic::{Code, Status};
@@ -26,7 +27,7 @@ pub(crate) enum ReadError {
 pub(crate) enum VerificationState {
     /// No difference was found, and the result is current.
     Verified,
-    /// No difference was found, but the result is too old to rely on.
+    /// No difference was found, but the result is not current.
     Stale,
     /// The first full pass has not finished.
     Pending,
@@ -61,6 +62,9 @@ pub(crate) struct Verification {
     pub repaired_runs: i64,
     /// The first of the differing runs.
     pub findings: Vec<RunFinding>,
+    /// Whether a stale result will become current without intervention.
+    #[serde(skip)]
+    pub is_catching_up: bool,
 }
 
 /// A run whose copies differ.
@@ -94,12 +98,15 @@ impl Verification {
     }
 
     fn summary(&self) -> String {
-        let runs = self.checked_runs.unwrap_or_default();
+        let runs = counted(self.checked_runs.unwrap_or_default(), "run");
         match self.state {
-            VerificationState::Verified => format!("verified ({runs} runs in the last full pass)"),
-            VerificationState::Stale => "stale".to_owned(),
+            VerificationState::Verified => format!(
+                "verified ({runs} at the last full pass){}",
+                self.differences()
+            ),
+            VerificationState::Stale => format!("stale{}", self.differences()),
             VerificationState::Pending => {
-                format!("pending ({} runs read)", self.pass_checked_runs)
+                format!("pending ({} read)", counted(self.pass_checked_runs, "run"))
             }
             VerificationState::Unknown => "unknown".to_owned(),
             VerificationState::Different => format!("DIFFERENT{}", self.differences()),
@@ -109,10 +116,10 @@ impl Verification {
     fn differences(&self) -> String {
         let mut parts = Vec::new();
         if let Some(runs) = self.differing_runs.filter(|runs| *runs > 0) {
-            parts.push(format!("{runs} runs"));
+            parts.push(counted(runs, "run"));
         }
         if self.dead_letters > 0 {
-            parts.push(format!("{} dead letters", self.dead_letters));
+            parts.push(counted(self.dead_letters, "dead letter"));
         }
         if !self.differing_settings.is_empty() {
             parts.push(format!("settings {}", self.differing_settings.join(", ")));
@@ -161,6 +168,7 @@ impl From<api::Verification> for Verification {
             dead_letters: result.dead_letters,
             repaired_runs: result.repaired_runs,
             findings: findings.collect(),
+            is_catching_up: result.is_catching_up,
         }
     }
 }

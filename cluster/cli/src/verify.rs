@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeMap, fmt, process::ExitCode};
 
+use cluster_runtime::terminal::counted;
 use proto_messages::meridian::replication::v1::GetVerificationRequest;
 use serde::Serialize;
 
@@ -74,7 +75,7 @@ struct VerifyReport {
 struct Direction {
     #[serde(flatten)]
     result: Verification,
-    /// The next steps. Empty if the direction is verified.
+    /// The next steps. Empty if the direction is verified and has no dead letters.
     remedies: Vec<String>,
 }
 
@@ -182,16 +183,18 @@ fn details(result: &Verification) -> Vec<String> {
     }
     let shown = result.findings.len().min(FINDINGS_SHOWN) as i64;
     let more = result.differing_runs.unwrap_or_default() - shown;
-    if more > 0 {
-        lines.push(format!(
-            "and {more} more (--output json lists {})",
-            result.findings.len()
-        ));
+    if more > 0 && shown > 0 {
+        lines.push(match result.findings.len() {
+            listed if listed > FINDINGS_SHOWN => {
+                format!("and {more} more (--output json lists {listed})")
+            }
+            _ => format!("and {more} more"),
+        });
     }
     if result.repaired_runs > 0 {
         lines.push(format!(
-            "{} runs were repaired since the last full pass began",
-            result.repaired_runs
+            "{} repaired since the last full pass began",
+            counted(result.repaired_runs, "run")
         ));
     }
     lines

@@ -24,7 +24,10 @@ impl Manager {
         source: &ClusterName,
         task: &NamespaceTaskAttributes,
     ) -> Result<Changed, Refusal> {
-        let acting = self.acting("ReplicateNamespace", format!("replicated from cluster {source}"));
+        let acting = self.acting(
+            "ReplicateNamespace",
+            format!("replicated from cluster {source}"),
+        );
         acting.write(&Request::Merge(Some(source), task)).await
     }
 

@@ -357,8 +357,10 @@ fn forecast(report: &Report) -> Vec<String> {
     if lacking.known {
         let Some(loss) = lacking.loss() else {
             lines.push(format!(
-                "  missing   nothing as of now: {} has every write that {} acknowledged ({} runs compared)",
-                report.to, report.from, lacking.checked_runs
+                "  missing   nothing as of now: {} has every write that {} acknowledged ({})",
+                report.to,
+                report.from,
+                lacking.compared()
             ));
             return lines;
         };

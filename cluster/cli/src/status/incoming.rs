@@ -22,9 +22,13 @@ pub(super) struct Incoming {
     last_contact: Option<LastContact>,
     /// The remote cluster's own row for the addressed cluster.
     progress: Option<Remote>,
+    /// Whether the cluster responds, but cannot read its database.
+    #[serde(skip)]
+    is_database_down: bool,
 }
 
-/// A cluster that is active for namespaces of the addressed cluster, and does not respond to it.
+/// A cluster that is active for namespaces of the addressed cluster, and does not respond to it or
+/// cannot read its database.
 #[derive(Debug, Serialize)]
 pub(super) struct UnreachableActive {
     cluster: String,
@@ -32,6 +36,8 @@ pub(super) struct UnreachableActive {
     connection_enabled: bool,
     last_contact: Option<LastContact>,
     namespaces: Vec<String>,
+    #[serde(skip)]
+    is_database_down: bool,
 }
 
 impl Incoming {
@@ -44,7 +50,12 @@ impl Incoming {
         };
         let mut rows = summary(status, &BTreeSet::new()).into_iter();
         let progress = rows.find(|row| row.cluster == here);
+        let is_database_down = !peer.database_error.is_empty();
         let error = match (peer.error.as_str(), &progress) {
+            _ if is_database_down => Some(format!(
+                "its database is UNAVAILABLE: {}",
+                peer.database_error
+            )),
             ("", Some(_)) => None,
             ("", None) => Some(format!(
                 "it reports no replication to {here}; check `meridian cluster list` on that cluster"
@@ -58,6 +69,7 @@ impl Incoming {
             error,
             last_contact,
             progress,
+            is_database_down,
         }
     }
 
@@ -110,8 +122,8 @@ pub(super) fn text(incoming: &[Incoming]) -> Vec<String> {
     text
 }
 
-/// Finds the active clusters of `namespaces` that did not respond, or were not called because their
-/// connection is disabled.
+/// Finds the active clusters of `namespaces` that did not respond, cannot read their database, or
+/// were not called because their connection is disabled.
 pub(super) fn unreachable_active(
     incoming: &[Incoming],
     namespaces: &[ReplicatedNamespace],
@@ -124,12 +136,13 @@ pub(super) fn unreachable_active(
     }
     let unreachable = by_cluster.into_iter().filter_map(|(cluster, namespaces)| {
         let peer = incoming.iter().find(|peer| peer.cluster == cluster);
-        peer.is_none_or(|peer| !peer.reachable)
+        peer.is_none_or(|peer| !peer.reachable || peer.is_database_down)
             .then(|| UnreachableActive {
                 cluster: cluster.to_owned(),
                 connection_enabled: peer.is_some(),
                 last_contact: peer.and_then(|peer| peer.last_contact.clone()),
                 namespaces,
+                is_database_down: peer.is_some_and(|peer| peer.is_database_down),
             })
     });
     unreachable.collect()
@@ -143,7 +156,14 @@ impl UnreachableActive {
         if self.namespaces.len() > shown.len() {
             names += &format!(" and {} more", self.namespaces.len() - shown.len());
         }
+        let state = match self.is_database_down {
+            true => "UNAVAILABLE",
+            false => "UNREACHABLE",
+        };
         let contact = match &self.last_contact {
+            _ if self.is_database_down => {
+                "It responds, but its database does not. Writes that it has not replicated may be missing.".to_owned()
+            }
             _ if !self.connection_enabled => {
                 "The connection is disabled or was removed; see `meridian cluster list`.".to_owned()
             }
@@ -154,7 +174,7 @@ impl UnreachableActive {
         };
         vec![
             String::new(),
-            format!("The active cluster {cluster} is UNREACHABLE. It is active for: {names}"),
+            format!("The active cluster {cluster} is {state}. It is active for: {names}"),
             format!("  {contact}"),
             format!("  If {cluster} is down, see docs/runbooks/forced-failover.md"),
         ]

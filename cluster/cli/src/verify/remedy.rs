@@ -7,35 +7,35 @@ use crate::verification::{RunFinding, Verification, VerificationState};
 /// Returns the next steps. `active` is the namespace's active cluster, if known.
 pub(super) fn of(result: &Verification, active: Option<&str>) -> Vec<String> {
     let namespace = shell_option("--namespace", &result.namespace);
-    let from = &result.from;
-    let remedy = match result.state {
-        VerificationState::Verified => return Vec::new(),
-        VerificationState::Different => return of_differences(result, active),
-        VerificationState::Pending => {
-            format!("wait for the first full pass, or run `meridian verify {namespace} --full`")
+    let mut remedies = match result.state {
+        VerificationState::Verified => Vec::new(),
+        VerificationState::Different => of_differences(result, active),
+        VerificationState::Pending => vec![format!(
+            "wait for the first full pass, or run `meridian verify {namespace} --full`"
+        )],
+        VerificationState::Stale if result.is_catching_up => {
+            vec!["wait for the comparison to finish".to_owned()]
         }
-        VerificationState::Stale => format!(
-            "check that the worker service of {from} is running and can reach {}, or run \
-             `meridian verify {namespace} --full`",
-            result.to
-        ),
-        VerificationState::Unknown => format!(
-            "check with `meridian replication status` that {from} is reachable and runs Meridian \
-             0.3.0 or later"
-        ),
+        VerificationState::Stale | VerificationState::Unknown => vec![
+            "see the cause above; `meridian replication status` shows the state of both clusters"
+                .to_owned(),
+        ],
     };
-    vec![remedy]
-}
-
-fn of_differences(result: &Verification, active: Option<&str>) -> Vec<String> {
-    let namespace = shell_option("--namespace", &result.namespace);
-    let mut remedies = Vec::new();
+    // A replay fails again while its run is damaged, so it comes last.
     if result.dead_letters > 0 {
         remedies.push(
             "run `meridian dlq list` on both clusters, fix the cause, and replay the dead letters"
                 .to_owned(),
         );
     }
+    remedies
+}
+
+fn of_differences(result: &Verification, active: Option<&str>) -> Vec<String> {
+    let namespace = shell_option("--namespace", &result.namespace);
+    // Replacements come first: a run that is resent to a damaged copy becomes a dead letter.
+    let damaged = result.findings.iter().filter(|f| f.needs_replacement());
+    let mut remedies = Vec::from_iter(damaged.map(|finding| replacement(result, finding, active)));
     if !result.differing_settings.is_empty() {
         remedies.push(format!(
             "if these settings stay different, set them again in the active cluster: {}",
@@ -51,8 +51,6 @@ fn of_differences(result: &Verification, active: Option<&str>) -> Vec<String> {
             shell_option("--to", &result.to)
         ));
     }
-    let damaged = result.findings.iter().filter(|f| f.needs_replacement());
-    remedies.extend(damaged.map(|finding| replacement(result, finding, active)));
     remedies
 }
 

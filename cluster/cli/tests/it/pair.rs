@@ -48,6 +48,9 @@ pub struct West {
     /// Behaves like release 0.2.0.
     pub is_old: bool,
     pub is_east_unreachable: bool,
+    pub east_database_error: String,
+    /// The warnings about stale databases.
+    pub stale_databases: Vec<String>,
     /// The duration of each comparison. Each finds east complete.
     pub comparison_time: Duration,
     pub stored: Vec<Verification>,
@@ -168,6 +171,7 @@ impl West {
             },
             false => PeerStatus {
                 is_reachable: true,
+                database_error: self.east_database_error.clone(),
                 shards: vec![caught_up("west")],
                 ..east
             },
@@ -228,6 +232,7 @@ impl ReplicationExtensionService for West {
         let mut status = GetReplicationStatusResponse {
             cluster: "west".into(),
             shards: vec![caught_up("east")],
+            old_copies: self.stale_databases.clone(),
             ..Default::default()
         };
         if !self.is_old {

@@ -33,7 +33,7 @@ async fn status_shows_both_directions_and_the_age_of_the_verification() {
     for row in [
         "REPLICATING TO STREAMS CAUGHT UP LAG PENDING east 1/1 1/1 0 ms 0",
         "REPLICATING FROM STREAMS CAUGHT UP LAG PENDING LAST CONTACT east 1/1 1/1 0 ms 0 now",
-        "ns-0 east west verified (12 runs in the last full pass) 7 s",
+        "ns-0 east west verified (12 runs at the last full pass) 7 s",
     ] {
         assert!(text.contains(row), "{text}");
     }
@@ -80,23 +80,23 @@ async fn only_a_known_difference_in_the_verification_fails_the_status() {
         (
             different("east", "west", "missing", "west", "a"),
             1,
-            "1 runs",
+            "DIFFERENT: 1 run ",
         ),
         (
             different("west", "east", "damaged", "west", "a"),
             1,
-            "1 runs",
+            "DIFFERENT: 1 run ",
         ),
         // The command's own comparison is newer, and found the run intact.
         (
             different("east", "west", "damaged", "east", "a"),
             0,
-            "1 runs",
+            "DIFFERENT: 1 run ",
         ),
         (
             different("west", "east", "missing", "east", "a"),
             0,
-            "1 runs",
+            "DIFFERENT: 1 run ",
         ),
     ] {
         let west = Arc::new(West {
@@ -169,5 +169,37 @@ async fn comparisons_share_one_deadline() {
     for n in [0, 199] {
         let reason = &printed.json["namespaces"][n]["completeness"]["reason"];
         assert_eq!(reason, "not compared within 5.0 s; raise --timeout");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn standby_fails_if_the_database_of_its_active_cluster_is_down() {
+    let west = Arc::new(West {
+        is_standby: true,
+        east_database_error: "connection refused".into(),
+        ..west(1)
+    });
+    let printed = run(&west, STATUS).await;
+    assert_eq!(printed.code, ExitCode::from(1));
+    for part in [
+        "The active cluster east is UNAVAILABLE",
+        "connection refused",
+    ] {
+        assert!(printed.text.contains(part), "{}", printed.text);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stale_database_is_neither_complete_nor_verified() {
+    let west = Arc::new(West {
+        stale_databases: vec!["the database of cluster west is stale".into()],
+        stored: vec![verified("west", "east"), verified("east", "west")],
+        ..west(1)
+    });
+    let printed = run(&west, STATUS).await;
+    assert_eq!(printed.code, ExitCode::from(1));
+    assert!(printed.text.contains("unreliable"), "{}", printed.text);
+    for part in ["complete (", "verified"] {
+        assert!(!printed.text.contains(part), "{}", printed.text);
     }
 }

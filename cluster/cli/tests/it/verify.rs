@@ -188,3 +188,56 @@ async fn a_run_is_replaced_only_with_yes() {
     );
     assert!(request.replace_active);
 }
+
+#[tokio::test(start_paused = true)]
+async fn damaged_runs_are_replaced_before_runs_are_resent_or_replayed() {
+    let mut result = different("east", "west", "missing", "west", "a");
+    let damaged = different("east", "west", "damaged", "west", "b");
+    result.findings.extend(damaged.findings);
+    (result.differing_runs, result.dead_letters) = (2, 1);
+    let text = run(&with(vec![result]), "verify").await.text;
+    let steps = ["verify --repair", "replication repair", "dlq list"];
+    let positions = steps.map(|step| text.find(step).expect(step));
+    assert!(positions.is_sorted(), "{text}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn dead_letters_stay_visible_in_a_verified_result() {
+    let result = Verification {
+        dead_letters: 2,
+        ..verified("west", "east")
+    };
+    let printed = run(&with(vec![result]), "verify").await;
+    assert_eq!(printed.code, ExitCode::SUCCESS);
+    for part in ["2 dead letters", "meridian dlq list"] {
+        assert!(printed.text.contains(part), "{}", printed.text);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn hints_do_not_name_unrelated_causes() {
+    let rescan = Verification {
+        is_current: false,
+        is_catching_up: true,
+        ..verified("west", "east")
+    };
+    let unknown = Verification {
+        state: State::Unknown as i32,
+        ..pending()
+    };
+    let backfill = Verification {
+        findings: Vec::new(),
+        ..different("west", "east", "missing", "east", "a")
+    };
+    for (result, expected, unrelated) in [
+        (rescan, "next: wait", "worker service"),
+        (unknown, "next: see the cause", "0.3.0"),
+        (backfill, "DIFFERENT: 1 run ", "1 more"),
+    ] {
+        let text = run(&with(vec![result]), "verify").await.text;
+        assert!(
+            text.contains(expected) && !text.contains(unrelated),
+            "{text}"
+        );
+    }
+}

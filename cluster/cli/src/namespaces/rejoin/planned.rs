@@ -87,7 +87,10 @@ impl Planned {
                 self.count(Fate::PerhapsDeliveredAgain) as i64,
                 "possibly reapplied".to_owned(),
             ),
-            (self.side_branch_only, "only on the losing branch".to_owned()),
+            (
+                self.side_branch_only,
+                "only on the losing branch".to_owned(),
+            ),
         ];
         let fates = fates.iter().filter(|(count, _)| *count > 0);
         let mut fates: Vec<_> = fates
