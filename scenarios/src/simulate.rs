@@ -25,7 +25,7 @@ use serde::Serialize;
 
 use crate::{
     check::{Checker, Judgement},
-    definition::Drill,
+    definition::{Action, Drill},
     report::{Report, Verdict},
     runner::{self, Options},
     world::{Machine, Skipped},
@@ -315,7 +315,13 @@ fn simulated(drill: &Drill, options: &Options, seed: u64) -> anyhow::Result<Ran>
         let trace = (!options.quiet).then(|| options.out.join(name));
         let log = options.out.join(format!("{}.log", drill.name));
         let filter = std::env::var("RUST_LOG");
-        let least = if options.quiet { "warn" } else { "info" };
+        // A step must see the same log whether one seed runs or many.
+        let mut actions = drill.steps.iter().map(|step| &step.action);
+        let reads_log = actions.any(|action| matches!(action, Action::ExpectLogged { .. }));
+        let least = match options.quiet && !reads_log {
+            true => "warn",
+            false => "info",
+        };
         let _logging = scenarios_sim::log_to(&log, filter.as_deref().unwrap_or(least))?;
         let simulation = Simulation::new(seed, trace.as_deref())?;
         let machine = Machine::Simulated {
