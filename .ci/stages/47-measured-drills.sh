@@ -7,5 +7,6 @@ run() {
   for_each_line "$RELEASE_BIN" drill run --out "$WORK" <<EOF
 scenarios/drills/overload.toml
 scenarios/drills/secrets-rotation.toml --short
+scenarios/drills/shards-move-in-switchover.toml --short
 EOF
 }
