@@ -260,7 +260,8 @@ impl Check {
         Ok(())
     }
 
-    /// Sends what is lacking again; returns how many runs. One that cannot be read here, or is damaged in the target, is left out.
+    /// Resends the missing runs and returns their number. Skips runs that are unreadable in this
+    /// cluster or damaged in the target.
     pub async fn send_again(&mut self) -> Result<i64, ComparisonError> {
         self.send_again_at(0.0).await
     }
