@@ -42,9 +42,14 @@ build_optimised() {
   install -D "$CARGO_TARGET_DIR/release/meridian" "$1"
 }
 
-# The test programs and $DEBUG_BIN. `cargo build` would select other features and compile everything again.
-cost debug 7 15
+# The test programs and $DEBUG_BIN.
+cost debug 7 12
 need_debug() { with_clippy cargo test --workspace --locked --no-run 2>&1 | tee "$WORK/build.log" | sed -u '/^ *Executable /d'; }
+
+test_sdk() { with_clippy cargo test --locked --manifest-path scenarios/sdk/Cargo.toml "$@"; }
+
+cost sdk 0 5
+need_sdk() { test_sdk --no-run 2>&1 | tee "$WORK/sdk.log"; }
 
 # Most of the two optimised builds happens while other stages wait; the costs are the remainder.
 cost release 2 5
@@ -93,5 +98,5 @@ cost omes 0 2
 need_omes() { PYTHONPATH=scenarios/compat python3 -c 'import omes; omes.built()'; }
 
 # scenarios/upgrade/run.py builds the released binaries itself; only the cost is declared here.
-cost releases 0 8
+cost releases 0 11
 need_releases() { :; }

@@ -7,7 +7,7 @@ run() {
   # The README's test command.
   with_clippy cargo test --workspace 2>&1 | tee "$WORK/tests.log"
 
-  # Ignored by default because it is slow. --workspace keeps the features, so nothing is rebuilt.
+  # Ignored by default because it is slow.
   with_clippy cargo test --workspace --test it -- --ignored --exact recovery::a_used_up_range_is_renewed \
     >"$WORK/renewal.log" 2>&1 || fail_with_log "$WORK/renewal.log" 'the range renewal test failed'
   grep 'a_used_up_range_is_renewed \.\.\. ok' "$WORK/renewal.log" || fail 'the range renewal test did not run'

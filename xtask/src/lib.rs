@@ -2,6 +2,7 @@
 
 pub mod checklists;
 pub mod circles;
+pub mod features;
 pub mod layers;
 pub mod soak;
 pub mod tidy;

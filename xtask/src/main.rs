@@ -7,7 +7,7 @@ use anyhow::Context;
 fn main() -> anyhow::Result<ExitCode> {
     let root = xtask::root();
     let findings = match std::env::args().nth(1).as_deref() {
-        Some("layers") => xtask::layers::check(&root)?,
+        Some("layers") => [xtask::layers::check(&root)?, xtask::features::check(&root)?].concat(),
         Some("tidy") => [xtask::tidy::check(&root)?, xtask::checklists::check(&root)?].concat(),
         Some("soak") => {
             let arguments = clap::Parser::parse_from(std::env::args_os().skip(1));

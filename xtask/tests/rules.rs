@@ -17,3 +17,9 @@ fn checklists_name_tests_that_exist() {
     let found = xtask::checklists::check(&xtask::root()).expect("checklists");
     assert!(found.is_empty(), "{}", found.join("\n"));
 }
+
+#[test]
+fn all_builds_select_the_same_features() {
+    let found = xtask::features::check(&xtask::root()).expect("features");
+    assert!(found.is_empty(), "{}", found.join("\n"));
+}

@@ -62,7 +62,8 @@ use replication_verify::{
     results::VerificationStore,
     resync::{self, ResyncDeps},
 };
-use schema_store::{conformance::memory_store, memory::MemoryStore, shard::ShardStore};
+use schema_conformance::memory_store;
+use schema_store::{memory::MemoryStore, shard::ShardStore};
 use tokio::net::TcpListener;
 use tonic::transport::{Server, server::TcpIncoming};
 

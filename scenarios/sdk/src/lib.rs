@@ -1,6 +1,5 @@
-//! Harness of the tests with the official Rust SDK: the server's binary, found beside the tests,
-//! and one server that lives as long as the test process. The SDK itself is a dependency of the tests and of
-//! the example only, so that nothing built by default pays for it.
+//! Harness of the tests with the official Rust SDK: the paths of the binaries, and one server that
+//! lives as long as the test process.
 
 use std::{
     io::{BufRead, BufReader, Read},
@@ -23,12 +22,12 @@ const SERVES: &str = "Ctrl-C drains and stops";
 /// ends, however it ends, leaves no server behind.
 const KEEPER: &str = r#""$@" & read -r _; kill -9 $!"#;
 
-/// The server's binary: `MERIDIAN_BIN`, or what cargo built into the folder of this test.
+/// The server's binary: `MERIDIAN_BIN`, or the debug build of the main workspace.
 pub fn binary() -> anyhow::Result<PathBuf> {
     if let Some(path) = std::env::var_os("MERIDIAN_BIN") {
         return Ok(path.into());
     }
-    let path = built("meridian")?;
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/debug/meridian");
     anyhow::ensure!(
         path.is_file(),
         "no server at {}; build it: cargo build -p meridian",
@@ -42,7 +41,7 @@ pub fn worker() -> anyhow::Result<PathBuf> {
     let path = built("examples/meridian-sdk-worker")?;
     anyhow::ensure!(
         path.is_file(),
-        "no worker at {}; build it: cargo build -p scenarios-sdk --examples",
+        "no worker at {}; build it: cargo build --examples",
         path.display()
     );
     Ok(path)

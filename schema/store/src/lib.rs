@@ -1,5 +1,5 @@
-//! The store: traits by transaction, the records they carry, fences and errors; a complete
-//! memory store; and the conformance suite every backend passes. Records and blobs only: what a blob means
+//! The store: traits by transaction, the records they carry, fences and errors; and a complete
+//! memory store. Every backend passes `schema-conformance`. Records and blobs only: what a blob means
 //! is known by the crates that write it.
 //!
 //! # Fencing
@@ -21,8 +21,6 @@
 pub mod audit;
 pub mod capability;
 pub mod cluster;
-#[cfg(any(test, feature = "conformance"))]
-pub mod conformance;
 pub mod error;
 pub mod execution;
 pub mod history;

@@ -204,19 +204,3 @@ impl Queue {
         self.last_id
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn conforms() {
-        crate::conformance::run(async || MemoryStore::new().store()).await;
-    }
-
-    #[tokio::test]
-    async fn conforms_at_its_weakest() {
-        let weakest = async || MemoryStore::with(Capabilities::WEAKEST).store();
-        crate::conformance::run(weakest).await;
-    }
-}

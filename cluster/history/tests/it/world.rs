@@ -31,9 +31,9 @@ use proto_messages::{
     },
     time::duration_to_proto,
 };
+use schema_conformance::memory_store;
 use schema_store::{
     StoreError,
-    conformance::memory_store,
     execution::{BranchRecord, HistoryNode},
     history::{HistoryRange, HistoryStore},
     memory::MemoryStore,

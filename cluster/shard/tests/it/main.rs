@@ -15,7 +15,5 @@ mod world;
 
 #[test]
 fn everything_holds_on_the_weakest_store() {
-    schema_store::conformance::run_again_on_the_weakest_store(&[
-        "everything_holds_on_the_weakest_store",
-    ]);
+    schema_conformance::run_again_on_the_weakest_store(&["everything_holds_on_the_weakest_store"]);
 }

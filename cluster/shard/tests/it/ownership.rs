@@ -7,7 +7,8 @@ use cluster_runtime::{Env, Settings, Tasks};
 use cluster_shard::{ShardError, UpdateError};
 use namespaces::{Namespace, Registry};
 use proto_ids::{NamespaceId, RunKey, ShardId, WorkflowId};
-use schema_store::{Store, conformance::memory_store};
+use schema_conformance::memory_store;
+use schema_store::Store;
 
 use crate::world::{NS, World, namespace, quick, replicated, until};
 

@@ -9,7 +9,7 @@ use cluster_runtime::Tasks;
 use cluster_shard::ShardsOptions;
 use namespaces::Registry;
 use proto_ids::{ShardId, Timestamp};
-use schema_store::conformance::memory_store;
+use schema_conformance::memory_store;
 
 use crate::world::{HostClock, World, alone, at_once, namespace, quick, until};
 

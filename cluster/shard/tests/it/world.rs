@@ -38,7 +38,8 @@ use proto_messages::temporal::api::{
     taskqueue::v1::TaskQueue,
     workflowservice::v1::{RespondWorkflowTaskCompletedRequest, StartWorkflowExecutionRequest},
 };
-use schema_store::{Store, conformance::memory_store};
+use schema_conformance::memory_store;
+use schema_store::Store;
 use tokio::sync::Semaphore;
 
 use crate::faults::Faults;

@@ -166,7 +166,7 @@ async fn rows_with_search_attributes_of_the_form_before_are_kept_and_written_ane
 
 async fn conforms(server: &Server) {
     let mut number = 0;
-    schema_store::conformance::run(|| {
+    schema_conformance::run(|| {
         number += 1;
         let database = format!("case_{number}");
         async move {

@@ -19,7 +19,7 @@ async fn open(folder: &Path) -> Store {
 async fn conforms() {
     let folder = tempfile::tempdir().expect("folder");
     let mut number = 0;
-    schema_store::conformance::run(|| {
+    schema_conformance::run(|| {
         number += 1;
         let folder = folder.path().join(number.to_string());
         async move { open(&folder).await }

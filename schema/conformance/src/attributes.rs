@@ -6,7 +6,7 @@ use super::{
     at,
     visibility::{parse, record, runs, write},
 };
-use crate::{
+use schema_store::{
     Store,
     visibility::{VisibilityRecord, query::Value},
 };

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::{Capabilities, memory::MemoryStore};
+use schema_store::{Capabilities, memory::MemoryStore};
 
 /// Names what the memory store of tests can do: `weakest`, or everything when it is not set.
 const VARIABLE: &str = "MERIDIAN_TEST_STORE";

@@ -1,7 +1,7 @@
 //! Durable queues.
 
 use super::blob;
-use crate::{
+use schema_store::{
     Store,
     queue::{Message, QueueInfo},
 };

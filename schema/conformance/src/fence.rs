@@ -3,7 +3,7 @@
 use proto_ids::{RangeId, ShardId};
 
 use super::{SHARD, acquire, at, batch, creation, key, old, update};
-use crate::{Store, error::CommitError, execution::Fence};
+use schema_store::{Store, error::CommitError, execution::Fence};
 
 pub(super) async fn ranges_rise(store: Store) {
     assert_eq!(store.shard.shard_get(SHARD).await.expect("get"), None);

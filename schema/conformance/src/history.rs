@@ -1,7 +1,7 @@
 //! History: branches share nodes, reads go both ways, deletes keep what others read.
 
 use super::{SHARD, acquire, batch, blob, key, put, update};
-use crate::{
+use schema_store::{
     Store,
     execution::{BranchRecord, Expected, HistoryNode, RunUpdate},
     history::{Direction, HistoryRange},

@@ -1,7 +1,7 @@
 //! Guards: a batch is written only if every update finds what it expects.
 
 use super::{SHARD, acquire, batch, creation, current, key, outbox, put, update};
-use crate::{
+use schema_store::{
     Store,
     error::CommitError,
     execution::{CommitBatch, CurrentExpected, CurrentWrite, Expected, Fence, RowWrite, RunUpdate},

@@ -3,7 +3,7 @@
 use proto_ids::{RangeId, TaskId};
 
 use super::blob;
-use crate::{
+use schema_store::{
     Store,
     error::StoreError,
     task_queue::{BacklogAppend, BacklogTask, TaskQueueKey, TaskQueueRecord},

@@ -3,7 +3,7 @@
 use proto_messages::attributes::{DatetimeValue, SearchAttributeValue as V};
 
 use super::visibility::{record, runs, write};
-use crate::{Store, visibility::VisibilityRecord};
+use schema_store::{Store, visibility::VisibilityRecord};
 
 /// Writes one run for each value, named `a`, `b` and so on in list order, and a last run `z`
 /// without the attribute. Checks that every value is read back unchanged.

@@ -3,7 +3,7 @@
 use proto_ids::{ShardId, TaskId};
 
 use super::{SHARD, acquire, at, batch, batch::timer, blob, creation, key, outbox, update};
-use crate::{
+use schema_store::{
     Store,
     execution::{Fence, ShardProgress},
 };

@@ -3,7 +3,7 @@
 use proto_ids::ShardId;
 
 use super::{SHARD, at, attributes::CUSTOM, blob};
-use crate::{
+use schema_store::{
     Store,
     error::StoreError,
     visibility::{

@@ -3,7 +3,7 @@
 use proto_ids::ShardId;
 
 use super::{at, blob};
-use crate::{
+use schema_store::{
     Store,
     cluster::{ClusterRecord, MemberRecord},
     error::StoreError,

@@ -1,7 +1,7 @@
 //! Namespaces: one counter orders all writes; a message travels in the same transaction.
 
 use super::blob;
-use crate::{
+use schema_store::{
     Store,
     error::StoreError,
     namespace::{NamespaceRecord, QueueMessage},

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use proto_ids::{NamespaceId, RunKey, ShardId, TaskId};
 
 use super::{SHARD, acquire, at, batch, blob, creation, current, key, outbox, put, update};
-use crate::{
+use schema_store::{
     Store,
     error::CommitError,
     execution::{

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use proto_ids::{RangeId, RunKey, ShardId, TaskId, Timestamp};
 
-use crate::{
+use schema_store::{
     Atomicity, Capabilities, Store,
     execution::{
         CommitBatch, CurrentExpected, CurrentRecord, CurrentWrite, Expected, Fence, OutboxRow,

@@ -1,7 +1,7 @@
 //! The audit log.
 
 use super::blob;
-use crate::{Store, audit::AuditRecord, error::StoreError};
+use schema_store::{Store, audit::AuditRecord, error::StoreError};
 
 fn line(id: i64, text: &str) -> AuditRecord {
     AuditRecord {
