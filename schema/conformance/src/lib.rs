@@ -27,6 +27,7 @@ mod guard;
 mod history;
 mod namespace;
 mod queue;
+mod record;
 mod task_queue;
 mod tasks;
 mod visibility;
@@ -117,6 +118,10 @@ cases! {
     cluster::skipped_ids_are_not_used,
     queue::messages,
     queue::acknowledgements,
+    record::writes_are_conditional,
+    record::one_concurrent_writer_wins,
+    record::lists_follow_byte_order,
+    record::sizes_are_limited,
     audit::lines_follow_one_another,
     audit::the_newest_line_is_never_trimmed,
     visibility::newer_versions_win,

@@ -483,3 +483,12 @@ CREATE INDEX visibility_long ON visibility (namespace_id, close_key DESC, start_
 
 CREATE INDEX visibility_backward ON visibility (namespace_id, close_key DESC, start_time DESC, run_id)
     WHERE status <> 0 AND close_key < start_time;
+
+-- Keyed records. Names are bytes, so that no collation applies.
+
+CREATE TABLE keyed_record (
+    collection BYTEA NOT NULL,
+    name BYTEA NOT NULL,
+    data BYTEA NOT NULL,
+    PRIMARY KEY (collection, name)
+);

@@ -174,3 +174,12 @@ CREATE TABLE audit (
     id INTEGER NOT NULL PRIMARY KEY,
     data BLOB NOT NULL
 );
+
+-- Keyed records. Names are bytes, so that no collation applies.
+
+CREATE TABLE keyed_record (
+    collection BLOB NOT NULL,
+    name BLOB NOT NULL,
+    data BLOB NOT NULL,
+    PRIMARY KEY (collection, name)
+);

@@ -67,6 +67,7 @@ pub(crate) const SQLITE: &[Migration] = migrations!("sqlite":
     3 "0003_task_queues" V1,
     4 "0004_directory" V1,
     5 "0005_audit" V2,
+    6 "0006_records" V3,
 );
 
 /// SQLite, the visibility file.
@@ -92,6 +93,7 @@ pub(crate) const POSTGRES: &[Migration] = migrations!("postgres":
     9 "0009_attribute_indexes" V2,
     10 "0010_audit" V2,
     11 "0011_starts" V2,
+    12 "0012_records" V3,
 );
 
 /// The version table and the level table, the same text for both databases. The levels have a table

@@ -41,6 +41,8 @@ mod lookups;
 mod namespace;
 #[path = "plain/queue.rs"]
 mod queue;
+#[path = "plain/record.rs"]
+mod record;
 mod server;
 mod session;
 #[path = "plain/shard.rs"]
@@ -117,6 +119,7 @@ pub(crate) async fn open(
         namespace: backend.clone(),
         cluster: backend.clone(),
         queue: backend.clone(),
+        record: backend.clone(),
         audit: backend,
         visibility,
     };

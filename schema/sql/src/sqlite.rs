@@ -40,6 +40,8 @@ mod mark;
 mod namespace;
 #[path = "plain/queue.rs"]
 mod queue;
+#[path = "plain/record.rs"]
+mod record;
 mod rows;
 #[path = "plain/shard.rs"]
 mod shard;
@@ -121,6 +123,7 @@ pub(crate) async fn open(options: &Options, stats: Arc<Stats>) -> Result<Store, 
         namespace: backend.clone(),
         cluster: backend.clone(),
         queue: backend.clone(),
+        record: backend.clone(),
         audit: backend,
         visibility: Arc::new(Visibility {
             db: visibility,

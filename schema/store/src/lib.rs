@@ -28,6 +28,7 @@ pub mod memory;
 pub mod namespace;
 pub mod observed;
 pub mod queue;
+pub mod record;
 pub mod shard;
 pub mod task_queue;
 pub mod visibility;
@@ -55,6 +56,8 @@ pub struct Store {
     pub cluster: Arc<dyn cluster::ClusterStore>,
     /// Durable queues: namespace replication, dead letters.
     pub queue: Arc<dyn queue::QueueStore>,
+    /// Keyed records.
+    pub record: Arc<dyn record::RecordStore>,
     /// The audit log.
     pub audit: Arc<dyn audit::AuditStore>,
     /// Visibility.

@@ -32,6 +32,7 @@ mod execution;
 mod history;
 mod namespace;
 mod queue;
+mod record;
 mod rollback;
 mod run_damage;
 mod shard;
@@ -73,6 +74,8 @@ struct State {
     members: BTreeMap<String, MemberRecord>,
     queues: BTreeMap<String, Queue>,
     acks: BTreeMap<(String, String), i64>,
+    /// By collection and key.
+    records: BTreeMap<(String, String), Bytes>,
     audit: BTreeMap<i64, Bytes>,
     visibility: BTreeMap<(NamespaceId, RunId), VisibilityRecord>,
     /// Shards of which every run has its row.
@@ -134,6 +137,7 @@ impl MemoryStore {
             namespace: all.clone(),
             cluster: all.clone(),
             queue: all.clone(),
+            record: all.clone(),
             audit: all.clone(),
             visibility: all,
         }
@@ -186,6 +190,7 @@ impl Default for State {
             members: BTreeMap::new(),
             queues: BTreeMap::new(),
             acks: BTreeMap::new(),
+            records: BTreeMap::new(),
             audit: BTreeMap::new(),
             visibility: BTreeMap::new(),
             complete: BTreeSet::new(),

@@ -24,6 +24,7 @@ use crate::{
     history::*,
     namespace::*,
     queue::*,
+    record::*,
     shard::*,
     task_queue::*,
     visibility::{self, *},
@@ -79,7 +80,7 @@ pub fn observed(store: Store, observer: Arc<dyn Observer>) -> Store {
         };
     }
     wrap!(
-        execution, history, shard, task_queue, namespace, cluster, queue, audit, visibility
+        execution, history, shard, task_queue, namespace, cluster, queue, record, audit, visibility
     )
 }
 
@@ -264,6 +265,14 @@ observe!(QueueStore, Main, {
     queue_list(prefix: &str) -> Vec<QueueInfo>, StoreError, "ListQueues";
     queue_ack_get(queue: &str, consumer: &str) -> Option<i64>, StoreError, "GetAckLevels";
     queue_ack_set(queue: &str, consumer: &str, id: i64) -> (), StoreError, "UpdateAckLevel";
+});
+
+observe!(RecordStore, Main, {
+    record_get(collection: &str, key: &str) -> Option<Bytes>, StoreError, "GetRecord";
+    record_set(collection: &str, key: &str, expected: Option<&[u8]>, value: Bytes) -> (), StoreError, "SetRecord";
+    record_list(collection: &str, prefix: &str, after: Option<&str>, limit: usize) -> Vec<Record>, StoreError,
+        "ListRecords";
+    record_delete(collection: &str, key: &str, expected: &[u8]) -> (), StoreError, "DeleteRecord";
 });
 
 observe!(AuditStore, Main, {
