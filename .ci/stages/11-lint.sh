@@ -5,14 +5,14 @@ needs linters
 # Prints the tracked files that match the patterns and are not listed in .ci/unlinted.txt.
 new_files() { git ls-files -- "$@" | grep -vxFf .ci/unlinted.txt || true; }
 
-lint_rustfmt() { cargo fmt --all --check; }
+lint_rustfmt() { cargo fmt --all --check && cargo fmt --check --manifest-path scenarios/sdk/Cargo.toml; }
 lint_layers() { with_clippy cargo xtask layers; }
 lint_deny() { cargo deny --locked check --hide-inclusion-graph bans licenses sources; }
 lint_rustdoc() { RUSTDOCFLAGS='-D warnings' cargo doc --workspace --no-deps --locked --keep-going; }
 lint_links() { "$PYTHON" scenarios/manual/links.py; }
 lint_ruff() { new_files '*.py' | xargs -r "$PYTHON" -m ruff check --no-cache --target-version py311; }
 lint_shellcheck() { new_files '*.sh' .ci/run | xargs shellcheck --external-sources; }
-lint_runner() { bash .ci/tests/runner.sh && bash .ci/run list; }
+lint_runner() { bash .ci/tests/runner.sh && bash .ci/tests/quick.sh && bash .ci/run list; }
 
 # One call for each folder, because scripts in different folders share names such as run.py.
 lint_mypy() {
