@@ -8,7 +8,7 @@
 //! The services of the table of RPCs (`proto-rpcs`) get two things more: an `Rpc` for each request, which knows its row,
 //! and a macro with which the frontend serves all of them.
 
-use std::{collections::HashMap, error::Error, fmt::Write};
+use std::{collections::HashMap, env, error::Error, fmt::Write, fs, path::PathBuf};
 
 use prost::Message;
 use prost_build::{Method, Service, ServiceGenerator};
@@ -18,26 +18,34 @@ use prost_types::{
 };
 use proto_rpcs::{Rpc, Server};
 
+use crate::allocations::Allocations;
+
+#[path = "build/allocations.rs"]
+mod allocations;
+
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=build.rs");
     let fds = FileDescriptorSet::decode(proto_descriptors::PRUNED)?;
     let messages = Messages::of(&fds);
+    let allocations = Allocations::of(&fds);
+    let out = PathBuf::from(env::var_os("OUT_DIR").ok_or("OUT_DIR is not set")?);
+    fs::write(out.join("allocations.rs"), allocations.table())?;
     prost_build::Config::new()
         .extern_path(".temporal", "::proto_messages::temporal")
         .extern_path(".meridian", "::proto_messages::meridian")
         .extern_path(".google.rpc", "::proto_messages::google::rpc")
-        .service_generator(Box::new(Services(messages)))
+        .service_generator(Box::new(Services(messages, allocations)))
         .include_file("services.rs")
         .compile_fds(fds)?;
     Ok(())
 }
 
-struct Services(Messages);
+struct Services(Messages, Allocations);
 
 impl ServiceGenerator for Services {
     fn generate(&mut self, service: Service, out: &mut String) {
         let written = client(&service, out)
-            .and_then(|()| server(&service, out))
+            .and_then(|()| server(&service, &self.1, out))
             .and_then(|()| rpcs(&service, &self.0, out));
         written.expect("a String takes everything");
     }
@@ -294,7 +302,7 @@ fn streaming(method: &Method) -> String {
     format!("Streaming<{}>", method.output_type)
 }
 
-fn server(service: &Service, out: &mut String) -> std::fmt::Result {
+fn server(service: &Service, allocations: &Allocations, out: &mut String) -> std::fmt::Result {
     let (name, module, full) = (&service.name, snake(&service.name), full_name(service));
     writeln!(
         out,
@@ -397,17 +405,19 @@ pub mod {module}_server {{
     for method in &service.methods {
         let name = &method.name;
         let streamed = format!("Box::pin(async move {{ service.{name}(r).await }})");
+        let message = allocations.index(&method.input_proto_type);
+        let unary = format!("unary({}, ", message.expect("a request is a message"));
         let (call, handler) = match (method.client_streaming, method.server_streaming) {
             (false, false) => (
-                "unary",
+                unary.as_str(),
                 format!("async move {{ let called = service.{name}(*{{ r }}); called.await }}"),
             ),
-            (false, true) => ("server_streaming", streamed),
-            _ => ("streaming", streamed),
+            (false, true) => ("server_streaming(", streamed),
+            _ => ("streaming(", streamed),
         };
         writeln!(
             out,
-            r#"                "{path}" => {call}(self.1, request, |r| {handler}),"#,
+            r#"                "{path}" => {call}self.1, request, |r| {handler}),"#,
             path = path(service, method),
         )?;
     }

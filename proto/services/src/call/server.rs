@@ -23,6 +23,7 @@ use tonic::{
 
 use super::Streamed;
 
+mod budget;
 mod unary;
 
 pub(crate) use unary::unary;

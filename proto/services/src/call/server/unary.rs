@@ -16,7 +16,7 @@ use tonic::{
     metadata::{GRPC_CONTENT_TYPE, MetadataMap, MetadataValue},
 };
 
-use super::{Answer, Called, Limits};
+use super::{Answer, Called, Limits, budget};
 use crate::{
     Trailers,
     call::{Raw, unreadable_request},
@@ -31,6 +31,7 @@ type RawHandler = Box<dyn FnOnce(Request<Bytes>) -> Result<Called<Bytes>, Status
 /// Serves a call by a method of a service. The request is boxed for the way there: a future keeps room for its arguments as long
 /// as it lives.
 pub(crate) fn unary<Q: Wire, A: Wire, F>(
+    message_type: budget::MessageType,
     limits: Limits,
     request: http::Request<Body>,
     handler: impl FnOnce(Box<Request<Q>>) -> F + Send + 'static,
@@ -40,6 +41,7 @@ where
 {
     let handler = move |request: Request<Bytes>| -> Result<Called<Bytes>, Status> {
         let (metadata, extensions, message) = request.into_parts();
+        budget::check(message_type, &message, limits.decoded)?;
         let message = Q::from_wire(message).map_err(unreadable_request)?;
         let request = Box::new(Request::from_parts(metadata, extensions, message));
         Ok(Box::pin(async move {
