@@ -4,7 +4,9 @@
 //! depends only on the content of the events: not on their batches, their task ids, the order of
 //! map entries or the encoder that wrote them. It detects accidents, not forgery.
 
-use proto_messages::temporal::api::history::v1::HistoryEvent;
+use std::borrow::Cow;
+
+use proto_messages::temporal::api::history::v1::{HistoryEvent, history_event::Attributes};
 
 mod event_hash;
 
@@ -42,9 +44,11 @@ impl BranchDigest {
         Self(before.wrapping_mul(INVERSE).to_be_bytes())
     }
 
-    /// Whether two events are equal in everything that a digest covers.
+    /// Whether two events are equal in everything that a digest covers, except for the fields that
+    /// Temporal rewrites. The digests of such events differ.
     pub fn is_same_event(one: &HistoryEvent, other: &HistoryEvent) -> bool {
-        event_hash::of(one) == event_hash::of(other)
+        let hash = |event| event_hash::of(&without_rewritten_fields(event));
+        hash(one) == hash(other)
     }
 
     /// Reads a stored or received digest. Returns `None` unless `bytes` has a digest's length.
@@ -56,4 +60,20 @@ impl BranchDigest {
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
     }
+}
+
+/// When a Temporal standby applies the first event of a continued run, it recomputes the expiry of
+/// the inherited reset points from the current retention, and stores the changed event.
+fn without_rewritten_fields(event: &HistoryEvent) -> Cow<'_, HistoryEvent> {
+    let mut event = Cow::Borrowed(event);
+    if event.event_id == 1
+        && let Some(Attributes::WorkflowExecutionStartedEventAttributes(started)) =
+            &mut event.to_mut().attributes
+        && let Some(inherited) = &mut started.prev_auto_reset_points
+    {
+        for point in &mut inherited.points {
+            point.expire_time = None;
+        }
+    }
+    event
 }

@@ -80,3 +80,41 @@ fn every_covered_field_is_still_in_the_api() {
         assert!(has_all, "{name} has lost a field that digests cover");
     }
 }
+
+#[test]
+fn an_event_whose_reset_point_expiry_temporal_rewrote_is_the_same_event() {
+    use proto_messages::temporal::api::{
+        history::v1::WorkflowExecutionStartedEventAttributes,
+        workflow::v1::{ResetPointInfo, ResetPoints},
+    };
+    let started = |run_id: &str, expiry| {
+        let point = ResetPointInfo {
+            run_id: run_id.into(),
+            expire_time: Some(proto_messages::time::to_proto(
+                proto_ids::Timestamp::from_millis(expiry),
+            )),
+            ..Default::default()
+        };
+        let attributes = WorkflowExecutionStartedEventAttributes {
+            prev_auto_reset_points: Some(ResetPoints {
+                points: vec![point],
+            }),
+            ..Default::default()
+        };
+        HistoryEvent {
+            event_id: 1,
+            attributes: Some(Attributes::WorkflowExecutionStartedEventAttributes(
+                attributes,
+            )),
+            ..Default::default()
+        }
+    };
+    let (sent, returned) = (started("a", 3), started("a", 7));
+    assert!(BranchDigest::is_same_event(&sent, &returned));
+    assert!(!BranchDigest::is_same_event(&sent, &started("b", 3)));
+    // The digests that release 0.3.0 stored cover the field.
+    assert_ne!(
+        BranchDigest::EMPTY.extend(&sent),
+        BranchDigest::EMPTY.extend(&returned)
+    );
+}
