@@ -51,7 +51,9 @@ impl Manager {
             && !namespace.is_deleted()
             // A write during a handover would roll the switchover back.
             && !namespace.handover
-            && (!namespace.is_global || namespace.lives_in(&clusters.current_name()))
+            // The write is published. A standby's record may be left over from a deletion under
+            // release 0.2.0, which kept no tombstone, and would register the namespace again.
+            && (!namespace.is_global || namespace.is_active_in(&clusters.current_name()))
             && clusters.all_sign_callbacks(namespace)
     }
 }

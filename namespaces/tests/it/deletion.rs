@@ -56,7 +56,7 @@ async fn messages(from: &Cluster, to: &str, store: Option<&str>) -> Vec<Namespac
     attributes.collect()
 }
 
-async fn take_over(cluster: &Cluster) {
+pub(super) async fn take_over(cluster: &Cluster) {
     let mut wanted = Update::default();
     wanted.replication.active_cluster = cluster.clusters.current_name();
     cluster

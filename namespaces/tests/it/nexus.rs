@@ -201,6 +201,7 @@ async fn callback_keys_appear_after_an_upgrade_and_reach_only_the_clusters_of_th
     assert!(east.stored("orders").await.callback_keys.is_empty());
     east.upgrade().await;
     east.learn_of_upgrade("west").await;
+    super::deletion::take_over(&east).await;
     east.manager.create_missing_callback_keys().await.unwrap();
     pull(&east, &west, 0).await;
     pull(&west, &east, position).await;
@@ -217,4 +218,18 @@ async fn callback_keys_appear_after_an_upgrade_and_reach_only_the_clusters_of_th
         };
         assert!(namespace.nexus_endpoints.unwrap().callback_keys.is_empty());
     }
+}
+
+#[tokio::test]
+async fn an_upgrade_does_not_revive_a_namespace_that_was_deleted_at_level_2() {
+    let [west, east, _north] = three_clusters().await;
+    let id = west.stored("orders").await.id.clone();
+    west.manager.delete(&id, Duration::ZERO).await.unwrap();
+    west.manager.remove(&id).await.unwrap();
+    west.upgrade().await;
+    east.upgrade().await;
+    east.learn_of_upgrade("west").await;
+    east.manager.create_missing_callback_keys().await.unwrap();
+    pull(&east, &west, 0).await;
+    assert!(west.manager.get(&"orders".into()).await.is_err());
 }

@@ -108,7 +108,11 @@ impl Extension {
                  the two must be deleted, which deletes its workflows; see \
                  docs/reference/compatibility.md"
             ),
-            false => format!("the namespace has not been replicated to cluster {here} yet"),
+            false => format!(
+                "the namespace has not been replicated to cluster {here} yet, or is left over from \
+                 a deletion there under release 0.2.0. To remove a leftover, fail it over to the \
+                 cluster that has it, and delete it there"
+            ),
         })
     }
 
