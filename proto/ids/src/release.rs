@@ -25,8 +25,10 @@ impl FormatLevel {
     pub const V2: Self = Self(2);
     /// Release 0.3.0. Hosts and clusters announce their level; the records are those of level 2.
     pub const V3: Self = Self(3);
+    /// Release 0.4.0.
+    pub const V4: Self = Self(4);
     /// The highest level that this source tree supports.
-    pub const LATEST: Self = Self::V3;
+    pub const LATEST: Self = Self::V4;
 
     /// Returns `None` for 0, which records and messages use for "not set".
     pub const fn new(level: u32) -> Option<Self> {

@@ -48,7 +48,7 @@ fn folder() -> &'static Path {
 #[test]
 fn every_released_entry_is_still_offered() {
     let mut releases = snapshot::releases(&folder().join("released"));
-    assert!(releases.len() >= 2, "released snapshots are missing");
+    assert!(releases.len() >= 3, "released snapshots are missing");
     let mut today = TODAY.clone();
     for (_, released) in &mut releases {
         released.correct(include_str!("corrections.txt"));
