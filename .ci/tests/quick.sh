@@ -9,7 +9,7 @@ git init --quiet --initial-branch=main "$folder/repo"
 cd "$folder/repo"
 cp -r "$ci" .ci
 printf '[workspace]\nresolver = "3"\n' >Cargo.toml
-for name in xtask meridian proto-rpcs outer/inner; do cargo new --quiet --lib "$name"; done
+for name in xtask meridian proto-rpcs outer/inner; do cargo new --vcs none --quiet --lib "$name"; done
 mkdir meridian/tests proto-rpcs/tests
 echo '//! Empty.' | tee meridian/tests/surface.rs >proto-rpcs/tests/compatibility.rs
 git add --all
