@@ -250,6 +250,18 @@ impl Clusters {
         self.0.topology.load().cluster_of(version)
     }
 
+    /// Whether `cluster` owns `version` and may have written two histories under it, because its
+    /// database went back in time. True for at most one cluster. Where two intact copies of a run
+    /// first differ at an event of this version, that cluster's copy is the second one.
+    pub fn is_suspect(
+        &self,
+        namespace: &Namespace,
+        cluster: &ClusterName,
+        version: FailoverVersion,
+    ) -> bool {
+        self.cluster_of(version) == *cluster && namespace.suspect_versions.covers(cluster, version)
+    }
+
     /// Changes whenever the directory changed.
     pub fn watch(&self) -> watch::Receiver<u64> {
         self.0.changed.subscribe()

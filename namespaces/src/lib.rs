@@ -19,6 +19,7 @@ mod namespace;
 mod record;
 mod registry;
 pub mod rules;
+mod suspect_versions;
 
 pub use callback_keys::CallbackKeys;
 pub use clusters::{ClusterInfo, Clusters};
@@ -28,6 +29,7 @@ pub use message::{MessageError, Outbox, QUEUE};
 pub use namespace::{Archival, Deletion, Namespace, TaskQueueConfigs};
 pub use record::RecordError;
 pub use registry::{PacedWatch, REFRESH_INTERVAL, Registry};
+pub use suspect_versions::SuspectVersions;
 
 /// The live settings that the registry and the directory obey.
 pub static SETTINGS: &[&dyn cluster_runtime::AnyKey] = &[

@@ -110,6 +110,7 @@ pub(crate) fn attributes(
         workflow_rules: Some(namespace.workflow_rules_message()),
         nexus_endpoints: Some(namespace.nexus_endpoints_message()),
         setting_stamps: namespace.setting_stamps_message(),
+        suspect_versions: namespace.suspect_versions.to_wire(),
         deleted_at: None,
     }
 }

@@ -17,7 +17,7 @@ use proto_messages::{
 };
 
 use crate::{
-    CallbackKeys,
+    CallbackKeys, SuspectVersions,
     rules::{ReplicatedDeletion, ShadowedEndpoints},
 };
 
@@ -67,6 +67,8 @@ pub struct Namespace {
     /// Whether a detected rollback paused writes, so that the automatic recovery may resume them.
     /// False after a declared restore, which only an operator ends. Not replicated.
     pub held_by_rollback: bool,
+    /// The failover versions that its clusters may have used twice.
+    pub suspect_versions: SuspectVersions,
     /// The last failovers, oldest first.
     pub failover_history: Vec<(Timestamp, FailoverVersion)>,
     /// The configuration of its task queues, of those that have one.

@@ -80,6 +80,8 @@ struct Row {
     replicated_deletions: Vec<ReplicatedDeletion>,
     #[prost(bool, tag = "23")]
     held_by_rollback: bool,
+    #[prost(btree_map = "string, int64", tag = "30")]
+    suspect_versions: BTreeMap<String, i64>,
 }
 
 /// Times in nanoseconds since the epoch.
@@ -168,6 +170,7 @@ impl Namespace {
             handover: self.handover,
             handover_until: self.handover_until.nanos(),
             held_by_rollback: self.held_by_rollback,
+            suspect_versions: self.suspect_versions.to_wire(),
             task_queues: Some(task_queue::to_message(self))
                 .filter(|all| *all != Default::default()),
             workflow_rules: self.workflow_rules.clone(),
@@ -218,6 +221,7 @@ impl Namespace {
             handover: row.handover,
             handover_until: Timestamp::from_nanos(row.handover_until),
             held_by_rollback: row.held_by_rollback,
+            suspect_versions: row.suspect_versions.into_iter().collect(),
             worker_versioning: row
                 .task_queues
                 .as_ref()
@@ -294,6 +298,7 @@ mod tests {
             handover: true,
             handover_until: Timestamp::from_millis(5),
             held_by_rollback: true,
+            suspect_versions: [("west".to_owned(), 101)].into_iter().collect(),
             failover_history: vec![(Timestamp::from_millis(1_234), FailoverVersion::new(102))],
             task_queues: [(("q".to_owned(), 2), Default::default())].into(),
             worker_versioning: [("q".to_owned(), Default::default())].into(),

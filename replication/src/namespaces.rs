@@ -462,6 +462,7 @@ fn attributes(id: &NamespaceId, answer: GetNamespaceResponse) -> NamespaceTaskAt
         workflow_rules: answer.workflow_rules,
         nexus_endpoints: answer.nexus_endpoints,
         setting_stamps: answer.setting_stamps,
+        suspect_versions: answer.suspect_versions,
         deleted_at: None,
     }
 }

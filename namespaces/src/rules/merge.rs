@@ -177,6 +177,7 @@ impl<'a> Message<'a> {
         let mut namespace = self.to_namespace(topology);
         endpoint::merge(&mut namespace, self.task.nexus_endpoints.as_ref())?;
         task_queue::merge_versioning(&mut namespace, self.task.task_queues.as_ref());
+        self.merge_suspect_versions(&mut namespace);
         if self.task.namespace_operation() == NamespaceOperation::Update {
             self.join_late(current, &mut namespace);
         }
@@ -210,6 +211,7 @@ impl<'a> Message<'a> {
         settings::merge(topology, &mut namespace, &remote);
         endpoint::merge(&mut namespace, self.task.nexus_endpoints.as_ref())?;
         task_queue::merge_versioning(&mut namespace, self.task.task_queues.as_ref());
+        self.merge_suspect_versions(&mut namespace);
         if namespace.lives_in(current) && !known.lives_in(current) {
             self.join_late(current, &mut namespace);
         }
@@ -219,6 +221,16 @@ impl<'a> Message<'a> {
         }
         namespace.notification_version = stamp.notification_version;
         Ok(Merge::Update(namespace))
+    }
+
+    /// Ignores clusters that do not have the namespace, and versions that it has not reached.
+    fn merge_suspect_versions(&self, namespace: &mut Namespace) {
+        for cluster in &namespace.clusters {
+            if let Some(version) = self.task.suspect_versions.get(cluster.as_str()) {
+                let version = FailoverVersion::new(self.task.failover_version.min(*version));
+                namespace.suspect_versions.raise(cluster, version);
+            }
+        }
     }
 
     /// Only a Meridian tells of task queues here, and only a Meridian will say when this cluster has everything.
