@@ -160,6 +160,14 @@ pub enum TaskKind {
     },
     /// The run's clock has come to the target of its fast-forward.
     FastForward,
+    /// Have the active cluster reapply events of a losing branch or run. They are on the branch
+    /// that holds `last_event_id` at the task's version.
+    Reapply {
+        /// The first event.
+        first_event_id: EventId,
+        /// The last event, inclusive.
+        last_event_id: EventId,
+    },
 
     // Visibility: at once, in a lane of its own.
     /// Write the run's visibility row from current state (start, upsert and close alike).
@@ -247,6 +255,8 @@ pub enum TaskType {
     NexusTimeout = 26,
     /// See [`TaskKind::FastForward`].
     FastForward = 27,
+    /// See [`TaskKind::Reapply`].
+    Reapply = 28,
 }
 
 /// The queue a task belongs to.
@@ -293,12 +303,16 @@ impl TaskKind {
             Self::NexusCall { .. } => TaskType::NexusCall,
             Self::NexusTimeout { .. } => TaskType::NexusTimeout,
             Self::FastForward => TaskType::FastForward,
+            Self::Reapply { .. } => TaskType::Reapply,
         }
     }
 
     /// Whether it waits for somebody outside of the server, who may take many seconds.
     pub fn is_outbound(&self) -> bool {
-        matches!(self, Self::Callback { .. } | Self::NexusCall { .. })
+        matches!(
+            self,
+            Self::Callback { .. } | Self::NexusCall { .. } | Self::Reapply { .. }
+        )
     }
 
     /// The queue this kind belongs to.
@@ -332,6 +346,7 @@ impl TaskType {
             | Self::NexusCall
             | Self::NexusTimeout
             | Self::FastForward
+            | Self::Reapply
             | Self::ScheduleWake => Category::Timer,
             Self::Visibility => Category::Visibility,
             Self::ReplicateHistory

@@ -189,6 +189,7 @@ fn operation(kind: &TaskKind, mode: ExecutionMode) -> &'static str {
         TaskKind::NexusCall { .. } => named!("Timer", "NexusCall"),
         TaskKind::NexusTimeout { .. } => named!("Timer", "NexusTimeout"),
         TaskKind::FastForward => named!("Timer", "TimeSkippingTimer"),
+        TaskKind::Reapply { .. } => named!("Timer", "ReapplyEvents"),
         TaskKind::ScheduleWake { .. } => named!("Timer", "ScheduleWake"),
         TaskKind::Visibility => "VisibilityTaskUpsertExecution",
         TaskKind::ReplicateHistory { .. } => "ReplicationTaskHistory",

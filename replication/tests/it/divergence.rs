@@ -85,6 +85,7 @@ fn repair_request(workflow: &str, from: &str) -> RepairRunRequest {
         from_cluster: from.to_owned(),
         reason: "a test".to_owned(),
         replace_active: false,
+        ..Default::default()
     }
 }
 

@@ -200,6 +200,7 @@ impl Results {
             differing_settings: stored.differing_settings.clone(),
             dead_letters: stored.dead_letters,
             repaired_runs: stored.repaired_runs,
+            replaced_copies: 0,
         }
     }
 

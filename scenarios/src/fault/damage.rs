@@ -243,6 +243,7 @@ impl Hands<'_> {
                 from_cluster: standby.cluster.clone(),
                 reason: "the drill damaged the run".to_owned(),
                 replace_active: true,
+                ..Default::default()
             };
             let begun = Instant::now();
             let repaired = loop {

@@ -48,6 +48,7 @@ pub(super) async fn run(server: &Server, args: &VerifyArgs) -> anyhow::Result<Ex
         reason: args.global.connect.reason.clone(),
         // The server refuses if the cluster became active after the plan was made.
         replace_active: plan.active,
+        ..Default::default()
     };
     let mut client = server.replication();
     let response = tokio::time::timeout(REPLACE_TIMEOUT, client.repair_run(request)).await;

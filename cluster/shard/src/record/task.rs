@@ -162,6 +162,10 @@ fn write_kind(kind: &TaskKind, to: &mut stored::Task) {
             (26, *scheduled_event_id, 0)
         }
         TaskKind::FastForward => (27, none, 0),
+        TaskKind::Reapply {
+            first_event_id,
+            last_event_id,
+        } => (28, *first_event_id, last_event_id.get()),
     };
     (to.kind, to.event, to.number) = (number, event.get(), value);
 }
@@ -244,6 +248,10 @@ fn read_kind(t: &stored::Task) -> Result<TaskKind, RecordError> {
             timeout: read_timeout(t.timeout)?,
         },
         27 => TaskKind::FastForward,
+        28 => TaskKind::Reapply {
+            first_event_id: event,
+            last_event_id: EventId::new(t.number),
+        },
         other => return Err(RecordError::Unknown("task kind", other.to_string())),
     })
 }

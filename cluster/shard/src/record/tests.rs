@@ -560,6 +560,10 @@ fn what_is_written_is_read() {
             timeout: Timeout::StartToClose,
         },
         TaskKind::FastForward,
+        TaskKind::Reapply {
+            first_event_id: event_id,
+            last_event_id: event_id.next(),
+        },
     ];
     tasks.extend(later.map(|kind| {
         let mut task = all_tasks().remove(0);

@@ -138,6 +138,7 @@ impl Verifier {
                 found.detail
             ),
             replace_active: false,
+            ..Default::default()
         };
         match self.context.deps.shards.repair_shard_run(request).await {
             Ok(_) => {
