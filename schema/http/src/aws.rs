@@ -1,0 +1,77 @@
+//! Signs requests with AWS Signature Version 4.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http::Request;
+pub use object_store::aws::AwsCredential;
+use object_store::{
+    RetryConfig, StaticCredentialProvider,
+    aws::{AmazonS3Builder, AwsAuthorizer, AwsCredentialProvider},
+};
+
+use crate::client::{Client, HttpError};
+
+/// Signs for one region.
+#[derive(Clone, Debug)]
+pub struct AwsSigner {
+    credentials: AwsCredentialProvider,
+    region: String,
+}
+
+impl AwsSigner {
+    /// Signs with a fixed key.
+    pub fn with_key(region: String, key: AwsCredential) -> Self {
+        let credentials = Arc::new(StaticCredentialProvider::new(key));
+        Self {
+            credentials,
+            region,
+        }
+    }
+
+    /// Signs with the key in the `AWS_*` variables, or else with temporary credentials: those of a
+    /// web identity, the container or the instance. `client` fetches and renews them.
+    pub fn from_environment(region: String, client: Client) -> Result<Self, HttpError> {
+        // The library offers its chain of providers only as a part of an S3 client.
+        let s3 = AmazonS3Builder::from_env()
+            .with_bucket_name("unused")
+            .with_region(&region)
+            .with_retry(RetryConfig {
+                max_retries: 0,
+                ..RetryConfig::default()
+            })
+            .with_http_connector(client)
+            .build()
+            .map_err(signing_error)?;
+        let credentials = s3.credentials().clone();
+        Ok(Self {
+            credentials,
+            region,
+        })
+    }
+
+    /// Adds the signature for `service`, such as `es` or `s3`. It covers the URL, headers and body.
+    pub async fn sign(
+        &self,
+        service: &str,
+        request: Request<Bytes>,
+    ) -> Result<Request<Bytes>, HttpError> {
+        let key = self
+            .credentials
+            .get_credential()
+            .await
+            .map_err(signing_error)?;
+        let body = request.body().clone();
+        let mut request = request.map(Into::into);
+        AwsAuthorizer::new(&key, service, &self.region)
+            .try_authorize(&mut request, None)
+            .map_err(signing_error)?;
+        Ok(request.map(|_| body))
+    }
+}
+
+fn signing_error(error: object_store::Error) -> HttpError {
+    HttpError(format!(
+        "cannot sign the request with AWS credentials: {error}"
+    ))
+}

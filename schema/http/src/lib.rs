@@ -1,0 +1,11 @@
+//! The transport of stores that speak HTTP: a pooled client, and AWS request signing.
+
+#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
+
+mod aws;
+mod client;
+mod connector;
+
+pub use aws::{AwsCredential, AwsSigner};
+pub use client::{Client, HttpError};
+pub use connector::Tls;
