@@ -22,6 +22,8 @@ pub struct About {
     pub persistence_store: String,
     /// The name of the store behind lists.
     pub visibility_store: String,
+    /// Whether custom search attributes can use more fields than the SQL stores index.
+    pub indexes_every_field: bool,
 }
 
 /// The context of all RPCs.

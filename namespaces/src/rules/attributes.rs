@@ -13,10 +13,11 @@ use crate::error::Refusal;
 const FIELDS: [&str; 4] = ["NamespaceId", "MemoEncoding", "Memo", "VisibilityTaskKey"];
 
 /// The change to a namespace that adds attributes, given by name and type: the names that fields get. An attribute that is
-/// there already is left out.
+/// there already is left out. `field_count` returns how many fields of a type may be used.
 pub fn add_search_attributes(
     there: &Aliases,
     wanted: &BTreeMap<String, i32>,
+    field_count: impl Fn(IndexedValueType) -> usize,
 ) -> Result<HashMap<String, String>, Refusal> {
     let mut types = Vec::with_capacity(wanted.len());
     for (name, kind) in wanted {
@@ -33,8 +34,9 @@ pub fn add_search_attributes(
         if there.field(name).is_some() {
             continue;
         }
-        let fields = attributes::CUSTOM.iter().filter(|(_, of)| *of == kind);
-        let mut free = fields.clone().map(|(field, _)| *field);
+        let fields = attributes::fields().filter(|(_, of)| *of == kind);
+        let fields = fields.take(field_count(kind));
+        let mut free = fields.clone().map(|(field, _)| field);
         let free = free.find(|f| there.name(f).is_none() && !named.contains_key(*f));
         let Some(field) = free else {
             let most = fields.count();
@@ -80,7 +82,12 @@ mod tests {
             let wanted = wanted
                 .iter()
                 .map(|(name, kind)| ((*name).to_owned(), *kind));
-            add_search_attributes(there, &wanted.collect())
+            add_search_attributes(there, &wanted.collect(), |kind| {
+                attributes::CUSTOM
+                    .iter()
+                    .filter(|(_, of)| *of == kind)
+                    .count()
+            })
         };
         let refuse =
             |there: &Aliases, name, kind| add(there, &[(name, kind)]).unwrap_err().to_string();

@@ -2,7 +2,7 @@
 //! of them clients may set, and their payloads as typed values. Filters, requests and commands all name them, so all of it
 //! stands where all can read it.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::LazyLock};
 
 use crate::temporal::api::{
     common::v1::{Payload, SearchAttributes},
@@ -105,6 +105,19 @@ pub const CUSTOM: [(&str, IndexedValueType); 28] = [
     ("Text02", Text),
     ("Text03", Text),
 ];
+
+/// Returns every possible field for custom attributes: 99 of each type, in order. SQL stores have
+/// indexes only for those in [`CUSTOM`].
+pub fn fields() -> impl Iterator<Item = (&'static str, IndexedValueType)> + Clone {
+    static FIELDS: LazyLock<Vec<(String, IndexedValueType)>> = LazyLock::new(|| {
+        let of_type = |kind| (1..=99).map(move |number| (format!("{kind:?}{number:02}"), kind));
+        [Bool, Datetime, Double, Int, Keyword, KeywordList, Text]
+            .into_iter()
+            .flat_map(of_type)
+            .collect()
+    });
+    FIELDS.iter().map(|(name, kind)| (name.as_str(), *kind))
+}
 
 /// Those that every server has under one name.
 pub fn known() -> impl Iterator<Item = (&'static str, IndexedValueType)> {

@@ -8,12 +8,15 @@ use namespaces::{
     Namespace, Refusal,
     rules::{self, Update},
 };
-use proto_messages::temporal::api::{
-    namespace::v1::NamespaceConfig,
-    operatorservice::v1::{
-        AddSearchAttributesRequest, AddSearchAttributesResponse, ListSearchAttributesRequest,
-        ListSearchAttributesResponse, RemoveSearchAttributesRequest,
-        RemoveSearchAttributesResponse,
+use proto_messages::{
+    attributes::CUSTOM,
+    temporal::api::{
+        namespace::v1::NamespaceConfig,
+        operatorservice::v1::{
+            AddSearchAttributesRequest, AddSearchAttributesResponse, ListSearchAttributesRequest,
+            ListSearchAttributesResponse, RemoveSearchAttributesRequest,
+            RemoveSearchAttributesResponse,
+        },
     },
 };
 use tonic::Status;
@@ -31,7 +34,12 @@ impl ServeHere for AddSearchAttributesRequest {
         let namespace = stored(host, &self.namespace).await?;
         let there = &namespace.custom_search_attribute_aliases;
         let wanted = self.search_attributes.into_iter().collect();
-        let named = rules::add_search_attributes(there, &wanted).map_err(refusal::of_change)?;
+        let field_count = |kind| match host.about.indexes_every_field {
+            true => usize::MAX,
+            false => CUSTOM.iter().filter(|(_, of)| *of == kind).count(),
+        };
+        let named = rules::add_search_attributes(there, &wanted, field_count)
+            .map_err(refusal::of_change)?;
         match change(host, &namespace, named).await {
             Ok(()) => Ok(AddSearchAttributesResponse {}),
             // Somebody else took the field since it was read.

@@ -389,6 +389,7 @@ fn frontend(
         about: About {
             persistence_store: context.store_name.into(),
             visibility_store: context.visibility_name.into(),
+            indexes_every_field: context.visibility_name.contains("elasticsearch"),
         },
         overload: context.overload.clone(),
         settings: context.settings.clone(),

@@ -95,7 +95,13 @@ impl Side {
             Op::AddAttribute(name, kind) => {
                 let added = [(name.to_owned(), kind as i32)].into();
                 config.custom_search_attribute_aliases =
-                    rules::add_search_attributes(aliases, &added).unwrap_or_default();
+                    rules::add_search_attributes(aliases, &added, |kind| {
+                        proto_messages::attributes::CUSTOM
+                            .iter()
+                            .filter(|(_, of)| *of == kind)
+                            .count()
+                    })
+                    .unwrap_or_default();
             }
             Op::RemoveAttribute(name) => {
                 config.custom_search_attribute_aliases =

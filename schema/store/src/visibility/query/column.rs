@@ -6,6 +6,7 @@ use proto_messages::{
 };
 
 use super::Column;
+use crate::visibility::VisibilityRecord;
 
 /// How the values of a column are written and compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,7 +92,7 @@ impl Column {
     /// `ScheduleId` is the workflow id.
     pub fn named(name: &str, aliases: &Aliases) -> Option<Self> {
         if let Some(field) = aliases.field(name) {
-            return Self::among(attributes::CUSTOM, field);
+            return Self::among(attributes::fields(), field);
         }
         let find = |wanted: &str| {
             let column = NAMES.iter().find(|(name, _)| *name == wanted);
@@ -106,6 +107,23 @@ impl Column {
         find(name)
             .or_else(|| bare.and_then(find))
             .or_else(|| find(&format!("Temporal{name}")))
+    }
+
+    /// Returns the columns in which the row can have a value: the system's, and its attributes'.
+    pub fn all_of(record: &VisibilityRecord) -> impl Iterator<Item = Self> {
+        let attributes = record.search_attributes.keys().filter_map(|name| {
+            let known = attributes::known().skip(attributes::SYSTEM.len());
+            Self::among(
+                known
+                    .chain(attributes::OF_SCHEDULES)
+                    .chain(attributes::fields()),
+                name,
+            )
+        });
+        NAMES
+            .into_iter()
+            .map(|(_, column)| column)
+            .chain(attributes)
     }
 
     fn among(all: impl IntoIterator<Item = (&'static str, Type)>, wanted: &str) -> Option<Self> {
@@ -131,8 +149,8 @@ impl Column {
 
     /// Returns true if the column describes a schedule, rather than the run that implements it.
     pub(super) fn describes_schedule(self) -> bool {
-        let mut own = attributes::CUSTOM.iter().chain(&attributes::OF_SCHEDULES);
-        self.name() == "TemporalSchedulePaused" || own.any(|(name, _)| *name == self.name())
+        let mut own = attributes::fields().chain(attributes::OF_SCHEDULES);
+        self.name() == "TemporalSchedulePaused" || own.any(|(name, _)| name == self.name())
     }
 
     /// Whether its values are bare words.

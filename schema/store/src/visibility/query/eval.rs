@@ -138,7 +138,7 @@ impl Op {
 
 impl Column {
     /// The values of a row; none is null.
-    fn values(self, record: &VisibilityRecord) -> Vec<Value> {
+    pub fn values(self, record: &VisibilityRecord) -> Vec<Value> {
         use SearchAttributeValue as V;
         let attribute = match self {
             Self::Attribute(name, _) => record.search_attributes.get(name),
