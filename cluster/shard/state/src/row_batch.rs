@@ -6,6 +6,10 @@ const SPLIT_AFTER: u32 = 5;
 /// A row that fails alone this often while others are written is taken for the reason itself.
 const ALONE_MAX: u32 = 20;
 
+/// This many of those failures must follow a successful write, so that a row is not blamed for an
+/// outage that has just ended.
+const AFTER_OTHERS_MIN: u32 = 10;
+
 /// Rows that are written together.
 #[derive(Debug)]
 pub struct RowBatch<R> {
@@ -14,6 +18,8 @@ pub struct RowBatch<R> {
     attempts: u32,
     /// Rows that had been written when it failed first.
     written_before: u64,
+    /// Failures since another row was first written.
+    failures_after_others: u32,
 }
 
 /// The next step after a batch that could not be written.
@@ -34,6 +40,7 @@ impl<R> RowBatch<R> {
             rows,
             attempts: 0,
             written_before: 0,
+            failures_after_others: 0,
         }
     }
 
@@ -56,7 +63,10 @@ impl<R> RowBatch<R> {
             let later = self.rows.split_off(self.rows.len() / 2);
             return FailedBatch::Split([Self::new(self.rows), Self::new(later)]);
         }
-        if is_refused || (self.attempts >= ALONE_MAX && written > self.written_before) {
+        self.failures_after_others += u32::from(written > self.written_before);
+        let fails_alone =
+            self.attempts >= ALONE_MAX && self.failures_after_others >= AFTER_OTHERS_MIN;
+        if is_refused || fails_alone {
             return FailedBatch::AtFault(self);
         }
         FailedBatch::Again(self)

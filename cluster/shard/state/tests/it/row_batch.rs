@@ -48,3 +48,14 @@ fn one_bad_row_stops_no_other() {
         _ => command.unknown(),
     });
 }
+
+#[test]
+fn a_row_is_not_blamed_for_a_failure_just_after_an_outage() {
+    let mut batch = RowBatch::new(vec!["row"]);
+    for written in [0; 30].into_iter().chain([1, 2]) {
+        match batch.failed(false, written) {
+            FailedBatch::Again(again) => batch = again,
+            other => panic!("{other:?}"),
+        }
+    }
+}
