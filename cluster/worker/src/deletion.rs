@@ -144,10 +144,12 @@ async fn remove(history: &HistoryClient, namespace: &Namespace, deps: &WorkerDep
 /// Removes rows of lists that no run stands behind any more.
 async fn unlist(deps: &WorkerDeps, namespace: &Namespace) -> Result<(), StoreError> {
     let store = &deps.store.visibility;
+    // Deleted rows can stay listed for a moment, so this continues after each page.
+    let mut after = None;
     loop {
         let all = Query::default();
         let page = store
-            .visibility_list(&namespace.id, &all, PAGE, None)
+            .visibility_list(&namespace.id, &all, PAGE, after)
             .await?;
         if page.records.is_empty() {
             return Ok(());
@@ -159,5 +161,9 @@ async fn unlist(deps: &WorkerDeps, namespace: &Namespace) -> Result<(), StoreErr
         };
         let deletes = page.records.into_iter().map(delete).collect();
         store.visibility_write(deletes).await?;
+        after = page.next;
+        if after.is_none() {
+            return Ok(());
+        }
     }
 }

@@ -292,7 +292,11 @@ observe!(VisibilityStore, Visibility, {
         "GetWorkflowExecution";
     visibility_is_complete(shard: ShardId) -> bool, StoreError, "GetVisibilityCompleteness";
     visibility_set_complete(shard: ShardId) -> (), StoreError, "SetVisibilityCompleteness";
-});
+}
+    async fn visibility_await_refill(&self, shard: ShardId) -> Result<(), StoreError> {
+        self.inner.visibility_await_refill(shard).await
+    }
+);
 
 #[cfg(test)]
 mod tests {

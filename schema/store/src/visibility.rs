@@ -132,4 +132,13 @@ pub trait VisibilityStore: Send + Sync + 'static {
 
     /// Notes that [`Self::visibility_is_complete`].
     async fn visibility_set_complete(&self, shard: ShardId) -> Result<(), StoreError>;
+
+    /// Returns when the shard has to be filled from its runs. The shard's owner then writes every
+    /// row and calls [`Self::visibility_set_complete`].
+    async fn visibility_await_refill(&self, shard: ShardId) -> Result<(), StoreError> {
+        match self.visibility_is_complete(shard).await? {
+            true => std::future::pending().await,
+            false => Ok(()),
+        }
+    }
 }

@@ -1,6 +1,7 @@
-//! Visibility rows of a shard that are not there although its runs are: the file that held them was deleted.
-//! Every run gets a task to write its row, stored like any other task, so that a crash in the midst costs
-//! nothing.
+//! Fills a visibility store that is new, was deleted or has missed writes, from the shard's runs.
+//! Each run gets an ordinary visibility task, so its row cannot overwrite a newer one.
+
+use std::time::Duration;
 
 use cluster_core::{Task, TaskKind};
 use cluster_runtime::retry;
@@ -17,26 +18,32 @@ use crate::{
 /// Runs listed, and tasks added, at once.
 const PAGE: usize = 64;
 
-const PAUSES: retry::Policy = retry::Policy::exponential(
-    std::time::Duration::from_millis(100),
-    std::time::Duration::from_secs(10),
-);
+/// After this many runs, the fill waits for their rows and logs its progress.
+const WINDOW: usize = 32 * PAGE;
+
+const POLL_EVERY: Duration = Duration::from_millis(20);
+
+const PAUSES: retry::Policy =
+    retry::Policy::exponential(Duration::from_millis(100), Duration::from_secs(10));
 
 impl Shard {
-    /// Sees to it that every run of the shard has, or will have, its visibility row.
+    /// Fills the store whenever it needs that. Returns when the shard is lost.
     pub(super) async fn refill_visibility(&self) {
         let is_ours =
             |error: &_| self.may_retry(error, "cannot rebuild visibility from the runs; retrying");
-        let _ = retry::retry(&PAUSES, is_ours, || self.refill_now()).await;
+        let refill = || retry::retry(&PAUSES, is_ours, || self.refill_when_needed());
+        tokio::select! {
+            biased;
+            () = self.lost() => {}
+            () = async { while refill().await.is_ok() {} } => {}
+        }
     }
 
-    async fn refill_now(&self) -> Result<(), ShardError> {
+    async fn refill_when_needed(&self) -> Result<(), ShardError> {
         let store = &self.0.host.deps.store.visibility;
-        if store.visibility_is_complete(self.id()).await? {
-            return Ok(());
-        }
+        store.visibility_await_refill(self.id()).await?;
         let mut after = None;
-        let mut count = 0;
+        let mut count = 0_usize;
         loop {
             let runs = self.runs(after, PAGE).await?;
             let is_last = runs.len() < PAGE;
@@ -46,12 +53,27 @@ impl Shard {
             if is_last {
                 break;
             }
+            if count.is_multiple_of(WINDOW) {
+                self.visibility_tasks_done().await;
+                tracing::info!(shard = %self.id(), runs = count, "rebuilding visibility from the runs");
+            }
+        }
+        if count > 0 {
+            self.visibility_tasks_done().await;
         }
         store.visibility_set_complete(self.id()).await?;
         if count > 0 {
             tracing::info!(shard = %self.id(), runs = count, "rebuilt visibility from the runs");
         }
         Ok(())
+    }
+
+    /// Returns when the visibility tasks that exist now are done.
+    pub(crate) async fn visibility_tasks_done(&self) {
+        let end = self.0.ownership.lock().next();
+        while !self.0.queues.state.lock().is_visibility_done_below(end) {
+            tokio::time::sleep(POLL_EVERY).await;
+        }
     }
 
     pub(super) async fn add_visibility_task(&self, run: RunKey) -> Result<(), ShardError> {

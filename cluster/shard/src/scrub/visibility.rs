@@ -6,14 +6,12 @@ use cluster_core::{MutableState, Task, TaskKind};
 use proto_ids::RunKey;
 use proto_messages::{Wire, temporal::api::common::v1::Memo};
 use schema_store::{StoreError, visibility::VisibilityRecord};
-use tokio::time::Instant;
 
 use super::dead_letters;
 use crate::{error::ShardError, queue::visibility::expected_row, shard::Shard, txn::Txn};
 
 /// How long a page waits for pending visibility tasks. After that, its rows are not checked.
 const PENDING_TASKS_WAIT_MAX: Duration = Duration::from_secs(1);
-const POLL_EVERY: Duration = Duration::from_millis(20);
 
 /// A run whose row did not match its stored state. Its visibility task may just be pending.
 pub(super) struct SuspectRow {
@@ -64,15 +62,8 @@ pub(super) async fn repair(shard: &Shard, suspects: Vec<SuspectRow>) -> Result<(
 
 /// Returns true once the visibility tasks that exist now are done, or false on timeout.
 async fn wait_for_pending_tasks(shard: &Shard) -> bool {
-    let end = shard.0.ownership.lock().next();
-    let deadline = Instant::now() + PENDING_TASKS_WAIT_MAX;
-    loop {
-        let is_done = shard.0.queues.state.lock().is_visibility_done_below(end);
-        if is_done || Instant::now() >= deadline {
-            return is_done;
-        }
-        tokio::time::sleep(POLL_EVERY).await;
-    }
+    let done = tokio::time::timeout(PENDING_TASKS_WAIT_MAX, shard.visibility_tasks_done());
+    done.await.is_ok()
 }
 
 async fn rewrite(shard: &Shard, suspect: &SuspectRow) -> Result<(), ShardError> {
