@@ -14,6 +14,7 @@ use schema_store::{
     cluster::MemberRecord,
     execution::{CommitBatch, CurrentRecord, ExecutionStore, OutboxRow, RunRecord, TimerRow},
 };
+use sqlx::postgres::{PgDatabaseError, PgSeverity};
 
 use crate::{
     migrate::{SchemaStatus, Wish},
@@ -328,9 +329,16 @@ fn code(error: &sqlx::Error) -> Option<String> {
     Some(error.as_database_error()?.code()?.into_owned())
 }
 
-/// Whether the server may have done what was asked although this is its answer: the connection broke or timed out,
-/// or the server was told to stop between the commit and the answer.
+/// Whether the statement may have committed despite this error.
+///
+/// That is so if the connection broke or timed out, and after every FATAL or PANIC. A server that
+/// cannot sync its log has already written the commit record, and crash recovery replays it.
 fn is_in_doubt(error: &sqlx::Error) -> bool {
+    let reported = error.as_database_error();
+    let reported = reported.and_then(|error| error.try_downcast_ref::<PgDatabaseError>());
+    if reported.is_some_and(|error| error.severity() != PgSeverity::Error) {
+        return true;
+    }
     match (code(error), error) {
         (Some(code), _) => code.starts_with("57P") || code.starts_with("08"),
         (None, sqlx::Error::PoolTimedOut | sqlx::Error::PoolClosed | sqlx::Error::Encode(_)) => {

@@ -179,8 +179,8 @@ impl pool::Connector for Connector {
     }
 
     fn is_fatal(error: &sqlx::Error) -> bool {
-        // The server is read-only, or it ended a session that was idle in a transaction.
-        is_in_doubt(error) || matches!(code(error).as_deref(), Some("25006" | "25P03"))
+        // The server is read-only.
+        is_in_doubt(error) || code(error).as_deref() == Some("25006")
     }
 }
 

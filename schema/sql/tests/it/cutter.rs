@@ -20,6 +20,24 @@ pub(crate) enum Cut {
     Request = 1,
     /// When the server answers: it has done it, the client does not hear so.
     Answer = 2,
+    /// Like `Answer`, with the error of a pooler that lost its PostgreSQL server.
+    Fatal = 3,
+    /// Like `Answer`, with the error of a PostgreSQL server that cannot sync its log.
+    Panic = 4,
+}
+
+impl Cut {
+    /// The message that replaces the lost one.
+    fn replacement(self) -> Vec<u8> {
+        let (severity, code) = match self {
+            Self::Fatal => ("FATAL", "58000"),
+            Self::Panic => ("PANIC", "53100"),
+            _ => return Vec::new(),
+        };
+        let fields = format!("S{severity}\0V{severity}\0C{code}\0Mfailed\0\0");
+        let length = (fields.len() as u32 + 4).to_be_bytes();
+        [&b"E"[..], &length, fields.as_bytes()].concat()
+    }
 }
 
 /// The proxy; its threads end with their connections.
@@ -38,8 +56,9 @@ impl Cutter {
             for client in listener.incoming() {
                 let Ok(client) = client else { return };
                 let server = TcpStream::connect(("127.0.0.1", target)).expect("connect");
-                pump(&client, &server, Cut::Request, shared.clone());
-                pump(&server, &client, Cut::Answer, shared.clone());
+                pump(&client, &server, &[Cut::Request], shared.clone());
+                let responses = &[Cut::Answer, Cut::Fatal, Cut::Panic];
+                pump(&server, &client, responses, shared.clone());
             }
         });
         Self { port, cut }
@@ -51,7 +70,7 @@ impl Cutter {
     }
 }
 
-fn pump(from: &TcpStream, to: &TcpStream, here: Cut, cut: Arc<AtomicU8>) {
+fn pump(from: &TcpStream, to: &TcpStream, here: &'static [Cut], cut: Arc<AtomicU8>) {
     let (mut from, mut to) = (
         from.try_clone().expect("clone"),
         to.try_clone().expect("clone"),
@@ -60,10 +79,15 @@ fn pump(from: &TcpStream, to: &TcpStream, here: Cut, cut: Arc<AtomicU8>) {
         let mut buffer = vec![0; 64 * 1024];
         while let Ok(len @ 1..) = from.read(&mut buffer) {
             let never = Cut::Never as u8;
-            let is_cut = cut
-                .compare_exchange(here as u8, never, Ordering::SeqCst, Ordering::SeqCst)
-                .is_ok();
-            if is_cut || to.write_all(&buffer[..len]).is_err() {
+            let disarm = |kind: &&Cut| {
+                cut.compare_exchange(**kind as u8, never, Ordering::SeqCst, Ordering::SeqCst)
+                    .is_ok()
+            };
+            if let Some(kind) = here.iter().find(disarm) {
+                to.write_all(&kind.replacement()).expect("write");
+                break;
+            }
+            if to.write_all(&buffer[..len]).is_err() {
                 break;
             }
         }

@@ -28,8 +28,9 @@ async fn postgres() {
     rows_with_search_attributes_of_the_form_before_are_kept_and_written_anew(&server).await;
     conforms(&server).await;
     an_acquisition_waits_for_a_commit_under_way(&server).await;
-    cut_during_commit(&server, Cut::Answer).await;
-    cut_during_commit(&server, Cut::Request).await;
+    for cut in [Cut::Answer, Cut::Request, Cut::Fatal, Cut::Panic] {
+        cut_during_commit(&server, cut).await;
+    }
     hot_statements_use_keys(&server).await;
     the_log_is_counted(&server).await;
 }
@@ -260,7 +261,7 @@ async fn cut_during_commit(server: &Server, cut: Cut) {
         .commit_happened(fence.shard, "lane", 2)
         .await
         .expect("happened");
-    assert_eq!(happened, cut == Cut::Answer);
+    assert_eq!(happened, cut != Cut::Request);
     let key = RunKey::new("ns", "cut", "run");
     let run = direct
         .execution
