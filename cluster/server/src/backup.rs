@@ -10,7 +10,7 @@ use clap::Args;
 use futures::future::LocalBoxFuture;
 use schema_sql::Options;
 
-use crate::{config, node::sql_databases};
+use crate::{config, datastore::sql_databases};
 
 /// The source and the destination of a backup.
 #[derive(Clone, Debug, Args)]

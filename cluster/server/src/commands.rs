@@ -14,15 +14,15 @@ use cluster_runtime::{
 use futures::future::LocalBoxFuture;
 use namespaces::clusters::key::{self, KeyStep};
 use proto_ids::Timestamp;
-use schema_sql::{Pem, SchemaStatus};
-use schema_store::{Store, StoreError};
+use schema_store::Store;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::{
     Node, NodeStore,
-    config::{self, DatastoreConfig, NodeConfig},
+    config::{self, NodeConfig},
+    datastore::{self, SchemaAction},
     dynamic,
-    node::{own_cluster, sql_databases, store_options},
+    node::own_cluster,
     tls,
 };
 
@@ -130,18 +130,7 @@ async fn run_server(args: ServerArgs, env: Env) -> anyhow::Result<ExitCode> {
 /// Says what a start would say before it reaches for the database or opens a port.
 async fn check(args: &ServerArgs, config: &NodeConfig) -> anyhow::Result<ExitCode> {
     tls::check(&config.tls).await?;
-    for datastore in config.datastores() {
-        let DatastoreConfig::Postgres(postgres) = datastore else {
-            continue;
-        };
-        let certificate = postgres.tls.certificate.as_ref();
-        let all = certificate.into_iter().flat_map(|(file, key)| [file, key]);
-        for pem in all.chain(&postgres.tls.root_ca) {
-            let Pem::File(file) = pem else { continue };
-            std::fs::File::open(file)
-                .with_context(|| format!("cannot read the database TLS file {}", file.display()))?;
-        }
-    }
+    datastore::check_files(config)?;
     let mut notes = config.notices.clone();
     if let Some(dynamic) = &config.dynamic {
         notes.extend(dynamic::check(dynamic)?);
@@ -174,15 +163,15 @@ async fn run_schema(command: SchemaCommand) -> anyhow::Result<ExitCode> {
     | SchemaCommand::ChangeKey(AuditedArgs { database: args, .. })) = &command;
     let config = config::load(&args.config)?;
     match command {
-        SchemaCommand::Setup(_) => of_each(&config, schema_sql::schema_setup)
+        SchemaCommand::Setup(_) => of_each(&config, SchemaAction::Setup)
             .await
             .context("cannot set up the schema"),
         SchemaCommand::Upgrade(_) => {
             crate::schema_guard::check_running_hosts(&config).await?;
-            let upgraded = of_each(&config, schema_sql::schema_upgrade).await;
+            let upgraded = of_each(&config, SchemaAction::Upgrade).await;
             upgraded.context("cannot upgrade the schema")
         }
-        SchemaCommand::Status(_) => of_each(&config, schema_sql::schema_status)
+        SchemaCommand::Status(_) => of_each(&config, SchemaAction::Status)
             .await
             .context("cannot read the schema status"),
         SchemaCommand::Adopt(args) => {
@@ -245,19 +234,15 @@ async fn audited(
     done
 }
 
-/// Does `act` with the schema of each database, and prints where each stands then.
-async fn of_each(
-    config: &NodeConfig,
-    act: impl AsyncFn(&schema_sql::Options) -> Result<Vec<SchemaStatus>, StoreError>,
-) -> anyhow::Result<ExitCode> {
-    for options in sql_databases(config) {
-        for status in act(&options).await? {
-            println!(
-                "{}: version {} of {}",
-                status.database, status.version, status.latest
-            );
-        }
-    }
+/// Applies the action to each datastore, and prints its schema version.
+async fn of_each(config: &NodeConfig, action: SchemaAction) -> anyhow::Result<ExitCode> {
+    datastore::schema(config, action, |status| {
+        println!(
+            "{}: version {} of {}",
+            status.database, status.version, status.latest
+        );
+    })
+    .await?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -302,9 +287,9 @@ async fn change_key(config: &NodeConfig, store: &Store) -> anyhow::Result<ExitCo
 }
 
 async fn open(config: &NodeConfig) -> anyhow::Result<Store> {
-    let (options, name) = store_options(&config.datastore);
-    let store = schema_sql::open(options).await;
-    store.with_context(|| format!("cannot open the {name} database"))
+    Ok(datastore::open_default(config, &Default::default())
+        .await?
+        .0)
 }
 
 /// The store, which no process of the cluster uses.

@@ -5,6 +5,7 @@
 
 mod backup;
 mod commands;
+mod datastore;
 mod dynamic;
 mod legacy_metrics;
 mod metrics_endpoint;

@@ -31,7 +31,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::{config::NodeConfig, throttle::throttled};
 
-pub(crate) use context::{own_cluster, sql_databases, store_options};
+pub(crate) use context::own_cluster;
 pub(crate) use format_level::SETTINGS;
 use ground::Ground;
 pub(crate) use health::Health;
@@ -118,7 +118,7 @@ impl Node {
             None => None,
         };
         let databases = match store {
-            NodeStore::Configured => context::sql_databases(config),
+            NodeStore::Configured => crate::datastore::sql_databases(config),
             NodeStore::Given(_) => Vec::new(),
         };
         let mut context =

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use crate::{
     config::NodeConfig,
-    node::{sql_databases, store_options},
+    datastore::{self, SchemaAction},
 };
 
 /// A running host rewrites its row every 5 seconds. A row that stays unchanged for this long
@@ -27,10 +27,8 @@ pub(crate) async fn check_running_hosts(config: &NodeConfig) -> anyhow::Result<(
         return Ok(());
     }
     let mut statuses = Vec::new();
-    for options in sql_databases(config) {
-        let status = schema_sql::schema_status(&options).await;
-        statuses.extend(status.context("read the schema version")?);
-    }
+    let read = datastore::schema(config, SchemaAction::Status, |status| statuses.push(status));
+    read.await.context("read the schema version")?;
     let pending = statuses.iter().filter(|s| s.version < s.latest);
     let needed = pending.filter_map(|s| s.latest_min_format_level).max();
     // A host that announces nothing supports at least the level of the schema that it runs on.
@@ -69,7 +67,7 @@ async fn hosts_below(
     assumed: FormatLevel,
 ) -> anyhow::Result<Vec<(MemberRecord, HostEntry)>> {
     let since = Timestamp::from_nanos(SystemClock::shared().now_nanos()).minus(ROW_AGE_MAX);
-    let rows = schema_sql::members(&store_options(&config.datastore).0).await;
+    let rows = datastore::members(config).await;
     let mut below = Vec::new();
     for row in rows.context("list the cluster's hosts")? {
         if row.seen_at < since {

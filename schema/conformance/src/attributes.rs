@@ -11,6 +11,8 @@ use schema_store::{
     visibility::{VisibilityRecord, query::Value},
 };
 
+pub(super) const AREA: crate::Area = crate::Area::Visibility;
+
 /// The custom attributes of the namespace.
 pub(super) const CUSTOM: [(&str, &str); 7] = [
     ("Bool02", "Urgent"),

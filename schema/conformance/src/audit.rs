@@ -3,6 +3,8 @@
 use super::blob;
 use schema_store::{Store, audit::AuditRecord, error::StoreError};
 
+pub(super) const AREA: crate::Area = crate::Area::Audit;
+
 fn line(id: i64, text: &str) -> AuditRecord {
     AuditRecord {
         id,

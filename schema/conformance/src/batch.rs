@@ -13,6 +13,8 @@ use schema_store::{
     },
 };
 
+pub(super) const AREA: crate::Area = crate::Area::Runs;
+
 fn item(kind: i16, id: &str, value: Option<&str>) -> ItemWrite {
     ItemWrite {
         key: item_key(kind, id),

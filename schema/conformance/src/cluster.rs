@@ -9,6 +9,8 @@ use schema_store::{
     error::StoreError,
 };
 
+pub(super) const AREA: crate::Area = crate::Area::Clusters;
+
 fn record(name: &str, data: &str, version: i64) -> ClusterRecord {
     ClusterRecord {
         name: name.into(),

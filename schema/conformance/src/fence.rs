@@ -5,6 +5,8 @@ use proto_ids::{RangeId, ShardId};
 use super::{SHARD, acquire, at, batch, creation, key, old, update};
 use schema_store::{Store, error::CommitError, execution::Fence};
 
+pub(super) const AREA: crate::Area = crate::Area::Runs;
+
 pub(super) async fn ranges_rise(store: Store) {
     assert_eq!(store.shard.shard_get(SHARD).await.expect("get"), None);
     let first = store

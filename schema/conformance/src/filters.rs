@@ -5,6 +5,8 @@ use proto_messages::attributes::{DatetimeValue, SearchAttributeValue as V};
 use super::visibility::{record, runs, write};
 use schema_store::{Store, visibility::VisibilityRecord};
 
+pub(super) const AREA: crate::Area = crate::Area::Visibility;
+
 /// Writes one run for each value, named `a`, `b` and so on in list order, and a last run `z`
 /// without the attribute. Checks that every value is read back unchanged.
 async fn write_values(store: &Store, field: &str, values: impl IntoIterator<Item = V>) {

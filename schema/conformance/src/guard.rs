@@ -7,6 +7,8 @@ use schema_store::{
     execution::{CommitBatch, CurrentExpected, CurrentWrite, Expected, Fence, RowWrite, RunUpdate},
 };
 
+pub(super) const AREA: crate::Area = crate::Area::Runs;
+
 async fn expect_conflict(store: &Store, batch: CommitBatch, wanted: &[(&str, &str)]) {
     match store.execution.commit(batch).await {
         Err(CommitError::Conflict(mut runs)) => {

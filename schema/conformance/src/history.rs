@@ -7,6 +7,8 @@ use schema_store::{
     history::{Direction, HistoryRange},
 };
 
+pub(super) const AREA: crate::Area = crate::Area::Runs;
+
 fn branch(id: &str, ancestors: &[(&str, i64, i64)]) -> BranchRecord {
     BranchRecord {
         shard: SHARD,

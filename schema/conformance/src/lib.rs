@@ -2,10 +2,10 @@
 //! the store breaks the contract of a trait. They run on every backend; what only one backend can show (a
 //! connection that breaks, a transaction held open) is tested beside that backend.
 
-use std::future::Future;
+use std::{future::Future, sync::Arc};
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
+use futures::{FutureExt, future::BoxFuture};
 use proto_ids::{RangeId, RunKey, ShardId, TaskId, Timestamp};
 
 use schema_store::{
@@ -14,6 +14,8 @@ use schema_store::{
         CommitBatch, CurrentExpected, CurrentRecord, CurrentWrite, Expected, Fence, OutboxRow,
         RowWrite, RunUpdate,
     },
+    memory::MemoryStore,
+    visibility::VisibilityStore,
 };
 
 mod again;
@@ -28,6 +30,7 @@ mod history;
 mod namespace;
 mod queue;
 mod record;
+mod rollback;
 mod task_queue;
 mod tasks;
 mod visibility;
@@ -38,9 +41,33 @@ pub use again::{memory_store, run_again_on_the_weakest_store};
 pub struct Case {
     /// Its name.
     pub name: &'static str,
+    /// The part of the contract that it tests.
+    pub area: Area,
     /// What a store that passes it has to be able to do.
     pub needs: Needs,
     run: fn(Store) -> BoxFuture<'static, ()>,
+}
+
+/// A part of the contract that a backend can implement on its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Area {
+    /// `ShardStore`, `ExecutionStore` and `HistoryStore`, which share transactions.
+    Runs,
+    /// `TaskQueueStore`.
+    TaskQueues,
+    /// `NamespaceStore` and `QueueStore`, which share transactions.
+    Namespaces,
+    /// `ClusterStore`.
+    Clusters,
+    /// `RecordStore`.
+    Records,
+    /// `AuditStore`.
+    Audit,
+    /// `VisibilityStore`.
+    Visibility,
+    /// Detection of a database that went back in time. Only a backend that cannot do so while it is
+    /// open may omit this.
+    Rollback,
 }
 
 /// The capability that a case belongs to.
@@ -69,6 +96,7 @@ macro_rules! cases {
         /// All cases.
         pub const CASES: &[Case] = &[$($(Case {
             name: concat!(stringify!($module), "::", stringify!($case)),
+            area: $module::AREA,
             needs: Needs::$needs,
             run: |store| Box::pin($module::$case(store)),
         }),*),*];
@@ -122,6 +150,8 @@ cases! {
     record::one_concurrent_writer_wins,
     record::lists_follow_byte_order,
     record::sizes_are_limited,
+    rollback::a_commit_needs_the_batch_that_it_follows,
+    rollback::the_timeline_is_reported_and_stable,
     audit::lines_follow_one_another,
     audit::the_newest_line_is_never_trimmed,
     visibility::newer_versions_win,
@@ -142,20 +172,37 @@ cases! {
     visibility::counts;
 }
 
-/// Runs all cases that the store's capabilities ask for, each on a fresh store, and tells which one is running.
-pub async fn run<F, Fut>(mut fresh: F)
+/// Runs all cases that apply to the store's capabilities, each on a fresh store.
+pub async fn run<Fut: Future<Output = Store>>(fresh: impl FnMut() -> Fut) {
+    run_areas(|_| true, fresh).await;
+}
+
+/// Runs the cases of a backend that stores only visibility. Writes must be visible on return.
+pub async fn run_visibility<Fut>(mut fresh: impl FnMut() -> Fut)
+where
+    Fut: Future<Output = Arc<dyn VisibilityStore>>,
+{
+    let complete = |visibility| Store {
+        visibility,
+        ..MemoryStore::new().store()
+    };
+    run_areas(|area| area == Area::Visibility, || fresh().map(complete)).await;
+}
+
+/// Like [`run`], for the selected areas only.
+pub async fn run_areas<F, Fut>(is_selected: impl Fn(Area) -> bool, mut fresh: F)
 where
     F: FnMut() -> Fut,
     Fut: Future<Output = Store>,
 {
-    for case in CASES {
+    for case in CASES.iter().filter(|case| is_selected(case.area)) {
         tracing::info!(case = case.name, "conformance");
         let store = fresh().await;
         if !case.needs.are_met_by(&store.execution.capabilities()) {
             continue;
         }
         let outcome =
-            futures::FutureExt::catch_unwind(std::panic::AssertUnwindSafe((case.run)(store))).await;
+            FutureExt::catch_unwind(std::panic::AssertUnwindSafe((case.run)(store))).await;
         assert!(outcome.is_ok(), "conformance case {} failed", case.name);
     }
 }

@@ -7,6 +7,8 @@ use schema_store::{
     namespace::{NamespaceRecord, QueueMessage},
 };
 
+pub(super) const AREA: crate::Area = crate::Area::Namespaces;
+
 fn record(id: &str, name: &str) -> NamespaceRecord {
     NamespaceRecord {
         id: id.into(),

@@ -6,6 +6,8 @@ use schema_store::{
     queue::{Message, QueueInfo},
 };
 
+pub(super) const AREA: crate::Area = crate::Area::Namespaces;
+
 pub(super) async fn messages(store: Store) {
     let queues = &store.queue;
     for (queue, id) in [

@@ -8,6 +8,8 @@ use schema_store::{
 
 use super::blob;
 
+pub(super) const AREA: crate::Area = crate::Area::Records;
+
 /// Returns false if the condition failed.
 fn is_applied(outcome: Result<(), StoreError>) -> bool {
     match outcome {

@@ -9,6 +9,8 @@ use schema_store::{
     task_queue::{BacklogAppend, BacklogTask, TaskQueueKey, TaskQueueRecord},
 };
 
+pub(super) const AREA: crate::Area = crate::Area::TaskQueues;
+
 fn queue(name: &str, kind: i32) -> TaskQueueKey {
     TaskQueueKey {
         namespace_id: "ns".into(),

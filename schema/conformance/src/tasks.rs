@@ -8,6 +8,8 @@ use schema_store::{
     execution::{Fence, ShardProgress},
 };
 
+pub(super) const AREA: crate::Area = crate::Area::Runs;
+
 /// Shard 1 with outbox rows up to 3, 4 and 9 and four timers; shard 2 with one of each.
 async fn fill_queues(store: &Store) -> Fence {
     let fence = acquire(store, SHARD).await;

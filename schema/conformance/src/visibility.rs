@@ -12,6 +12,8 @@ use schema_store::{
     },
 };
 
+pub(super) const AREA: crate::Area = crate::Area::Visibility;
+
 /// A run that started at `start` and, unless that is 0, closed at `close` (in milliseconds).
 pub(super) fn record(run: &str, start: i64, close: i64) -> VisibilityRecord {
     VisibilityRecord {

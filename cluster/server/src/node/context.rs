@@ -18,11 +18,11 @@ use namespaces::{
     rules::OwnCluster,
 };
 use replication_peer::remotes::Remotes;
-use schema_sql::{Options, Plugin};
 use schema_store::Store;
 
 use crate::{
-    config::{DatastoreConfig, NodeConfig, VisibilityConfig},
+    config::NodeConfig,
+    datastore,
     node::{
         NodeStore, format_level, ground::Ground, memory::MemoryBudget, observing, serve::Listeners,
     },
@@ -322,24 +322,6 @@ pub(crate) fn own_cluster(config: &NodeConfig) -> OwnCluster {
     }
 }
 
-/// The schema-sql options of a configuration.
-pub(crate) fn store_options(datastore: &DatastoreConfig) -> (Options, &'static str) {
-    match datastore {
-        DatastoreConfig::Memory => (Options::ephemeral(), "memory"),
-        DatastoreConfig::Sqlite { path } => (Options::sqlite(path), "sqlite"),
-        DatastoreConfig::Postgres(postgres) => (
-            Options::new(Plugin::Postgres((**postgres).clone())),
-            "postgres12",
-        ),
-    }
-}
-
-/// The SQL databases of a configuration: those with a schema, a log and copies to care for.
-pub(crate) fn sql_databases(config: &NodeConfig) -> Vec<Options> {
-    let all = config.datastores();
-    all.map(|datastore| store_options(datastore).0).collect()
-}
-
 async fn open_store(
     config: &NodeConfig,
     roles: &BTreeSet<Role>,
@@ -351,24 +333,12 @@ async fn open_store(
             || !(config.datastore.is_of_one_process() || config.visibility.is_of_one_process()),
         "an SQLite or in-memory store supports only one process; run all four services in one process, or use PostgreSQL"
     );
-    let (options, name) = store_options(&config.datastore);
-    let stats = options.stats.clone();
-    let (mut store, counters) = schema_sql::open_with_counters(options)
-        .await
-        .with_context(|| format!("cannot open the {name} store"))?;
-    let visibility_name = match &config.visibility {
-        VisibilityConfig::Default => name,
-        VisibilityConfig::Sql(datastore) => {
-            let (mut options, name) = store_options(datastore);
-            options.stats = stats.clone();
-            let opened = schema_sql::open(options).await;
-            let opened =
-                opened.with_context(|| format!("cannot open the {name} visibility store"))?;
-            store.visibility = opened.visibility;
-            name
-        }
-    };
-    let names = [name, visibility_name];
+    let stats = Arc::default();
+    let (mut store, counters) = datastore::open_default(config, &stats).await?;
+    if let Some(visibility) = datastore::open_visibility(config, &stats).await? {
+        store.visibility = visibility;
+    }
+    let names = datastore::names(config);
     // Without an endpoint nobody asks, and an idle node has one thing less to wake up for.
     if config.metrics.is_none() {
         return Ok((store, names));

@@ -19,7 +19,9 @@ async fn open(folder: &Path) -> Store {
 async fn conforms() {
     let folder = tempfile::tempdir().expect("folder");
     let mut number = 0;
-    schema_conformance::run(|| {
+    // A locked file cannot go back in time. Its marker detects an older copy at startup.
+    let applies = |area| area != schema_conformance::Area::Rollback;
+    schema_conformance::run_areas(applies, || {
         number += 1;
         let folder = folder.path().join(number.to_string());
         async move { open(&folder).await }
