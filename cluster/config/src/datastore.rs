@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use schema_sql::{Pem, Postgres, PostgresTls, TlsMode};
+use schema_sql::{Pem, ServerOptions, ServerTls, TlsMode};
 
 use crate::{
     ConfigError,
@@ -44,7 +44,7 @@ pub enum DatastoreConfig {
         path: PathBuf,
     },
     /// A PostgreSQL server.
-    Postgres(Box<Postgres>),
+    Postgres(Box<ServerOptions>),
 }
 
 impl DatastoreConfig {
@@ -205,13 +205,13 @@ fn sqlite(key: &str, sql: &file::Sql) -> Result<DatastoreConfig, ConfigError> {
     }
 }
 
-fn postgres(key: &str, sql: &file::Sql) -> Result<Postgres, ConfigError> {
+fn postgres(key: &str, sql: &file::Sql) -> Result<ServerOptions, ConfigError> {
     let addresses = sql.connect_addr.split(',');
     let hosts = addresses.map(|address| place(key, sql, address.trim()));
     let mut other_hosts = hosts.collect::<Result<Vec<_>, _>>()?;
     let (host, port) = other_hosts.remove(0);
     let (password, password_source) = password(key, sql)?;
-    let mut found = Postgres {
+    let mut found = ServerOptions {
         host,
         port,
         other_hosts,
@@ -270,7 +270,7 @@ fn place(key: &str, sql: &file::Sql, address: &str) -> Result<(String, u16), Con
     Ok((host.to_owned(), port))
 }
 
-fn attributes(key: &str, sql: &file::Sql, found: &mut Postgres) -> Result<(), ConfigError> {
+fn attributes(key: &str, sql: &file::Sql, found: &mut ServerOptions) -> Result<(), ConfigError> {
     let tls = &mut found.tls;
     let mut certificate = (None, None);
     for (name, value) in &sql.connect_attributes {
@@ -381,8 +381,8 @@ fn ssl_mode(key: &str, text: &str) -> Result<TlsMode, ConfigError> {
 fn database_tls(
     key: &str,
     tls: &DatabaseTls,
-    found: &Postgres,
-) -> Result<PostgresTls, ConfigError> {
+    found: &ServerOptions,
+) -> Result<ServerTls, ConfigError> {
     let value =
         |name: &str, problem: &str| Err(ConfigError::value(format!("{key}.{name}"), problem));
     let given = |path: &Path| !path.as_os_str().is_empty();
@@ -429,7 +429,7 @@ fn database_tls(
     };
     // Keep what `connectAttributes` asks for, so that enabling TLS here never weakens it.
     let attributes = found.tls.clone();
-    Ok(PostgresTls {
+    Ok(ServerTls {
         mode: mode.max(attributes.mode),
         root_ca: authorities.or(attributes.root_ca),
         certificate: tls.identity().or(attributes.certificate),

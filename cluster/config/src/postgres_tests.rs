@@ -2,12 +2,12 @@
 
 use std::{path::Path, time::Duration};
 
-use schema_sql::{PasswordSource, Pem, Postgres, TlsMode};
+use schema_sql::{PasswordSource, Pem, ServerOptions, TlsMode};
 
 use crate::{DatastoreConfig, parse};
 
 /// Returns the datastore and the notices.
-fn load(address: &str, keys: &str) -> Result<(Postgres, String), String> {
+fn load(address: &str, keys: &str) -> Result<(ServerOptions, String), String> {
     let sql = format!("pluginName: postgres12, databaseName: x, connectAddr: '{address}', {keys}");
     let text = format!("persistence: {{ datastores: {{ default: {{ sql: {{ {sql} }} }} }} }}");
     let config = parse(&text, Path::new("test.yaml"), &|_| None).map_err(|e| e.to_string())?;

@@ -42,7 +42,7 @@ clusterMetadata:
 dcRedirectionPolicy: { policy: noop }
 "#;
 
-fn postgres(config: &NodeConfig) -> &schema_sql::Postgres {
+fn postgres(config: &NodeConfig) -> &schema_sql::ServerOptions {
     match &config.datastore {
         DatastoreConfig::Postgres(postgres) => postgres,
         other => panic!("{other:?}"),

@@ -21,12 +21,14 @@ mod postgres;
 mod search_attributes;
 mod sqlite;
 mod stats;
+mod text;
+mod tls;
 mod visibility_sql;
 
 use schema_store::{Store, StoreError, cluster::MemberRecord, memory::MemoryStore};
 
 pub use migrate::{SchemaStatus, latest};
-pub use options::{Options, Pem, Plugin, Postgres, PostgresTls, Sqlite, TlsMode};
+pub use options::{Options, Pem, Plugin, ServerOptions, ServerTls, Sqlite, TlsMode};
 pub use password::PasswordSource;
 pub use sqlite::Copied;
 pub use stats::Stats;

@@ -138,6 +138,24 @@ pub const fn latest() -> [(&'static str, &'static str); 3] {
     ]
 }
 
+impl SchemaStatus {
+    /// Fails if a step is pending, and names the command that applies it.
+    pub(crate) fn require_latest(&self) -> Result<(), StoreError> {
+        if self.version < self.latest {
+            let command = if self.version == 0 {
+                "setup"
+            } else {
+                "upgrade"
+            };
+            return Err(StoreError::Invalid(format!(
+                "the schema of {} is at version {}, this server needs {}: run `meridian schema {command}` first",
+                self.database, self.version, self.latest
+            )));
+        }
+        Ok(())
+    }
+}
+
 impl Migration {
     /// FNV-1a over the text: it need only notice an edit, not resist an attacker.
     pub(crate) fn checksum(&self) -> String {

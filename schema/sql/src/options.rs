@@ -9,7 +9,7 @@ use crate::{password::PasswordSource, stats::Stats};
 pub struct Options {
     /// The database.
     pub plugin: Plugin,
-    /// Whether opening a PostgreSQL database may create or upgrade its schema. An embedded one always may.
+    /// Whether opening a database server may create or upgrade its schema. An embedded one always may.
     pub auto_setup: bool,
     /// Counts what the store does; keep a clone to read it.
     pub stats: Arc<Stats>,
@@ -22,7 +22,7 @@ pub enum Plugin {
     /// Embedded.
     Sqlite(Sqlite),
     /// A server.
-    Postgres(Postgres),
+    Postgres(ServerOptions),
 }
 
 /// An embedded database.
@@ -36,10 +36,10 @@ pub struct Sqlite {
     pub readers: u32,
 }
 
-/// A PostgreSQL server. An empty `url` means the other fields, an empty field its usual default.
+/// A database server. An empty `url` means the other fields, an empty field its usual default.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Postgres {
-    /// `postgres://user:password@host:port/database?...`
+pub struct ServerOptions {
+    /// PostgreSQL only: `postgres://user:password@host:port/database?...`
     pub url: String,
     /// Host name, or the folder of a Unix socket.
     pub host: String,
@@ -60,14 +60,14 @@ pub struct Postgres {
     /// The age after which a connection is not used again.
     pub connection_lifetime: Option<Duration>,
     /// Encryption.
-    pub tls: PostgresTls,
+    pub tls: ServerTls,
     /// Settings of every session, by name.
     pub settings: Vec<(String, String)>,
 }
 
-/// How connections to a PostgreSQL server are encrypted.
+/// How connections to a database server are encrypted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct PostgresTls {
+pub struct ServerTls {
     /// The TLS mode.
     pub mode: TlsMode,
     /// CAs that its certificate must come from, PEM; by default those of the web.
@@ -131,9 +131,9 @@ impl Options {
 
     /// The PostgreSQL database that the URL names.
     pub fn postgres(url: impl Into<String>) -> Self {
-        Self::new(Plugin::Postgres(Postgres {
+        Self::new(Plugin::Postgres(ServerOptions {
             url: url.into(),
-            ..Postgres::default()
+            ..ServerOptions::default()
         }))
     }
 }
@@ -164,7 +164,7 @@ impl Default for Sqlite {
     }
 }
 
-impl Default for Postgres {
+impl Default for ServerOptions {
     fn default() -> Self {
         Self {
             url: String::new(),
@@ -177,16 +177,16 @@ impl Default for Postgres {
             password: String::new(),
             database: String::new(),
             pool_size: 10,
-            tls: PostgresTls::default(),
+            tls: ServerTls::default(),
             settings: Vec::new(),
         }
     }
 }
 
 /// Without the password, and without the URL, which may hold one.
-impl fmt::Debug for Postgres {
+impl fmt::Debug for ServerOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Postgres")
+        f.debug_struct("ServerOptions")
             .field("host", &self.host)
             .field("port", &self.port)
             .field("other_hosts", &self.other_hosts)

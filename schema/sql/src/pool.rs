@@ -23,12 +23,18 @@ use tokio::{
 };
 
 mod deadlines;
-pub(crate) mod dial;
+mod dial;
+mod primary;
+mod purpose;
 mod sizes;
 
 use deadlines::Deadlines;
+pub(crate) use primary::Primary;
+pub(crate) use purpose::Purpose;
 pub(crate) use sizes::Sizes;
 
+/// A connection that was unused for this long is checked before its next use.
+pub(crate) const CHECK_AFTER: Duration = Duration::from_secs(10);
 /// How long a caller waits for a free connection.
 const WAIT_MAX: Duration = Duration::from_secs(10);
 /// How long the rollback of an idle transaction may take.

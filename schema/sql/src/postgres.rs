@@ -7,23 +7,24 @@ use std::{
     sync::{Arc, atomic::AtomicBool},
 };
 
-use async_trait::async_trait;
-use proto_ids::{NamespaceId, RunKey, ShardId, TaskId, Timestamp, WorkflowId};
+use proto_ids::{NamespaceId, RunKey, ShardId, WorkflowId};
 use schema_store::{
-    Capabilities, CommitError, Store, StoreError,
+    Store, StoreError,
     cluster::MemberRecord,
-    execution::{CommitBatch, CurrentRecord, ExecutionStore, OutboxRow, RunRecord, TimerRow},
+    execution::{CurrentRecord, RunRecord},
 };
 use sqlx::postgres::{PgDatabaseError, PgSeverity};
 
 use crate::{
     migrate::{SchemaStatus, Wish},
-    options::{Options as AllOptions, Postgres as Options},
-    pool::{self, Sizes},
+    options::{Options as AllOptions, ServerOptions as Options},
+    pool::{self, Purpose, Sizes},
     stats::Stats,
     visibility_sql::Dialect,
 };
 
+#[path = "plain/acquire.rs"]
+mod acquire;
 mod append;
 #[path = "plain/audit.rs"]
 mod audit;
@@ -59,7 +60,6 @@ mod visibility_write;
 use database::Database;
 use lookups::Lookups;
 use server::Server;
-use session::Purpose;
 
 /// The driver, under the names that the shared statements use.
 type Driver = sqlx::Postgres;
@@ -134,18 +134,7 @@ async fn prepare(server: &Arc<Server>, all: &AllOptions) -> Result<(), StoreErro
         false => (Purpose::Startup, Wish::Look),
     };
     let db = Database::connect(server, purpose, &all.stats).await?;
-    let status = db.migrate(wish).await?;
-    if status.version < status.latest {
-        let command = if status.version == 0 {
-            "setup"
-        } else {
-            "upgrade"
-        };
-        return Err(StoreError::Invalid(format!(
-            "the schema of {} is at version {}, this server needs {}: run `meridian schema {command}` first",
-            status.database, status.version, status.latest
-        )));
-    }
+    db.migrate(wish).await?.require_latest()?;
     let mut tx = db.begin().await?;
     sqlx::query("DELETE FROM lane_commit WHERE written_at < now() - interval '1 day'")
         .execute(tx.conn())
@@ -174,14 +163,7 @@ pub(crate) async fn members(options: &Options) -> Result<Vec<MemberRecord>, Stor
     if !exists {
         return Ok(Vec::new());
     }
-    let rows = sqlx::query_as("SELECT id, data, seen_at FROM member").fetch_all(&mut *conn);
-    let rows: Vec<(String, Vec<u8>, i64)> = rows.await.map_err(fail)?;
-    let record = |(id, data, seen_at): (String, Vec<u8>, i64)| MemberRecord {
-        id,
-        data: data.into(),
-        seen_at: proto_ids::Timestamp::from_nanos(seen_at),
-    };
-    Ok(rows.into_iter().map(record).collect())
+    cluster::read_members(&mut conn).await
 }
 
 /// Where the server counts its log.
@@ -209,7 +191,16 @@ impl WalSource {
 }
 
 impl Backend {
-    async fn read_run(
+    async fn look_up_pointer(
+        &self,
+        shard: ShardId,
+        namespace_id: &NamespaceId,
+        workflow_id: &WorkflowId,
+    ) -> Result<Option<CurrentRecord>, StoreError> {
+        self.lookups.current(shard, namespace_id, workflow_id).await
+    }
+
+    async fn look_up_run(
         &self,
         shard: ShardId,
         key: &RunKey,
@@ -255,72 +246,6 @@ impl Backend {
 
     async fn settle_restored(&self) -> Result<(), StoreError> {
         Ok(())
-    }
-}
-
-#[async_trait]
-impl ExecutionStore for Backend {
-    fn capabilities(&self) -> Capabilities {
-        Capabilities::SQL
-    }
-
-    async fn commit(&self, batch: CommitBatch) -> Result<(), CommitError> {
-        self.write_batch(batch).await
-    }
-
-    /// A lane is unique in the database.
-    async fn commit_happened(
-        &self,
-        _shard: ShardId,
-        lane: &str,
-        seq: i64,
-    ) -> Result<bool, StoreError> {
-        self.read_commit_happened(lane, seq).await
-    }
-
-    async fn run_load(
-        &self,
-        shard: ShardId,
-        key: &RunKey,
-    ) -> Result<Option<RunRecord>, StoreError> {
-        self.read_run(shard, key).await
-    }
-
-    async fn current_load(
-        &self,
-        shard: ShardId,
-        namespace_id: &NamespaceId,
-        workflow_id: &WorkflowId,
-    ) -> Result<Option<CurrentRecord>, StoreError> {
-        self.lookups.current(shard, namespace_id, workflow_id).await
-    }
-
-    async fn outbox_read(
-        &self,
-        shard: ShardId,
-        after: TaskId,
-        limit: usize,
-    ) -> Result<Vec<OutboxRow>, StoreError> {
-        self.read_outbox(shard, after, limit).await
-    }
-
-    async fn timer_read(
-        &self,
-        shard: ShardId,
-        after: (Timestamp, TaskId),
-        until: Timestamp,
-        limit: usize,
-    ) -> Result<Vec<TimerRow>, StoreError> {
-        self.read_timers(shard, after, until, limit).await
-    }
-
-    async fn run_list(
-        &self,
-        shard: ShardId,
-        after: Option<RunKey>,
-        limit: usize,
-    ) -> Result<Vec<RunKey>, StoreError> {
-        self.read_runs(shard, after, limit).await
     }
 }
 

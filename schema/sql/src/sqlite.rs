@@ -7,12 +7,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
-use proto_ids::{NamespaceId, RunKey, ShardId, TaskId, Timestamp, WorkflowId};
-use schema_store::{
-    Capabilities, CommitError, Store, StoreError,
-    execution::{CommitBatch, CurrentRecord, ExecutionStore, OutboxRow, RunRecord, TimerRow},
-};
+use schema_store::{Store, StoreError};
 
 use crate::{
     migrate::{self, SchemaStatus, Wish},
@@ -21,6 +16,8 @@ use crate::{
     visibility_sql::Dialect,
 };
 
+#[path = "plain/acquire.rs"]
+mod acquire;
 mod append;
 #[path = "plain/audit.rs"]
 mod audit;
@@ -171,72 +168,6 @@ fn databases(options: &Options) -> (Tuning, Tuning) {
         cache_kib: 2048,
     };
     (main, visibility)
-}
-
-#[async_trait]
-impl ExecutionStore for Backend {
-    fn capabilities(&self) -> Capabilities {
-        Capabilities::SQL
-    }
-
-    async fn commit(&self, batch: CommitBatch) -> Result<(), CommitError> {
-        self.write_batch(batch).await
-    }
-
-    /// A lane is unique in the database.
-    async fn commit_happened(
-        &self,
-        _shard: ShardId,
-        lane: &str,
-        seq: i64,
-    ) -> Result<bool, StoreError> {
-        self.read_commit_happened(lane, seq).await
-    }
-
-    async fn run_load(
-        &self,
-        shard: ShardId,
-        key: &RunKey,
-    ) -> Result<Option<RunRecord>, StoreError> {
-        self.look_up_run(shard, key).await
-    }
-
-    async fn current_load(
-        &self,
-        shard: ShardId,
-        namespace_id: &NamespaceId,
-        workflow_id: &WorkflowId,
-    ) -> Result<Option<CurrentRecord>, StoreError> {
-        self.look_up_pointer(shard, namespace_id, workflow_id).await
-    }
-
-    async fn outbox_read(
-        &self,
-        shard: ShardId,
-        after: TaskId,
-        limit: usize,
-    ) -> Result<Vec<OutboxRow>, StoreError> {
-        self.read_outbox(shard, after, limit).await
-    }
-
-    async fn timer_read(
-        &self,
-        shard: ShardId,
-        after: (Timestamp, TaskId),
-        until: Timestamp,
-        limit: usize,
-    ) -> Result<Vec<TimerRow>, StoreError> {
-        self.read_timers(shard, after, until, limit).await
-    }
-
-    async fn run_list(
-        &self,
-        shard: ShardId,
-        after: Option<RunKey>,
-        limit: usize,
-    ) -> Result<Vec<RunKey>, StoreError> {
-        self.read_runs(shard, after, limit).await
-    }
 }
 
 impl Backend {

@@ -22,10 +22,11 @@ impl AuditStore for Backend {
         let mut tx = self.db.begin().await?;
         let written = sqlx::query(
             "INSERT INTO audit (id, data) SELECT $1, $2
-             WHERE $1 = (SELECT coalesce(max(id), 0) + 1 FROM audit) ON CONFLICT (id) DO NOTHING",
+             WHERE $3 = (SELECT coalesce(max(id), 0) + 1 FROM audit) ON CONFLICT (id) DO NOTHING",
         )
         .bind(record.id)
         .bind(&record.data[..])
+        .bind(record.id)
         .execute(tx.conn())
         .await
         .map_err(fail)?;
@@ -52,9 +53,10 @@ impl AuditStore for Backend {
     }
 
     async fn audit_trim(&self, through: i64) -> Result<(), StoreError> {
+        let newest = self.audit_last().await?.map_or(0, |record| record.id);
         let mut tx = self.db.begin().await?;
-        sqlx::query("DELETE FROM audit WHERE id <= $1 AND id < (SELECT max(id) FROM audit)")
-            .bind(through)
+        sqlx::query("DELETE FROM audit WHERE id <= $1")
+            .bind(through.min(newest - 1))
             .execute(tx.conn())
             .await
             .map_err(fail)?;

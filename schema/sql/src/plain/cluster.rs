@@ -7,12 +7,12 @@ use schema_store::{
     cluster::{ClusterRecord, ClusterStore, MemberRecord, moved},
 };
 
-use super::{Backend, DIALECT, fail};
-use crate::visibility_sql::Dialect;
+use super::{Backend, Connection, DIALECT, fail};
+use crate::{text::Text, visibility_sql::Dialect};
 
-const INSERT: &str = "INSERT INTO cluster (name, data, version) VALUES ($1, $2, $3 + 1) ON CONFLICT (name) DO NOTHING";
+const INSERT: &str = "INSERT INTO cluster (data, name, version) VALUES ($1, $2, $3 + 1) ON CONFLICT (name) DO NOTHING";
 const UPDATE: &str =
-    "UPDATE cluster SET data = $2, version = version + 1 WHERE name = $1 AND version = $3";
+    "UPDATE cluster SET data = $1, version = version + 1 WHERE name = $2 AND version = $3";
 
 #[async_trait]
 impl ClusterStore for Backend {
@@ -20,8 +20,8 @@ impl ClusterStore for Backend {
         let mut conn = self.db.read().await?;
         let rows = sqlx::query_as("SELECT name, data, version FROM cluster ORDER BY name")
             .fetch_all(&mut *conn);
-        let rows: Vec<(String, Vec<u8>, i64)> = rows.await.map_err(fail)?;
-        let record = |(name, data, version): (String, Vec<u8>, i64)| ClusterRecord {
+        let rows: Vec<(Text, Vec<u8>, i64)> = rows.await.map_err(fail)?;
+        let record = |(Text(name), data, version): (Text, Vec<u8>, i64)| ClusterRecord {
             name: name.into(),
             data: data.into(),
             version,
@@ -33,8 +33,8 @@ impl ClusterStore for Backend {
         let mut tx = self.db.begin().await?;
         let sql = if record.version == 0 { INSERT } else { UPDATE };
         let written = sqlx::query(sql)
-            .bind(record.name.as_str())
             .bind(&record.data[..])
+            .bind(record.name.as_str())
             .bind(record.version)
             .execute(tx.conn())
             .await
@@ -58,7 +58,7 @@ impl ClusterStore for Backend {
     async fn member_put(&self, record: MemberRecord) -> Result<(), StoreError> {
         let mut tx = self.db.begin().await?;
         sqlx::query(
-            "INSERT INTO member (id, data, seen_at) VALUES ($1, $2, $3)
+            "INSERT INTO \"member\" (id, data, seen_at) VALUES ($1, $2, $3)
              ON CONFLICT (id) DO UPDATE SET data = excluded.data, seen_at = excluded.seen_at",
         )
         .bind(&record.id)
@@ -72,26 +72,19 @@ impl ClusterStore for Backend {
 
     async fn member_list(&self, since: Timestamp) -> Result<Vec<MemberRecord>, StoreError> {
         let mut tx = self.db.begin().await?;
-        sqlx::query("DELETE FROM member WHERE seen_at < $1")
+        sqlx::query("DELETE FROM \"member\" WHERE seen_at < $1")
             .bind(since.nanos())
             .execute(tx.conn())
             .await
             .map_err(fail)?;
-        let rows =
-            sqlx::query_as("SELECT id, data, seen_at FROM member ORDER BY id").fetch_all(tx.conn());
-        let rows: Vec<(String, Vec<u8>, i64)> = rows.await.map_err(fail)?;
+        let members = read_members(tx.conn()).await?;
         tx.commit().await?;
-        let record = |(id, data, seen_at): (String, Vec<u8>, i64)| MemberRecord {
-            id,
-            data: data.into(),
-            seen_at: Timestamp::from_nanos(seen_at),
-        };
-        Ok(rows.into_iter().map(record).collect())
+        Ok(members)
     }
 
     async fn member_delete(&self, id: &str) -> Result<(), StoreError> {
         let mut tx = self.db.begin().await?;
-        sqlx::query("DELETE FROM member WHERE id = $1")
+        sqlx::query("DELETE FROM \"member\" WHERE id = $1")
             .bind(id)
             .execute(tx.conn())
             .await
@@ -140,4 +133,17 @@ impl ClusterStore for Backend {
     async fn cluster_restored_settle(&self) -> Result<(), StoreError> {
         self.settle_restored().await
     }
+}
+
+/// Reads all member rows. The table's name is quoted because MySQL 8.0.17 reserves it.
+pub(super) async fn read_members(conn: &mut Connection) -> Result<Vec<MemberRecord>, StoreError> {
+    let rows =
+        sqlx::query_as("SELECT id, data, seen_at FROM \"member\" ORDER BY id").fetch_all(conn);
+    let rows: Vec<(Text, Vec<u8>, i64)> = rows.await.map_err(fail)?;
+    let record = |(Text(id), data, seen_at): (Text, Vec<u8>, i64)| MemberRecord {
+        id,
+        data: data.into(),
+        seen_at: Timestamp::from_nanos(seen_at),
+    };
+    Ok(rows.into_iter().map(record).collect())
 }

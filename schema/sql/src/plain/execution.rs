@@ -1,19 +1,52 @@
 //! Reads of runs, pointers, outbox and timers.
 
-use proto_ids::{RunId, RunKey, ShardId, TaskId, Timestamp};
+use async_trait::async_trait;
+use proto_ids::{NamespaceId, RunId, RunKey, ShardId, TaskId, Timestamp, WorkflowId};
 use schema_store::{
-    StoreError,
-    execution::{CurrentRecord, ItemRowKey, LANE_COMMITS_KEPT, OutboxRow, RunRecord, TimerRow},
+    Capabilities, CommitError, StoreError,
+    execution::{
+        CommitBatch, CurrentRecord, ExecutionStore, ItemRowKey, LANE_COMMITS_KEPT, OutboxRow,
+        RunRecord, TimerRow,
+    },
 };
 
 use super::{Backend, fail};
+use crate::text::Text;
 
 /// A row of a run's one query: the run itself (kind null), or an item.
 pub(super) type Part = (Option<i64>, String, Option<i64>, Vec<u8>, Option<Vec<u8>>);
 
-impl Backend {
-    pub(super) async fn read_commit_happened(
+#[async_trait]
+impl ExecutionStore for Backend {
+    fn capabilities(&self) -> Capabilities {
+        Capabilities::SQL
+    }
+
+    async fn commit(&self, batch: CommitBatch) -> Result<(), CommitError> {
+        self.write_batch(batch).await
+    }
+
+    async fn run_load(
         &self,
+        shard: ShardId,
+        key: &RunKey,
+    ) -> Result<Option<RunRecord>, StoreError> {
+        self.look_up_run(shard, key).await
+    }
+
+    async fn current_load(
+        &self,
+        shard: ShardId,
+        namespace_id: &NamespaceId,
+        workflow_id: &WorkflowId,
+    ) -> Result<Option<CurrentRecord>, StoreError> {
+        self.look_up_pointer(shard, namespace_id, workflow_id).await
+    }
+
+    /// A lane is unique in the database.
+    async fn commit_happened(
+        &self,
+        _shard: ShardId,
         lane: &str,
         seq: i64,
     ) -> Result<bool, StoreError> {
@@ -26,7 +59,7 @@ impl Backend {
         Ok(row == Some((seq,)))
     }
 
-    pub(super) async fn read_outbox(
+    async fn outbox_read(
         &self,
         shard: ShardId,
         after: TaskId,
@@ -50,7 +83,7 @@ impl Backend {
         Ok(rows.into_iter().map(row).collect())
     }
 
-    pub(super) async fn read_timers(
+    async fn timer_read(
         &self,
         shard: ShardId,
         after: (Timestamp, TaskId),
@@ -78,7 +111,7 @@ impl Backend {
         Ok(rows.into_iter().map(row).collect())
     }
 
-    pub(super) async fn read_runs(
+    async fn run_list(
         &self,
         shard: ShardId,
         after: Option<RunKey>,
@@ -97,10 +130,10 @@ impl Backend {
         .bind(after.workflow_id.as_str())
         .bind(limit_of(limit))
         .fetch_all(&mut *conn);
-        let rows: Vec<(String, String, String)> = rows.await.map_err(fail)?;
+        let rows: Vec<(Text, Text, Text)> = rows.await.map_err(fail)?;
         Ok(rows
             .into_iter()
-            .map(|(namespace, workflow, run)| RunKey::new(namespace, workflow, run))
+            .map(|(namespace, workflow, run)| RunKey::new(namespace.0, workflow.0, run.0))
             .collect())
     }
 }

@@ -9,7 +9,7 @@ use schema_store::{
 };
 
 use super::{Backend, Connection, execution::limit_of, fail};
-use crate::place::ancestors_decode;
+use crate::{place::ancestors_decode, text::Text};
 
 const FORWARD: &str = "SELECT node_id, next_node_id, data FROM history_node
     WHERE shard_id = $1 AND tree_id = $2 AND branch_id = $3 AND node_id >= $4 AND node_id < $5 AND next_node_id > $6
@@ -139,8 +139,8 @@ async fn branches(
     .bind(i64::from(shard.get()))
     .bind(tree_id)
     .fetch_all(conn);
-    let rows: Vec<(String, Vec<u8>)> = rows.await.map_err(fail)?;
-    let record = |(branch_id, ancestors): (String, Vec<u8>)| {
+    let rows: Vec<(Text, Vec<u8>)> = rows.await.map_err(fail)?;
+    let record = |(Text(branch_id), ancestors): (Text, Vec<u8>)| {
         Ok(BranchRecord {
             shard,
             tree_id: tree_id.to_owned(),

@@ -9,13 +9,14 @@ use schema_store::{
 };
 
 use super::{Backend, Connection, execution::limit_of, fail, queue::enqueue};
+use crate::text::Text;
 
-type Row = (String, String, Vec<u8>, i64);
+type Row = (Text, Text, Vec<u8>, i64);
 
 const INSERT: &str =
-    "INSERT INTO namespace (id, name, data, notification_version) VALUES ($1, $2, $3, $4)";
+    "INSERT INTO namespace (name, data, notification_version, id) VALUES ($1, $2, $3, $4)";
 const UPDATE: &str =
-    "UPDATE namespace SET name = $2, data = $3, notification_version = $4 WHERE id = $1";
+    "UPDATE namespace SET name = $1, data = $2, notification_version = $3 WHERE id = $4";
 
 #[async_trait]
 impl NamespaceStore for Backend {
@@ -104,7 +105,7 @@ impl NamespaceStore for Backend {
     }
 }
 
-fn record((id, name, data, notification_version): Row) -> NamespaceRecord {
+fn record((Text(id), Text(name), data, notification_version): Row) -> NamespaceRecord {
     NamespaceRecord {
         id: id.into(),
         name: name.into(),
@@ -167,10 +168,10 @@ async fn write(
         return Err(conflict::counter_moved(version));
     }
     sqlx::query(sql)
-        .bind(record.id.as_str())
         .bind(record.name.as_str())
         .bind(&record.data[..])
         .bind(version)
+        .bind(record.id.as_str())
         .execute(&mut *conn)
         .await
         .map_err(fail)?;

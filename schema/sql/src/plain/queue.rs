@@ -8,6 +8,7 @@ use schema_store::{
 };
 
 use super::{Backend, Connection, execution::limit_of, fail};
+use crate::text::Text;
 
 #[async_trait]
 impl QueueStore for Backend {
@@ -67,12 +68,13 @@ impl QueueStore for Backend {
         let mut conn = self.db.read().await?;
         let rows = sqlx::query_as(
             "SELECT name, (SELECT count(*) FROM queue_message AS m WHERE m.queue = q.name), last_id
-             FROM queue AS q WHERE substr(name, 1, length($1)) = $1 ORDER BY name",
+             FROM queue AS q WHERE substr(name, 1, length($1)) = $2 ORDER BY name",
         )
         .bind(prefix)
+        .bind(prefix)
         .fetch_all(&mut *conn);
-        let rows: Vec<(String, i64, i64)> = rows.await.map_err(fail)?;
-        let info = |(name, len, last_id)| QueueInfo { name, len, last_id };
+        let rows: Vec<(Text, i64, i64)> = rows.await.map_err(fail)?;
+        let info = |(Text(name), len, last_id)| QueueInfo { name, len, last_id };
         Ok(rows.into_iter().map(info).collect())
     }
 
@@ -90,7 +92,8 @@ impl QueueStore for Backend {
         let mut tx = self.db.begin().await?;
         sqlx::query(
             "INSERT INTO queue_ack (queue, consumer, id) VALUES ($1, $2, $3)
-             ON CONFLICT (queue, consumer) DO UPDATE SET id = excluded.id WHERE queue_ack.id < excluded.id",
+             ON CONFLICT (queue, consumer) DO UPDATE
+                 SET id = CASE WHEN queue_ack.id < excluded.id THEN excluded.id ELSE queue_ack.id END",
         )
         .bind(queue)
         .bind(consumer)
@@ -108,12 +111,17 @@ pub(super) async fn enqueue(
     queue: &str,
     data: &[u8],
 ) -> Result<i64, StoreError> {
-    let row = sqlx::query_as(
+    sqlx::query(
         "INSERT INTO queue (name, last_id) VALUES ($1, 1)
-         ON CONFLICT (name) DO UPDATE SET last_id = queue.last_id + 1 RETURNING last_id",
+         ON CONFLICT (name) DO UPDATE SET last_id = queue.last_id + 1",
     )
     .bind(queue)
-    .fetch_one(&mut *conn);
+    .execute(&mut *conn)
+    .await
+    .map_err(fail)?;
+    let row = sqlx::query_as("SELECT last_id FROM queue WHERE name = $1")
+        .bind(queue)
+        .fetch_one(&mut *conn);
     let (id,): (i64,) = row.await.map_err(fail)?;
     sqlx::query("INSERT INTO queue_message (queue, id, data) VALUES ($1, $2, $3)")
         .bind(queue)

@@ -9,6 +9,7 @@ use schema_store::{
 };
 
 use super::{Backend, fail};
+use crate::text::Text;
 
 #[async_trait]
 impl ShardStore for Backend {
@@ -19,17 +20,19 @@ impl ShardStore for Backend {
         now: Timestamp,
     ) -> Result<ShardRecord, StoreError> {
         let mut tx = self.db.begin().await?;
-        let acquired = sqlx::query_as(
+        sqlx::query(
             "INSERT INTO shard (shard_id, range_id, owner, state, acquired_at) VALUES ($1, 1, $2, $3, $4)
              ON CONFLICT (shard_id) DO UPDATE
-                 SET range_id = shard.range_id + 1, owner = excluded.owner, acquired_at = excluded.acquired_at
-             RETURNING range_id, state",
+                 SET range_id = shard.range_id + 1, owner = excluded.owner, acquired_at = excluded.acquired_at",
         )
         .bind(i64::from(shard.get()))
         .bind(owner)
         .bind(&b""[..])
         .bind(now.nanos())
-        .fetch_one(tx.conn());
+.execute(tx.conn()).await.map_err(fail)?;
+        let acquired = sqlx::query_as("SELECT range_id, state FROM shard WHERE shard_id = $1")
+            .bind(i64::from(shard.get()))
+            .fetch_one(tx.conn());
         let (range, state): (i64, Vec<u8>) = acquired.await.map_err(fail)?;
         tx.commit().await?;
         Ok(ShardRecord {
@@ -48,13 +51,15 @@ impl ShardStore for Backend {
         )
         .bind(i64::from(shard.get()))
         .fetch_optional(&mut *conn);
-        let row: Option<(i64, String, Vec<u8>, i64)> = row.await.map_err(fail)?;
-        Ok(row.map(|(range, owner, state, acquired_at)| ShardRecord {
-            shard,
-            range: RangeId::new(range),
-            owner,
-            state: Bytes::from(state),
-            acquired_at: Timestamp::from_nanos(acquired_at),
-        }))
+        let row: Option<(i64, Text, Vec<u8>, i64)> = row.await.map_err(fail)?;
+        Ok(
+            row.map(|(range, Text(owner), state, acquired_at)| ShardRecord {
+                shard,
+                range: RangeId::new(range),
+                owner,
+                state: Bytes::from(state),
+                acquired_at: Timestamp::from_nanos(acquired_at),
+            }),
+        )
     }
 }

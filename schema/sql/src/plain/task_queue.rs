@@ -6,11 +6,8 @@ use async_trait::async_trait;
 use proto_ids::{NamespaceId, RangeId, TaskId};
 use schema_store::{
     StoreError,
-    task_queue::{
-        Acquired, BacklogAppend, BacklogTask, TaskQueueKey, TaskQueueRecord, TaskQueueStore, fenced,
-    },
+    task_queue::{Acquired, BacklogAppend, BacklogTask, TaskQueueKey, TaskQueueStore, fenced},
 };
-use sqlx::AssertSqlSafe;
 
 use super::{Backend, execution::limit_of, fail};
 
@@ -23,38 +20,7 @@ impl TaskQueueStore for Backend {
         if keys.is_empty() {
             return Ok(Acquired::new());
         }
-        let row = |n| format!("(${}, ${}, ${}, 1, 0)", 3 * n + 1, 3 * n + 2, 3 * n + 3);
-        let rows: Vec<_> = (0..keys.len()).map(row).collect();
-        // Rows are locked in the order of their keys, as appends lock them.
-        let sql = format!(
-            "INSERT INTO task_queue (namespace_id, name, kind, range_id, ack) VALUES {}
-             ON CONFLICT (namespace_id, name, kind) DO UPDATE SET range_id = task_queue.range_id + 1
-             RETURNING namespace_id, name, kind, range_id, ack",
-            rows.join(", ")
-        );
-        let mut query = sqlx::query_as(AssertSqlSafe(sql)).persistent(false);
-        for key in keys {
-            query = query
-                .bind(key.namespace_id.as_str())
-                .bind(&key.name)
-                .bind(i64::from(key.kind));
-        }
-        let mut tx = self.db.begin().await?;
-        let rows: Vec<(String, String, i64, i64, i64)> =
-            query.fetch_all(tx.conn()).await.map_err(fail)?;
-        tx.commit().await?;
-        let acquired = rows
-            .into_iter()
-            .map(|(namespace_id, name, kind, range, ack)| {
-                let key = TaskQueueKey {
-                    namespace_id: namespace_id.into(),
-                    name,
-                    kind: i32::try_from(kind).unwrap_or_default(),
-                };
-                let (range, ack) = (RangeId::new(range), TaskId::new(ack));
-                (key, TaskQueueRecord { range, ack })
-            });
-        Ok(acquired.collect())
+        self.acquire_queues(keys).await
     }
 
     async fn task_queue_append(&self, appends: Vec<BacklogAppend>) -> Result<(), StoreError> {
@@ -109,14 +75,15 @@ impl TaskQueueStore for Backend {
     ) -> Result<(), StoreError> {
         let mut tx = self.db.begin().await?;
         let held = sqlx::query(
-            "UPDATE task_queue SET ack = CASE WHEN ack < $5 THEN $5 ELSE ack END
-             WHERE namespace_id = $1 AND name = $2 AND kind = $3 AND range_id = $4",
+            "UPDATE task_queue SET ack = CASE WHEN ack < $1 THEN $2 ELSE ack END
+             WHERE namespace_id = $3 AND name = $4 AND kind = $5 AND range_id = $6",
         )
+        .bind(ack.get())
+        .bind(ack.get())
         .bind(key.namespace_id.as_str())
         .bind(&key.name)
         .bind(i64::from(key.kind))
         .bind(range.get())
-        .bind(ack.get())
         .execute(tx.conn())
         .await
         .map_err(fail)?;

@@ -16,6 +16,7 @@ use sqlx::{AssertSqlSafe, Row};
 use super::{DIALECT, Driver, DriverRow, Visibility, fail};
 use crate::{
     search_attributes::from_column,
+    text::Text,
     visibility_sql::{Dialect, Range, Statement},
 };
 
@@ -66,7 +67,7 @@ impl VisibilityStore for Visibility {
         let mut count = VisibilityCount::default();
         let statement = Statement::count(DIALECT, namespace_id.as_str(), query);
         for row in self.rows(statement).await? {
-            let group: String = row.try_get(0).map_err(fail)?;
+            let Text(group) = row.try_get(0).map_err(fail)?;
             let runs: i64 = row.try_get(1).map_err(fail)?;
             count.total += runs;
             let group = match query.group_by {
@@ -103,11 +104,14 @@ impl VisibilityStore for Visibility {
 
     async fn visibility_set_complete(&self, shard: ShardId) -> Result<(), StoreError> {
         let mut tx = self.db.begin().await?;
-        sqlx::query("INSERT INTO complete_shard (shard_id) VALUES ($1) ON CONFLICT DO NOTHING")
-            .bind(i64::from(shard.get()))
-            .execute(tx.conn())
-            .await
-            .map_err(fail)?;
+        sqlx::query(
+            "INSERT INTO complete_shard (shard_id) VALUES ($1)
+             ON CONFLICT (shard_id) DO UPDATE SET shard_id = excluded.shard_id",
+        )
+        .bind(i64::from(shard.get()))
+        .execute(tx.conn())
+        .await
+        .map_err(fail)?;
         tx.commit().await
     }
 }
@@ -144,10 +148,11 @@ impl Visibility {
 }
 
 fn record(namespace_id: &NamespaceId, row: &DriverRow) -> Result<VisibilityRecord, StoreError> {
-    let text = |index: usize| row.try_get::<String, _>(index).map_err(fail);
+    let text = |index: usize| row.try_get(index).map(|Text(text)| text).map_err(fail);
     let number = |index: usize| row.try_get::<i64, _>(index).map_err(fail);
     let time = |index: usize| number(index).map(Timestamp::from_nanos);
     let close_key = number(8)?;
+    let attributes: Option<Text> = row.try_get(17).map_err(fail)?;
     Ok(VisibilityRecord {
         namespace_id: namespace_id.clone(),
         workflow_id: text(0)?.into(),
@@ -171,6 +176,6 @@ fn record(namespace_id: &NamespaceId, row: &DriverRow) -> Result<VisibilityRecor
         root_workflow_id: text(14)?,
         root_run_id: text(15)?,
         memo: row.try_get::<Vec<u8>, _>(16).map_err(fail)?.into(),
-        search_attributes: from_column(row.try_get(17).map_err(fail)?)?,
+        search_attributes: from_column(attributes.as_ref().map(|text| text.0.as_str()))?,
     })
 }

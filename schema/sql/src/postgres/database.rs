@@ -1,6 +1,6 @@
 //! Connections, transactions, schema.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use proto_ids::ShardId;
 use schema_store::StoreError;
@@ -9,11 +9,11 @@ use sqlx::Executor as _;
 use super::{
     Connection, fail, fail_write,
     server::{Connector, Server},
-    session::{POOLER_UNSUPPORTED, Purpose, Session},
+    session::{POOLER_UNSUPPORTED, Session},
 };
 use crate::{
     migrate::{self, Migration, SchemaStatus, Wish},
-    pool::{Connector as _, Limits, Pool},
+    pool::{CHECK_AFTER, Connector as _, Pool, Purpose},
     stats::Stats,
 };
 
@@ -22,18 +22,6 @@ const SERVER_VERSION_MIN: i64 = 130_000;
 
 /// The lock of migrations: any number that no other program uses on this database.
 const MIGRATION_LOCK: i64 = 0x6d65_7269_6469_616e;
-
-/// The initial deadline of most statements. Recovery from silent connections can take two of these
-/// in a row, and has to stay below ten seconds.
-const STATEMENT_WITHIN: Duration = Duration::from_secs(4);
-/// The initial deadline of lists, counts and schema checks.
-const QUERY_WITHIN: Duration = Duration::from_secs(60);
-/// The deadline of a migration step, which may rewrite a large table.
-const MIGRATION_WITHIN: Duration = Duration::from_secs(6 * 3600);
-/// How long a list or count may outlive its caller. Closing its connection then cancels it.
-const CANCEL_AFTER: Duration = Duration::from_millis(100);
-/// A connection that was unused for this long is checked before its next use.
-const CHECK_AFTER: Duration = Duration::from_secs(10);
 
 /// A server's database, through one pool. Clones share the pool.
 #[derive(Clone)]
@@ -57,26 +45,13 @@ impl Database {
         size: u32,
         stats: &Arc<Stats>,
     ) -> Self {
-        let (deadline, drain_within) = match purpose {
-            Purpose::General | Purpose::Lookups => (STATEMENT_WITHIN, STATEMENT_WITHIN),
-            Purpose::VisibilityQueries | Purpose::Inspection | Purpose::Startup => {
-                (QUERY_WITHIN, CANCEL_AFTER)
-            }
-            Purpose::Migration => (MIGRATION_WITHIN, CANCEL_AFTER),
-        };
-        let limits = Limits {
-            size,
-            lifetime: server.lifetime,
-            deadline,
-            drain_within,
-        };
         let connector = Connector {
             server: server.clone(),
             purpose,
         };
         Self {
             name: server.name.clone(),
-            pool: Pool::new(connector, limits, server.generation.clone()),
+            pool: server.primary.pool(connector, purpose, size),
             stats: stats.clone(),
         }
     }

@@ -4,9 +4,8 @@ use std::{
     io,
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicUsize, Ordering},
+        atomic::{AtomicBool, Ordering},
     },
-    time::Duration,
 };
 
 use schema_store::StoreError;
@@ -17,25 +16,21 @@ use sqlx::{
 
 use super::{
     code, is_in_doubt,
-    session::{POOLER_UNSUPPORTED, Purpose, STARTUP, Session, Unusable, is_pooler_error},
-    tls::PrivateRoots,
+    session::{POOLER_UNSUPPORTED, STARTUP, Session, Unusable, is_pooler_error},
+    tls,
 };
 use crate::{
-    options::{Pem, Postgres as Options, TlsMode},
-    password::RefreshedPassword,
-    pool::{self, Generation, dial},
+    options::{Pem, ServerOptions as Options, TlsMode},
+    pool::{self, Primary, Purpose},
+    tls::PrivateRoots,
 };
 
 /// A database on one host, or on the primary among several.
 pub(super) struct Server {
     /// The database and its hosts, for messages.
     pub(super) name: String,
-    pub(super) generation: Arc<Generation>,
-    pub(super) lifetime: Option<Duration>,
+    pub(super) primary: Primary,
     hosts: Vec<Host>,
-    /// The index of the host that last accepted a connection.
-    primary: AtomicUsize,
-    password: Option<RefreshedPassword>,
     private_roots: Option<PrivateRoots>,
     settings: Vec<(String, String)>,
 }
@@ -62,19 +57,15 @@ impl Server {
         let hosts: Vec<_> = hosts
             .map(|(host, port)| Host::new(base.clone(), host, *port))
             .collect();
-        let places: Vec<_> = hosts.iter().map(|host| host.place.as_str()).collect();
+        let places: Vec<_> = hosts.iter().map(|host| host.place.clone()).collect();
         let database = base.get_database().unwrap_or(base.get_username());
-        let source = options.password_source.clone();
         let mut settings = options.settings.clone();
         settings.retain(|(name, _)| name != "application_name");
         Ok(Arc::new(Self {
             name: format!("{database} at {}", places.join(",")),
-            generation: Arc::default(),
-            lifetime: options.connection_lifetime,
+            primary: Primary::new("PostgreSQL", places, options),
             hosts,
-            primary: AtomicUsize::new(0),
-            password: source.map(|source| RefreshedPassword::new(source, options.password.clone())),
-            private_roots: PrivateRoots::of(&options.tls, base.get_ssl_mode()),
+            private_roots: tls::private_roots(&options.tls, base.get_ssl_mode()),
             settings,
         }))
     }
@@ -85,28 +76,15 @@ impl Server {
             Purpose::Inspection if self.hosts.len() > 1 => Purpose::General,
             other => other,
         };
-        let password = match &self.password {
-            Some(password) => Some(password.current().await),
-            None => None,
-        };
-        let password = password.as_deref();
-        let attempt = |index: usize| async move {
+        let attempt = |index: usize, password: Option<String>| async move {
             let host = &self.hosts[index];
             let session = async {
-                let conn = self.log_in(host, password).await?;
+                let conn = self.log_in(host, password.as_deref()).await?;
                 Session::prepare(conn, purpose, &self.settings).await
             };
             session.await.map_err(|why| host.explain(why))
         };
-        let last = self.primary.load(Ordering::Relaxed);
-        let connected = dial::first_success(self.hosts.len(), last, attempt).await;
-        let (index, session) = connected.map_err(|errors| self.explain(errors))?;
-        if self.primary.swap(index, Ordering::Relaxed) != index {
-            self.generation.advance();
-            let host = &self.hosts[index].place;
-            tracing::info!(host, "connected to another PostgreSQL host");
-        }
-        Ok(session)
+        self.primary.connect(attempt).await
     }
 
     async fn log_in(&self, host: &Host, password: Option<&str>) -> sqlx::Result<PgConnection> {
@@ -129,29 +107,8 @@ impl Server {
 
     async fn open(&self, options: PgConnectOptions) -> sqlx::Result<PgConnection> {
         match &self.private_roots {
-            Some(roots) if options.get_socket().is_none() => roots.connect(options).await,
+            Some(roots) if options.get_socket().is_none() => tls::connect(roots, options).await,
             _ => options.connect().await,
-        }
-    }
-
-    /// Joins the errors of all hosts. The result is `Invalid` only if no retry can help.
-    fn explain(&self, errors: Vec<Option<StoreError>>) -> StoreError {
-        let is_invalid = |error| matches!(error, &Some(StoreError::Invalid(_)));
-        let all_invalid = errors.iter().all(is_invalid);
-        let texts = errors.into_iter().zip(&self.hosts).map(|(error, host)| {
-            error.map(pool::reason).unwrap_or_else(|| {
-                format!(
-                    "PostgreSQL at {} did not respond within {} s: check that it is running, that \
-                     no firewall blocks the connection, and that a pooler has free connections",
-                    host.place,
-                    dial::CONNECT_WITHIN.as_secs()
-                )
-            })
-        });
-        let text = texts.collect::<Vec<_>>().join("; ");
-        match all_invalid {
-            true => StoreError::Invalid(text),
-            false => StoreError::Unavailable(text),
         }
     }
 }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use sqlx::{AssertSqlSafe, Executor, PgConnection, Row, SqlSafeStr, SqlStr};
 
 use super::code;
+use crate::pool::Purpose;
 
 /// The startup options, in addition to the user's settings.
 pub(super) const STARTUP: [(&str, &str); 2] =
@@ -46,19 +47,6 @@ const BY_KEY: [(&str, &str); 4] = [
 const CANCEL_ON_CLOSE: (&str, &str) = ("client_connection_check_interval", "500");
 /// Ends abandoned visibility queries on servers without [`CANCEL_ON_CLOSE`].
 const QUERY_TIMEOUT: (&str, &str) = ("statement_timeout", "60000");
-
-/// What a connection is used for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Purpose {
-    General,
-    Lookups,
-    VisibilityQueries,
-    /// Reads the schema version or the members. A single host may be read-only.
-    Inspection,
-    /// Checks the schema when a server starts.
-    Startup,
-    Migration,
-}
 
 /// A connection that is ready for use.
 pub(crate) struct Session {

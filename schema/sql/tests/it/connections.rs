@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use proto_ids::RunKey;
-use schema_sql::{Options, PasswordSource, Plugin, Postgres, schema_setup, schema_status};
+use schema_sql::{Options, PasswordSource, Plugin, ServerOptions, schema_setup, schema_status};
 use schema_store::{CommitError, Store, StoreError, visibility::query::Query};
 
 use crate::{acquire, creation, relay::Relay, server::Server, write_row};
@@ -27,8 +27,12 @@ async fn postgres_connections() {
     errors_name_the_cause(&old).await;
 }
 
-pub(crate) fn over_tcp(port: u16, database: &str, change: impl FnOnce(&mut Postgres)) -> Options {
-    let mut postgres = Postgres {
+pub(crate) fn over_tcp(
+    port: u16,
+    database: &str,
+    change: impl FnOnce(&mut ServerOptions),
+) -> Options {
+    let mut postgres = ServerOptions {
         host: "127.0.0.1".into(),
         port,
         user: "meridian".into(),
@@ -39,7 +43,7 @@ pub(crate) fn over_tcp(port: u16, database: &str, change: impl FnOnce(&mut Postg
     Options::new(Plugin::Postgres(postgres))
 }
 
-async fn open(port: u16, database: &str, change: impl FnOnce(&mut Postgres)) -> Store {
+async fn open(port: u16, database: &str, change: impl FnOnce(&mut ServerOptions)) -> Store {
     let opened = schema_sql::open(over_tcp(port, database, change)).await;
     opened.expect("open")
 }
@@ -235,7 +239,7 @@ async fn max_conns_is_never_exceeded(server: &Server) {
 async fn old_connections_are_replaced(server: &Server) {
     create(server, "lifetime").await;
     let (relay, lifetime) = (Relay::start(server.port).await, Duration::from_millis(100));
-    let limit = |p: &mut Postgres| p.connection_lifetime = Some(lifetime);
+    let limit = |p: &mut ServerOptions| p.connection_lifetime = Some(lifetime);
     let store = open(relay.port, "lifetime", limit).await;
     acquire(&store).await;
     let before = relay.opened();
@@ -311,7 +315,7 @@ async fn errors_name_the_cause(server: &Server) {
         ("postgres", "limited", "", "too many connections for role"),
         ("postgres", "app", "one\ttwo", "SCRAM authentication"),
     ] {
-        let login = |p: &mut Postgres| (p.user, p.password) = (user.into(), password.into());
+        let login = |p: &mut ServerOptions| (p.user, p.password) = (user.into(), password.into());
         let refused = schema_setup(&over_tcp(server.port, database, login)).await;
         let refused = refused.expect_err(expected).to_string();
         assert!(refused.contains(expected), "{refused}");

@@ -152,7 +152,7 @@ impl Server {
 
     /// Over the Unix socket, as fields.
     pub(crate) fn options(&self, database: &str) -> Options {
-        Options::new(schema_sql::Plugin::Postgres(schema_sql::Postgres {
+        Options::new(schema_sql::Plugin::Postgres(schema_sql::ServerOptions {
             host: self.folder.path().display().to_string(),
             port: self.port,
             user: "meridian".to_owned(),

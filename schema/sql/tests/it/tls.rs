@@ -6,7 +6,7 @@ use std::{
 };
 
 use certs::issue::{Issued, Leaf, issue};
-use schema_sql::{Options, Pem, Plugin, Postgres, PostgresTls, TlsMode, schema_setup};
+use schema_sql::{Options, Pem, Plugin, ServerOptions, ServerTls, TlsMode, schema_setup};
 use sqlx::Row;
 
 use crate::{acquire, creation, server::Server};
@@ -46,12 +46,12 @@ async fn a_database_that_asks_for_tls_and_a_certificate_gets_both() {
         return;
     };
     let options = |host: &str, mode, ca: &Issued, own: Option<&Issued>| {
-        Options::new(Plugin::Postgres(Postgres {
+        Options::new(Plugin::Postgres(ServerOptions {
             host: host.into(),
             port: server.port,
             user: "meridian".into(),
             database: "postgres".into(),
-            tls: PostgresTls {
+            tls: ServerTls {
                 mode,
                 root_ca: Some(ca.ca.clone().into()),
                 certificate: own
