@@ -15,6 +15,8 @@ use crate::{
     pem,
 };
 
+mod mysql;
+
 /// Connection parameters of libpq and Go's drivers that only tune the client. Meridian has its own
 /// deadlines and statement cache.
 const CLIENT_TUNING: [&str; 13] = [
@@ -45,12 +47,22 @@ pub enum DatastoreConfig {
     },
     /// A PostgreSQL server.
     Postgres(Box<ServerOptions>),
+    /// A MySQL or MariaDB server.
+    MySql(Box<ServerOptions>),
 }
 
 impl DatastoreConfig {
     /// Whether no other process can be part of the cluster, since none could share the database.
     pub fn is_of_one_process(&self) -> bool {
-        !matches!(self, Self::Postgres(_))
+        self.server().is_none()
+    }
+
+    /// The options of the database server; `None` for an embedded database.
+    pub fn server(&self) -> Option<&ServerOptions> {
+        match self {
+            Self::Memory | Self::Sqlite { .. } => None,
+            Self::Postgres(server) | Self::MySql(server) => Some(server),
+        }
     }
 }
 
@@ -111,16 +123,17 @@ fn datastore(
         .ok_or_else(|| ConfigError::value(&key, "is missing; only SQL datastores are supported"))?;
     match sql.plugin_name.as_str() {
         "sqlite" => sqlite(&key, sql),
-        "postgres12" | "postgres12_pgx" => {
-            Ok(DatastoreConfig::Postgres(Box::new(postgres(&key, sql)?)))
-        }
+        "postgres12" | "postgres12_pgx" => Ok(DatastoreConfig::Postgres(Box::new(server(
+            &key, sql, attributes,
+        )?))),
+        "mysql8" => Ok(DatastoreConfig::MySql(Box::new(mysql::options(&key, sql)?))),
         "" => Err(ConfigError::value(
             format!("{key}.pluginName"),
-            "is missing; use sqlite, postgres12 or postgres12_pgx",
+            "is missing; use sqlite, mysql8, postgres12 or postgres12_pgx",
         )),
         other => Err(ConfigError::value(
             format!("{key}.pluginName"),
-            format!("`{other}` is not supported; use sqlite, postgres12 or postgres12_pgx"),
+            format!("`{other}` is not supported; use sqlite, mysql8, postgres12 or postgres12_pgx"),
         )),
     }
 }
@@ -133,6 +146,7 @@ pub(super) fn is_ignored_attribute(sql: &file::Sql, name: &str) -> bool {
             name.trim_start_matches('_'),
             "mode" | "cache" | "setup" | "journal_mode" | "synchronous"
         ),
+        "mysql8" => mysql::is_ignored_attribute(name),
         _ => {
             let tls = sql.tls.as_ref().filter(|tls| tls.enabled);
             let value = sql.connect_attributes.get(name).map(Scalar::to_string);
@@ -205,7 +219,12 @@ fn sqlite(key: &str, sql: &file::Sql) -> Result<DatastoreConfig, ConfigError> {
     }
 }
 
-fn postgres(key: &str, sql: &file::Sql) -> Result<ServerOptions, ConfigError> {
+/// Reads the keys that all database servers share. `attributes` applies `connectAttributes`.
+fn server(
+    key: &str,
+    sql: &file::Sql,
+    attributes: fn(&str, &file::Sql, &mut ServerOptions) -> Result<(), ConfigError>,
+) -> Result<ServerOptions, ConfigError> {
     let addresses = sql.connect_addr.split(',');
     let hosts = addresses.map(|address| place(key, sql, address.trim()));
     let mut other_hosts = hosts.collect::<Result<Vec<_>, _>>()?;
@@ -248,8 +267,12 @@ fn place(key: &str, sql: &file::Sql, address: &str) -> Result<(String, u16), Con
         }
     };
     if is_socket && !address.starts_with('/') {
+        let expected = match sql.plugin_name.as_str() {
+            "mysql8" => "path such as /run/mysqld/mysqld.sock",
+            _ => "directory such as /run/postgresql",
+        };
         return Err(wrong(format!(
-            "`{address}` is not a unix socket directory such as /run/postgresql"
+            "`{address}` is not a unix socket {expected}"
         )));
     }
     let (host, port) = match address.rsplit_once(':') {

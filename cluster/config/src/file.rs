@@ -105,17 +105,18 @@ pub struct Datastore {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Sql {
-    /// `sqlite`, `postgres12` or `postgres12_pgx`.
+    /// `sqlite`, `mysql8` (also for MariaDB), `postgres12` or `postgres12_pgx`.
     pub plugin_name: String,
     /// Database name. For SQLite, the path of the file.
     pub database_name: String,
-    /// `host:port`, or the directory of a unix socket with `connectProtocol: unix`. Separate
-    /// several hosts with commas; Meridian uses the one that accepts writes.
+    /// `host:port`, or with `connectProtocol: unix` a socket (for PostgreSQL, its directory).
+    /// Separate several hosts with commas; Meridian uses the one that accepts writes.
     pub connect_addr: String,
     /// `tcp` or `unix`. Default: `tcp`.
     pub connect_protocol: Option<String>,
     /// Driver options. PostgreSQL: `sslmode`, `sslrootcert`, `sslcert`, `sslkey`,
-    /// `target_session_attrs`, `application_name` and session settings. SQLite: `mode: memory`.
+    /// `target_session_attrs`, `application_name` and session settings. MySQL: `tls`,
+    /// `allowCleartextPasswords` and session variables. SQLite: `mode: memory`.
     pub connect_attributes: BTreeMap<String, Scalar>,
     /// Database user.
     pub user: String,
@@ -126,13 +127,13 @@ pub struct Sql {
     /// Command that prints the password, instead of `password`. It runs when the configuration is
     /// loaded, and for new connections.
     pub password_command: Option<PasswordCommand>,
-    /// Maximum number of connections to PostgreSQL per process. 0 means the default.
+    /// Maximum number of connections to the server per process. 0 means the default.
     pub max_conns: Option<u32>,
     /// TLS for database connections.
     pub tls: Option<DatabaseTls>,
     /// Connections are kept.
     pub max_idle_conns: Unused,
-    /// Age after which a connection to PostgreSQL is replaced, such as `1h`. If unset or 0,
+    /// Age after which a connection to the server is replaced, such as `1h`. If unset or 0,
     /// connections are kept.
     pub max_conn_lifetime: Option<Scalar>,
     /// Partitions of a scan.

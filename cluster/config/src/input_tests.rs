@@ -189,7 +189,7 @@ fn an_error_does_not_depend_on_the_password() {
         let keys = format!("postgres, password: {password}");
         load_text(&STORE.replace("postgres12", &keys)).expect_err("an old plugin")
     };
-    assert!(error("x").contains("`postgres` is not supported; use sqlite, postgres12"));
+    assert!(error("x").contains("`postgres` is not supported; use sqlite, mysql8"));
     assert_eq!(error("postgres"), error("x"));
     assert_eq!(error("${WORD}"), error("x"));
     let joined = load_text(&STORE.replace("db }", "db, password:s3cret }")).expect_err("no space");

@@ -85,8 +85,8 @@ fn mistakes_are_named_with_a_remedy() {
         ),
         (
             "pluginName: postgres12",
-            "pluginName: mysql8",
-            "use sqlite, postgres12 or postgres12_pgx",
+            "pluginName: oracle",
+            "use sqlite, mysql8, postgres12 or postgres12_pgx",
         ),
         (
             "initialFailoverVersion: 1",

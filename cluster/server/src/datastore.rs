@@ -77,13 +77,10 @@ pub(crate) async fn members(config: &NodeConfig) -> Result<Vec<MemberRecord>, St
 
 /// Checks that the files that the datastores name can be read.
 pub(crate) fn check_files(config: &NodeConfig) -> anyhow::Result<()> {
-    for datastore in config.datastores() {
-        let DatastoreConfig::Postgres(postgres) = datastore else {
-            continue;
-        };
-        let certificate = postgres.tls.certificate.as_ref();
+    for server in config.datastores().filter_map(DatastoreConfig::server) {
+        let certificate = server.tls.certificate.as_ref();
         let all = certificate.into_iter().flat_map(|(file, key)| [file, key]);
-        for pem in all.chain(&postgres.tls.root_ca) {
+        for pem in all.chain(&server.tls.root_ca) {
             let Pem::File(file) = pem else { continue };
             std::fs::File::open(file)
                 .with_context(|| format!("cannot read the database TLS file {}", file.display()))?;
@@ -102,6 +99,7 @@ fn name(datastore: &DatastoreConfig) -> &'static str {
         DatastoreConfig::Memory => "memory",
         DatastoreConfig::Sqlite { .. } => "sqlite",
         DatastoreConfig::Postgres(_) => "postgres12",
+        DatastoreConfig::MySql(_) => "mysql8",
     }
 }
 
@@ -110,6 +108,7 @@ fn sql_options(datastore: &DatastoreConfig) -> Options {
         DatastoreConfig::Memory => Options::ephemeral(),
         DatastoreConfig::Sqlite { path } => Options::sqlite(path),
         DatastoreConfig::Postgres(server) => Options::new(Plugin::Postgres((**server).clone())),
+        DatastoreConfig::MySql(server) => Options::new(Plugin::MySql((**server).clone())),
     }
 }
 

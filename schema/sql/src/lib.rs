@@ -1,17 +1,18 @@
-//! The stores over SQL databases: SQLite (embedded, the default) and PostgreSQL 13 or newer, with their
-//! migrations. The one crate that knows sqlx. What a store means is said by `schema-store` and its conformance
-//! suite; here is only how each database is made to do it fast: a commit batch is one call on both.
+//! The stores on SQL databases, with their migrations: SQLite (embedded, the default), PostgreSQL
+//! and MySQL. This is the only crate that uses sqlx. `schema-store` defines the contract.
 //!
-//! Statements that both databases read alike are written once, in `plain`, and compiled once per driver;
-//! everything that is hot or locks is written out per database.
+//! Statements that the databases share are written once, in `plain`, and compiled once per driver.
+//! They must stay within what `mysql/translate.rs` handles. Hot paths are written per database.
 
 #![expect(
     clippy::duplicate_mod,
-    reason = "statements that both databases read alike are compiled once per driver"
+    reason = "statements that the databases share are compiled once per driver"
 )]
 
+mod literal;
 mod lookups;
 mod migrate;
+mod mysql;
 mod options;
 mod password;
 mod place;
@@ -33,7 +34,7 @@ pub use password::PasswordSource;
 pub use sqlite::Copied;
 pub use stats::Stats;
 
-/// Opens the store. An embedded database is set up or upgraded on the way; a PostgreSQL one only if
+/// Opens the store. An embedded database is set up or upgraded on the way; a server's only if
 /// `auto_setup` says so, and is otherwise refused unless its schema is the one this program knows.
 pub async fn open(options: Options) -> Result<Store, StoreError> {
     Ok(open_with_counters(options).await?.0)
@@ -48,6 +49,7 @@ pub async fn open_with_counters(options: Options) -> Result<(Store, WalCounters)
             let (store, source) = postgres::open(postgres, &options).await?;
             (store, Some(source))
         }
+        Plugin::MySql(mysql) => (mysql::open(mysql, &options).await?, None),
     };
     let stats = options.stats;
     Ok((store, WalCounters { source, stats }))
@@ -70,6 +72,7 @@ pub async fn schema_upgrade(options: &Options) -> Result<Vec<SchemaStatus>, Stor
     match &options.plugin {
         Plugin::Sqlite(sqlite) => sqlite::schema(sqlite, migrate::Wish::Upgrade).await,
         Plugin::Postgres(postgres) => postgres::schema(postgres, migrate::Wish::Upgrade).await,
+        Plugin::MySql(mysql) => mysql::schema(mysql, migrate::Wish::Upgrade).await,
     }
 }
 
@@ -79,6 +82,7 @@ pub async fn schema_status(options: &Options) -> Result<Vec<SchemaStatus>, Store
     match &options.plugin {
         Plugin::Sqlite(sqlite) => sqlite::schema(sqlite, migrate::Wish::Look).await,
         Plugin::Postgres(postgres) => postgres::schema(postgres, migrate::Wish::Look).await,
+        Plugin::MySql(mysql) => mysql::schema(mysql, migrate::Wish::Look).await,
     }
 }
 
@@ -88,6 +92,7 @@ pub async fn members(options: &Options) -> Result<Vec<MemberRecord>, StoreError>
     match &options.plugin {
         Plugin::Sqlite(_) => Ok(Vec::new()),
         Plugin::Postgres(postgres) => postgres::members(postgres).await,
+        Plugin::MySql(mysql) => mysql::members(mysql).await,
     }
 }
 
@@ -111,6 +116,7 @@ pub async fn backup(
         Plugin::Sqlite(_) => Err(StoreError::Invalid(
             "an in-memory store cannot be backed up".to_owned(),
         )),
+Plugin::MySql(_) => Err(StoreError::Invalid("back up MySQL with its own tools: mysqldump --single-transaction, or physical backups with binary logs".to_owned())),
         Plugin::Postgres(_) => Err(StoreError::Invalid(
             "back up PostgreSQL with its own tools: pg_dump for a snapshot, or base backups with WAL archiving"
                 .to_owned(),

@@ -96,7 +96,13 @@ pub(crate) const POSTGRES: &[Migration] = migrations!("postgres":
     12 "0012_records" V3,
 );
 
-/// The version table and the level table, the same text for both databases. The levels have a table
+/// MySQL. It has no transactional DDL, so every statement of a step must be repeatable.
+pub(crate) const MYSQL: &[Migration] = migrations!("mysql":
+    1 "0001_store" V4,
+    2 "0002_visibility" V4,
+);
+
+/// The version table and the level table, the same text for all databases. The levels have a table
 /// of their own so that the version table stays as earlier releases created it.
 pub(crate) const VERSION_TABLE: &str = "CREATE TABLE IF NOT EXISTS schema_version (
     version BIGINT NOT NULL PRIMARY KEY,

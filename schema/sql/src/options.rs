@@ -17,12 +17,13 @@ pub struct Options {
 
 /// The databases.
 #[derive(Clone, Debug)]
-#[expect(clippy::large_enum_variant, reason = "a process has one or two")]
 pub enum Plugin {
     /// Embedded.
     Sqlite(Sqlite),
-    /// A server.
+    /// PostgreSQL.
     Postgres(ServerOptions),
+    /// MySQL or MariaDB.
+    MySql(ServerOptions),
 }
 
 /// An embedded database.
@@ -41,7 +42,7 @@ pub struct Sqlite {
 pub struct ServerOptions {
     /// PostgreSQL only: `postgres://user:password@host:port/database?...`
     pub url: String,
-    /// Host name, or the folder of a Unix socket.
+    /// Host name, or a Unix socket: its folder for PostgreSQL, its path for MySQL.
     pub host: String,
     /// Port; 0 for the default.
     pub port: u16,
@@ -53,6 +54,8 @@ pub struct ServerOptions {
     pub password: String,
     /// Where to read the password again for new connections.
     pub password_source: Option<PasswordSource>,
+    /// MySQL only: whether the server may ask for the password itself, as token logins do.
+    pub allows_cleartext_password: bool,
     /// Database.
     pub database: String,
     /// Most connections.
@@ -88,7 +91,7 @@ pub enum Pem {
 /// The TLS mode: what is verified of a server before it is trusted. Stricter modes are greater.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TlsMode {
-    /// As the URL or the environment says; otherwise encryption where the server offers it.
+    /// PostgreSQL: as the URL or the environment says, otherwise `Preferred`. MySQL: `Disabled`.
     #[default]
     Unset,
     /// Plaintext.
@@ -172,6 +175,7 @@ impl Default for ServerOptions {
             port: 0,
             other_hosts: Vec::new(),
             password_source: None,
+            allows_cleartext_password: false,
             connection_lifetime: None,
             user: String::new(),
             password: String::new(),

@@ -30,7 +30,7 @@ mod sizes;
 
 use deadlines::Deadlines;
 pub(crate) use primary::Primary;
-pub(crate) use purpose::Purpose;
+pub(crate) use purpose::{CANCEL_AFTER, Purpose, QUERY_WITHIN};
 pub(crate) use sizes::Sizes;
 
 /// A connection that was unused for this long is checked before its next use.
@@ -47,6 +47,9 @@ pub(crate) trait Connector: Send + Sync + 'static {
     /// An open connection of the driver.
     type Session: Send + 'static;
 
+    /// Whether closing a connection cancels its statement. If not, only [`Self::drain`] can.
+    const CLOSING_CANCELS: bool;
+
     /// Opens a session, within a deadline of its own.
     fn connect(&self) -> impl Future<Output = Result<Self::Session, StoreError>> + Send;
 
@@ -54,7 +57,7 @@ pub(crate) trait Connector: Send + Sync + 'static {
     fn roll_back(session: &mut Self::Session) -> impl Future<Output = sqlx::Result<()>> + Send;
 
     /// Waits for the statement of a caller that left, and rolls back a transaction if one is open.
-    fn drain(session: &mut Self::Session) -> impl Future<Output = sqlx::Result<()>> + Send;
+    fn drain(&self, session: &mut Self::Session) -> impl Future<Output = sqlx::Result<()>> + Send;
 
     /// Tells the server that the session ends.
     fn close(session: Self::Session) -> impl Future<Output = ()> + Send;
@@ -216,7 +219,7 @@ impl<C: Connector> Pool<C> {
     async fn clean(&self, mut open: Open<C::Session>, state: State) {
         let (session, limits) = (&mut open.session, &self.limits);
         let cleaned = match state {
-            State::Running => timeout(limits.drain_within, C::drain(session)).await,
+            State::Running => timeout(limits.drain_within, self.connector.drain(session)).await,
             _ => timeout(ROLL_BACK_WITHIN, C::roll_back(session)).await,
         };
         let has_failed = match cleaned {

@@ -1,7 +1,6 @@
-//! List filters as SQL with bound values, in the words both databases share.
+//! List filters as SQL with bound values, for each dialect.
 
 use std::{
-    borrow::Cow,
     fmt::Write,
     mem::discriminant,
     time::{SystemTime, UNIX_EPOCH},
@@ -10,16 +9,19 @@ use std::{
 use proto_ids::{NamespaceId, RunId, Timestamp};
 use schema_store::visibility::{
     DELETE_KEPT, Position, VisibilityRecord,
-    query::{Column, Expr, Kind, Op, Query, Value},
+    query::{Column, Expr, Op, Query, Value},
 };
 
-use crate::search_attributes::WORDS;
+use crate::literal::Literal;
 
+mod attribute_table;
+mod column;
 mod narrow;
 mod text;
 
+use column::{lists_of, sql_of};
 pub(crate) use narrow::Range;
-use narrow::{beyond, stretches};
+use narrow::{beyond, close_range, stretches};
 
 /// A [`Range`] with fewer rows is read from its index and sorted, wherever they are.
 const FEW: i64 = 5_000;
@@ -34,10 +36,10 @@ const PLANNED_DEPTH_MAX: usize = 6;
 /// The order of lists.
 const ORDER: &str = "close_key DESC, start_time DESC, run_id";
 
-/// The columns of a row, in the order in which rows are read.
+/// The columns of a row before its search attributes.
 const COLUMNS: &str = "workflow_id, run_id, version, workflow_type, task_queue, status, start_time, \
     execution_time, close_key, history_length, history_size, state_transition_count, parent_workflow_id, \
-    parent_run_id, root_workflow_id, root_run_id, memo, CAST(search_attributes AS TEXT)";
+    parent_run_id, root_workflow_id, root_run_id, memo";
 
 /// The row of a run that was removed: it holds the version, and the time of the removal as its start. Status 0 keeps it
 /// out of lists, its close time behind all others.
@@ -73,11 +75,30 @@ pub(crate) enum Dialect {
     Sqlite,
     /// PostgreSQL.
     Postgres,
+    /// MySQL and MariaDB. Values are written as literals, and search attributes have their own table.
+    MySql,
+}
+
+impl Dialect {
+    /// Converts a column to text.
+    fn text_of(self, column: &str) -> String {
+        match self {
+            Self::Sqlite | Self::Postgres => format!("CAST({column} AS TEXT)"),
+            Self::MySql => format!("CAST({column} AS BINARY)"),
+        }
+    }
+
+    /// The columns of a row, in the order in which rows are read.
+    fn columns(self) -> String {
+        format!("{COLUMNS}, {}", self.text_of("search_attributes"))
+    }
 }
 
 /// A statement and its values; `$1` is the first.
 pub(crate) struct Statement {
     dialect: Dialect,
+    /// The namespace id, as a parameter or a literal.
+    namespace: String,
     /// A column whose index is not to be used.
     unindexed: Option<Column>,
     pub(crate) sql: String,
@@ -134,6 +155,7 @@ impl Statement {
                 Dialect::Sqlite => {
                     " AND (search_attributes -> 'Keyword' ->> 'TemporalNamespaceDivision') IS NULL"
                 }
+                Dialect::MySql => " AND division IS NULL",
                 // Of `IS NULL` the planner expects few runs, and would read and sort all there are.
                 Dialect::Postgres => {
                     " AND (search_attributes -> 'Keyword' ? 'TemporalNamespaceDivision') IS NOT TRUE"
@@ -148,11 +170,11 @@ impl Statement {
         let mut order = " ORDER BY ".to_owned();
         for sort in &query.order_by {
             let direction = if sort.is_descending { "DESC" } else { "ASC" };
-            let _ = write!(
-                order,
-                "{} {direction} NULLS LAST, ",
-                sql_of(dialect, sort.column)
-            );
+            let column = sql_of(dialect, sort.column);
+            let _ = match dialect {
+                Dialect::MySql => write!(order, "{column} IS NULL, {column} {direction}, "),
+                _ => write!(order, "{column} {direction} NULLS LAST, "),
+            };
         }
         let _ = write!(order, "{ORDER} LIMIT {limit}");
         let parts = statement.parts(query, last_close(after));
@@ -165,14 +187,17 @@ impl Statement {
                 format!("({}) AS parts", pages.join(" UNION ALL "))
             }
         };
-        statement.sql = format!("SELECT {COLUMNS} FROM {rows}{order}");
+        statement.sql = format!("SELECT {} FROM {rows}{order}", dialect.columns());
         statement
     }
 
     /// The conditions so far, once for each stretch of close keys in which rows can be.
     fn parts(&mut self, query: &Query, until: i64) -> Vec<String> {
         let conditions = std::mem::take(&mut self.sql);
-        let all = stretches(query.filter.as_ref(), until);
+        let all = match self.dialect {
+            Dialect::MySql => vec![close_range(query.filter.as_ref(), until)],
+            _ => stretches(query.filter.as_ref(), until),
+        };
         all.iter().map(|one| conditions.clone() + one).collect()
     }
 
@@ -205,13 +230,18 @@ impl Statement {
         let mut statement = Self::start(dialect, namespace_id);
         statement.filter(query);
         let division = sql_of(dialect, Column::DIVISION);
+        let has_division = match dialect {
+            Dialect::MySql => statement.runs_with(Column::DIVISION, "TRUE"),
+            _ => format!("{division} >= ''"),
+        };
+        let status = dialect.text_of("status");
         let count = |part: &String| {
             let rows = format!(" FROM visibility{part}");
             // The indexes that all runs are counted by do not know of divisions. Few runs have one, and these have an index of
             // their own: they are taken off.
-            let divided = format!("{rows} AND {division} >= ''");
+            let divided = format!("{rows} AND {has_division}");
             let by_status = |sign: &str, rows: &str| {
-                format!("SELECT CAST(status AS TEXT), {sign}count(*){rows} GROUP BY status")
+                format!("SELECT {status}, {sign}count(*){rows} GROUP BY status")
             };
             match (query.group_by, query.without_divisions) {
                 (Some(Column::DIVISION), _) => format!(
@@ -236,7 +266,8 @@ impl Statement {
         let mut statement = Self::start(dialect, namespace_id);
         let run = statement.bind(Value::Text(run_id.to_owned()));
         statement.sql = format!(
-            "SELECT {COLUMNS} FROM visibility{} AND run_id = {run}",
+            "SELECT {} FROM visibility{} AND run_id = {run}",
+            dialect.columns(),
             statement.sql
         );
         statement
@@ -244,18 +275,28 @@ impl Statement {
 
     /// The conditions that every statement has.
     fn start(dialect: Dialect, namespace_id: &str) -> Self {
-        Self {
+        let mut statement = Self {
             dialect,
+            namespace: String::new(),
             unindexed: None,
-            sql: " WHERE namespace_id = $1 AND status <> 0".to_owned(),
-            values: vec![Value::Text(namespace_id.to_owned())],
-        }
+            sql: String::new(),
+            values: Vec::new(),
+        };
+        statement.namespace = statement.bind(Value::Text(namespace_id.to_owned()));
+        statement.sql = format!(
+            " WHERE namespace_id = {} AND status <> 0",
+            statement.namespace
+        );
+        statement
     }
 
     fn filter(&mut self, query: &Query) {
         if let Some(filter) = &query.filter {
             self.push(" AND ");
             self.expr(filter);
+            if self.dialect == Dialect::MySql {
+                self.narrow_by_attributes(filter);
+            }
         }
     }
 
@@ -274,6 +315,9 @@ impl Statement {
     }
 
     fn bind(&mut self, value: Value) -> String {
+        if self.dialect == Dialect::MySql {
+            return Literal::from(&value).to_string();
+        }
         self.values.push(value);
         format!("${}", self.values.len())
     }
@@ -315,6 +359,9 @@ impl Statement {
             }
             Expr::Compare { column, op, value } => self.compare(*column, *op, value),
             Expr::In { column, values } => self.any_in(*column, values),
+            Expr::Contains { column, terms } if self.dialect == Dialect::MySql => {
+                self.push(&attribute_table::has_term(*column, terms))
+            }
             Expr::Contains { column, terms } => self.any_term(*column, terms),
             Expr::Between { column, low, high } => {
                 let (low, high) = (self.bind(low.clone()), self.bind(high.clone()));
@@ -349,6 +396,9 @@ impl Statement {
         let places = self.bind_list(values);
         let sql = sql_of(self.dialect, column);
         let _ = match column.is_list() {
+            true if self.dialect == Dialect::MySql => self
+                .sql
+                .write_str(&attribute_table::has_entry(column, &places)),
             true => write!(
                 self.sql,
                 "EXISTS (SELECT 1 FROM json_each({sql}) WHERE value IN ({places}))"
@@ -374,11 +424,15 @@ impl Statement {
     }
 
     fn compare(&mut self, column: Column, op: Op, value: &Value) {
-        let place = self.bind(value.clone());
         let column = match op {
             Op::Eq => sql_of(self.dialect, column).into_owned(),
             _ => self.compared(column),
         };
+        self.compare_sql(&column, op, value);
+    }
+
+    fn compare_sql(&mut self, column: &str, op: Op, value: &Value) {
+        let place = self.bind(value.clone());
         let sign = match op {
             Op::Eq => "=",
             Op::Ne => "<>",
@@ -406,57 +460,4 @@ impl Statement {
 fn last_close(after: Option<&Position>) -> i64 {
     let in_usual_order = after.filter(|after| after.keys.is_empty());
     in_usual_order.map_or(i64::MAX, |after| after.close)
-}
-
-/// Where the lists of a column's type stand.
-fn lists_of(column: Column) -> &'static str {
-    match column.kind() {
-        Kind::Text => WORDS,
-        _ => column.type_name(),
-    }
-}
-
-/// The column as an expression that is null where the attribute has no value. The indexes of attributes have the same ones.
-fn sql_of(dialect: Dialect, column: Column) -> Cow<'static, str> {
-    let sql = match column {
-        Column::Attribute(name, kind) => {
-            let values = format!("search_attributes -> '{}'", lists_of(column));
-            return Cow::Owned(match kind {
-                Kind::Keyword if dialect == Dialect::Postgres => {
-                    format!("(({values} ->> '{name}') COLLATE \"C\")")
-                }
-                Kind::Keyword => format!("({values} ->> '{name}')"),
-                Kind::KeywordList | Kind::Text => format!("({values} -> '{name}')"),
-                Kind::Bool => format!(
-                    "(CASE CAST({values} -> '{name}' AS TEXT) WHEN 'true' THEN 1 WHEN 'false' THEN 0 END)"
-                ),
-                Kind::Int | Kind::Double | Kind::Datetime | Kind::Duration | Kind::Status => {
-                    format!("CAST({values} ->> '{name}' AS BIGINT)")
-                }
-            });
-        }
-        Column::WorkflowId => "workflow_id",
-        Column::RunId => "run_id",
-        Column::WorkflowType => "workflow_type",
-        Column::TaskQueue => "task_queue",
-        Column::ExecutionStatus => "status",
-        Column::StartTime => "start_time",
-        Column::ExecutionTime => "execution_time",
-        Column::CloseTime => "NULLIF(close_key, 9223372036854775807)",
-        Column::ExecutionDuration => "(NULLIF(close_key, 9223372036854775807) - execution_time)",
-        Column::HistoryLength => {
-            "(CASE WHEN close_key < 9223372036854775807 THEN history_length END)"
-        }
-        Column::HistorySizeBytes => {
-            "(CASE WHEN close_key < 9223372036854775807 THEN history_size END)"
-        }
-        Column::StateTransitionCount => {
-            "(CASE WHEN close_key < 9223372036854775807 THEN state_transition_count END)"
-        }
-        Column::ParentWorkflowId => "NULLIF(parent_workflow_id, '')",
-        Column::ParentRunId => "NULLIF(parent_run_id, '')",
-        Column::RootWorkflowId => "NULLIF(root_workflow_id, '')",
-        Column::RootRunId => "NULLIF(root_run_id, '')",
-    };
-    Cow::Borrowed(sql)
 }

@@ -331,7 +331,7 @@ async fn open_store(
     anyhow::ensure!(
         roles.len() == Role::ALL.len()
             || !(config.datastore.is_of_one_process() || config.visibility.is_of_one_process()),
-        "an SQLite or in-memory store supports only one process; run all four services in one process, or use PostgreSQL"
+        "an SQLite or in-memory store supports only one process; run all four services in one process, or use PostgreSQL or MySQL"
     );
     let stats = Arc::default();
     let (mut store, counters) = datastore::open_default(config, &stats).await?;

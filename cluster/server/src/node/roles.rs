@@ -454,7 +454,7 @@ fn frontend(
 fn lanes(datastore: &DatastoreConfig) -> usize {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     match datastore {
-        DatastoreConfig::Postgres { .. } if cores > 2 => 2,
+        DatastoreConfig::Postgres(_) | DatastoreConfig::MySql(_) if cores > 2 => 2,
         _ => 1,
     }
 }

@@ -10,8 +10,8 @@ use schema_store::{
     },
 };
 
-use super::{Backend, fail};
-use crate::text::Text;
+use super::{Backend, DIALECT, fail};
+use crate::{text::Text, visibility_sql::Dialect};
 
 /// A row of a run's one query: the run itself (kind null), or an item.
 pub(super) type Part = (Option<i64>, String, Option<i64>, Vec<u8>, Option<Vec<u8>>);
@@ -91,17 +91,27 @@ impl ExecutionStore for Backend {
         limit: usize,
     ) -> Result<Vec<TimerRow>, StoreError> {
         let mut conn = self.db.read().await?;
-        let rows = sqlx::query_as(
-            "SELECT fire_at, task_id, data FROM timer
-             WHERE shard_id = $1 AND (fire_at, task_id) > ($2, $3) AND fire_at <= $4
-             ORDER BY fire_at, task_id LIMIT CAST($5 AS BIGINT)",
-        )
-        .bind(i64::from(shard.get()))
-        .bind(after.0.nanos())
-        .bind(after.1.get())
-        .bind(until.nanos())
-        .bind(limit_of(limit))
-        .fetch_all(&mut *conn);
+        let query = match DIALECT {
+            // MySQL does not seek to a row comparison.
+            Dialect::MySql => sqlx::query_as(
+                "SELECT fire_at, task_id, data FROM timer
+                 WHERE fire_at >= ? AND shard_id = ? AND (fire_at, task_id) > (?, ?) AND fire_at <= ?
+                 ORDER BY fire_at, task_id LIMIT ?",
+            )
+            .bind(after.0.nanos()),
+            _ => sqlx::query_as(
+                "SELECT fire_at, task_id, data FROM timer
+                 WHERE shard_id = $1 AND (fire_at, task_id) > ($2, $3) AND fire_at <= $4
+                 ORDER BY fire_at, task_id LIMIT CAST($5 AS BIGINT)",
+            ),
+        };
+        let rows = query
+            .bind(i64::from(shard.get()))
+            .bind(after.0.nanos())
+            .bind(after.1.get())
+            .bind(until.nanos())
+            .bind(limit_of(limit))
+            .fetch_all(&mut *conn);
         let rows: Vec<(i64, i64, Vec<u8>)> = rows.await.map_err(fail)?;
         let row = |(fire_at, task_id, data): (i64, i64, Vec<u8>)| TimerRow {
             fire_at: Timestamp::from_nanos(fire_at),
@@ -119,17 +129,27 @@ impl ExecutionStore for Backend {
     ) -> Result<Vec<RunKey>, StoreError> {
         let after = after.unwrap_or_default();
         let mut conn = self.db.read().await?;
-        let rows = sqlx::query_as(
-            "SELECT namespace_id, workflow_id, run_id FROM run
-             WHERE shard_id = $1 AND (run_id, namespace_id, workflow_id) > ($2, $3, $4)
-             ORDER BY run_id, namespace_id, workflow_id LIMIT CAST($5 AS BIGINT)",
-        )
-        .bind(i64::from(shard.get()))
-        .bind(after.run_id.as_str())
-        .bind(after.namespace_id.as_str())
-        .bind(after.workflow_id.as_str())
-        .bind(limit_of(limit))
-        .fetch_all(&mut *conn);
+        let query = match DIALECT {
+            // MySQL does not seek to a row comparison.
+            Dialect::MySql => sqlx::query_as(
+                "SELECT namespace_id, workflow_id, run_id FROM run
+                 WHERE run_id >= ? AND shard_id = ? AND (run_id, namespace_id, workflow_id) > (?, ?, ?)
+                 ORDER BY run_id, namespace_id, workflow_id LIMIT ?",
+            )
+            .bind(after.run_id.as_str()),
+            _ => sqlx::query_as(
+                "SELECT namespace_id, workflow_id, run_id FROM run
+                 WHERE shard_id = $1 AND (run_id, namespace_id, workflow_id) > ($2, $3, $4)
+                 ORDER BY run_id, namespace_id, workflow_id LIMIT CAST($5 AS BIGINT)",
+            ),
+        };
+        let rows = query
+            .bind(i64::from(shard.get()))
+            .bind(after.run_id.as_str())
+            .bind(after.namespace_id.as_str())
+            .bind(after.workflow_id.as_str())
+            .bind(limit_of(limit))
+            .fetch_all(&mut *conn);
         let rows: Vec<(Text, Text, Text)> = rows.await.map_err(fail)?;
         Ok(rows
             .into_iter()

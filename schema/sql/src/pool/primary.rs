@@ -46,11 +46,11 @@ impl Primary {
         purpose: Purpose,
         size: u32,
     ) -> Arc<Pool<C>> {
-        Pool::new(
-            connector,
-            purpose.limits(size, self.lifetime),
-            self.generation.clone(),
-        )
+        let mut limits = purpose.limits(size, self.lifetime);
+        if !C::CLOSING_CANCELS {
+            limits.drain_within = limits.deadline;
+        }
+        Pool::new(connector, limits, self.generation.clone())
     }
 
     /// Returns the first session that `attempt` opens. `attempt` receives the index of a host, and

@@ -8,11 +8,11 @@ use super::Limits;
 /// in a row, and has to stay below ten seconds.
 const STATEMENT_WITHIN: Duration = Duration::from_secs(4);
 /// The initial deadline of lists, counts and schema checks.
-const QUERY_WITHIN: Duration = Duration::from_secs(60);
+pub(crate) const QUERY_WITHIN: Duration = Duration::from_secs(60);
 /// The deadline of a migration step, which may rewrite a large table.
 const MIGRATION_WITHIN: Duration = Duration::from_secs(6 * 3600);
-/// How long a list or count may outlive its caller. Closing its connection then cancels it.
-const CANCEL_AFTER: Duration = Duration::from_millis(100);
+/// How long a list or count may outlive its caller before it is cancelled.
+pub(crate) const CANCEL_AFTER: Duration = Duration::from_millis(100);
 
 /// What a connection is used for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -116,6 +116,8 @@ impl Server {
 impl pool::Connector for Connector {
     type Session = Session;
 
+    const CLOSING_CANCELS: bool = true;
+
     async fn connect(&self) -> Result<Session, StoreError> {
         self.server.connect(self.purpose).await
     }
@@ -124,7 +126,7 @@ impl pool::Connector for Connector {
         session.conn.execute("ROLLBACK").await.map(drop)
     }
 
-    async fn drain(session: &mut Session) -> sqlx::Result<()> {
+    async fn drain(&self, session: &mut Session) -> sqlx::Result<()> {
         // The setting suppresses the server's warning if no transaction is open.
         let sql = "SELECT set_config('client_min_messages', 'error', true); ROLLBACK";
         session.conn.execute(sql).await.map(drop)

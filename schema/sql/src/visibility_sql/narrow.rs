@@ -43,6 +43,12 @@ pub(super) fn stretches(filter: Option<&Expr>, until: i64) -> Vec<String> {
     all
 }
 
+/// One condition that covers all [`stretches`], for a database without partial indexes.
+pub(super) fn close_range(filter: Option<&Expr>, until: i64) -> String {
+    let (earliest, latest) = bounds(filter, Column::CloseTime);
+    between((earliest, latest.min(until)))
+}
+
 fn between((low, high): (i64, i64)) -> String {
     match (low, high) {
         (i64::MIN, i64::MAX) => String::new(),
@@ -80,7 +86,7 @@ fn bounds(filter: Option<&Expr>, of: Column) -> (i64, i64) {
 }
 
 /// The conditions of a filter that all have to hold.
-fn terms(filter: Option<&Expr>) -> Vec<&Expr> {
+pub(super) fn terms(filter: Option<&Expr>) -> Vec<&Expr> {
     let (mut rest, mut terms) = (Vec::from_iter(filter), Vec::new());
     while let Some(expr) = rest.pop() {
         match expr {

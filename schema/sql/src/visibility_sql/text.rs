@@ -1,4 +1,4 @@
-//! Filters on Text attributes as SQL.
+//! Filters on Text attributes as SQL, for SQLite and PostgreSQL.
 //!
 //! A term matches if the row's phrase contains it. The row's word list is checked as well, because
 //! PostgreSQL indexes it.
@@ -39,7 +39,7 @@ impl Statement {
     fn term(&mut self, column: Column, term: &str) {
         let (position, present) = match self.dialect {
             Dialect::Sqlite => ("instr", sql_of(self.dialect, column).into_owned()),
-            Dialect::Postgres => ("strpos", format!("(search_attributes -> '{WORDS}')")),
+            _ => ("strpos", format!("(search_attributes -> '{WORDS}')")),
         };
         let folded = words(term);
         let unfolded: Vec<_> = unfolded_words(term).collect();
@@ -75,7 +75,7 @@ impl Statement {
                      WHERE wanted.value NOT IN (SELECT value FROM json_each({stored})))"
                 )
             }
-            Dialect::Postgres => {
+            _ => {
                 let wanted = self.bind(Value::Text(json!({ column.name(): words }).to_string()));
                 format!("(search_attributes -> '{WORDS}') @> CAST({wanted} AS JSONB)")
             }

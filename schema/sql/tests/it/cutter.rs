@@ -24,6 +24,8 @@ pub(crate) enum Cut {
     Fatal = 3,
     /// Like `Answer`, with the error of a PostgreSQL server that cannot sync its log.
     Panic = 4,
+    /// Becomes `Answer` at the next request that contains `COMMIT;`.
+    CommitAnswer = 5,
 }
 
 impl Cut {
@@ -78,6 +80,10 @@ fn pump(from: &TcpStream, to: &TcpStream, here: &'static [Cut], cut: Arc<AtomicU
     thread::spawn(move || {
         let mut buffer = vec![0; 64 * 1024];
         while let Ok(len @ 1..) = from.read(&mut buffer) {
+            let is_armed = cut.load(Ordering::SeqCst) == Cut::CommitAnswer as u8;
+            if is_armed && buffer[..len].windows(7).any(|bytes| bytes == b"COMMIT;") {
+                cut.store(Cut::Answer as u8, Ordering::SeqCst);
+            }
             let never = Cut::Never as u8;
             let disarm = |kind: &&Cut| {
                 cut.compare_exchange(**kind as u8, never, Ordering::SeqCst, Ordering::SeqCst)

@@ -4,6 +4,7 @@ mod connections;
 mod crash;
 mod cutter;
 mod earlier_rows;
+mod mysql;
 mod pooler;
 mod postgres;
 mod relay;
