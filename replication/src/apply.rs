@@ -31,6 +31,7 @@ mod deletion;
 mod error;
 mod finished_actions;
 pub(crate) mod pointer;
+mod reapply_task;
 pub(crate) mod rebuild;
 mod refill;
 mod reopen;
@@ -42,6 +43,7 @@ pub(crate) mod status;
 mod transaction;
 
 pub use context::{Applier, ApplyDeps};
+pub(crate) use reapply_task::ReapplyExecutor;
 pub use repair::RepairLimiter;
 
 use absorb::Work;
@@ -236,6 +238,7 @@ impl Applier {
             name: own.name.clone(),
             initial_version: own.initial_failover_version,
             increment: own.failover_version_increment.max(1),
+            format_level: self.0.clusters.format_level(),
         }
     }
 
@@ -263,10 +266,19 @@ impl Applier {
                         .last()
                         .map(|last| last.version)
                         .unwrap_or_default();
-                    match deleted::is_too_late(txn, at, &work.key, version).await? {
-                        true => Ok(None),
-                        false => absorb::absorb(txn, work, &here).await.map(Some),
+                    if deleted::is_too_late(txn, at, &work.key, version).await? {
+                        return Ok(None);
                     }
+                    let absorbed = absorb::absorb(txn, work, &here).await?;
+                    // A third cluster sends its events to the active cluster itself.
+                    let active = &txn.namespace().active_cluster;
+                    if absorbed.events > 0 && [&here.name, &at.source].contains(&active) {
+                        reapply_task::stage(txn, &work.key.run_id, &absorbed.lost, &here).await?;
+                        for lost in &absorbed.displaced {
+                            reapply_task::stage(txn, &lost.run_id, &lost.events, &here).await?;
+                        }
+                    }
+                    Ok(Some(absorbed))
                 },
             )
             .await;

@@ -7,7 +7,7 @@ use cluster_core::EventBatch;
 use cluster_runtime::SharedClock;
 use cluster_shard::{Shard, Shards};
 use namespaces::{Clusters, Namespace, Registry};
-use proto_ids::{ClusterName, EventId, FailoverVersion, RunKey};
+use proto_ids::{ClusterName, EventId, FailoverVersion, FormatLevel, RunKey};
 use replication_ndc::Missing;
 use replication_peer::remotes::Remotes;
 
@@ -74,6 +74,7 @@ pub(crate) struct LocalCluster {
     pub(super) name: ClusterName,
     pub(super) initial_version: i64,
     pub(super) increment: i64,
+    pub(super) format_level: FormatLevel,
 }
 
 impl LocalCluster {

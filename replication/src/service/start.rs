@@ -3,10 +3,11 @@
 use std::{sync::Arc, time::Duration};
 
 use cluster_runtime::TaskKind;
+use cluster_shard::Executors;
 
 use super::{HostDeps, ReplicationHost, aside, pace, standing, stores::Stores};
 use crate::{
-    apply::{Applier, ApplyDeps, RepairLimiter},
+    apply::{Applier, ApplyDeps, ReapplyExecutor, RepairLimiter},
     metrics::{Sending, Sent},
     sender::{Senders, UnsentRows},
 };
@@ -62,5 +63,13 @@ impl ReplicationHost {
             aside::keep_trying(tried.clone(), meters.clone())
         });
         host
+    }
+
+    /// Adds the executor of the tasks that reapply losing events.
+    pub fn extend_executors(&self, executors: Executors) -> Executors {
+        Executors {
+            timer: Arc::new(ReapplyExecutor::new(self.applier.clone(), executors.timer)),
+            ..executors
+        }
     }
 }

@@ -9,6 +9,7 @@ mod forms;
 mod laws;
 mod losing_side;
 mod pulling;
+mod reapply_task;
 mod reapplying;
 mod refill;
 mod resets;

@@ -73,6 +73,7 @@ pub const NAMESPACE: &str = "3a4c8d6e-90c2-4b61-8d3a-7d7f0c6b2a11";
 
 pub struct Cluster {
     pub shards: Shards,
+    pub host: Arc<ReplicationHost>,
     pub client: ReplicationClient,
     pub registry: Registry,
     pub dlq: ReplicationDlq,
@@ -267,6 +268,7 @@ async fn cluster(
     let tasks_aside = TaskDlq::new(store.queue, name);
     Cluster {
         shards,
+        host,
         client,
         registry,
         dlq,

@@ -222,7 +222,7 @@ fn history(
         host_admin,
     });
     clients.replication.set_local(host.clone(), host.clone());
-    shards.run_queues(cluster_history::executors(ExecutorDeps {
+    let executors = cluster_history::executors(ExecutorDeps {
         registry: context.registry.clone(),
         matching: clients.matching.clone(),
         history: clients.history.clone(),
@@ -234,7 +234,8 @@ fn history(
         ),
         outbound: outbound(context),
         metrics: context.metrics.clone(),
-    }));
+    });
+    shards.run_queues(host.extend_executors(executors));
     let mut mount = RoutesBuilder::default();
     mount.add_service(tuned!(
         HistoryServiceServer::from_arc(service),

@@ -15,7 +15,7 @@ use crate::{
         again,
         context::LocalCluster,
         error::ApplyError,
-        pointer,
+        pointer, reapply_task,
         transaction::{keep_tasks, loaded},
     },
     resend::resend_last_batch,
@@ -81,6 +81,9 @@ pub(super) async fn stage(
     let activities = activities.collect();
     txn.overwrite(run, batches.clone(), tasks).await?;
     let mut to_reapply = update_current_run(txn, run_id, plan.orphans, here).await?;
+    for lost in &to_reapply {
+        reapply_task::stage(txn, &lost.run_id, &lost.events, here).await?;
+    }
     if is_active && !plan.missing.is_empty() {
         // A closed run is reset to take the events, and a reset reads the history from the store.
         if loaded(txn, run_id).await?.is_running() {

@@ -1,0 +1,165 @@
+//! Makes the reapplication of losing events durable.
+//!
+//! The applier reapplies them right after the commit in which they lose. That attempt can fail, and
+//! the retried replication task then finds only duplicates. So the commit also stores a timer task,
+//! which repeats the attempt until the active cluster confirms it. The active cluster deduplicates.
+
+use std::{sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use cluster_core::{MutableState, Task, TaskKind, VersionItem};
+use cluster_shard::{ExecutionMode, Executor, Outcome, QueuedTask, ReadError, Shard, Txn};
+use proto_ids::{EventId, FormatLevel, RunId, RunKey};
+use proto_messages::temporal::api::history::v1::HistoryEvent;
+use replication_ndc::{Reappliable, branch};
+use tokio::sync::Semaphore;
+use tonic::{Code, Status};
+
+use super::{
+    context::{Applier, ApplyTarget, LocalCluster},
+    error::ApplyError,
+    rebuild, status,
+};
+
+/// By this time, the first attempt has usually marked the events as reapplied.
+const DELAY: Duration = Duration::from_secs(2);
+
+/// The first backoff after a failed attempt.
+const BACKOFF: Duration = Duration::from_millis(500);
+
+/// Concurrent attempts of a host. A silent peer must not use up the timer queue's outbound slots.
+const CONCURRENT_MAX: usize = 64;
+
+/// Executes [`TaskKind::Reapply`], and passes every other timer task to `timers`.
+pub(crate) struct ReapplyExecutor {
+    applier: Applier,
+    timers: Arc<dyn Executor>,
+    running: Semaphore,
+}
+
+/// Stages one task for each branch of the run that has some of the `lost` events.
+pub(super) async fn stage(
+    txn: &mut Txn,
+    run_id: &RunId,
+    lost: &[HistoryEvent],
+    here: &LocalCluster,
+) -> Result<(), ApplyError> {
+    if lost.is_empty() || here.format_level < FormatLevel::V4 {
+        return Ok(());
+    }
+    let fire_at = Some(txn.decision_context().borrowed().now.plus(DELAY));
+    let Some(run) = txn.peek(run_id).await? else {
+        return Ok(());
+    };
+    let precedes = |earlier: &HistoryEvent, later: &HistoryEvent| {
+        let mut branches = run.versions.histories.iter().map(|history| &history.items);
+        earlier.event_id < later.event_id
+            && branches.any(|items| {
+                branch::contains(items, item(earlier)) && branch::contains(items, item(later))
+            })
+    };
+    let tasks = lost.chunk_by(precedes).filter_map(|events| {
+        let (first, last) = (item(events.first()?), item(events.last()?));
+        Some(Task {
+            version: last.version,
+            fire_at,
+            kind: TaskKind::Reapply {
+                first_event_id: first.event_id,
+                last_event_id: last.event_id,
+            },
+        })
+    });
+    let tasks = tasks.collect();
+    Ok(txn.add_tasks(run_id, tasks)?)
+}
+
+impl ReapplyExecutor {
+    pub(crate) fn new(applier: Applier, timers: Arc<dyn Executor>) -> Self {
+        Self {
+            applier,
+            timers,
+            running: Semaphore::new(CONCURRENT_MAX),
+        }
+    }
+
+    async fn reapply(
+        &self,
+        shard: &Shard,
+        key: &RunKey,
+        first: EventId,
+        last: VersionItem,
+    ) -> Result<(), Status> {
+        let find_branch = |run: &MutableState| {
+            let mut branches = run.versions.histories.iter();
+            let holder = branches.find(|history| branch::contains(&history.items, last))?;
+            Some((holder.branch.clone(), run.execution_info.reapplied.clone()))
+        };
+        let (token, marks) = match shard.read(key, find_branch).await {
+            Ok(Some(found)) => found,
+            // The run was deleted, or a repair reapplied the branch and then dropped it.
+            Ok(None) | Err(ReadError::NotFound) => return Ok(()),
+            Err(error) => return Err(status::read(error)),
+        };
+        let batches = rebuild::read_from(shard, key, &token, first, last.event_id.next()).await;
+        let batches = batches.map_err(status::shard)?;
+        let events = batches.iter().flat_map(|batch| &batch.events);
+        let lost = Reappliable::pick(&key.run_id, events, |mark| marks.contains(mark));
+        let active_cluster = || {
+            let namespace = self.applier.deps().registry.by_id(&key.namespace_id);
+            let namespace = namespace.filter(|namespace| !namespace.is_deleted())?;
+            Some((namespace.active_cluster.clone(), namespace))
+        };
+        let Some((source, namespace)) = active_cluster() else {
+            return Ok(());
+        };
+        let at = ApplyTarget {
+            source,
+            namespace,
+            shard: shard.clone(),
+        };
+        self.applier.reapply_event(&at, key, &lost.events).await?;
+        match active_cluster() {
+            Some((now, _)) if now != at.source => {
+                Err(Status::unavailable("the active cluster has changed"))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+#[async_trait]
+impl Executor for ReapplyExecutor {
+    async fn execute(&self, shard: &Shard, task: &QueuedTask, mode: ExecutionMode) -> Outcome {
+        let TaskKind::Reapply {
+            first_event_id,
+            last_event_id,
+        } = task.task.kind
+        else {
+            return self.timers.execute(shard, task, mode).await;
+        };
+        let Ok(_permit) = self.running.try_acquire() else {
+            return Outcome::Retry(BACKOFF);
+        };
+        let last = VersionItem {
+            event_id: last_event_id,
+            version: task.task.version,
+        };
+        match Box::pin(self.reapply(shard, &task.run, first_event_id, last)).await {
+            Ok(()) => Outcome::Done,
+            Err(error) if matches!(error.code(), Code::DataLoss | Code::InvalidArgument) => {
+                Outcome::PermanentFailure(error.message().to_owned())
+            }
+            Err(error) => {
+                tracing::debug!(run = %task.run, %error, "cannot reapply losing events; retrying");
+                Outcome::Retry(BACKOFF)
+            }
+        }
+    }
+}
+
+fn item(event: &HistoryEvent) -> VersionItem {
+    VersionItem {
+        event_id: event.event_id.into(),
+        version: event.version.into(),
+    }
+}
