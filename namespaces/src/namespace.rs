@@ -162,9 +162,27 @@ impl Namespace {
         self.handover && self.handover_until == Timestamp::MAX
     }
 
+    /// Whether it is active in this cluster, `here`, and paused because of a database rollback.
+    pub fn is_paused_in(&self, here: &ClusterName) -> bool {
+        self.is_held_since_restore() && self.is_active_in(here) && !self.is_deleted()
+    }
+
+    /// Whether a failover has made it writable in this cluster since the last database rollback.
+    pub(crate) fn is_resumed_in(&self, here: &ClusterName) -> bool {
+        self.is_shared_by(here)
+            && self.is_active_in(here)
+            && !self.is_held_since_restore()
+            && (self.suspect_versions).ends_before(here, self.failover_version)
+    }
+
+    /// Whether the cluster and at least one other have a copy of it, and it is not deleted.
+    pub fn is_shared_by(&self, cluster: &ClusterName) -> bool {
+        self.is_replicated() && !self.is_deleted() && self.lives_in(cluster)
+    }
+
     /// Whether writes are paused for a planned failover, which drains replication. The pause after
     /// a restore or rollback does not.
-    pub(crate) fn is_in_planned_handover(&self) -> bool {
+    pub fn is_in_planned_handover(&self) -> bool {
         self.handover && !self.is_held_since_restore()
     }
 

@@ -6,7 +6,7 @@ mod change;
 mod delete;
 mod directory;
 pub(crate) mod endpoint;
-mod failover;
+pub(crate) mod failover;
 mod handover;
 mod merge;
 mod partial;

@@ -23,6 +23,10 @@ impl SuspectVersions {
         self.0.get(cluster).is_some_and(|last| version <= *last)
     }
 
+    pub(crate) fn ends_before(&self, cluster: &ClusterName, version: FailoverVersion) -> bool {
+        self.0.get(cluster).is_some_and(|last| *last < version)
+    }
+
     /// Returns the entries as they are stored and sent.
     pub fn to_wire<Map: FromIterator<(String, i64)>>(&self) -> Map {
         let entries = self.0.iter();

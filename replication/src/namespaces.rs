@@ -11,7 +11,7 @@ use cluster_runtime::{CancellationToken, TaskKind, Tasks, retry, task::Task};
 use namespaces::{Changed, Manager, Refusal};
 use proto_ids::{ClusterName, NamespaceId, maps::HashMap};
 use proto_messages::Wire;
-use proto_messages::temporal::api::enums::v1::NamespaceState;
+use proto_messages::temporal::api::enums::v1::{NamespaceState, ReplicationState};
 use proto_messages::temporal::server::api::{
     adminservice::v1::{
         GetNamespaceReplicationMessagesRequest, GetNamespaceRequest, GetNamespaceResponse,
@@ -19,7 +19,7 @@ use proto_messages::temporal::server::api::{
     },
     enums::v1::NamespaceOperation,
     replication::v1::{
-        NamespaceTaskAttributes, ReplicationTask, TaskQueueUserDataAttributes,
+        NamespaceTaskAttributes, ReplicationMessages, ReplicationTask, TaskQueueUserDataAttributes,
         replication_task::Attributes,
     },
 };
@@ -32,6 +32,7 @@ use tonic::{Code, Status};
 
 use crate::puller::is_worth_a_line;
 
+mod catch_up;
 mod collisions;
 
 /// Pause between two pulls that brought nothing.
@@ -45,9 +46,6 @@ const MESSAGES_MAX: usize = 1_000;
 
 /// How often the loops are compared with the directory and the ring, without a reason to.
 const RECONCILE_EVERY: Duration = Duration::from_secs(2);
-
-/// Namespaces looked through at once for those that are held.
-const HELD_PAGE: usize = 100;
 
 /// "Not told" on the wire.
 const UNKNOWN: i64 = -1;
@@ -165,7 +163,6 @@ async fn pull_for_ever(deps: &NamespacePullerDeps, source: &ClusterName) {
     let (mut retrieved, mut processed) = (UNKNOWN, UNKNOWN);
     let mut pauses = FETCH_RETRY.pauses();
     let mut failures = 0_u32;
-    let mut asked = false;
     let mut own_id = String::new();
     loop {
         // The source resends all namespaces to a new database that claims no position.
@@ -173,9 +170,6 @@ async fn pull_for_ever(deps: &NamespacePullerDeps, source: &ClusterName) {
         if own_id != own.cluster_id {
             own_id.clone_from(&own.cluster_id);
             (retrieved, processed) = (UNKNOWN, UNKNOWN);
-        }
-        if !asked {
-            asked = ask_about_held(deps, source).await;
         }
         match pull(deps, source, retrieved, processed).await {
             Ok(page) => {
@@ -200,29 +194,6 @@ async fn pull_for_ever(deps: &NamespacePullerDeps, source: &ClusterName) {
     }
 }
 
-/// Asks the source about held namespaces: a database that was put back from a copy may have forgotten a failover that is
-/// not sent again. False when the source could not be asked.
-async fn ask_about_held(deps: &NamespacePullerDeps, source: &ClusterName) -> bool {
-    let refresher = Refresher::new(deps.remotes.clone(), deps.manager.clone());
-    let mut after = None;
-    loop {
-        let Ok(page) = deps.manager.list(after.take(), HELD_PAGE).await else {
-            return false;
-        };
-        let is_last = page.len() < HELD_PAGE;
-        after = page.last().map(|namespace| namespace.name.clone());
-        for namespace in page {
-            let is_asked = namespace.is_held_since_restore() && namespace.lives_in(source);
-            if is_asked && refresher.refresh(source, &namespace.id).await.is_err() {
-                return false;
-            }
-        }
-        if is_last {
-            return true;
-        }
-    }
-}
-
 struct Page {
     last: i64,
     has_more: bool,
@@ -234,25 +205,7 @@ async fn pull(
     retrieved: i64,
     processed: i64,
 ) -> Result<Page, Status> {
-    let wanted = GetNamespaceReplicationMessagesRequest {
-        last_retrieved_message_id: retrieved,
-        last_processed_message_id: processed,
-        cluster_name: deps.remotes.clusters().current_name().to_string(),
-    };
-    let mut admin = deps.remotes.admin(source)?;
-    let mut wanted = request(wanted);
-    add_store(&mut wanted, deps.remotes.clusters());
-    let answer = admin
-        .get_namespace_replication_messages(wanted)
-        .await?
-        .into_inner();
-    let messages = answer.messages.unwrap_or_default();
-    let count = messages.replication_tasks.len();
-    if count > MESSAGES_MAX {
-        return Err(Status::invalid_argument(format!(
-            "cluster {source} sent {count} namespace messages in one response; the limit is {MESSAGES_MAX}"
-        )));
-    }
+    let messages = fetch(&deps.remotes, source, retrieved, processed).await?;
     let mut last = retrieved.max(messages.last_retrieved_message_id);
     for task in messages.replication_tasks {
         let id = task.source_task_id;
@@ -265,6 +218,34 @@ async fn pull(
         last,
         has_more: messages.has_more,
     })
+}
+
+async fn fetch(
+    remotes: &Remotes,
+    source: &ClusterName,
+    retrieved: i64,
+    processed: i64,
+) -> Result<ReplicationMessages, Status> {
+    let wanted = GetNamespaceReplicationMessagesRequest {
+        last_retrieved_message_id: retrieved,
+        last_processed_message_id: processed,
+        cluster_name: remotes.clusters().current_name().to_string(),
+    };
+    let mut admin = remotes.admin(source)?;
+    let mut wanted = request(wanted);
+    add_store(&mut wanted, remotes.clusters());
+    let answer = admin
+        .get_namespace_replication_messages(wanted)
+        .await?
+        .into_inner();
+    let messages = answer.messages.unwrap_or_default();
+    let count = messages.replication_tasks.len();
+    if count > MESSAGES_MAX {
+        return Err(Status::invalid_argument(format!(
+            "cluster {source} sent {count} namespace messages in one response; the limit is {MESSAGES_MAX}"
+        )));
+    }
+    Ok(messages)
 }
 
 /// Merges a message, or keeps it among the dead letters.
@@ -447,7 +428,11 @@ impl Refresher {
     }
 }
 
-fn attributes(id: &NamespaceId, answer: GetNamespaceResponse) -> NamespaceTaskAttributes {
+fn attributes(id: &NamespaceId, mut answer: GetNamespaceResponse) -> NamespaceTaskAttributes {
+    // The source's write pause is its own: no message would end it here.
+    if let Some(replication) = &mut answer.replication_config {
+        replication.set_state(ReplicationState::Normal);
+    }
     NamespaceTaskAttributes {
         // A namespace that is missing is created by an update, too.
         namespace_operation: NamespaceOperation::Update as i32,

@@ -1,13 +1,8 @@
 //! Recovers a cluster whose database went back in time, on one worker host.
 //!
-//! Writes to replicated namespaces are paused by then. The recovery
-//! 1. merges the peers' namespace records, so that it undoes no failover;
-//! 2. stops if the database is so old that it may be a backup or a clone;
-//! 3. takes a new cluster id, so that peers resend what this cluster has acknowledged;
-//! 4. gives the peers a few seconds to send back this cluster's own lost writes;
-//! 5. resumes under a higher failover version. Writes that return later form a losing branch.
-//!
-//! Every step can be repeated, and the stage is stored, so another host can continue.
+//! Writes to replicated namespaces are paused by then. Each round asks the peers, lets
+//! [`Rollback::next`] decide, and carries out the decision. Every step can be repeated, and the
+//! stage is stored, so another host can continue.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -17,10 +12,10 @@ use cluster_runtime::{TaskKind, Tasks, retry};
 use futures::{StreamExt, future::join_all, stream};
 use namespaces::{
     Manager, Namespace, Refusal,
-    clusters::rollback::{Rollback, RollbackGuard, Stage},
+    clusters::rollback::{PeerResponses, Rollback, RollbackGuard, Stage},
     rules::{ReplicationChange, Update},
 };
-use proto_ids::ClusterName;
+use proto_ids::{ClusterName, NamespaceId};
 use proto_messages::meridian::replication::v1::CheckCompletenessRequest;
 use replication_peer::{
     remotes::{Remotes, request},
@@ -30,8 +25,6 @@ use tonic::Status;
 
 use crate::namespaces::Refresher;
 
-/// A database that has missed this many of a peer's counts is not recovered automatically.
-const STALE_FROM_COUNTS: i64 = 2;
 /// How long writes stay paused for the return of lost writes.
 const REFILL_WITHIN: Duration = Duration::from_secs(3);
 /// The pause between two comparisons in that time.
@@ -55,34 +48,6 @@ pub struct RecoveryDeps {
     pub manager: Manager,
     /// The audit log.
     pub audit: AuditLog,
-}
-
-/// Why an attempt did not complete.
-#[derive(Debug, thiserror::Error)]
-enum RecoveryError {
-    #[error("cluster {peer} has not responded")]
-    NoResponse { peer: ClusterName, status: Status },
-    #[error(
-        "cluster {peer} has recorded a counter that is higher by {missed}; it rises every five seconds"
-    )]
-    Stale { peer: ClusterName, missed: i64 },
-    #[error("the stored state of the recovery has changed")]
-    Superseded,
-    #[error(transparent)]
-    Refused(#[from] Refusal),
-}
-
-impl RecoveryError {
-    /// Returns true if the `held` namespaces must stay paused. They need only their own clusters.
-    /// If none is held, no peer may have checked the age of the database, so every error blocks.
-    fn blocks(&self, held: &[Arc<Namespace>]) -> bool {
-        match self {
-            Self::NoResponse { peer, .. } => {
-                held.is_empty() || held.iter().any(|namespace| namespace.lives_in(peer))
-            }
-            _ => true,
-        }
-    }
 }
 
 /// Starts the reconciler as a task of the group.
@@ -111,10 +76,14 @@ impl RecoveryDeps {
             if audited.replace(rollback.epoch) != Some(rollback.epoch) {
                 self.record("DetectDatabaseRollback", &rollback, "writes are paused");
             }
-            if let Err(error) = self.recover(rollback).await {
-                self.note_obstacle(&error).await;
-                tokio::time::sleep(backoff.next_pause()).await;
+            match self.round(&rollback).await {
+                Ok(stage) if stage != rollback.stage => continue,
+                Ok(_) => {}
+                Err(error) => {
+                    tracing::warn!(%error, "cannot recover from the database rollback yet; retrying");
+                }
             }
+            tokio::time::sleep(backoff.next_pause()).await;
         }
     }
 
@@ -123,86 +92,110 @@ impl RecoveryDeps {
         let ring = self.membership.ring(Role::Worker);
         let owner = ring.owner("rollback-recovery")?;
         let rollback = self.guard.clusters.current().rollback.clone()?;
-        let is_due = matches!(rollback.stage, Stage::Held | Stage::Refilling);
+        let is_due = matches!(
+            rollback.stage,
+            Stage::Held | Stage::Stale | Stage::Refilling
+        );
         (is_due && self.membership.is_me(owner)).then_some(rollback)
     }
 
-    async fn recover(&self, mut rollback: Rollback) -> Result<(), RecoveryError> {
+    /// Returns the stage that the recovery has reached.
+    async fn round(&self, from: &Rollback) -> Result<Stage, Refusal> {
+        let RollbackGuard {
+            clusters,
+            registry,
+            env,
+            ..
+        } = &self.guard;
         self.guard.sync().await?;
-        if rollback.stage == Stage::Held {
-            self.ask_peers().await?;
-            // An operator may have resumed a namespace without the peers' writes.
-            self.guard.hold_namespaces(&rollback).await?;
-            let has_peers = self.guard.clusters.all().len() > 1;
-            let id = has_peers.then(|| self.guard.env.random.uuid().to_string());
-            rollback = self
-                .advance(&rollback, Stage::Refilling, id.as_deref())
-                .await?;
+        if from.stage == Stage::Refilling {
+            let paused = stream::iter(self.resumable().await?);
+            let refills = paused.for_each_concurrent(PARALLEL, |namespace| self.refill(namespace));
+            // What does not return in time is resent after the writes have resumed.
+            let _ = tokio::time::timeout(REFILL_WITHIN, refills).await;
         }
-        let held = stream::iter(self.held().await?);
-        let refills = held.for_each_concurrent(PARALLEL, |namespace| self.refill(namespace));
-        // What does not return in time is resent after the writes have resumed.
-        let _ = tokio::time::timeout(REFILL_WITHIN, refills).await;
-        // A peer may have become active meanwhile.
-        let unreachable = self.ask_peers().await?;
-        self.resume(&rollback).await?;
-        // That peer may know of a lost failover to this cluster, which must still be held.
-        if let Some(error) = unreachable {
-            return Err(error);
+        let (peers, on_peers) = self.ask_peers(from).await?;
+        registry.catch_up().await?;
+        let to = from.next(&clusters.current_name(), &peers, &registry.all());
+        if from.stage == Stage::Refilling {
+            self.resume(from, &peers).await?;
+        } else if to.stage == Stage::Refilling {
+            self.guard.rejoin_namespaces(from, &to, &on_peers).await?;
         }
-        self.advance(&rollback, Stage::Recovered, None).await?;
-        tracing::warn!(
-            evidence = rollback.evidence,
-            "recovered from the database rollback"
-        );
-        self.record("RecoverDatabaseRollback", &rollback, "writes have resumed");
-        // A concurrent merge may have held another namespace.
-        self.resume(&rollback).await
+        let takes_id = to.has_new_id && !from.has_new_id && clusters.all().len() > 1;
+        let id = takes_id.then(|| env.random.uuid().to_string());
+        if to == *from || !clusters.advance_rollback(from, &to, id.as_deref()).await? {
+            return Ok(from.stage);
+        }
+        if to.stage == Stage::Recovered {
+            // A concurrent merge may have paused another namespace.
+            self.resume(&to, &peers).await?;
+        }
+        self.announce(&to);
+        Ok(to.stage)
     }
 
-    /// Merges the namespace records of all clusters that share a namespace with this one, and
-    /// checks how far behind they find its database. Returns the error of a peer that no held
-    /// namespace needs, if there is one.
-    async fn ask_peers(&self) -> Result<Option<RecoveryError>, RecoveryError> {
-        let (here, shared) = (self.guard.clusters.current_name(), self.replicated().await?);
-        let peers: BTreeSet<_> = shared.iter().flat_map(|n| &n.clusters).collect();
-        let peers = peers.into_iter().filter(|peer| **peer != here);
-        let responses = join_all(peers.map(|peer| self.ask_peer(peer, &shared))).await;
-        let held = self.held().await?;
-        let errors = responses.into_iter().filter_map(Result::err);
-        let is_stale = |error: &RecoveryError| matches!(error, RecoveryError::Stale { .. });
-        match errors.min_by_key(|error| (!is_stale(error), !error.blocks(&held))) {
-            Some(error) if error.blocks(&held) => Err(error),
-            other => Ok(other),
+    /// Asks every peer concurrently. Also returns the namespaces that any peer still has.
+    async fn ask_peers(
+        &self,
+        rollback: &Rollback,
+    ) -> Result<(PeerResponses, BTreeSet<NamespaceId>), Refusal> {
+        self.guard.registry.catch_up().await?;
+        let (shared, mut peers) = self.shared_namespaces();
+        // The database may have forgotten all the namespaces that it shares with a cluster.
+        peers.extend(self.guard.clusters.remotes().iter().map(|c| c.name.clone()));
+        let asked = join_all(
+            peers
+                .iter()
+                .map(|peer| self.ask_peer(peer, rollback, &shared)),
+        )
+        .await;
+        let (mut responses, mut on_peers) = (PeerResponses::new(), BTreeSet::new());
+        for (peer, response) in peers.into_iter().zip(asked) {
+            if let Err(status) = &response
+                && rollback.obstacle.is_empty()
+            {
+                tracing::warn!(remote_cluster = %peer, cause = status.message(),
+                    "the recovery cannot reach a remote cluster");
+            }
+            let (missed, known) = response.ok().unzip();
+            responses.insert(peer, missed);
+            on_peers.extend(known.into_iter().flatten());
         }
+        Ok((responses, on_peers))
     }
 
+    /// Merges a peer's namespace records. Returns the missed counts and the namespaces that it has.
     async fn ask_peer(
         &self,
         peer: &ClusterName,
+        rollback: &Rollback,
         shared: &[Arc<Namespace>],
-    ) -> Result<(), RecoveryError> {
-        let failed = |status| RecoveryError::NoResponse {
-            peer: peer.clone(),
-            status,
+    ) -> Result<(i64, Vec<NamespaceId>), Status> {
+        let missed = if rollback.has_new_id {
+            // A peer sends all its namespaces to a new database, including forgotten ones.
+            self.refresher().merge_queued(peer).await?;
+            0
+        } else {
+            tally::missed_counts(&self.remotes, peer).await?
         };
-        let missed = tally::missed_counts(&self.remotes, peer)
-            .await
-            .map_err(failed)?;
-        let refresher = Refresher::new(self.remotes.clone(), self.manager.clone());
-        for namespace in shared {
-            if namespace.lives_in(peer) {
-                refresher
-                    .refresh(peer, &namespace.id)
-                    .await
-                    .map_err(failed)?;
-            }
-        }
-        if missed >= STALE_FROM_COUNTS {
-            let peer = peer.clone();
-            return Err(RecoveryError::Stale { peer, missed });
-        }
-        Ok(())
+        Ok((missed, self.refresher().refresh_all(peer, shared).await?))
+    }
+
+    fn refresher(&self) -> Refresher {
+        Refresher::new(self.remotes.clone(), self.manager.clone())
+    }
+
+    /// Returns the replicated namespaces and their other clusters.
+    fn shared_namespaces(&self) -> (Vec<Arc<Namespace>>, BTreeSet<ClusterName>) {
+        let (here, mut all) = (
+            self.guard.clusters.current_name(),
+            self.guard.registry.all(),
+        );
+        all.retain(|namespace| namespace.is_shared_by(&here));
+        let mut peers: BTreeSet<_> = all.iter().flat_map(|n| n.clusters.clone()).collect();
+        peers.remove(&here);
+        (all, peers)
     }
 
     /// Returns when every Meridian peer has sent the runs and events that are missing here.
@@ -239,18 +232,18 @@ impl RecoveryDeps {
         Ok(false)
     }
 
-    /// Fails the held namespaces over to this cluster, which raises their failover version.
-    async fn resume(&self, rollback: &Rollback) -> Result<(), RecoveryError> {
+    /// Raises the failover version of the paused namespaces whose clusters have all responded.
+    async fn resume(&self, rollback: &Rollback, peers: &PeerResponses) -> Result<(), Refusal> {
         let manager = self.manager.acting("ResumeAfterRollback", reason(rollback));
-        for namespace in self.held().await? {
-            // Another rollback, whose peers have not been asked, may have held it.
-            let stored = self.guard.sync().await?;
+        for namespace in self.resumable().await? {
+            self.guard.sync().await?;
             let own = self.guard.clusters.current();
-            let is_detected = own
-                .pending_rollback()
-                .is_some_and(|r| r.stage != Stage::Refilling);
-            if stored != rollback.epoch || is_detected {
-                return Err(RecoveryError::Superseded);
+            // Another rollback, whose peers have not been asked, may have paused it.
+            if own.rollback.as_ref() != Some(rollback) {
+                return Ok(());
+            }
+            if (namespace.clusters.iter()).any(|peer| peers.get(peer) == Some(&None)) {
+                continue;
             }
             let failover = Update {
                 replication: ReplicationChange {
@@ -265,59 +258,40 @@ impl RecoveryDeps {
         Ok(())
     }
 
-    async fn replicated(&self) -> Result<Vec<Arc<Namespace>>, Refusal> {
+    /// Returns the paused namespaces that need no operator.
+    async fn resumable(&self) -> Result<Vec<Arc<Namespace>>, Refusal> {
         self.guard.registry.catch_up().await?;
         let (here, mut all) = (
             self.guard.clusters.current_name(),
             self.guard.registry.all(),
         );
-        all.retain(|n| n.is_replicated() && !n.is_deleted() && n.lives_in(&here));
+        all.retain(|namespace| namespace.held_by_rollback && namespace.is_paused_in(&here));
         Ok(all)
     }
 
-    async fn held(&self) -> Result<Vec<Arc<Namespace>>, Refusal> {
-        let (here, mut all) = (self.guard.clusters.current_name(), self.replicated().await?);
-        all.retain(|n| n.held_by_rollback && n.is_held_since_restore() && n.is_active_in(&here));
-        Ok(all)
-    }
-
-    async fn advance(
-        &self,
-        from: &Rollback,
-        stage: Stage,
-        cluster_id: Option<&str>,
-    ) -> Result<Rollback, RecoveryError> {
-        let to = Rollback {
-            stage,
-            obstacle: String::new(),
-            ..from.clone()
-        };
-        let clusters = &self.guard.clusters;
-        let is_stored = clusters.advance_rollback(from, &to, cluster_id).await?;
-        is_stored.then_some(to).ok_or(RecoveryError::Superseded)
-    }
-
-    /// Stores what the recovery waits for, so that every frontend can report it, and logs it once.
-    async fn note_obstacle(&self, error: &RecoveryError) {
-        let (Some(from), clusters) = (self.assigned(), &self.guard.clusters) else {
-            return;
-        };
-        let (stage, cause) = match error {
-            RecoveryError::Stale { .. } => (Stage::Stale, None),
-            RecoveryError::NoResponse { status, .. } => (from.stage, Some(status.message())),
-            RecoveryError::Superseded | RecoveryError::Refused(_) => {
-                tracing::warn!(%error, "cannot recover from the database rollback yet; retrying");
-                return;
+    /// Logs a new state if it is final or needs an operator.
+    fn announce(&self, rollback: &Rollback) {
+        let is_final = rollback.stage == Stage::Recovered;
+        let outcome = match self.guard.recovery() {
+            Some(_) if !is_final && rollback.obstacle.is_empty() => return,
+            Some(recovery) => {
+                tracing::error!(
+                    state = recovery.state,
+                    detail = recovery.description,
+                    "the recovery from the database rollback is waiting"
+                );
+                "writes stay paused until a failover"
+            }
+            None => {
+                tracing::warn!(
+                    evidence = rollback.evidence,
+                    "recovered from the database rollback"
+                );
+                "writes have resumed"
             }
         };
-        let to = Rollback {
-            stage,
-            obstacle: error.to_string(),
-            ..from.clone()
-        };
-        // After a failure, the next attempt meets the obstacle again.
-        if to != from && matches!(clusters.advance_rollback(&from, &to, None).await, Ok(true)) {
-            tracing::error!(cause, "{}", to.explain(&clusters.current_name()));
+        if is_final {
+            self.record("RecoverDatabaseRollback", rollback, outcome);
         }
     }
 
@@ -334,26 +308,4 @@ impl RecoveryDeps {
 
 fn reason(rollback: &Rollback) -> String {
     format!("the database went back in time: {}", rollback.evidence)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_unreachable_peer_does_not_block_namespaces_of_other_clusters() {
-        let held = [Arc::new(Namespace {
-            clusters: vec!["west".into(), "east".into()],
-            ..Default::default()
-        })];
-        let down = |peer: &str| RecoveryError::NoResponse {
-            peer: peer.into(),
-            status: Status::unavailable("down"),
-        };
-        assert!(down("east").blocks(&held));
-        assert!(!down("north").blocks(&held));
-        assert!(down("north").blocks(&[]));
-        let peer = "north".into();
-        assert!(RecoveryError::Stale { peer, missed: 2 }.blocks(&held));
-    }
 }

@@ -27,6 +27,7 @@ mod inside;
 mod last_contact;
 mod namespaces;
 mod output;
+mod recovery;
 mod status;
 mod verification;
 mod verify;

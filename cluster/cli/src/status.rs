@@ -21,6 +21,7 @@ use crate::{
     completeness::Found,
     connect::Server,
     output,
+    recovery::Recovery,
     verification::{self, RunFinding, Verification, VerificationState},
 };
 
@@ -82,6 +83,8 @@ struct Status {
     warnings: Vec<String>,
     /// Of each cluster that is refused as an old copy: what happened, and the remedy.
     old_copies: Vec<String>,
+    /// The clusters whose database went back in time. `old_copies` has their descriptions too.
+    recoveries: Vec<Recovery>,
     /// Outgoing replication.
     remotes: Vec<Remote>,
     /// `None` if the server is older than 0.3.0.
@@ -144,12 +147,14 @@ pub(crate) async fn run(command: ReplicationCommand) -> anyhow::Result<ExitCode>
     let warnings = warnings.filter_map(|line| Some(line.to_str().ok()?.to_owned()));
     let warnings = warnings.collect();
     let mut status = status.into_inner();
+    let recoveries = Recovery::all(&status);
     let peers = std::mem::take(&mut status.peers).into_iter();
     let incoming = peers.map(|peer| Incoming::of(peer, &status.cluster));
     let mut shown = Status {
         cluster: status.cluster.clone(),
         releases: releases::Releases::of(&status),
         warnings,
+        recoveries,
         old_copies: status.old_copies.clone(),
         // Both fields of the response were added in 0.3.0.
         incoming: (!status.releases.is_empty()).then(|| incoming.collect()),

@@ -56,6 +56,10 @@ struct RollbackRow {
     evidence: String,
     #[prost(string, tag = "4")]
     obstacle: String,
+    #[prost(bool, tag = "5")]
+    needs_failover: bool,
+    #[prost(bool, tag = "6")]
+    has_new_id: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -93,6 +97,8 @@ pub(super) fn encode(info: &ClusterInfo, own_secret: Bytes) -> ClusterRecord {
             stage: rollback.stage as i32,
             evidence: rollback.evidence.clone(),
             obstacle: rollback.obstacle.clone(),
+            needs_failover: rollback.needs_failover,
+            has_new_id: rollback.has_new_id,
         }),
     };
     ClusterRecord {
@@ -130,6 +136,8 @@ pub(super) fn decode(record: &ClusterRecord) -> Result<(ClusterInfo, Bytes), pro
             stage: Stage::from_number(rollback.stage),
             evidence: rollback.evidence,
             obstacle: rollback.obstacle,
+            needs_failover: rollback.needs_failover,
+            has_new_id: rollback.has_new_id,
         }),
         row_version: record.version,
     };

@@ -17,7 +17,7 @@ const HISTORY: usize = 10;
 /// Makes the cluster the active one: the next version it owns, no handover any more. Naming the cluster
 /// that is active already keeps the version, but where it was put back from a copy: the version it has may have been
 /// used for what the copy lacks.
-pub(super) fn fail_over(
+pub(crate) fn fail_over(
     topology: &Topology,
     namespace: &mut Namespace,
     to: &ClusterName,

@@ -205,6 +205,7 @@ async fn a_cluster_that_was_put_back_holds_what_others_have_and_has_a_new_id() {
         }
         let west = start_on(store, "west", 1).await;
         assert_ne!(west.clusters.current().cluster_id, id);
+        crate::rollback::sync(&west).await;
         let held = west.manager.get(&made.name).await.unwrap();
         assert!(held.is_held_since_restore(), "after {writes} writes");
         assert_eq!(held.failover_version, made.failover_version);

@@ -8,6 +8,7 @@ use namespaces::{
     },
     rules::{OwnCluster, Update},
 };
+use proto_ids::FailoverVersion;
 
 use crate::{Cluster, described, orders, pull, start, start_on};
 
@@ -21,13 +22,16 @@ async fn pair() -> (Cluster, Cluster, i64) {
 }
 
 pub(crate) async fn sync(host: &Cluster) -> i64 {
-    let guard = RollbackGuard {
+    guard(host).sync().await.unwrap()
+}
+
+fn guard(host: &Cluster) -> RollbackGuard {
+    RollbackGuard {
         store: host.store.clone(),
         clusters: host.clusters.clone(),
         registry: host.registry.clone(),
         env: Env::system(),
-    };
-    guard.sync().await.unwrap()
+    }
 }
 
 fn is_held(host: &Cluster) -> bool {
@@ -95,6 +99,48 @@ async fn a_later_rollback_leaves_a_declared_restore_to_the_operator() {
     west.registry.epoch().suspect(epoch, "lost".to_owned());
     assert!(sync(&west).await > epoch);
     assert!(!may_resume(&west).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restored_standby_pauses_a_namespace_that_turns_out_to_be_active_in_it() {
+    let (west, east, pulled) = pair().await;
+    east.tasks.kill().await;
+    let (own, random) = (crate::own("east", 2), Random::system());
+    restored::settle(&own, &east.store, &random).await.unwrap();
+    let east = start_on(east.store.clone(), "east", 2).await;
+    sync(&east).await;
+    fail_over(&west, "east").await;
+    pull(&west, &east, pulled).await;
+    let namespace = east.manager.get(&"orders".into()).await.unwrap();
+    assert!(is_held(&east) && !namespace.held_by_rollback);
+    let recovery = east.clusters.current().recovery([&*namespace]).unwrap();
+    assert_eq!(recovery.paused_namespaces, ["orders"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn peers_learn_the_suspect_versions_including_one_that_was_resumed_without_them() {
+    let (west, east, pulled) = pair().await;
+    west.registry.epoch().suspect(0, "lost".to_owned());
+    sync(&west).await;
+    assert_eq!(fail_over(&west, "west").await, 101);
+    let rollback = west.clusters.current().rollback.clone().unwrap();
+    let (guard, none) = (guard(&west), Default::default());
+    guard
+        .rejoin_namespaces(&rollback, &rollback, &none)
+        .await
+        .unwrap();
+    assert!(!is_held(&west));
+    pull(&west, &east, pulled).await;
+    for host in [&west, &east] {
+        let namespace = host.manager.get(&"orders".into()).await.unwrap();
+        assert_eq!(namespace.failover_version.get(), 201);
+        let suspect = |cluster: &str| {
+            let versions = [1, 2, 101, 201].map(FailoverVersion::new);
+            versions.map(|v| host.clusters.is_suspect(&namespace, &cluster.into(), v))
+        };
+        assert_eq!(suspect("west"), [true, false, true, false]);
+        assert_eq!(suspect("east"), [false; 4]);
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -126,8 +126,7 @@ impl Extension {
         let others = remotes.clusters().remotes();
         let glances = others.iter().map(|c| tally::glance(remotes, &c.name));
         let found = futures::future::join_all(glances).await;
-        let peers = found.iter().flatten().map(ToString::to_string);
-        peers.chain(remotes.clusters().explain_rollback()).collect()
+        found.iter().flatten().map(ToString::to_string).collect()
     }
 
     /// The namespace as it is now, for the audit log.

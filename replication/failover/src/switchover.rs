@@ -14,7 +14,7 @@ use std::{sync::Arc, time::Duration};
 
 use cluster_audit::Actor;
 use cluster_rpc::{ReplicationClient, status};
-use cluster_runtime::{Env, Settings, terminal::shell_option};
+use cluster_runtime::{Env, Settings};
 use namespaces::{
     Clusters, Manager, Namespace,
     rules::{HANDOVER_MAX, ReplicationChange, Update},
@@ -170,18 +170,8 @@ impl Switchovers {
                 namespace.name
             )));
         }
-        if let Some(rollback) = self.clusters.explain_rollback() {
-            return Err(status::failed_precondition(rollback));
-        }
-        if namespace.is_held_since_restore() {
-            return Err(status::failed_precondition(format!(
-                "namespace {} is blocked: the database of {here} was restored from a backup, and other \
-                 clusters may have newer writes. To unblock it, run `meridian namespace failover {} {}` \
-                 against cluster {to}",
-                namespace.name,
-                shell_option("--namespace", namespace.name.as_str()),
-                shell_option("--to", to.as_str())
-            )));
+        if let Some(recovery) = self.clusters.current().recovery([namespace]) {
+            return Err(status::failed_precondition(recovery.description));
         }
         if namespace.handover {
             return Err(status::failed_precondition(format!(

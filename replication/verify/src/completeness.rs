@@ -119,6 +119,8 @@ pub struct Check {
     is_background: bool,
     /// Whether the target said at the beginning that it is partial.
     is_partial: bool,
+    /// Describes a database rollback from which the target has not recovered; empty if none.
+    target_recovery: String,
     /// Whether this cluster is partial and cannot vouch for the target.
     is_partial_here: bool,
     /// Whether it started from the stored verification result.
@@ -165,6 +167,7 @@ impl Check {
             compared: false,
             is_background: false,
             is_partial: false,
+            target_recovery: String::new(),
             is_partial_here: !can_vouch,
             is_resumed: false,
             damaged_in_target: Vec::new(),

@@ -39,8 +39,8 @@ pub struct VerificationStore(Arc<dyn QueueStore>);
 pub struct Results {
     from: ClusterName,
     to: ClusterName,
-    /// Describes a rollback from which this cluster has not recovered.
-    rollback: Option<String>,
+    /// This cluster, which may be recovering from a database rollback.
+    own: Arc<ClusterInfo>,
     pub(crate) record: VerificationRecord,
 }
 
@@ -60,7 +60,7 @@ impl VerificationStore {
         let mut results = Results {
             from: clusters.current_name(),
             to: cluster.clone(),
-            rollback: clusters.explain_rollback(),
+            own: clusters.current(),
             record: VerificationRecord::default(),
         };
         let Some(remote) = clusters.get(cluster) else {
@@ -161,7 +161,8 @@ impl Results {
             confirmed.clone().count() as i64 + stored.omitted_runs + stored.backfill_runs;
         let passes = self.record.passes.iter();
         let counts = passes.filter_map(|pass| pass.namespaces.get(namespace.id.as_str()));
-        let is_blocked = self.obstacle(stored).is_some();
+        let recovery = self.own.recovery([namespace]).map(|r| r.description);
+        let is_blocked = recovery.is_some() || self.obstacle(stored).is_some();
         let is_recent = age.is_some_and(|age| age <= CURRENT_WITHIN);
         let is_rescanning = self.rescan().is_some();
         let is_outdated = predates_failover(stored, namespace);
@@ -184,7 +185,8 @@ impl Results {
             from_cluster: self.from.to_string(),
             to_cluster: self.to.to_string(),
             state: state as i32,
-            detail: self.detail(&namespace.id, stored, is_current, is_catching_up),
+            detail: recovery
+                .unwrap_or_else(|| self.detail(&namespace.id, stored, is_current, is_catching_up)),
             verified_time: at(stored.verified_time).map(time::to_proto),
             age: age.map(time::duration_to_proto),
             is_current,
@@ -270,7 +272,7 @@ impl Results {
     /// Why the result cannot be relied on, however recent it is.
     fn obstacle<'a>(&'a self, stored: &'a VerificationNamespace) -> Option<&'a str> {
         let remote = Some(stored.remote_rollback.as_str()).filter(|text| !text.is_empty());
-        self.rollback.as_deref().or(self.error(stored)).or(remote)
+        self.error(stored).or(remote)
     }
 
     fn detail(
@@ -375,6 +377,7 @@ fn request_queue(cluster: &ClusterName) -> String {
 
 #[cfg(test)]
 mod tests {
+    use namespaces::clusters::rollback::{Rollback, Stage};
     use proto_messages::meridian::record::v1::VerificationPassCount;
 
     use super::*;
@@ -391,7 +394,7 @@ mod tests {
         let mut results = Results {
             from: ClusterName::new("west"),
             to: ClusterName::new("east"),
-            rollback: None,
+            own: Arc::default(),
             record: VerificationRecord {
                 save_time: NOW,
                 ..Default::default()
@@ -427,12 +430,22 @@ mod tests {
         for found in [
             result(|results, _| results.record.error = "cause".into()),
             result(|_, stored| stored.error = "cause".into()),
-            result(|results, _| results.rollback = Some("cause".into())),
             result(|_, stored| stored.remote_rollback = "cause".into()),
         ] {
             assert!(!found.is_current && !found.is_catching_up);
             assert_eq!(found.detail, "cause");
         }
+        let rollback = Rollback {
+            epoch: 1,
+            stage: Stage::Held,
+            evidence: "cause".into(),
+            obstacle: String::new(),
+            needs_failover: false,
+            has_new_id: false,
+        };
+        let found = result(|results, _| Arc::make_mut(&mut results.own).rollback = Some(rollback));
+        assert!(!found.is_current && !found.is_catching_up);
+        assert!(found.detail.contains("(cause); state: recovering"));
     }
 
     #[test]

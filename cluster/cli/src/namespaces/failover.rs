@@ -21,6 +21,7 @@ use crate::{
     grpc_error, inside,
     last_contact::LastContact,
     output,
+    recovery::Recovery,
 };
 
 mod tail;
@@ -94,6 +95,8 @@ struct Report {
     thirds: Vec<Third>,
     /// When the active cluster last responded to the addressed one. Read only if the loss is unknown.
     last_contact: Option<LastContact>,
+    /// Set if the target's database went back in time.
+    target_recovery: Option<Recovery>,
 }
 
 pub(super) async fn run(mut args: FailoverArgs) -> anyhow::Result<ExitCode> {
@@ -172,11 +175,12 @@ async fn look(
     clusters: &[String],
 ) -> Report {
     let question = completeness::question(&args.namespace, None, &args.to);
-    let (tail, mut lacking, target, living) = tokio::join!(
+    let (tail, mut lacking, target, living, target_recovery) = tokio::join!(
         tail::of(args, server, &from, namespace_id),
         completeness::ask(server, question, Some(COMPARE_WITHIN)),
         view::soon(server, &args.namespace, &args.to),
         third::living(args, server, clusters),
+        Recovery::read(server, &args.to),
     );
     if !lacking.known && !lacking.old_copy {
         lacking.reason = format!("cannot compare {from} with {}: {}", args.to, lacking.reason);
@@ -195,6 +199,7 @@ async fn look(
         lacking,
         thirds,
         last_contact,
+        target_recovery,
         confirmed: false,
         namespace: args.namespace.to_string(),
         to: args.to.clone(),
@@ -207,6 +212,9 @@ async fn look(
 /// Ends a hold where it is: of a namespace whose cluster was put back from a copy, and of a switchover that goes on.
 async fn release(args: &FailoverArgs, server: &Server) -> anyhow::Result<ExitCode> {
     if !args.accept_unknown || args.dry_run {
+        if let Some(recovery) = Recovery::read(server, &args.to).await {
+            tell!("{}", recovery.description);
+        }
         tell!(
             "refused: writes to {} are paused in {} (handover). If the database of {} was \
              restored from a backup, another cluster may have newer data: fail over to that \
@@ -345,10 +353,17 @@ fn forecast(report: &Report) -> Vec<String> {
         "{}   active {} (version {})   target {}",
         report.namespace, report.from, report.failover_version_before, report.to
     )];
+    if let Some(recovery) = &report.target_recovery {
+        lines.push(format!("  WARNING   {}", recovery.description));
+        lines.push(format!(
+            "            {} may be missing writes that it had already received",
+            report.to
+        ));
+    }
     if report.partial == Some(true) {
         lines.push(format!(
-            "  partial   {} was added to the namespace later, and its backfill has not been \
-             verified as complete",
+            "  partial   {} was restored or added to the namespace later, and its backfill has \
+             not been verified as complete",
             report.to
         ));
     }
@@ -455,6 +470,7 @@ mod tests {
             lacking,
             thirds: Vec::new(),
             last_contact: None,
+            target_recovery: None,
         }
     }
 

@@ -3,17 +3,23 @@
 //! The order makes the pause hold on all hosts. Namespaces are held before the shards are fenced,
 //! and a host that acquires a shard again reloads the namespaces first.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use bytes::Bytes;
 use cluster_runtime::{Env, Metrics, TaskKind, Tasks};
-use proto_ids::NamespaceId;
+use proto_ids::{NamespaceId, Timestamp};
+use proto_messages::{
+    meridian::replication::v1::DatabaseRecovery,
+    temporal::server::api::enums::v1::NamespaceOperation,
+};
 use schema_store::{Store, StoreError};
 
-use super::{Rollback, Stage, hold, needs_hold, timeline};
+use super::{Rollback, Stage, pause, timeline};
 use crate::{
-    ClusterInfo, Clusters, QUEUE, Refusal, Registry, SYSTEM_NAMESPACE_ID,
+    ClusterInfo, Clusters, Namespace, QUEUE, Refusal, Registry, SYSTEM_NAMESPACE_ID,
     clusters::{adopt::decode, read, record},
+    message,
+    rules::Stamp,
 };
 
 /// How often a host reads the stored state of rollbacks.
@@ -64,9 +70,7 @@ impl RollbackGuard {
                 loop {
                     let epoch = host.get();
                     rollbacks.inc_by(u64::from(std::mem::replace(&mut counted, epoch) != epoch));
-                    pending.set(i64::from(
-                        guard.clusters.current().pending_rollback().is_some(),
-                    ));
+                    pending.set(i64::from(guard.recovery().is_some()));
                     tokio::select! {
                         biased;
                         () = host.suspected.notified() => {}
@@ -81,6 +85,14 @@ impl RollbackGuard {
             }
         });
         Ok(())
+    }
+
+    /// Describes the recovery, until it has ended and no namespace is paused.
+    pub fn recovery(&self) -> Option<DatabaseRecovery> {
+        let all = self.registry.all();
+        self.clusters
+            .current()
+            .recovery(all.iter().map(AsRef::as_ref))
     }
 
     /// Records this host's evidence, completes the pause of a recorded rollback, and reloads the
@@ -149,7 +161,7 @@ impl RollbackGuard {
              pausing writes to replicated namespaces"
         );
         let current = self.store.cluster.cluster_timeline().await?;
-        self.hold_namespaces(&detected).await?;
+        self.pause_namespaces(&detected).await?;
         let skipped = SKIPPED_IDS + (self.env.random.part() * SKIPPED_IDS as f64) as i64;
         self.store.cluster.cluster_skip_ids(QUEUE, skipped).await?;
         if let Some(current) = current {
@@ -164,30 +176,70 @@ impl RollbackGuard {
         })
     }
 
-    /// Holds the replicated namespaces that are active here, while `rollback` is the stored state.
-    pub async fn hold_namespaces(&self, rollback: &Rollback) -> Result<(), Refusal> {
+    /// Prepares the namespaces for the step from `stored` to `next`, at which replication resumes.
+    /// Sends the suspect versions of the namespaces in `on_peers`; a message about any other
+    /// namespace could undo its deletion.
+    pub async fn rejoin_namespaces(
+        &self,
+        stored: &Rollback,
+        next: &Rollback,
+        on_peers: &BTreeSet<NamespaceId>,
+    ) -> Result<(), Refusal> {
+        let topology = self.clusters.topology();
+        for id in self.global_namespaces().await? {
+            let rejoin = |namespace: &mut Namespace, stamp| {
+                let version = namespace.failover_version;
+                pause::rejoin(&topology, next, namespace, stamp)?;
+                Ok(on_peers.contains(&id) || version != namespace.failover_version)
+            };
+            self.change_namespace(&id, stored, rejoin).await?;
+        }
+        Ok(self.registry.catch_up().await?)
+    }
+
+    async fn pause_namespaces(&self, stored: &Rollback) -> Result<(), Refusal> {
         self.clusters.refresh().await?;
+        let topology = self.clusters.topology();
+        let pause = |namespace: &mut Namespace, _| {
+            pause::pause(&topology, stored, namespace);
+            Ok(false)
+        };
         // Any write fails a concurrent merge that has not seen the rollback, which then retries.
-        self.hold_namespace(&SYSTEM_NAMESPACE_ID.into(), rollback)
+        self.change_namespace(&SYSTEM_NAMESPACE_ID.into(), stored, pause)
             .await?;
-        let (topology, mut after) = (self.clusters.topology(), None);
+        for id in self.global_namespaces().await? {
+            self.change_namespace(&id, stored, pause).await?;
+        }
+        Ok(())
+    }
+
+    async fn global_namespaces(&self) -> Result<Vec<NamespaceId>, Refusal> {
+        let (mut ids, mut after) = (Vec::new(), None);
         loop {
             let page = self.store.namespace.namespace_list(after, PAGE).await?;
             // An unreadable namespace accepts no writes.
-            for namespace in page.iter().filter_map(|record| decode(record).ok()) {
-                if needs_hold(&topology, &namespace) {
-                    self.hold_namespace(&namespace.id, rollback).await?;
-                }
-            }
+            let readable = page.iter().filter_map(|record| decode(record).ok());
+            ids.extend(
+                readable
+                    .filter(|n| n.is_global && !n.is_deleted())
+                    .map(|n| n.id),
+            );
             if page.len() < PAGE {
-                return Ok(());
+                return Ok(ids);
             }
             after = page.last().map(|record| record.name.clone());
         }
     }
 
-    async fn hold_namespace(&self, id: &NamespaceId, rollback: &Rollback) -> Result<(), Refusal> {
-        let (store, topology) = (&self.store.namespace, self.clusters.topology());
+    /// Applies `change` while `rollback` is the stored state. `change` returns whether to send the
+    /// result to the peers.
+    async fn change_namespace(
+        &self,
+        id: &NamespaceId,
+        rollback: &Rollback,
+        change: impl Fn(&mut Namespace, Stamp) -> Result<bool, Refusal>,
+    ) -> Result<(), Refusal> {
+        let store = &self.store.namespace;
         for _ in 0..ATTEMPTS {
             let version = store.namespace_version().await?;
             // A slow host must not hold a namespace again after the recovery has released it.
@@ -196,13 +248,24 @@ impl RollbackGuard {
             let Some(record) = record.filter(|_| stored.as_ref() == Some(rollback)) else {
                 return Ok(());
             };
-            let mut namespace = decode(&record)?;
-            if needs_hold(&topology, &namespace) {
-                hold(&topology, &mut namespace);
+            let before = decode(&record)?;
+            let mut namespace = before.clone();
+            let now = Timestamp::from_nanos(self.env.clock.now_nanos());
+            let is_sent = change(
+                &mut namespace,
+                Stamp {
+                    now,
+                    notification_version: version,
+                },
+            )?;
+            if namespace == before && !is_sent && id.as_str() != SYSTEM_NAMESPACE_ID {
+                return Ok(());
             }
             namespace.notification_version = version;
+            let message =
+                is_sent.then(|| message::encode(&namespace, NamespaceOperation::Update, now));
             match store
-                .namespace_update(namespace.to_record(), version, None)
+                .namespace_update(namespace.to_record(), version, message)
                 .await
             {
                 Err(StoreError::Conflict(_)) => {}

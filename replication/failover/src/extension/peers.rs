@@ -98,6 +98,7 @@ async fn probe_one(
             status.shards = response.shards;
             status.namespaces = response.namespaces;
             status.database_error = response.database_error;
+            status.recovery = response.recovery;
         }
         Ok(Err(error)) if error.code() == Code::Unimplemented => {
             status.error = "Temporal clusters do not report their replication progress".to_owned();

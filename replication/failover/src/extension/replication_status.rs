@@ -2,8 +2,8 @@
 
 use proto_ids::ClusterName;
 use proto_messages::meridian::replication::v1::{
-    GetReplicationStatusRequest, GetReplicationStatusResponse, GetShardReplicationStatusRequest,
-    PeerStatus,
+    DatabaseRecovery, GetReplicationStatusRequest, GetReplicationStatusResponse,
+    GetShardReplicationStatusRequest, PeerStatus,
 };
 use replication_peer::releases;
 use tonic::Request;
@@ -20,19 +20,37 @@ impl Extension {
             return GetReplicationStatusResponse {
                 cluster: self.0.switchovers.clusters.current_name().to_string(),
                 peers: self.peers(request).await,
+                recovery: self.recovery(request),
                 ..Default::default()
             };
         }
-        let (outgoing, peers, old_copies) = tokio::join!(
+        let (outgoing, peers, mut old_copies) = tokio::join!(
             self.outgoing_status(request),
             self.peers(request),
             self.old_copies(),
         );
+        let recovery = self.recovery(request);
+        let of_peers = peers.iter().filter_map(|peer| peer.recovery.as_ref());
+        old_copies.extend(
+            recovery
+                .iter()
+                .chain(of_peers)
+                .map(|r| r.description.clone()),
+        );
         GetReplicationStatusResponse {
             peers,
             old_copies,
+            recovery,
             ..outgoing
         }
+    }
+
+    /// Names only the namespaces that the caller may see.
+    fn recovery(&self, request: &Request<GetReplicationStatusRequest>) -> Option<DatabaseRecovery> {
+        let mut paused = self.0.registry.all();
+        paused.retain(|n| n.handover && self.check_peer(request, Some(n)).is_ok());
+        let own = self.0.switchovers.clusters.current();
+        own.recovery(paused.iter().map(AsRef::as_ref))
     }
 
     async fn outgoing_status(

@@ -73,8 +73,9 @@ impl Extension {
         namespace: &Namespace,
     ) -> Result<CompareRunsResponse, Status> {
         let deps = &self.0.switchovers;
+        let recovery = deps.clusters.current().recovery([namespace]);
         let mut response = CompareRunsResponse {
-            rollback: deps.clusters.explain_rollback().unwrap_or_default(),
+            rollback: recovery.unwrap_or_default().description,
             ..Default::default()
         };
         let caller = ClusterName::new(&request.get_ref().progress_of);

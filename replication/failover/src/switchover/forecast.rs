@@ -73,6 +73,10 @@ impl Run {
             )));
         }
         let completeness = self.compare(check).await?;
+        // The target could not tell this switchover from a forgotten one, and would pause writes.
+        if let Some(recovery) = check.target_recovery() {
+            return Err(refused(recovery.to_owned()));
+        }
         let lag = self.lag(&self.standing().await);
         if lag > LAG_MAX {
             return Err(refused(format!(

@@ -85,6 +85,11 @@ impl Check {
         Ok(())
     }
 
+    /// Describes the database rollback from which the target was recovering when it was compared.
+    pub fn target_recovery(&self) -> Option<&str> {
+        Some(self.target_recovery.as_str()).filter(|text| !text.is_empty())
+    }
+
     /// Checks that the target is no old copy, and reads its dead letters and its damaged runs.
     pub(crate) async fn read_target(&mut self) -> Result<CompareRunsResponse, ComparisonError> {
         let checked = tally::check(&self.remotes, &self.to).await;
@@ -96,6 +101,7 @@ impl Check {
         self.dead_letters = answer.dead_letters;
         self.dead_letter_runs = answer.dead_letter_runs.clone();
         self.is_partial = answer.is_partial;
+        self.target_recovery.clone_from(&answer.rollback);
         let damaged = answer.damaged_copies.iter().filter(|finding| {
             finding.cluster == self.to.as_str() && finding.kind == kind_name(Kind::Damaged)
         });

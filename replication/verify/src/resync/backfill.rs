@@ -45,7 +45,7 @@ impl Verifier {
                 true => backfill.progress.lock().best().lacking.all(),
                 false => 0,
             };
-            if state.namespace.handover || state.active_in == ActiveIn::Third {
+            if state.namespace.is_in_planned_handover() || state.active_in == ActiveIn::Third {
                 backfill.job = None;
             } else if let Some(per_second) = per_second
                 && is_needed
