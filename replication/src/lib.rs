@@ -43,6 +43,7 @@ pub static SETTINGS: &[&dyn cluster_runtime::AnyKey] = &[
     &sender::MULTIPLE_BATCHES,
     &sender::BY_STATE,
     &sender::STUCK_AFTER,
+    &recovery::peer_check::TIMEOUT,
     &puller::LIFETIME,
     &puller::RETRY_EVERY,
     &puller::OUTSTANDING_MAX,

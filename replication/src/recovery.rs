@@ -25,6 +25,8 @@ use tonic::Status;
 
 use crate::namespaces::Refresher;
 
+pub mod peer_check;
+
 /// How long writes stay paused for the return of lost writes.
 const REFILL_WITHIN: Duration = Duration::from_secs(3);
 /// The pause between two comparisons in that time.

@@ -70,6 +70,16 @@ impl Shards {
         self.host().frozen.remove(namespace_id);
     }
 
+    /// Lets this process write and execute tasks for replicated namespaces until `until`. After
+    /// that they wait for the next call. There is no limit before the first call.
+    pub fn act_until(&self, until: Instant) {
+        if self.host().gate.open_until(until) {
+            for shard in self.owned() {
+                shard.wake_namespaces(|_| true);
+            }
+        }
+    }
+
     /// Waits until everything handed to the lanes so far has ended.
     pub async fn barrier(&self) {
         join_all(self.lanes().iter().map(|lane| lane.barrier())).await;

@@ -18,7 +18,7 @@ use proto_ids::{ClusterName, NamespaceId, RangeId, RunKey, ShardId, Timestamp, m
 use schema_store::Store;
 
 use crate::{
-    background::Background, barriers::Frozen, error::TxnError, limits::NamespaceLimits,
+    background::Background, barriers::Frozen, error::TxnError, gate::Gate, limits::NamespaceLimits,
     metrics::Meters, options::ShardsOptions,
 };
 
@@ -53,6 +53,7 @@ pub(crate) struct Host {
     pub(crate) background: Background,
     /// Namespaces frozen by an explicit barrier.
     pub(crate) frozen: Frozen,
+    pub(crate) gate: Gate,
     /// Notified when a shard is lost.
     pub(crate) lost: tokio::sync::Notify,
     pub(crate) cache_bytes: AtomicUsize,
@@ -78,6 +79,7 @@ impl Host {
             limits: NamespaceLimits::new(deps.settings.clone(), deps.clusters.clone()),
             background: Background::new(),
             frozen: Frozen::default(),
+            gate: Gate::default(),
             lost: tokio::sync::Notify::new(),
             cache_bytes: AtomicUsize::new(0),
             event_cache_bytes: AtomicUsize::new(0),

@@ -33,6 +33,7 @@ mod dlq;
 mod error;
 mod event_cache;
 mod flush;
+mod gate;
 mod handover;
 mod history;
 mod host;

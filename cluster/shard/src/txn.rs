@@ -107,6 +107,12 @@ impl Txn {
             }
             found => found?,
         };
+        if mode == Mode::Active && host.gate.blocks(&namespace) {
+            if !Box::pin(host.gate.wait()).await {
+                return Err(TxnError::Handover(namespace.name.clone()));
+            }
+            namespace = host.namespace(&key.namespace_id).await?;
+        }
         if mode == Mode::Active && host.admit::<E>(&namespace).is_err() {
             host.deps.registry.look_again().await;
             namespace = host.namespace(&key.namespace_id).await?;

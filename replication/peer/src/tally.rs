@@ -23,7 +23,7 @@ mod missed;
 mod protocol;
 mod state;
 
-pub use missed::missed_counts;
+pub use missed::{check_own_database, missed_counts};
 pub use protocol::is_passing;
 use protocol::{COUNTED, EVERY, GLANCE, announces_tally, exchange};
 pub(crate) use state::Tallies;
@@ -76,7 +76,8 @@ pub async fn answer(remotes: &Remotes, asked: TallyRequest) -> Result<TallyRespo
     let name = ClusterName::new(caller);
     let is_known = remotes.clusters().get(&name).is_some();
     if is_known && asked.cluster_id == cluster_id && count < asked.heard {
-        missed::report(remotes, &name, &cluster_id, asked.heard - count).await;
+        // The caller repeats its evidence, and must get the response by which it rejects this cluster.
+        let _ = missed::report(remotes, &name, &cluster_id, asked.heard - count).await;
     }
     if asked.advance && is_known && asked.cluster_id == cluster_id && asked.heard <= count {
         count = count.saturating_add(1);

@@ -44,7 +44,7 @@ use replication::{
     edge::{DlqService, DlqServiceDeps},
     namespaces::{NamespacePullerDeps, Refresher},
     puller::{PullerDeps, Pullers},
-    recovery::RecoveryDeps,
+    recovery::{RecoveryDeps, peer_check},
     service::{HostDeps, ReplicationHost},
 };
 use replication_failover::{Extension, ExtensionDeps, Switchovers};
@@ -188,6 +188,8 @@ fn history(
             metrics: context.metrics.clone(),
         },
     );
+    let (recovery, settings) = (recovery(context, membership), context.settings.clone());
+    peer_check::start(recovery, shards.clone(), settings, &tasks);
     let has_frontend = roles.contains(&Role::Frontend);
     let service = HistoryService::new(HistoryDeps {
         shards: shards.clone(),
@@ -264,6 +266,16 @@ fn host_admin(context: &NodeContext, shards: &Shards, membership: &Membership) -
     })
 }
 
+fn recovery(context: &NodeContext, membership: &Membership) -> RecoveryDeps {
+    RecoveryDeps {
+        guard: context.rollback_guard(),
+        remotes: context.remotes(),
+        membership: membership.clone(),
+        manager: context.manager.clone(),
+        audit: context.audit.clone(),
+    }
+}
+
 fn outbound(context: &NodeContext) -> Outbound {
     Outbound::new(OutboundDeps {
         web: context.web.clone(),
@@ -323,14 +335,7 @@ fn worker(
         ),
         tasks: tasks.clone(),
     });
-    let recovery = RecoveryDeps {
-        guard: context.rollback_guard(),
-        remotes: context.remotes(),
-        membership: membership.clone(),
-        manager: context.manager.clone(),
-        audit: context.audit.clone(),
-    };
-    replication::recovery::start(recovery, &tasks);
+    replication::recovery::start(recovery(context, membership), &tasks);
     replication_verify::resync::start(ResyncDeps {
         store: VerificationStore::new(context.store.queue.clone()),
         remotes: context.remotes(),

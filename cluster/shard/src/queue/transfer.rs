@@ -83,11 +83,23 @@ async fn process(host: &Arc<Host>, executor: &dyn Executor, mut executable: Exec
         return;
     }
     let observed = Observed::begin(&executable);
-    let mode = match mode(host, &executable).await {
-        Ok(Some(mode)) => mode,
+    let namespace = match host
+        .namespace::<()>(&executable.task.run.namespace_id)
+        .await
+    {
+        Ok(namespace) => namespace,
         // The namespace is gone, and with it every reason.
-        Ok(None) => return done(&executable),
-        Err(()) => return retry(host, executable, FIRST_PAUSE),
+        Err(TxnError::NamespaceNotFound(_)) => return done(&executable),
+        Err(_) => return retry(host, executable, FIRST_PAUSE),
+    };
+    let here = host.deps.clusters.current_name();
+    let mode = if !namespace.is_active_in(&here) {
+        ExecutionMode::Standby
+    } else if namespace.is_paused_in(&here) || host.gate.blocks(&namespace) {
+        // A peer may know that the task is done, and some tasks have effects before they write.
+        return wait(host, observed, executable);
+    } else {
+        ExecutionMode::Active
     };
     if mutant::is(Mutant::TaskDoneBeforeEffect) {
         done(&executable);
@@ -104,14 +116,7 @@ async fn process(host: &Arc<Host>, executor: &dyn Executor, mut executable: Exec
     match outcome {
         Outcome::Done => done(&executable),
         Outcome::Retry(pause) => retry(host, executable, pause),
-        Outcome::Wait => {
-            let delay = executable.attempts.wait(host.options.wait_delay);
-            reschedule_if_old(host, &executable);
-            if let Some(mut executable) = observed.wait(executable, delay) {
-                executable.attempts = Attempts::default();
-                retry_in(RETRY_NOW, host, executable);
-            }
-        }
+        Outcome::Wait => wait(host, observed, executable),
         Outcome::PermanentFailure(cause) => send_to_dlq(host, executable, cause).await,
     }
 }
@@ -128,18 +133,13 @@ fn after_panic(host: &Host, executable: &Executable) -> Outcome {
     Outcome::Retry(host.options.retry_max)
 }
 
-/// The execution mode of a task now; `None` when its namespace does not exist.
-async fn mode(host: &Host, executable: &Executable) -> Result<Option<ExecutionMode>, ()> {
-    let found = host
-        .namespace::<()>(&executable.task.run.namespace_id)
-        .await;
-    match found {
-        Ok(namespace) if namespace.is_active_in(&host.deps.clusters.current_name()) => {
-            Ok(Some(ExecutionMode::Active))
-        }
-        Ok(_) => Ok(Some(ExecutionMode::Standby)),
-        Err(TxnError::NamespaceNotFound(_)) => Ok(None),
-        Err(_) => Err(()),
+/// Parks a task until its run or its namespace changes.
+fn wait(host: &Host, observed: Observed, mut executable: Executable) {
+    let delay = executable.attempts.wait(host.options.wait_delay);
+    reschedule_if_old(host, &executable);
+    if let Some(mut executable) = observed.wait(executable, delay) {
+        executable.attempts = Attempts::default();
+        retry_in(RETRY_NOW, host, executable);
     }
 }
 

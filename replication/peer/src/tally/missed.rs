@@ -17,15 +17,8 @@ pub async fn missed_counts(remotes: &Remotes, peer: &ClusterName) -> Result<i64,
         return Ok(0);
     };
     let own_id = remotes.clusters().current().cluster_id.clone();
-    let question = TallyRequest {
-        caller_cluster_id: own_id.clone(),
-        ..Default::default()
-    };
-    let Some(response) = exchange(remotes, peer, question).await? else {
-        return Ok(0);
-    };
-    if let Some(recorded) = response.recorded_for_caller {
-        return compare(remotes, peer, &own_id, recorded).await;
+    if let Some(missed) = check_own_database(remotes, peer).await? {
+        return Ok(missed);
     }
     // An earlier release sends its record only with its own next request.
     let count = || tallies.store.queue_ack_get(COUNTED, peer.as_str());
@@ -36,6 +29,26 @@ pub async fn missed_counts(remotes: &Remotes, peer: &ClusterName) -> Result<i64,
     let missed = tallies.store.queue_ack_get(MISSED, &key).await;
     observed_missed(missed.map_err(unavailable)?, has_advanced)
         .ok_or_else(|| Status::unavailable(format!("cluster {peer} has not sent its counter yet")))
+}
+
+/// Asks a peer for its count, and records a rollback if this cluster's database is behind it.
+/// Returns the missed counts, or `None` if the peer runs a release that does not return its count.
+pub async fn check_own_database(
+    remotes: &Remotes,
+    peer: &ClusterName,
+) -> Result<Option<i64>, Status> {
+    let own_id = remotes.clusters().current().cluster_id.clone();
+    let question = TallyRequest {
+        caller_cluster_id: own_id.clone(),
+        ..Default::default()
+    };
+    let Some(response) = exchange(remotes, peer, question).await? else {
+        return Ok(Some(0));
+    };
+    match response.recorded_for_caller {
+        Some(recorded) => compare(remotes, peer, &own_id, recorded).await.map(Some),
+        None => Ok(None),
+    }
 }
 
 /// Returns the missed counts that a peer's requests have shown, or `None` if no request arrived.
@@ -58,16 +71,20 @@ pub(super) async fn compare(
     let count = tallies.store.queue_ack_get(COUNTED, peer.as_str()).await;
     let missed = recorded.saturating_sub(count.map_err(unavailable)?.unwrap_or(0));
     if missed > 0 {
-        report(remotes, peer, own_id, missed).await;
+        report(remotes, peer, own_id, missed).await?;
     }
     Ok(missed.max(0))
 }
 
-/// Records the rollback. A failure is only logged: the peer repeats its evidence, and must still
-/// get the response by which it rejects this cluster.
-pub(super) async fn report(remotes: &Remotes, peer: &ClusterName, own_id: &str, missed: i64) {
+/// Records the rollback.
+pub(super) async fn report(
+    remotes: &Remotes,
+    peer: &ClusterName,
+    own_id: &str,
+    missed: i64,
+) -> Result<(), Status> {
     let Some(tallies) = remotes.tallies() else {
-        return;
+        return Ok(());
     };
     let key = format!("{peer}/{own_id}");
     let evidence = format!("cluster {peer} has seen writes that are missing");
@@ -75,9 +92,10 @@ pub(super) async fn report(remotes: &Remotes, peer: &ClusterName, own_id: &str, 
         tallies.store.queue_ack_set(MISSED, &key, missed).await?;
         remotes.clusters().report_rollback(own_id, &evidence).await
     };
-    if let Err(error) = reported.await {
+    reported.await.map_err(|error| {
         tracing::warn!(remote_cluster = %peer, %error, "cannot record a database rollback");
-    }
+        Status::unavailable(format!("cannot record a database rollback: {error}"))
+    })
 }
 
 #[cfg(test)]
