@@ -250,7 +250,7 @@ impl Pullers {
 /// Opens the stream again and again.
 async fn keep_open(stream: stream::PullStream, reconnects: Reconnects) {
     let mut pauses = RECONNECT.pauses();
-    let mut refused = 0_u32;
+    let (mut refused, mut saved) = (0_u32, None);
     loop {
         let begun = Instant::now();
         let ended = stream.run().await;
@@ -269,6 +269,10 @@ async fn keep_open(stream: stream::PullStream, reconnects: Reconnects) {
         } else {
             reconnects.refused(cluster, refused, &reason);
         }
+        let last_task = stream.last_task.lock().clone();
+        saved = last_task
+            .save(&stream.deps.remotes, &stream.key, saved)
+            .await;
         tokio::time::sleep(pauses.next_pause()).await;
     }
 }

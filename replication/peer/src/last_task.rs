@@ -3,19 +3,26 @@
 //! A sender sends only durable tasks. It returns its cluster id when a stream opens, and the receiver
 //! sends that id and its highest task id when it reconnects. Temporal and earlier releases send
 //! neither header and ignore both.
+//!
+//! The receiver stores the task when a connection ends, so the evidence survives its own restart.
 
 use proto_ids::TaskId;
-use tonic::metadata::{AsciiMetadataValue, MetadataMap};
+use tonic::{
+    Status,
+    metadata::{AsciiMetadataValue, MetadataMap},
+};
 
-use crate::tally::ID_LENGTH_MAX;
+use crate::{dlq::unavailable, remotes::Remotes, route::StreamKey, tally::ID_LENGTH_MAX};
 
 /// Response header: the sender's cluster id.
 const SENDER_ID: &str = "meridian-server-cluster-uuid";
 /// Request header: `CLUSTER_ID/TASK_ID`.
 const LAST_TASK: &str = "meridian-last-received-task";
+/// Positions in a queue without messages, by the sender's cluster id and the stream's shards.
+const STORED: &str = "last-received-task";
 
 /// The highest task id that one stream has received from one database.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct LastTask {
     /// Empty if the sender returned none.
     cluster_id: String,
@@ -36,6 +43,45 @@ impl LastTask {
     /// Records a received task.
     pub fn receive(&mut self, task_id: TaskId) {
         self.task_id = self.task_id.max(Some(task_id));
+    }
+
+    /// Returns the stored task of the connected database, unless a task is known already.
+    pub async fn load(
+        &self,
+        remotes: &Remotes,
+        stream: &StreamKey,
+    ) -> Result<Option<TaskId>, Status> {
+        let (Some(tallies), Some(key), None) = (remotes.tallies(), self.key(stream), self.task_id)
+        else {
+            return Ok(None);
+        };
+        let stored = tallies.store.queue_ack_get(STORED, &key).await;
+        Ok(stored.map_err(unavailable)?.map(TaskId::new))
+    }
+
+    /// Stores the task, unless it is `saved`. Returns the task that is stored afterwards.
+    pub async fn save(
+        &self,
+        remotes: &Remotes,
+        stream: &StreamKey,
+        saved: Option<TaskId>,
+    ) -> Option<TaskId> {
+        let (tallies, key, task_id) = (remotes.tallies()?, self.key(stream)?, self.task_id?);
+        if saved != Some(task_id) {
+            // The health check reports an unavailable store, and the next call retries.
+            tallies
+                .store
+                .queue_ack_set(STORED, &key, task_id.get())
+                .await
+                .ok()?;
+        }
+        Some(task_id)
+    }
+
+    fn key(&self, stream: &StreamKey) -> Option<String> {
+        let (id, StreamKey { client, server }) = (&self.cluster_id, stream);
+        (!id.is_empty())
+            .then(|| format!("{}/{id}/{}/{}", server.cluster, server.shard, client.shard))
     }
 
     /// Adds the task to the request headers of the next connection.

@@ -42,6 +42,9 @@ pub const ID_LENGTH_MAX: usize = 64;
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Purpose {
     Look,
+    /// Advances only a count that was never recorded. Another worker host may have advanced any
+    /// other a moment ago, and two counts in a row would make a young database look stale.
+    Begin,
     Advance,
 }
 
@@ -152,9 +155,10 @@ pub async fn glance(remotes: &Remotes, cluster: &ClusterName) -> Option<OldCopy>
 
 /// Has a cluster count for ever, and says once when it turns out to be an old copy.
 pub async fn keep(remotes: &Remotes, cluster: &ClusterName) {
-    let mut is_refused = false;
+    let (mut is_refused, mut purpose) = (false, Purpose::Begin);
     loop {
-        let found = ask(remotes, cluster, Purpose::Advance).await;
+        let found = ask(remotes, cluster, purpose).await;
+        purpose = Purpose::Advance;
         match &found {
             Ok(_) if std::mem::take(&mut is_refused) => {
                 tracing::info!(remote_cluster = %cluster, "the remote cluster's database is no longer stale; accepting the cluster again");
@@ -185,7 +189,7 @@ async fn ask(remotes: &Remotes, cluster: &ClusterName, purpose: Purpose) -> Resu
         let question = TallyRequest {
             cluster_id: id.clone(),
             heard,
-            advance: purpose == Purpose::Advance,
+            advance: purpose == Purpose::Advance || (purpose == Purpose::Begin && heard == 0),
             caller_cluster_id: own_id.clone(),
             ..Default::default()
         };
@@ -193,7 +197,9 @@ async fn ask(remotes: &Remotes, cluster: &ClusterName, purpose: Purpose) -> Resu
             return Ok(Passed::KeepsNone);
         };
         let (cluster_id, count) = (response.cluster_id, response.count);
-        if let (Some(recorded), Purpose::Advance) = (response.recorded_for_caller, purpose) {
+        if let Some(recorded) = response.recorded_for_caller
+            && purpose != Purpose::Look
+        {
             missed::compare(remotes, cluster, &own_id, recorded).await?;
         }
         if cluster_id != id {
@@ -211,7 +217,7 @@ async fn ask(remotes: &Remotes, cluster: &ClusterName, purpose: Purpose) -> Resu
                 heard,
             }));
         }
-        if purpose == Purpose::Advance {
+        if purpose != Purpose::Look {
             let noted = store.queue_ack_set(HEARD, &key, count).await;
             noted.map_err(unavailable)?;
         }

@@ -83,6 +83,12 @@ impl PullStream {
         let admitted = Box::pin(tally::check_together(&self.deps.remotes, &self.cluster));
         admitted.await.map_err(Status::from)?;
         self.last_task.lock().connect(&headers);
+        let last_task = self.last_task.lock().clone();
+        if let Some(stored) = last_task.load(&self.deps.remotes, &self.key).await? {
+            // The sender must check this task before an acknowledgement lets it trim.
+            self.last_task.lock().receive(stored);
+            return Err(Ended::Recycled);
+        }
         let rejected = Box::pin(tally::until_rejected(&self.deps.remotes, &self.cluster));
         tokio::select! {
             biased;

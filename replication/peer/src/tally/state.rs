@@ -36,7 +36,7 @@ pub enum Doubt {
 /// This cluster's side of the tallies. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Tallies {
-    pub(super) store: Arc<dyn QueueStore>,
+    pub(crate) store: Arc<dyn QueueStore>,
     /// The inner lock is held while a cluster is asked.
     pub(super) asked: Arc<Mutex<HashMap<ClusterName, Arc<tokio::sync::Mutex<Asked>>>>>,
 }
