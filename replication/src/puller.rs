@@ -266,7 +266,7 @@ async fn keep_open(stream: stream::PullStream, reconnects: Reconnects) {
         let (cluster, reason) = (&stream.cluster, ended.to_string());
         if was_connected {
             reconnects.ended(cluster, ended.is_move(), &reason);
-        } else {
+        } else if !matches!(ended, stream::Ended::Recycled) {
             reconnects.refused(cluster, refused, &reason);
         }
         let last_task = stream.last_task.lock().clone();

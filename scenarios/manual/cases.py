@@ -214,6 +214,7 @@ def restored_database(page: Page, pair: Pair) -> None:
     pair.run("meridian", "backup", "--data", "data", "--to", "backup")
     west.start_order("after-backup")
     west.wait_until_replicated()
+    pair.run("meridian", "backup", "--data", "data", "--to", "newer")
     pair.kill(west)
 
     page.run("Restore and declare")
@@ -225,7 +226,20 @@ def restored_database(page: Page, pair: Pair) -> None:
     east.cli("namespace", "switchover", "--to", "west")
     require(west.has_order("after-backup"), "west did not recover the workflow that is newer than the backup")
 
-    # The same restore again, this time with east lost.
+    # Both clusters are restored, and the one that becomes active has the older backup.
+    pair.kill(west)
+    pair.kill(east)
+    for name, backup in (("west", "newer"), ("east", "backup")):
+        for file in pair.folder.glob(f"data/{name}.db*"):
+            file.unlink()
+        for file in pair.folder.glob(f"{backup}/{name}.db*"):
+            shutil.copy(file, pair.folder / "data")
+    pair.restart(west)
+    pair.restart(east)
+    page.run("If both clusters were restored")
+    require(east.has_order("after-backup"), "east did not receive the workflow of the newer backup")
+
+    # The first restore again, this time with east lost.
     pair.kill(west)
     pair.kill(east)
     for file in pair.folder.glob("data/west.db*"):

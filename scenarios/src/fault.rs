@@ -230,7 +230,7 @@ impl Hands<'_> {
                 let mut clusters = self.world.clusters.iter();
                 clusters.try_for_each(|cluster| cluster.replace_settings(to))?;
             }
-            Action::Backup { cluster } => self.world.cluster_mut(cluster)?.back_up().await?,
+            Action::Backup { cluster, within } => self.back_up(cluster, *within).await?,
             Action::Restore { cluster } => self.restore(cluster).await?,
             Action::RestoreUntold { cluster } => self.restore_untold(cluster).await?,
             Action::ReplaceDatabase { cluster, with } => {

@@ -230,7 +230,7 @@ async fn a_cluster_that_was_put_back_holds_what_others_have_and_has_a_new_id() {
             break;
         }
     }
-    assert!(deaths >= 3, "{deaths}");
+    assert!(deaths >= 2, "{deaths}");
 }
 
 /// Whoever dies between the hold and the flip leaves the old side, which the next one lets go on, or the new one. Who

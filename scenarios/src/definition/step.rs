@@ -314,6 +314,8 @@ pub enum Action {
     Backup {
         /// The cluster.
         cluster: String,
+        /// Backs up again at a random moment in this time, during the next steps. Simulation only.
+        within: Option<Span>,
     },
     /// Restarts a cluster from its `backup`, marked as restored.
     Restore {

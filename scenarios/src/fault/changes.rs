@@ -70,6 +70,25 @@ impl Hands<'_> {
         Ok(())
     }
 
+    /// Backs up a cluster now, and again at a random moment `within` that time.
+    pub(super) async fn back_up(
+        &mut self,
+        cluster: &str,
+        within: Option<Span>,
+    ) -> anyhow::Result<()> {
+        let world = self.world.cluster_mut(cluster)?;
+        if let Some(within) = within {
+            let disk = world.disk().cloned();
+            let disk = disk.ok_or_else(|| only_simulated("a backup at a random moment"))?;
+            let delay = within.get().mul_f64(self.chance.part());
+            tokio::spawn(async move {
+                tokio::time::sleep(delay).await;
+                disk.back_up();
+            });
+        }
+        world.back_up().await
+    }
+
     /// Ends a cluster and starts it with what it had stored when it was backed up.
     pub(super) async fn restore(&mut self, cluster: &str) -> anyhow::Result<()> {
         let world = self.world.cluster_mut(cluster)?;

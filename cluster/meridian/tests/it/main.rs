@@ -17,6 +17,7 @@ mod process;
 mod processes;
 mod readiness;
 mod restored;
+mod returning;
 mod roles;
 mod samples;
 mod secrets;

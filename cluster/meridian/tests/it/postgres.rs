@@ -16,7 +16,7 @@ use crate::process::port;
 pub(crate) struct Postgres {
     child: Child,
     port: u16,
-    _folder: tempfile::TempDir,
+    folder: tempfile::TempDir,
 }
 
 impl Postgres {
@@ -42,26 +42,11 @@ impl Postgres {
             String::from_utf8_lossy(&made.stderr)
         );
         let port = port();
-        let child = command(&bin.join("postgres"))
-            .arg("-D")
-            .arg(&data)
-            .args(["-p", &port.to_string(), "-k"])
-            .arg(folder.path())
-            .args([
-                "-c",
-                "listen_addresses=127.0.0.1",
-                "-c",
-                "max_connections=200",
-            ])
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .expect("start postgres");
+        let child = spawn(&bin, &data, port);
         let server = Self {
             child,
             port,
-            _folder: folder,
+            folder,
         };
         let begun = Instant::now();
         while !server.succeeds(&bin, "createdb", &["meridian"]) {
@@ -90,6 +75,42 @@ impl Postgres {
         })
     }
 
+    /// Creates a physical replica that receives nothing after this call.
+    pub(crate) fn create_lagging_replica(&self) {
+        let port = self.port.to_string();
+        let source = ["-h", "127.0.0.1", "-U", "meridian", "-p", &port];
+        let options = ["--checkpoint=fast", "--no-sync", "--write-recovery-conf"];
+        self.run(
+            "pg_basebackup",
+            "replica",
+            &[&source[..], &options].concat(),
+        );
+    }
+
+    /// Crashes the primary, starts the replica at its address, and promotes the replica.
+    pub(crate) fn promote_replica(&mut self) {
+        self.run("pg_ctl", "data", &["stop", "--mode=immediate", "--no-wait"]);
+        self.child.wait().expect("the primary ends");
+        let bin = binaries().expect("installed");
+        self.child = spawn(&bin, &self.folder.path().join("replica"), self.port);
+        let begun = Instant::now();
+        while !self.succeeds(&bin, "pg_isready", &[]) {
+            assert!(
+                begun.elapsed() < Duration::from_secs(60),
+                "the replica does not start"
+            );
+            std::thread::sleep(Duration::from_millis(50));
+        }
+        self.run("pg_ctl", "replica", &["promote"]);
+    }
+
+    fn run(&self, program: &str, data: &str, arguments: &[&str]) {
+        let mut command = command(&binaries().expect("installed").join(program));
+        command.arg("-D").arg(self.folder.path().join(data));
+        let output = command.args(arguments).output().expect("run");
+        assert!(output.status.success(), "{program}: {output:?}");
+    }
+
     fn succeeds(&self, bin: &Path, program: &str, arguments: &[&str]) -> bool {
         let output = Command::new(bin.join(program))
             .args(["-h", "127.0.0.1", "-U", "meridian", "-p"])
@@ -106,6 +127,25 @@ impl Drop for Postgres {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
+}
+
+fn spawn(bin: &Path, data: &Path, port: u16) -> Child {
+    command(&bin.join("postgres"))
+        .arg("-D")
+        .arg(data)
+        .args(["-p", &port.to_string(), "-k"])
+        .arg(data)
+        .args([
+            "-c",
+            "listen_addresses=127.0.0.1",
+            "-c",
+            "max_connections=200",
+        ])
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .spawn()
+        .expect("start postgres")
 }
 
 /// The newest installed server.

@@ -128,7 +128,16 @@ impl Process {
 
     /// Sends SIGSTOP. The process keeps its sockets, but no longer responds.
     pub(crate) async fn freeze(&self) {
-        let kill = format!("kill -STOP {}", self.child.id().expect("still running"));
+        self.signal("STOP").await;
+    }
+
+    /// Lets a frozen process continue.
+    pub(crate) async fn thaw(&self) {
+        self.signal("CONT").await;
+    }
+
+    async fn signal(&self, name: &str) {
+        let kill = format!("kill -{name} {}", self.child.id().expect("still running"));
         let sent = Command::new("sh").args(["-c", &kill]).status().await;
         assert!(sent.is_ok_and(|s| s.success()), "the signal was not sent");
     }

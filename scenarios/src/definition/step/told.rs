@@ -47,7 +47,7 @@ impl Action {
             | Self::SetClock { cluster, .. }
             | Self::HurtStore { cluster, .. }
             | Self::MendStore { cluster }
-            | Self::Backup { cluster }
+            | Self::Backup { cluster, .. }
             | Self::Restore { cluster }
             | Self::RestoreUntold { cluster }
             | Self::ReplaceDatabase { cluster, .. }
@@ -82,6 +82,9 @@ impl Action {
     pub fn is_simulated_only(&self) -> bool {
         match self {
             Self::SetClock { .. }
+            | Self::Backup {
+                within: Some(_), ..
+            }
             | Self::HurtStore { .. }
             | Self::RestoreUntold { .. }
             | Self::ReplaceDatabase { .. }
@@ -206,7 +209,7 @@ impl Action {
             }
             Self::MendStore { cluster } => format!("the store of {cluster} recovers"),
             Self::Settings { .. } => "change the dynamic configuration".to_owned(),
-            Self::Backup { cluster } => format!("back up {cluster}"),
+            Self::Backup { cluster, .. } => format!("back up {cluster}"),
             Self::Restore { cluster } => format!("restore {cluster} from its backup"),
             Self::RestoreUntold { cluster } => {
                 format!("replace the database of {cluster} with a stale copy")
