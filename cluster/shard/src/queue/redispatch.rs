@@ -3,10 +3,13 @@
 //! Until a matching host learns of a rollback, it deletes backlog rows that it has delivered, even
 //! though their runs went back and wait for them again. A promotion can also lose backlog rows whose
 //! transfer tasks are done. History ignores a task that is delivered twice.
+//!
+//! The visibility rows of open runs are rewritten too. Their writes are not fenced, so a row may show
+//! a state that the database has lost.
 
 use std::time::Duration;
 
-use cluster_core::TaskKind;
+use cluster_core::{Task, TaskKind};
 use cluster_runtime::retry;
 use futures::future::try_join_all;
 use proto_ids::RunKey;
@@ -63,9 +66,10 @@ impl Shard {
     async fn redispatch(&self, run: RunKey) -> Result<(), ShardError> {
         let deps = &self.0.host.deps;
         let namespace = deps.registry.by_id(&run.namespace_id);
-        if !namespace.is_some_and(|n| n.is_active_in(&deps.clusters.current_name())) {
+        let Some(namespace) = namespace else {
             return Ok(());
-        }
+        };
+        let is_active = namespace.is_active_in(&deps.clusters.current_name());
         let added = async {
             let key = key_of(&run.namespace_id, &run.workflow_id);
             let mut txn = Txn::begin(self, key, Mode::Replicating).await?;
@@ -75,11 +79,17 @@ impl Shard {
             let pending = open.map(|state| state.pending_tasks(context.borrowed().limits));
             let mut tasks = pending.unwrap_or_default();
             tasks.retain(|task| {
-                matches!(
-                    task.kind,
-                    TaskKind::WorkflowTask { .. } | TaskKind::Activity { .. }
-                )
+                is_active
+                    && matches!(
+                        task.kind,
+                        TaskKind::WorkflowTask { .. } | TaskKind::Activity { .. }
+                    )
             });
+            tasks.extend(open.map(|state| Task {
+                version: state.last_version(),
+                fire_at: None,
+                kind: TaskKind::Visibility,
+            }));
             if !tasks.is_empty() {
                 txn.add_tasks(&run.run_id, tasks)
                     .map_err(TxnError::Decided)?;

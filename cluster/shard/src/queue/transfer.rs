@@ -78,7 +78,7 @@ async fn process_aside(
     });
 }
 
-async fn process(host: &Arc<Host>, executor: &dyn Executor, mut executable: Executable) {
+async fn process(host: &Arc<Host>, executor: &dyn Executor, executable: Executable) {
     if executable.is_obsolete() || executable.shard.0.queues.is_removed(&executable.task) {
         return;
     }

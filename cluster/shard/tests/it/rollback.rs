@@ -1,8 +1,8 @@
 //! The database goes back in time under a running process.
 
-use schema_store::memory::MemoryStore;
+use schema_store::{memory::MemoryStore, visibility::VisibilityWrite};
 
-use crate::world::{World, namespace, quick, until};
+use crate::world::{World, at_once, key, namespace, quick, until};
 
 /// Returns a process whose database has the start of workflow "w" and has lost a signal.
 async fn rolled_back() -> World {
@@ -29,4 +29,20 @@ async fn an_idle_host_notices_and_reloads() {
     let world = rolled_back().await;
     world.shard("w").await.lost().await;
     assert_eq!(world.signals("w").await, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_visibility_row_that_shows_a_lost_state_is_rewritten() {
+    let (world, run) = (rolled_back().await, key("w"));
+    let rows = &world.base.visibility;
+    let row = || at_once(rows.visibility_get(&run.namespace_id, &run.run_id)).unwrap();
+    until("the run is listed", || row().is_some()).await;
+    let mut ahead = row().unwrap();
+    let status = ahead.status;
+    (ahead.status, ahead.version) = (status + 1, ahead.version + 1);
+    let write = VisibilityWrite::Put(Box::new(ahead));
+    rows.visibility_write(vec![write]).await.unwrap();
+    world.shard("w").await.lost().await;
+    world.shard("w").await;
+    until("the row is right", || row().unwrap().status == status).await;
 }
