@@ -66,10 +66,17 @@ impl Hands<'_> {
     /// Does one step.
     pub(crate) async fn act(&mut self, action: &Action) -> anyhow::Result<Done> {
         match action {
-            Action::Run { length, meanwhile } => {
+            Action::Run {
+                length,
+                meanwhile,
+                calm,
+            } => {
                 let operators = self.operators(meanwhile, length.get())?;
                 let (passed, typed) = tokio::join!(self.pass(length.get()), operators);
                 passed.and(typed)?;
+                if *calm {
+                    self.until_replicated().await?;
+                }
             }
             Action::Switchover {
                 to,

@@ -29,6 +29,9 @@ pub enum Action {
         /// seed in a simulation). Any exit code is accepted.
         #[serde(default)]
         meanwhile: Vec<Line>,
+        /// Whether a simulation injects no faults, and runs on until every write is replicated.
+        #[serde(default)]
+        calm: bool,
     },
     /// Runs `meridian namespace switchover`, which moves the namespace without data loss.
     Switchover {

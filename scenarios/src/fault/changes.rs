@@ -70,6 +70,26 @@ impl Hands<'_> {
         Ok(())
     }
 
+    /// Returns at a moment at which the loss of one simulated disk would lose no write.
+    pub(super) async fn until_replicated(&self) -> anyhow::Result<()> {
+        let disks: Vec<_> = self
+            .world
+            .clusters
+            .iter()
+            .filter_map(|c| c.disk())
+            .collect();
+        let until = tokio::time::Instant::now() + Duration::from_secs(60);
+        while !scenarios_sim::is_replicated(&disks)? {
+            anyhow::ensure!(
+                tokio::time::Instant::now() < until,
+                "replication did not catch up within a minute"
+            );
+            // Not a divisor of the workload's periods, which would hit a write every time.
+            tokio::time::sleep(Duration::from_millis(37)).await;
+        }
+        Ok(())
+    }
+
     /// Backs up a cluster now, and again at a random moment `within` that time.
     pub(super) async fn back_up(
         &mut self,

@@ -104,7 +104,12 @@ pub(crate) fn of_seed(seed: u64, drill: &Drill, without: &BTreeSet<usize>) -> Ve
     }
     let mut troubles = Vec::new();
     for (step, definition) in drill.steps.iter().enumerate() {
-        let Action::Run { length, .. } = definition.action else {
+        let Action::Run {
+            length,
+            calm: false,
+            ..
+        } = definition.action
+        else {
             continue;
         };
         let mut from = EVERY.mul_f64(random.part());
