@@ -61,6 +61,13 @@ need_assertions() { build_optimised "$ASSERTIONS_BIN" --config .ci/assertions.to
 cost postgres 0 1
 need_postgres() { compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || apt_install postgresql; }
 
+cost mysql 0 1
+need_mysql() { conda_install mysql-server 8.4.2 mysqld; }
+
+# The core packages start no service.
+cost mariadb 0 0
+need_mariadb() { [ -x /usr/sbin/mariadbd ] || apt_install --no-install-recommends mariadb-server-core mariadb-client-core; }
+
 cost pgbouncer 0 0
 need_pgbouncer() { [ -x /usr/sbin/pgbouncer ] || apt_install pgbouncer; }
 

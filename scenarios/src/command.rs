@@ -11,7 +11,7 @@ use cluster_runtime::terminal::{escape, escape_block};
 use futures::future::LocalBoxFuture;
 
 use crate::{
-    definition::Drill,
+    definition::{Drill, Store},
     report::{Report, Verdict},
     runner::{self, Options},
     simulate,
@@ -43,6 +43,9 @@ enum Verb {
         /// Run the short form: the same steps and checks, with less time and less load.
         #[arg(long)]
         short: bool,
+        /// Run every cluster on this database instead of the one in the drill file.
+        #[arg(long, value_enum, conflicts_with = "simulate")]
+        store: Option<Store>,
         /// Directory for reports, logs and recorded calls. Each drill gets a subdirectory.
         #[arg(long, default_value = "drill-reports")]
         out: PathBuf,
@@ -151,6 +154,7 @@ async fn run_drills(args: DrillArgs) -> anyhow::Result<ExitCode> {
         Verb::Run {
             files,
             short,
+            store,
             out,
             output,
             simulate,
@@ -182,7 +186,7 @@ async fn run_drills(args: DrillArgs) -> anyhow::Result<ExitCode> {
                 };
                 return simulate::run(&files, &options, seeds, &less, output == Output::Json);
             }
-            let all = run_all(&files, &options, output);
+            let all = run_all(&files, store, &options, output);
             tokio::select! {
                 code = all => code,
                 _ = tokio::signal::ctrl_c() => {
@@ -251,12 +255,23 @@ async fn run_drills(args: DrillArgs) -> anyhow::Result<ExitCode> {
     }
 }
 
-async fn run_all(files: &[PathBuf], options: &Options, output: Output) -> anyhow::Result<ExitCode> {
+async fn run_all(
+    files: &[PathBuf],
+    store: Option<Store>,
+    options: &Options,
+    output: Output,
+) -> anyhow::Result<ExitCode> {
     // All files are read first: a mistake in the last one must not show after half an hour.
-    let drills: Vec<Drill> = files
+    let mut drills: Vec<Drill> = files
         .iter()
         .map(|f| Drill::read(f))
         .collect::<Result<_, _>>()?;
+    if let Some(store) = store {
+        for drill in &mut drills {
+            let changed = drill.set_store(store);
+            changed.with_context(|| format!("cannot use --store with drill {}", drill.name))?;
+        }
+    }
     let mut reports: Vec<Report> = Vec::new();
     for drill in drills {
         if drill.is_simulated_only() {

@@ -4,6 +4,7 @@
 
 mod span;
 mod step;
+mod store;
 mod suggest;
 mod values;
 
@@ -17,6 +18,7 @@ pub use step::{
     Action, Certificates, Damage, Ends, Flow, Line, Replacement, Share, SharedStart, Step,
     StoreCalls, StoredRow, SwitchoverStep, Untrusted, Way,
 };
+pub use store::Store;
 
 /// One drill.
 #[derive(Clone, Debug, Deserialize)]
@@ -106,13 +108,15 @@ pub struct World {
     pub retention: Span,
     /// Database of each cluster.
     pub store: Store,
+    /// Databases that differ from `store`, by cluster.
+    pub other_stores: BTreeMap<String, Store>,
     /// Whether all connections between processes use mutual TLS.
     pub tls: bool,
     /// Whether callers are authorized and clusters present tokens to each other in addition to
     /// certificates. Requires `tls`.
     pub tokens: bool,
     /// Processes of each cluster. Each entry is `all`, or service names joined with `+`. More than
-    /// one process requires PostgreSQL.
+    /// one process requires PostgreSQL or MySQL.
     pub processes: Vec<String>,
     /// Live settings for all clusters, by name.
     pub settings: BTreeMap<String, toml::Value>,
@@ -127,6 +131,7 @@ impl Default for World {
             namespace_in: Vec::new(),
             retention: Span::seconds(3 * 24 * 3600),
             store: Store::Sqlite,
+            other_stores: BTreeMap::new(),
             tls: true,
             tokens: false,
             processes: vec!["all".to_owned()],
@@ -148,16 +153,6 @@ impl World {
             .copied()
             .unwrap_or(self.shards)
     }
-}
-
-/// A kind of store.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Store {
-    /// One file and one process per cluster.
-    Sqlite,
-    /// A PostgreSQL server that the drill starts.
-    Postgres,
 }
 
 /// The workload of a drill.
@@ -388,10 +383,7 @@ impl Drill {
             plain(&self.name) && self.world.clusters.iter().all(plain),
             "drill and cluster names may contain only letters, digits and dashes"
         );
-        anyhow::ensure!(
-            self.world.store == Store::Postgres || self.world.processes.len() == 1,
-            "a cluster with several processes needs a shared database: set store = \"postgres\""
-        );
+        self.check_stores()?;
         anyhow::ensure!(
             self.workload.orders_per_second > 0.0 && self.workload.orders_per_second.is_finite(),
             "workload.orders_per_second must be greater than 0"
@@ -408,17 +400,9 @@ impl Drill {
         let named = named.into_iter().flatten();
         named
             .chain(self.world.other_shards.keys())
+            .chain(self.world.other_stores.keys())
             .try_for_each(|name| self.known(name))?;
         for step in &self.steps {
-            let needs_server = matches!(step.action, Action::StopStore {} | Action::StartStore {});
-            anyhow::ensure!(
-                self.world.store == Store::Postgres || !needs_server,
-                "stopping the database requires a separate database server: set store = \"postgres\""
-            );
-            anyhow::ensure!(
-                self.world.store == Store::Sqlite || !step.action.spoils_rows(),
-                "corrupting rows requires SQLite files: set store = \"sqlite\""
-            );
             if let Action::Switchover { meanwhile, at, .. } = &step.action {
                 anyhow::ensure!(
                     meanwhile.is_some() == at.is_some(),
@@ -511,7 +495,7 @@ mod tests {
     #[test]
     fn the_drills_of_this_repository_read() {
         let mut drills = Vec::new();
-        for folder in ["drills", "simulated", "field"] {
+        for folder in ["drills", "simulated", "field", "stores"] {
             let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join(folder);
             for entry in std::fs::read_dir(folder).expect("a folder of drills") {
                 let path = entry.expect("entry").path();

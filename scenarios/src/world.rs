@@ -6,6 +6,7 @@ mod certificates;
 mod cluster;
 mod config;
 mod machine;
+mod mysql;
 mod ports;
 mod postgres;
 mod process;
@@ -30,6 +31,7 @@ use crate::{
     definition::{Drill, Store},
     giant::Giant,
 };
+use mysql::Mysql;
 use postgres::Postgres;
 use tokens::Tokens;
 
@@ -60,6 +62,7 @@ pub(crate) struct World {
     /// The run with a very long history, once a step has started it.
     pub(crate) giant: Giant,
     postgres: Option<Postgres>,
+    mysql: Option<Mysql>,
 }
 
 /// Rows as they were before they were spoilt.
@@ -80,8 +83,12 @@ impl World {
     /// Prepares everything and starts all processes.
     pub(crate) async fn start(machine: Machine, drill: &Drill, dir: &Path) -> anyhow::Result<Self> {
         let is_real = machine.simulation().is_none();
-        let postgres = match drill.world.store {
-            Store::Postgres if is_real => Some(Postgres::start(dir).await?),
+        let postgres = match drill.world.uses(Store::Postgres) {
+            true if is_real => Some(Postgres::start(dir).await?),
+            _ => None,
+        };
+        let mysql = match drill.world.uses(Store::Mysql) {
+            true if is_real => Some(Mysql::start(dir, &drill.world.clusters).await?),
             _ => None,
         };
         let certificates = match drill.world.tls {
@@ -95,9 +102,12 @@ impl World {
         let mut ports = ports::Ports::new(&machine);
         let mut clusters = Vec::new();
         for (index, name) in drill.world.clusters.iter().enumerate() {
-            let database = match &postgres {
-                Some(postgres) => Some(postgres.database(&format!("meridian_{name}")).await?),
-                None => None,
+            let database = match (drill.world.store_of(name), &postgres, &mysql) {
+                (Store::Postgres, Some(postgres), _) => {
+                    Some(postgres.database(&format!("meridian_{name}")).await?)
+                }
+                (Store::Mysql, _, Some(mysql)) => Some(mysql.database(name)),
+                _ => None,
             };
             clusters.push(Cluster::prepare(cluster::Plan {
                 machine: &machine,
@@ -127,9 +137,10 @@ impl World {
             poisoned: None,
             giant: Giant::default(),
             postgres,
+            mysql,
         };
         for cluster in &mut world.clusters {
-            if drill.world.store == Store::Postgres {
+            if drill.world.store_of(&cluster.name) != Store::Sqlite {
                 cluster.set_up_schema().await?;
             }
             cluster.start()?;
@@ -169,12 +180,23 @@ impl World {
             }
             return Ok(());
         }
-        let missing = "this step requires a separate database server: set store = \"postgres\"";
-        let postgres = self.postgres.as_mut().context(missing)?;
-        match is_stopped {
-            true => postgres.end().await,
-            false => postgres.begin().await,
+        anyhow::ensure!(
+            self.postgres.is_some() || self.mysql.is_some(),
+            "this step requires a separate database server: set store = \"postgres\" or \"mysql\""
+        );
+        if let Some(postgres) = &mut self.postgres {
+            match is_stopped {
+                true => postgres.end().await?,
+                false => postgres.begin().await?,
+            }
         }
+        if let Some(mysql) = &mut self.mysql {
+            match is_stopped {
+                true => mysql.kill().await?,
+                false => mysql.launch().await?,
+            }
+        }
+        Ok(())
     }
 
     /// The lines of the servers' logs that hold a text, each with its cluster where there is a log for each.

@@ -466,9 +466,9 @@ pub enum Action {
         /// Maximum time from the start of the step until the last write arrives.
         within: Span,
     },
-    /// Stops the database server abruptly, as a crash would. Requires PostgreSQL.
+    /// Stops the database server abruptly, as a crash would. Requires PostgreSQL or MySQL.
     StopStore {},
-    /// Restarts the database server. Requires PostgreSQL.
+    /// Restarts the database server. Requires PostgreSQL or MySQL.
     StartStore {},
     /// Checks whether a new write replicates from one cluster to another.
     ExpectReplication {

@@ -46,8 +46,9 @@ and the [file format](drill-format.md).
 
 ";
 
-const FOLDERS: [(&str, &str); 3] = [
+const FOLDERS: [(&str, &str); 4] = [
     ("drills", "Drills for real processes"),
+    ("stores", "Drills that need MySQL"),
     ("simulated", "Drills for the simulator"),
     (
         "field",

@@ -1,0 +1,18 @@
+# shellcheck shell=bash
+stage heavy 4 'the store tests on MySQL and MariaDB; the Python SDK and a move from PostgreSQL on MySQL'
+needs mysql mariadb postgres debug release python
+covers schema scenarios/stores cluster/config docs/samples/mysql.yaml
+
+# --workspace keeps the features, so nothing is rebuilt.
+store_tests() {
+  MYSQLD=$1 with_clippy cargo test --workspace --test it -- --ignored mysql:: >"$WORK/store.log" 2>&1 \
+    || fail_with_log "$WORK/store.log" "the store tests failed on $1"
+  grep 'conforms_and_survives_failures \.\.\. ok' "$WORK/store.log" || fail 'the store tests did not run'
+}
+
+run() {
+  store_tests "$WORK/bin/mysqld"
+  store_tests /usr/sbin/mariadbd
+  MERIDIAN_BIN=$DEBUG_BIN with_log "$PYTHON" scenarios/stores/on_mysql.py smoke
+  "$RELEASE_BIN" drill run --short --out "$WORK" scenarios/stores/postgres-to-mysql.toml
+}
