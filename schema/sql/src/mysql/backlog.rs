@@ -9,7 +9,12 @@ use schema_store::{
 };
 use sqlx::mysql::MySqlRow;
 
-use super::{Backend, database::decode, error::fail_write, script::Script};
+use super::{
+    Backend,
+    database::decode,
+    error::fail_write,
+    script::{Lock, Script},
+};
 use crate::{literal::literals, text::Text};
 
 impl Backend {
@@ -63,8 +68,10 @@ impl Backend {
     }
 }
 
+/// Appends share the lock, so they can share a sync. An acquisition waits for them.
 fn lock_queues<'a>(script: &mut Script, keys: impl IntoIterator<Item = &'a TaskQueueKey>) {
     script.lock(
+        Lock::Shared,
         "SELECT namespace_id, name, kind, range_id, ack FROM task_queue",
         "namespace_id = ? AND name = ? AND kind = ?",
         keys.into_iter()

@@ -17,7 +17,7 @@ use super::{
     database::{ATTEMPTS, decode},
     error::{Failure, fail_commit},
     lookups::PointerKey,
-    script::Script,
+    script::{Lock, Script},
     writes::{self, BY_RUN, BY_WORKFLOW, run_key, workflow_key},
 };
 use crate::{literal::literals, pointers::Pointers, pool, stats::Stats, text::Text};
@@ -65,6 +65,7 @@ impl Stored {
     fn select(script: &mut Script, batch: &CommitBatch, pointers: &Pointers<'_>) {
         let shards: BTreeSet<_> = batch.fences.iter().map(|fence| fence.shard).collect();
         script.lock(
+            Lock::Exclusive,
             "SELECT 'shard', shard_id, range_id FROM shard",
             "shard_id = ?",
             shards.into_iter().map(|shard| literals![shard]),

@@ -21,7 +21,8 @@ use crate::{
 /// is read because it does not stop privileged users.
 const BEGIN: &str = "SET wait_timeout = 5; START TRANSACTION;
     SELECT CAST(@@read_only AS CHAR) IN ('0', 'OFF')";
-const COMMIT: &str = "COMMIT; SET wait_timeout = DEFAULT";
+/// Nothing may follow `COMMIT`: its error would make a stored transaction look failed.
+const COMMIT: &str = "SET wait_timeout = DEFAULT; COMMIT";
 
 /// Attempts of a transaction that collides with others.
 pub(super) const ATTEMPTS: usize = 4;

@@ -10,6 +10,13 @@ const PACKET_BYTES: usize = 1 << 20;
 /// The most rows of a statement. With many more keys, the optimizer scans the table instead.
 const ROWS_MAX: usize = 500;
 
+/// The mode of a row lock.
+#[derive(Clone, Copy)]
+pub(super) enum Lock {
+    Shared,
+    Exclusive,
+}
+
 /// Statements to run in order.
 pub(super) struct Script {
     /// Identifies the script's deadline.
@@ -66,7 +73,7 @@ impl Script {
         condition: &str,
         keys: impl IntoIterator<Item = [Literal<'a>; N]>,
     ) {
-        // A scan, which the optimizer prefers for a small table, would wait for others' row locks.
+        // A scan waits for other lanes' row locks. The hint limits scans to nearly empty tables.
         let head = format!("DELETE {table} FROM {table} FORCE INDEX (PRIMARY) WHERE ");
         self.repeat(&head, condition, "OR", "", keys);
     }
@@ -85,12 +92,17 @@ impl Script {
     /// Like [`Self::select`], and locks the rows. Sort `keys` to avoid deadlocks.
     pub(super) fn lock<'a, const N: usize>(
         &mut self,
+        mode: Lock,
         select_from: &str,
         condition: &str,
         keys: impl IntoIterator<Item = [Literal<'a>; N]>,
     ) {
         let head = format!("{select_from} FORCE INDEX (PRIMARY) WHERE ");
-        self.repeat(&head, condition, "OR", "FOR UPDATE", keys);
+        let tail = match mode {
+            Lock::Shared => "LOCK IN SHARE MODE",
+            Lock::Exclusive => "FOR UPDATE",
+        };
+        self.repeat(&head, condition, "OR", tail, keys);
     }
 
     /// The text of each round trip.

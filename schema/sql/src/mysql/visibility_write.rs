@@ -19,7 +19,7 @@ use super::{
     Visibility,
     database::{ATTEMPTS, decode},
     error::{Failure, fail, fail_write},
-    script::Script,
+    script::{Lock, Script},
 };
 use crate::{
     literal::{Literal, literals},
@@ -44,7 +44,7 @@ impl Visibility {
         records.sort_by(|a, b| (&a.namespace_id, &a.run_id).cmp(&(&b.namespace_id, &b.run_id)));
         let lock = |script: &mut Script| {
             let select = "SELECT namespace_id, run_id, version, search_attributes FROM visibility";
-            script.lock(select, BY_KEY, records.iter().map(key));
+            script.lock(Lock::Exclusive, select, BY_KEY, records.iter().map(key));
         };
         let is_collision = |error: &sqlx::Error| {
             matches!(Failure::of(error), Failure::Duplicate | Failure::Deadlock)

@@ -1,5 +1,7 @@
 //! Lost connections, abandoned calls and database failovers.
 
+use std::time::Duration;
+
 use schema_store::{CommitError, Store, execution::CommitBatch, visibility::query::Query};
 use sqlx::Executor;
 
@@ -35,6 +37,29 @@ pub(super) async fn a_lost_response_is_an_unknown_outcome(server: &Mysqld) {
         let run = runs.run_load(fence.shard, &key).await.expect("load");
         assert_eq!(run.is_some(), happened);
     }
+}
+
+/// A growing quota of statements makes each statement of a commit fail in turn.
+pub(super) async fn an_error_in_any_statement_stores_nothing(server: &Mysqld) {
+    let fence = acquire(&server.empty_store().await).await;
+    let store = server
+        .open(|o| o.connection_lifetime = Some(Duration::ZERO))
+        .await;
+    let limit = async |quota: u32| {
+        let alter = format!("ALTER USER meridian@localhost WITH MAX_QUERIES_PER_HOUR {quota}");
+        server.run(&format!("{alter}; FLUSH USER_RESOURCES")).await;
+    };
+    for quota in 1..100 {
+        limit(quota).await;
+        let outcome = store.execution.commit(creation(fence, 1, "w")).await;
+        let is_stored = !server.run("SELECT 1 FROM run").await.is_empty();
+        assert_eq!(outcome.is_ok(), is_stored, "{quota}: {outcome:?}");
+        if is_stored {
+            assert!(quota > 1, "the quota has no effect");
+            return limit(0).await;
+        }
+    }
+    panic!("no quota was enough");
 }
 
 pub(super) async fn a_vanished_client_releases_its_shard(server: &Mysqld) {
