@@ -8,6 +8,8 @@ use std::time::Duration;
 use namespaces::Namespace;
 use tokio::{sync::watch, time::Instant};
 
+use crate::error::TxnError;
+
 /// How long a transaction waits before it fails, so that its caller can retry.
 const WAIT_MAX: Duration = Duration::from_secs(3);
 
@@ -25,11 +27,13 @@ impl Gate {
         namespace.is_replicated() && !is_open(&self.0.borrow())
     }
 
-    /// Returns false if the gate stays closed.
-    pub(crate) async fn wait(&self) -> bool {
+    /// Fails like a write during a handover if the gate stays closed.
+    pub(crate) async fn wait<E>(&self, namespace: &Namespace) -> Result<(), TxnError<E>> {
         let mut changes = self.0.subscribe();
         let opened = tokio::time::timeout(WAIT_MAX, changes.wait_for(is_open)).await;
-        opened.is_ok()
+        opened
+            .map(drop)
+            .map_err(|_| TxnError::Handover(namespace.name.clone()))
     }
 }
 

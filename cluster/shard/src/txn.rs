@@ -108,9 +108,7 @@ impl Txn {
             found => found?,
         };
         if mode == Mode::Active && host.gate.blocks(&namespace) {
-            if !Box::pin(host.gate.wait()).await {
-                return Err(TxnError::Handover(namespace.name.clone()));
-            }
+            Box::pin(host.gate.wait(&namespace)).await?;
             namespace = host.namespace(&key.namespace_id).await?;
         }
         if mode == Mode::Active && host.admit::<E>(&namespace).is_err() {
