@@ -132,7 +132,7 @@ impl Rollback {
                 self.at(Stage::Stale, age)
             }
             // The peer that found the database stale may be the silent one.
-            _ if peers.values().any(Option::is_none) => self.clone(),
+            _ if peers.values().any(Option::is_none) => self.at(self.stage, self.obstacle.clone()),
             _ => self.at(Stage::Held, String::new()),
         }
     }
