@@ -82,9 +82,7 @@ impl Applier {
                 Resolution::Retry => {}
                 Resolution::RetryWithoutDigests => progress.ignores_digests = true,
                 Resolution::Discard => {
-                    return Ok(skipped(
-                        "the events contradict the active cluster's history",
-                    ));
+                    return Ok(skipped("the events contradict the history that is kept"));
                 }
             }
             progress.gap = None;

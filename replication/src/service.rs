@@ -18,7 +18,7 @@ use namespaces::{Clusters, Namespace, Registry};
 use proto_ids::{NamespaceName, RunKey, ShardId, Timestamp};
 use proto_messages::temporal::api::common::v1::WorkflowExecution;
 use proto_services::temporal::server::api::adminservice::v1::admin_service_server::AdminService;
-use replication_peer::{dlq::ReplicationDlq, remotes::Remotes};
+use replication_peer::{dlq::ReplicationDlq, remotes::Remotes, replaced::ReplacedCopies};
 use tonic::Status;
 
 use crate::{
@@ -61,6 +61,8 @@ pub struct HostDeps {
     pub dead_letters: ReplicationDlq,
     /// Where repairs of runs are recorded.
     pub audit: AuditLog,
+    /// The copies that repairs replaced.
+    pub replaced: ReplacedCopies,
     /// The time.
     pub clock: SharedClock,
     /// Live settings.

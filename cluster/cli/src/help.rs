@@ -76,6 +76,16 @@ Exit codes:
   3  No difference is known, but a result is pending, stale or unknown
   4  The server at --address is unreachable";
 
+pub(crate) const REPLACED: &str = "\
+Each cluster keeps the copies that it replaced, for the namespace's retention.
+
+Examples:
+  meridian replaced list --address east:7233 -n orders
+  meridian replaced show --address east:7233 -n orders --id COPY_ID --output json
+  meridian replaced restore --address east:7233 -n orders --id COPY_ID --yes
+
+Guide: docs/guides/verify.md";
+
 pub(crate) const REPAIR: &str = "\
 Examples:
   # Resend every run that east is missing
@@ -119,7 +129,9 @@ mod tests {
 
     #[test]
     fn every_example_parses() {
-        for help in [SWITCHOVER, FAILOVER, REJOIN, STATUS, VERIFY, REPAIR, DLQ] {
+        for help in [
+            SWITCHOVER, FAILOVER, REJOIN, STATUS, VERIFY, REPLACED, REPAIR, DLQ,
+        ] {
             let lines = help.lines().filter(|line| line.starts_with("  meridian "));
             let examples: Vec<&str> = lines.collect();
             assert!(!examples.is_empty(), "{help}");

@@ -28,6 +28,7 @@ mod last_contact;
 mod namespaces;
 mod output;
 mod recovery;
+mod replaced;
 mod status;
 mod verification;
 mod verify;
@@ -73,6 +74,9 @@ pub enum Command {
     /// findings and the next steps. It compares nothing itself unless you pass --full.
     #[command(after_help = help::VERIFY)]
     Verify(verify::VerifyArgs),
+    /// List, show and restore the copies of runs that repairs replaced.
+    #[command(subcommand, after_help = help::REPLACED)]
+    Replaced(replaced::ReplacedCommand),
     /// List, read, replay and purge tasks in the dead-letter queues (DLQ).
     #[command(subcommand, after_help = help::DLQ)]
     Dlq(dead_letters::DlqCommand),
@@ -110,6 +114,7 @@ async fn run_command(command: Command) -> anyhow::Result<ExitCode> {
         Command::Cluster(command) => clusters::run(command).await,
         Command::Replication(command) => status::run(command).await,
         Command::Verify(args) => verify::run(args).await,
+        Command::Replaced(command) => replaced::run(command).await,
         Command::Dlq(command) => dead_letters::run(command).await,
         Command::Audit(command) => audit::run(command).await,
         Command::Certs(command) => certificates::run(command),

@@ -1,8 +1,8 @@
 //! The stored verification result of one namespace and direction, as commands read and show it.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
-use cluster_runtime::terminal::counted;
+use cluster_runtime::terminal::{counted, shell_option};
 use proto_messages::meridian::replication::v1::{self as api, GetVerificationRequest};
 use serde::Serialize;
 use tonic::{Code, Status};
@@ -11,6 +11,9 @@ use crate::{connect::Server, grpc_error, output};
 
 /// The server may wait for other clusters, each for up to 10 s.
 const READ_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The server counts replaced copies up to this number.
+const REPLACED_COUNT_MAX: i64 = 1_000;
 
 /// Why a server returns no results.
 #[derive(Debug)]
@@ -60,6 +63,8 @@ pub(crate) struct Verification {
     pub differing_settings: Vec<String>,
     pub dead_letters: i64,
     pub repaired_runs: i64,
+    /// The replaced copies that `from` keeps, counted up to 1,000.
+    pub replaced_copies: i64,
     /// The first of the differing runs.
     pub findings: Vec<RunFinding>,
     /// Whether a stale result will become current without intervention.
@@ -167,6 +172,7 @@ impl From<api::Verification> for Verification {
             differing_settings: result.differing_settings,
             dead_letters: result.dead_letters,
             repaired_runs: result.repaired_runs,
+            replaced_copies: result.replaced_copies,
             findings: findings.collect(),
             is_catching_up: result.is_catching_up,
         }
@@ -214,9 +220,10 @@ pub(crate) fn sort(results: &mut [Verification]) {
     results.sort_by(|a, b| (&a.namespace, &a.from, &a.to).cmp(&(&b.namespace, &b.from, &b.to)));
 }
 
-/// One row for each namespace and direction.
+/// One row for each namespace and direction, followed by a line for each set of replaced copies.
 pub(crate) fn table<'a>(results: impl IntoIterator<Item = &'a Verification>) -> Vec<String> {
-    let rows = results.into_iter().map(|result| {
+    let results = Vec::from_iter(results);
+    let rows = results.iter().map(|result| {
         vec![
             result.namespace.clone(),
             result.from.clone(),
@@ -225,5 +232,19 @@ pub(crate) fn table<'a>(results: impl IntoIterator<Item = &'a Verification>) -> 
             result.age_ms.map_or_else(|| "-".to_owned(), output::age),
         ]
     });
-    output::table(&["namespace", "from", "to", "verification", "age"], rows)
+    let mut lines = output::table(&["namespace", "from", "to", "verification", "age"], rows);
+    let replaced = results.iter().filter(|result| result.replaced_copies > 0);
+    lines.extend(BTreeSet::from_iter(replaced.map(|result| {
+        let copies = match result.replaced_copies {
+            1 => "1 replaced copy".to_owned(),
+            count @ ..REPLACED_COUNT_MAX => format!("{count} replaced copies"),
+            count => format!("at least {count} replaced copies"),
+        };
+        format!(
+            "  {} keeps {copies}; run `meridian replaced list {}` there",
+            result.from,
+            shell_option("--namespace", &result.namespace)
+        )
+    })));
+    lines
 }

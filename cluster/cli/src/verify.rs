@@ -16,7 +16,7 @@ use crate::{
 
 mod full_pass;
 mod remedy;
-mod replace;
+pub(crate) mod replace;
 
 /// Findings of one direction that are listed as text.
 const FINDINGS_SHOWN: usize = 10;
@@ -35,8 +35,8 @@ pub struct VerifyArgs {
     /// a Temporal cluster or runs 0.2.0.
     #[arg(long)]
     pub outgoing_only: bool,
-    /// Replace one damaged run in the cluster at --address with the copy in the cluster --from.
-    /// Without --yes, only prints what may be lost.
+    /// Replace one damaged or diverged run in the cluster at --address with the copy in the
+    /// cluster --from. Without --yes, only prints what may be lost.
     #[arg(
         long,
         requires_all = ["namespace", "workflow_id", "run_id", "from"],

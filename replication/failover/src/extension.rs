@@ -25,7 +25,7 @@ use proto_services::{
         replication_extension_service_server::ReplicationExtensionService,
     },
 };
-use replication_peer::{dlq::ReplicationDlq, remotes, tally};
+use replication_peer::{dlq::ReplicationDlq, remotes, replaced::ReplacedCopies, tally};
 use replication_verify::{compared::check_completeness, completeness::Check, lacking::lacking};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -42,6 +42,7 @@ mod comparison;
 mod full_pass;
 mod peers;
 mod repair_run;
+mod replaced_copies;
 mod replication_status;
 mod verification;
 
@@ -65,6 +66,8 @@ pub struct ExtensionDeps {
     pub roster: Roster,
     /// Tells who asked for switchovers.
     pub audit: AuditLog,
+    /// The copies that repairs replaced.
+    pub replaced: ReplacedCopies,
     /// The group switchovers run in: they outlive their callers.
     pub tasks: Tasks,
     /// Lines that operators see beside every status.
@@ -310,6 +313,20 @@ impl ReplicationExtensionService for Extension {
         request: Request<RepairRunRequest>,
     ) -> Result<Response<RepairRunResponse>, Status> {
         self.replace_run(request).await.map(Response::new)
+    }
+
+    async fn list_replaced_copies(
+        &self,
+        request: Request<ListReplacedCopiesRequest>,
+    ) -> Result<Response<ListReplacedCopiesResponse>, Status> {
+        self.replaced_copies(&request).await.map(Response::new)
+    }
+
+    async fn get_replaced_copy(
+        &self,
+        request: Request<GetReplacedCopyRequest>,
+    ) -> Result<Response<GetReplacedCopyResponse>, Status> {
+        self.replaced_copy(&request).await.map(Response::new)
     }
 
     async fn check_completeness(

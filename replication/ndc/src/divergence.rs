@@ -18,9 +18,6 @@ use proto_messages::temporal::api::history::v1::{
     WorkflowExecutionUpdateAcceptedEventAttributes, history_event::Attributes,
 };
 
-/// How the reason of a repair begins if verification requests the repair instead of an operator.
-pub const AUTOMATIC_REPAIR_REASON: &str = "verification found the copy";
-
 /// The events of one branch of one copy.
 #[derive(Clone, Debug, Default)]
 pub struct BranchCopy {
@@ -77,7 +74,7 @@ impl BranchCopy {
             .filter(|id| time(self, *id) == time(other, *id))
     }
 
-    fn event(&self, event_id: i64) -> Option<&HistoryEvent> {
+    pub(crate) fn event(&self, event_id: i64) -> Option<&HistoryEvent> {
         let found = self.events.binary_search_by_key(&event_id, |e| e.event_id);
         found.ok().map(|at| &self.events[at])
     }

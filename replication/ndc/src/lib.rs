@@ -7,7 +7,7 @@
 //! runs of one workflow id is current ([`runs`]), what of an activity in flight is taken over ([`activity`]),
 //! and what of a losing branch is delivered again ([`reapply`]) and to which run ([`target`]).
 //! [`rejoin`] predicts the outcome before two
-//! clusters reconnect.
+//! clusters reconnect. [`repair`] decides which of two contradicting copies is replaced.
 //!
 //! Law, a property test: any arrival order of the same branches ends with equal version histories and the
 //! same current branch. No I/O, no clock, no randomness; nothing here knows where events came from.
@@ -20,6 +20,7 @@ pub mod branch;
 pub mod divergence;
 pub mod reapply;
 pub mod rejoin;
+pub mod repair;
 pub mod runs;
 pub mod target;
 

@@ -9,6 +9,7 @@
 //! - [`route`]: identifies streams and maps shards between clusters.
 //! - [`digest`]: digests of histories, for comparing two clusters.
 //! - [`dlq`]: the dead-letter queues of replication tasks.
+//! - [`replaced`]: the copies of runs that repairs replaced.
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
@@ -18,6 +19,7 @@ pub mod dlq;
 pub mod last_task;
 pub mod releases;
 pub mod remotes;
+pub mod replaced;
 pub mod route;
 pub mod tally;
 pub mod wire;

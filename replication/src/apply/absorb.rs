@@ -290,7 +290,7 @@ async fn deliver_own(
     {
         return Ok(false);
     }
-    again::deliver(txn, loser, lost, here).await?;
+    again::deliver(txn, loser, lost, here, None).await?;
     Ok(true)
 }
 

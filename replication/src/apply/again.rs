@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 
 use cluster_core::{
-    Durability, MutableState, NonHistoryState, Refusal, Transition, request::Reapply,
+    Durability, EventBatch, MutableState, NonHistoryState, Refusal, Transition, request::Reapply,
 };
 use cluster_shard::{Shard, Txn};
 use proto_ids::{
@@ -79,7 +79,7 @@ impl Applier {
             .transact(
                 &key.namespace_id,
                 &key.workflow_id,
-                async |txn: &mut Txn| deliver(txn, &key.run_id, lost, &here).await,
+                async |txn: &mut Txn| deliver(txn, &key.run_id, lost, &here, None).await,
             )
             .await
             .map_err(|error| status::txn(error, key))
@@ -172,12 +172,14 @@ impl Applier {
     }
 }
 
-/// Delivers those of the events that are lost, and were not delivered before.
+/// Delivers those of the events that are lost, and were not delivered before. `staged` is the
+/// history of `source` if this transaction replaces it, so that the store does not have it yet.
 pub(super) async fn deliver(
     txn: &mut Txn,
     source: &RunId,
     events: &[HistoryEvent],
     here: &LocalCluster,
+    staged: Option<&[EventBatch]>,
 ) -> Result<(), ApplyError> {
     if mutant::is(Mutant::NeverReapplied) {
         return Ok(());
@@ -188,7 +190,8 @@ pub(super) async fn deliver(
     let Some(picked) = pick(txn, current, source, events, here).await? else {
         return Ok(());
     };
-    if give(txn, current, &picked).await? && source != current {
+    let staged = staged.filter(|_| source == current);
+    if give(txn, current, &picked, staged).await? && source != current {
         mark(txn, picked.keys()).await?;
     }
     Ok(())
@@ -301,7 +304,12 @@ fn began_under(run: &MutableState) -> FailoverVersion {
 }
 
 /// Gives events to the current run. Returns whether nothing more has to be done about them.
-async fn give(txn: &mut Txn, target: &RunId, picked: &Reappliable) -> Result<bool, ApplyError> {
+async fn give(
+    txn: &mut Txn,
+    target: &RunId,
+    picked: &Reappliable,
+    staged: Option<&[EventBatch]>,
+) -> Result<bool, ApplyError> {
     let ids: Vec<i64> = picked.events.iter().map(|event| event.event_id).collect();
     let request = Reapply {
         run_id: picked.run_id.clone(),
@@ -318,7 +326,7 @@ async fn give(txn: &mut Txn, target: &RunId, picked: &Reappliable) -> Result<boo
             Ok(true)
         }
         // The winner has ended without them.
-        Err(Refusal::Closed(_)) => match reopen::reopen(txn, target, picked).await? {
+        Err(Refusal::Closed(_)) => match reopen::reopen(txn, target, picked, staged).await? {
             Some(new_run) => {
                 tracing::info!(run = %key, from_run = %picked.run_id, events = ?ids, %new_run,
                     "reset the closed current run to reapply events of a losing branch");

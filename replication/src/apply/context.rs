@@ -9,7 +9,7 @@ use cluster_shard::{Shard, Shards};
 use namespaces::{Clusters, Namespace, Registry};
 use proto_ids::{ClusterName, EventId, FailoverVersion, FormatLevel, RunKey};
 use replication_ndc::Missing;
-use replication_peer::remotes::Remotes;
+use replication_peer::{remotes::Remotes, replaced::ReplacedCopies};
 
 use super::repair::RepairLimiter;
 use crate::namespaces::Refresher;
@@ -31,6 +31,8 @@ pub struct ApplyDeps {
     pub clock: SharedClock,
     /// Where repairs are recorded.
     pub audit: AuditLog,
+    /// The copies that repairs replaced.
+    pub replaced: ReplacedCopies,
     /// Limits and counts repairs.
     pub repairs: Arc<RepairLimiter>,
 }

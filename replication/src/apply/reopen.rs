@@ -2,10 +2,13 @@
 //! could not have closed the run over a signal it had not seen; so the run is reset to its last workflow task,
 //! and goes on as another one that has the signal. A run that an operator or a timeout ended stays ended.
 
-use cluster_core::{Durability, MutableState, NonHistoryState, Refusal, Reset, SERVER, Transition};
+use cluster_core::{
+    Durability, EventBatch, MutableState, NonHistoryState, Refusal, Reset, SERVER, Transition,
+};
 use cluster_shard::{CurrentChange, Txn};
 use proto_ids::{EventId, RunId};
 use replication_ndc::{Reappliable, target::ReapplyTarget};
+use replication_peer::wire;
 
 use super::{error::ApplyError, rebuild, transaction::loaded};
 
@@ -13,11 +16,12 @@ use super::{error::ApplyError, rebuild, transaction::loaded};
 const REASON: &str = "events-reapplication";
 
 /// Resets the closed run, if a worker closed it, so that it gets the signals among the events. Returns the run
-/// it goes on as.
+/// it goes on as. `staged` is the run's history if the store does not have it yet.
 pub(super) async fn reopen(
     txn: &mut Txn,
     run_id: &RunId,
     picked: &Reappliable,
+    staged: Option<&[EventBatch]>,
 ) -> Result<Option<RunId>, ApplyError> {
     let base = loaded(txn, run_id).await?.clone();
     let started = base.execution_info.last_completed_started_event_id;
@@ -31,8 +35,23 @@ pub(super) async fn reopen(
         started.next(),
         base.execution_info.next_event_id,
     );
-    let kept = rebuild::read(txn, &base.key, branch, first, finish).await?;
-    let later = rebuild::read(txn, &base.key, branch, finish, next).await?;
+    let (kept, later): (Vec<_>, Vec<_>) = match staged {
+        Some(batches) => {
+            let cut = |first, until| -> Vec<_> {
+                let within = batches.iter().filter_map(|batch| {
+                    let mut events = batch.events.clone();
+                    events.retain(|e| (first..until).contains(&EventId::new(e.event_id)));
+                    wire::batch(events).ok()
+                });
+                within.collect()
+            };
+            (cut(first, finish), cut(finish, next))
+        }
+        None => (
+            rebuild::read(txn, &base.key, branch, first, finish).await?,
+            rebuild::read(txn, &base.key, branch, finish, next).await?,
+        ),
+    };
     let later = later.into_iter().flat_map(|batch| batch.events);
     let later = later.chain(picked.events.iter().cloned()).collect();
     let (ids, context) = (txn.decision_context(), txn.decision_context());

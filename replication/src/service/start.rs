@@ -15,6 +15,9 @@ use crate::{
 /// How often the standing of other clusters is counted.
 const COUNT_EVERY: Duration = Duration::from_secs(5);
 
+/// How often expired replaced copies are deleted.
+const EXPIRE_EVERY: Duration = Duration::from_secs(600);
+
 impl ReplicationHost {
     /// The services over the shards of this process.
     pub fn new(deps: HostDeps) -> Arc<Self> {
@@ -26,6 +29,7 @@ impl ReplicationHost {
             refresher: deps.refresher.clone(),
             clock: deps.clock.clone(),
             audit: deps.audit.clone(),
+            replaced: deps.replaced.clone(),
             repairs: Arc::new(RepairLimiter::new(&deps.metrics)),
         });
         let senders = Senders::new(
@@ -62,7 +66,22 @@ impl ReplicationHost {
         tasks.spawn_restarting(TaskKind::Background, "replication-set-aside", move || {
             aside::keep_trying(tried.clone(), meters.clone())
         });
+        let expiring = host.clone();
+        tasks.spawn_restarting(TaskKind::Background, "replaced-copy-expiry", move || {
+            expiring.clone().expire_replaced_copies()
+        });
         host
+    }
+
+    /// Runs on every history host: there are usually no copies, and a deletion can be repeated.
+    async fn expire_replaced_copies(self: Arc<Self>) {
+        loop {
+            tokio::time::sleep(EXPIRE_EVERY).await;
+            let expired = self.deps.replaced.expire(&self.deps.registry, self.now());
+            if let Err(error) = expired.await {
+                tracing::info!(%error, "cannot delete expired replaced copies; will retry");
+            }
+        }
     }
 
     /// Adds the executor of the tasks that reapply losing events.

@@ -20,7 +20,6 @@ use proto_messages::{
         server::api::replication::v1::replication_task::Attributes,
     },
 };
-use replication_ndc::divergence::AUTOMATIC_REPAIR_REASON;
 use replication_peer::wire;
 use schema_store::memory::{RowDamage, RunRow};
 use tonic::{Code, Status};
@@ -35,6 +34,8 @@ use crate::{
     two_clusters::{continue_as_new, equal, signals},
     world::{Cluster, NAMESPACE, World, key, namespace, until},
 };
+
+mod replaced_copies;
 
 /// Both clusters have a run with one signal, and are disconnected. Both accept writes under version
 /// 1, so east ends up like a standby whose active cluster lost those writes in a rollback.
@@ -51,6 +52,15 @@ async fn split_of(world: World) -> World {
     east.stop().await;
     world.east.registry.set(vec![namespace("east", 1)]);
     world
+}
+
+/// Fails over, and records that west's database went back in time under version 1.
+fn recover(world: &World, active: &str, version: i64) {
+    let mut recovered = namespace(active, version);
+    recovered.suspect_versions.raise(&"west".into(), 1.into());
+    for cluster in [&world.west, &world.east] {
+        cluster.registry.set(vec![recovered.clone()]);
+    }
 }
 
 async fn signal_all(cluster: &Cluster, names: &[&str]) {
@@ -84,7 +94,7 @@ fn repair_request(workflow: &str, from: &str) -> RepairRunRequest {
         }),
         from_cluster: from.to_owned(),
         reason: "a test".to_owned(),
-        replace_active: false,
+        by_operator: true,
         ..Default::default()
     }
 }
@@ -116,14 +126,18 @@ async fn set_digest(cluster: &Cluster, digest: Option<BranchDigest>) {
 }
 
 #[tokio::test]
-async fn a_differing_duplicate_replaces_the_longer_standby_copy() {
+async fn an_active_cluster_that_went_back_in_time_takes_the_standbys_copy() {
     let world = split().await;
     signal_all(&world.east, &["lost 1", "lost 2", "lost 3"]).await;
     signal_all(&world.west, &["new"]).await;
-    world.fail_over("west", 1);
-    let _pulling = world.east.pull().await;
-    converge(&world, &["shared", "new", "lost 1", "lost 2", "lost 3"]).await;
-    assert!(audited(&world.east, "ReplaceRun").await > 0);
+    world.east.forget_backlog("wf", "west/1").await;
+    let before = world.east.history("wf", RUN).await;
+    recover(&world, "west", 11);
+    let _pulling = world.connect().await;
+    converge(&world, &["shared", "lost 1", "lost 2", "lost 3", "new"]).await;
+    assert!(world.east.history("wf", RUN).await.starts_with(&before));
+    assert!(audited(&world.west, "ReplaceRun").await > 0);
+    assert_eq!(audited(&world.east, "ReplaceRun").await, 0);
 }
 
 #[tokio::test]
@@ -137,11 +151,11 @@ async fn duplicates_without_a_digest_are_compared_event_by_event() {
         panic!("the last task has events");
     };
     assert_eq!(history.run_state.take().unwrap().checkpoints.len(), 1);
-    assert_eq!(apply(&world, &task).await.unwrap(), Outcome::Duplicate);
-    let on_east = signals(&world.east.history("wf", RUN).await);
-    assert_eq!(on_east, ["shared", "new"]);
-    let on_west = signals(&world.west.history("wf", RUN).await);
-    assert_eq!(on_west, ["shared", "new", "lost"]);
+    let refused = apply(&world, &task).await.unwrap_err();
+    assert!(
+        refused.message().contains("differ from event 4"),
+        "{refused}"
+    );
 }
 
 #[tokio::test]
@@ -154,11 +168,13 @@ async fn an_append_a_gap_and_a_fork_detect_an_earlier_difference() {
         }
         signal_all(&world.west, skipped).await;
         world.west.forget_backlog("wf", "east/1").await;
-        world.fail_over("west", version);
+        world.east.forget_backlog("wf", "west/1").await;
+        recover(&world, "west", version);
         signal_all(&world.west, &["last"]).await;
-        let _pulling = world.east.pull().await;
-        let mut expected = [&["shared"][..], skipped, &["last", "lost"]].concat();
+        let _pulling = world.connect().await;
+        let mut expected = vec!["shared", "lost"];
         expected.extend((version == 11).then_some("lost too"));
+        expected.extend(skipped.iter().chain(&["last"]));
         converge(&world, &expected).await;
     }
 }
@@ -171,21 +187,21 @@ async fn the_active_cluster_keeps_its_history_and_reapplies_once() {
         request_id: "request".to_owned(),
         ..Default::default()
     };
-    signal_all(&world.east, &["late 1", "late 2"]).await;
-    world.east.ask(&key("wf", RUN), retried()).await;
+    signal_all(&world.west, &["late 1", "late 2"]).await;
     world.west.ask(&key("wf", RUN), retried()).await;
-    world.fail_over("west", 11);
-    let before = world.west.history("wf", RUN).await;
-    let _west = world.west.pull().await;
-    until("west has reapplied the late signals", || async {
-        signals(&world.west.history("wf", RUN).await).len() == 4
+    world.east.ask(&key("wf", RUN), retried()).await;
+    recover(&world, "east", 2);
+    let before = world.east.history("wf", RUN).await;
+    let _east = world.east.pull().await;
+    until("east has reapplied the late signals", || async {
+        signals(&world.east.history("wf", RUN).await).len() == 4
     })
     .await;
-    let _east = world.east.pull().await;
+    let _west = world.west.pull().await;
     converge(&world, &["shared", "retried", "late 1", "late 2"]).await;
-    assert!(world.west.history("wf", RUN).await.starts_with(&before));
-    assert_eq!(audited(&world.west, "ReplaceRun").await, 0);
-    assert_eq!(audited(&world.west, "ReapplyDivergedEvents").await, 1);
+    assert!(world.east.history("wf", RUN).await.starts_with(&before));
+    assert_eq!(audited(&world.east, "ReplaceRun").await, 0);
+    assert_eq!(audited(&world.east, "ReapplyDivergedEvents").await, 1);
 }
 
 #[tokio::test]
@@ -406,7 +422,7 @@ async fn only_an_operator_chooses_between_two_copies_of_one_event_that_match_the
     apply(&world, &task).await.unwrap();
 
     let automatic = RepairRunRequest {
-        reason: format!("{AUTOMATIC_REPAIR_REASON} diverged"),
+        by_operator: false,
         ..repair_request("wf", "west")
     };
     let refused = east.client.repair_shard_run(automatic).await.unwrap_err();

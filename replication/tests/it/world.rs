@@ -56,7 +56,7 @@ use replication::{
     service::{HostDeps, ReplicationHost},
 };
 use replication_failover::{Extension, ExtensionDeps, Switchovers};
-use replication_peer::{dlq::ReplicationDlq, remotes::Remotes};
+use replication_peer::{dlq::ReplicationDlq, remotes::Remotes, replaced::ReplacedCopies};
 use replication_verify::{
     completeness::Check,
     results::VerificationStore,
@@ -83,6 +83,7 @@ pub struct Cluster {
     pub verifications: VerificationStore,
     pub faults: Arc<Faults>,
     pub audit: AuditLog,
+    pub replaced: ReplacedCopies,
     /// Those of its senders.
     pub settings: Settings,
     /// Its rows, to be damaged.
@@ -209,7 +210,9 @@ async fn cluster(
     );
     let remotes = Remotes::new(clusters.clone(), channels);
     let dlq = ReplicationDlq::new(store.queue.clone(), name.clone());
+    let replaced = ReplacedCopies::new(store.record.clone());
     let host = ReplicationHost::new(HostDeps {
+        replaced: replaced.clone(),
         shards: shards.clone(),
         registry: registry.clone(),
         clusters: clusters.clone(),
@@ -234,6 +237,7 @@ async fn cluster(
     client.set_local(host.clone(), host.clone());
     let verifications = VerificationStore::new(store.queue.clone());
     let extension = Extension::new(ExtensionDeps {
+        replaced: replaced.clone(),
         roster: Roster::new(membership.clone(), env.release.clone(), None),
         switchovers: Switchovers {
             verifications: verifications.clone(),
@@ -278,6 +282,7 @@ async fn cluster(
         verifications,
         faults,
         audit,
+        replaced,
         settings,
         rows,
         metrics,

@@ -59,19 +59,28 @@ fn replacement(result: &Verification, finding: &RunFinding, active: Option<&str>
         true => &result.to,
         false => &result.from,
     };
-    let (prefix, source) = match active {
-        Some(active) if active != finding.cluster => (
-            "a standby's copy is replaced automatically; if the finding remains, ",
-            active,
-        ),
-        _ => ("", other.as_str()),
+    let command = |source: &str, target: &str| {
+        format!(
+            "run `meridian verify --repair {} {} {} {}` with --address set to cluster {target}",
+            shell_option("--namespace", &result.namespace),
+            shell_option("--workflow-id", &finding.workflow_id),
+            shell_option("--run-id", &finding.run_id),
+            shell_option("--from", source),
+        )
     };
-    format!(
-        "{prefix}run `meridian verify --repair {} {} {} {}` with --address set to cluster {}",
-        shell_option("--namespace", &result.namespace),
-        shell_option("--workflow-id", &finding.workflow_id),
-        shell_option("--run-id", &finding.run_id),
-        shell_option("--from", source),
-        finding.cluster
-    )
+    let cluster = finding.cluster.as_str();
+    let active = active.filter(|active| *active != cluster);
+    let source = active.unwrap_or(other);
+    let replace = command(source, cluster);
+    if finding.kind == "diverged" {
+        format!(
+            "if the finding remains, compare both histories. To keep the copy in {source}, \
+             {replace}. To keep the copy in {cluster}, {}",
+            command(cluster, source)
+        )
+    } else if active.is_some() {
+        format!("a standby's copy is replaced automatically; if the finding remains, {replace}")
+    } else {
+        replace
+    }
 }

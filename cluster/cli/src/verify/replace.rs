@@ -50,6 +50,17 @@ pub(super) async fn run(server: &Server, args: &VerifyArgs) -> anyhow::Result<Ex
         replace_active: plan.active,
         ..Default::default()
     };
+    let reapplied = send(server, request).await?;
+    (plan.replaced, plan.reapplied_events) = (true, Some(reapplied));
+    args.global.output.print(&plan, |plan| {
+        let done = format!("DONE  the run was replaced; {reapplied} events were reapplied");
+        [consequences(plan), vec![done]].concat()
+    })?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Sends the request, and returns the number of reapplied events.
+pub(crate) async fn send(server: &Server, request: RepairRunRequest) -> anyhow::Result<i32> {
     let mut client = server.replication();
     let response = tokio::time::timeout(REPLACE_TIMEOUT, client.repair_run(request)).await;
     let response = response.map_err(|_| {
@@ -59,13 +70,7 @@ pub(super) async fn run(server: &Server, args: &VerifyArgs) -> anyhow::Result<Ex
         )))
     })?;
     let response = response.map_err(|s| failure(server, "replace the run", ReadError::of(s)))?;
-    let reapplied = response.into_inner().reapplied_events;
-    (plan.replaced, plan.reapplied_events) = (true, Some(reapplied));
-    args.global.output.print(&plan, |plan| {
-        let done = format!("DONE  the run was replaced; {reapplied} events were reapplied");
-        [consequences(plan), vec![done]].concat()
-    })?;
-    Ok(ExitCode::SUCCESS)
+    Ok(response.into_inner().reapplied_events)
 }
 
 /// Checks the arguments against the namespace. Also returns the namespace's id.
@@ -122,5 +127,6 @@ fn consequences(plan: &Replacement) -> Vec<String> {
     if plan.active {
         lines.push("  Activities whose results are lost run again.".to_owned());
     }
+    lines.push("  From 0.4.0, the cluster keeps its old copy; see `meridian replaced`.".to_owned());
     lines
 }

@@ -84,6 +84,10 @@ async fn each_finding_has_its_remedy() {
         ),
         (
             different("west", "east", "diverged", "east", "a"),
+            "with --address set to cluster east. To keep the copy in east, run",
+        ),
+        (
+            different("west", "east", "damaged", "east", "a"),
             "next: a standby's copy is replaced automatically",
         ),
     ] {

@@ -16,6 +16,7 @@ mod postgres;
 mod process;
 mod processes;
 mod readiness;
+mod replaced;
 mod restored;
 mod returning;
 mod roles;

@@ -48,7 +48,7 @@ use replication::{
     service::{HostDeps, ReplicationHost},
 };
 use replication_failover::{Extension, ExtensionDeps, Switchovers};
-use replication_peer::dlq::ReplicationDlq;
+use replication_peer::{dlq::ReplicationDlq, replaced::ReplacedCopies};
 use replication_verify::{results::VerificationStore, resync::ResyncDeps};
 use tonic::service::RoutesBuilder;
 
@@ -206,6 +206,7 @@ fn history(
     clients.history.set_local(service.clone());
     let host_admin = host_admin(context, &shards, membership);
     let host = ReplicationHost::new(HostDeps {
+        replaced: ReplacedCopies::new(context.store.record.clone()),
         shards: shards.clone(),
         registry: context.registry.clone(),
         clusters: context.clusters.clone(),
@@ -426,6 +427,7 @@ fn frontend(
     ));
     replication_peer::releases::start(context.remotes(), tasks);
     let extension = Extension::new(ExtensionDeps {
+        replaced: ReplacedCopies::new(context.store.record.clone()),
         roster: context.roster(membership),
         switchovers: Switchovers {
             verifications: VerificationStore::new(context.store.queue.clone()),

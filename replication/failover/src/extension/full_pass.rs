@@ -117,7 +117,12 @@ impl Extension {
                 (previous, since) = (state, Instant::now());
             }
             let limit = match state {
-                RequestState::Finished => return Ok(results.of(namespace, self.wall_time())),
+                RequestState::Finished => {
+                    return Ok(Verification {
+                        replaced_copies: self.count_replaced(namespace).await?,
+                        ..results.of(namespace, self.wall_time())
+                    });
+                }
                 RequestState::Queued => QUEUED_MAX,
                 RequestState::Blocked => BLOCKED_MAX,
                 RequestState::Confirming => STALLED_MAX,

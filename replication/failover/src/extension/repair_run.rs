@@ -22,7 +22,10 @@ impl Extension {
         let namespace = self.of_id(&request, id).await?;
         let namespace = namespace.ok_or_else(|| status::namespace_not_found(id))?;
         let mut actor = origin::actor(request.metadata(), request.extensions());
-        let request = request.into_inner();
+        let request = RepairRunRequest {
+            by_operator: true,
+            ..request.into_inner()
+        };
         let run = request.execution.clone().unwrap_or_default();
         let ids = [&run.workflow_id, &run.run_id];
         if ids.iter().any(|id| id.is_empty() || id.contains('\0')) {
@@ -31,7 +34,16 @@ impl Extension {
             ));
         }
         let from = ClusterName::new(&request.from_cluster);
-        if !self.verified_against(&namespace).contains(&from) {
+        let source = match request.copy_id.as_str() {
+            "" => from.to_string(),
+            id if from.is_empty() => format!("replaced copy {id}"),
+            _ => {
+                return Err(status::invalid_argument(
+                    "set either from_cluster or copy_id",
+                ));
+            }
+        };
+        if request.copy_id.is_empty() && !self.verified_against(&namespace).contains(&from) {
             return Err(status::invalid_argument(format!(
                 "from_cluster must be another cluster of namespace {}, but is \"{from}\"",
                 namespace.name
@@ -43,7 +55,7 @@ impl Extension {
         let action = Action {
             what: "RepairRun".to_owned(),
             namespace: namespace.name.to_string(),
-            target: format!("{} ({}) from {from}", run.workflow_id, run.run_id),
+            target: format!("{} ({}) from {source}", run.workflow_id, run.run_id),
             ..Default::default()
         };
         let begun = self.begin(&actor, action).await?;

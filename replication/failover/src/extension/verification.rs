@@ -150,11 +150,25 @@ impl Extension {
                 "cluster {cluster} is unknown; add it with `meridian cluster upsert`"
             ))),
         };
-        let result = |namespace: &Arc<Namespace>| match &loaded {
-            Ok(results) => results.of(namespace, self.wall_time()),
-            Err(status) => unknown(namespace, &here, cluster, status.message().to_owned()),
-        };
-        namespaces.iter().map(result).collect()
+        // One read usually saves a read for each namespace.
+        let has_no_copies = matches!(self.0.replaced.is_empty().await, Ok(true));
+        let mut all = Vec::new();
+        for namespace in namespaces {
+            let copies = match has_no_copies || loaded.is_err() {
+                true => Ok(0),
+                false => self.count_replaced(namespace).await,
+            };
+            all.push(match (&loaded, &copies) {
+                (Ok(results), Ok(copies)) => Verification {
+                    replaced_copies: *copies,
+                    ..results.of(namespace, self.wall_time())
+                },
+                (Err(status), _) | (_, Err(status)) => {
+                    unknown(namespace, &here, cluster, status.message().to_owned())
+                }
+            });
+        }
+        all
     }
 
     /// Returns the results of `cluster` against each other cluster of the namespaces.

@@ -12,17 +12,27 @@ use replication_ndc::Reappliable;
 use super::{local_copy::LocalCopy, remote_copy::RemoteCopy};
 use crate::{
     apply::{
-        again,
-        context::LocalCluster,
-        error::ApplyError,
-        pointer, reapply_task,
-        transaction::{keep_tasks, loaded},
+        again, context::LocalCluster, error::ApplyError, pointer, reapply_task,
+        transaction::keep_tasks,
     },
     resend::resend_last_batch,
 };
 
+/// How the new copy was chosen.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Choice {
+    /// The repair rules chose another cluster's copy.
+    Automatic,
+    /// An operator chose another cluster's copy.
+    Operator,
+    /// An operator chose a copy that this cluster had replaced.
+    Restore,
+}
+
 /// The copies that a repair has read.
 pub(super) struct Replacement<'a> {
+    pub(super) choice: Choice,
+    pub(super) reason: &'a str,
     /// The namespace's version when they were read.
     pub(super) failover_version: FailoverVersion,
     pub(super) local: &'a LocalCopy,
@@ -64,6 +74,7 @@ pub(super) async fn stage(
         false => None,
     };
     if let Some(latest) = &latest
+        && plan.choice != Choice::Automatic
         && latest.versions.current().items == plan.remote.items
         && !latest.buffered.iter().all(is_reappliable)
     {
@@ -80,20 +91,12 @@ pub(super) async fn stage(
     });
     let activities = activities.collect();
     txn.overwrite(run, batches.clone(), tasks).await?;
-    let mut to_reapply = update_current_run(txn, run_id, plan.orphans, here).await?;
+    let to_reapply = update_current_run(txn, run_id, plan.orphans, here).await?;
     for lost in &to_reapply {
         reapply_task::stage(txn, &lost.run_id, &lost.events, here).await?;
     }
     if is_active && !plan.missing.is_empty() {
-        // A closed run is reset to take the events, and a reset reads the history from the store.
-        if loaded(txn, run_id).await?.is_running() {
-            again::deliver(txn, run_id, plan.missing, here).await?;
-        } else {
-            to_reapply.push(Reappliable {
-                run_id: run_id.clone(),
-                events: plan.missing.to_vec(),
-            });
-        }
+        again::deliver(txn, run_id, plan.missing, here, Some(batches)).await?;
     }
     Ok(Some(Committed {
         to_reapply,
@@ -141,7 +144,9 @@ fn last_shared_event(plan: &Replacement<'_>, old: &MutableState, new: &MutableSt
     let events = plan.local.batches.iter().flat_map(|batch| &batch.events);
     let shared = events
         .zip(&plan.remote.branch.events)
-        .take_while(|(own, other)| BranchDigest::is_same_event(own, other));
+        .take_while(|(own, other)| {
+            BranchDigest::EMPTY.extend(own) == BranchDigest::EMPTY.extend(other)
+        });
     EventId::new(shared.last().map_or(0, |(own, _)| own.event_id))
 }
 

@@ -1,27 +1,27 @@
 //! Resolves replicated events that contradict the local copy of their run.
 //!
-//! The active cluster's copy always wins, so the clusters cannot swap copies back and forth. A
-//! standby replaces its copy. The active cluster keeps its own, reapplies what only the other copy
-//! has, and resends its last batch so that the other cluster detects the difference too.
+//! Both clusters apply the rules of [`replication_ndc::repair`]. The cluster with the losing copy
+//! replaces it. The other cluster resends its last batch, so that the first detects the difference.
+//! If the rules choose neither copy, the task is dead-lettered and both copies stay.
 
 use cluster_audit::{Action, Actor};
-use cluster_shard::Txn;
 use proto_messages::temporal::api::history::v1::HistoryEvent;
-use replication_ndc::divergence::{BranchCopy, KeptCopy};
+use replication_ndc::{
+    divergence::{BranchCopy, KeptCopy},
+    repair::{Undecided, Verdict},
+};
 use tonic::Status;
 
 use super::{
+    commit::Choice,
+    decision::needs_operator,
     local_copy::{LocalCopy, flatten},
     remote_copy::RemoteCopy,
-    replace::{check_automatic, reapplied_of},
+    replace::reapplied_of,
 };
-use crate::{
-    apply::{
-        context::{Applier, ApplyTarget, Mismatch, Resolution},
-        error::ApplyError,
-        status,
-    },
-    resend::resend_last_batch,
+use crate::apply::{
+    context::{Applier, ApplyTarget, Mismatch, Resolution},
+    status,
 };
 
 impl Applier {
@@ -70,13 +70,13 @@ impl Applier {
             )));
         };
         if local.is_damaged || local.first_difference(&remote.branch).is_some() {
-            check_automatic(at, &local, &remote)?;
-            let reason = format!(
-                "events from {} contradict the local history at event {}",
-                mismatch.source, mismatch.event_id
-            );
-            self.replace(at, local, remote, &reason).await?;
-            return Ok(Resolution::Retry);
+            return match self.decide(at, &local, &remote).await? {
+                Verdict::Replace => self.replace_loser(at, mismatch, local, remote).await,
+                Verdict::Keep => {
+                    self.resend_kept(at, key).await?;
+                    Ok(Resolution::Discard)
+                }
+            };
         }
         if contains_all(&remote, &received) {
             return Ok(Resolution::RetryWithoutDigests);
@@ -112,10 +112,7 @@ impl Applier {
         let local = LocalCopy::read(&at.shard, key).await;
         let local = local.map_err(status::shard)?;
         if local.is_damaged {
-            return Err(Status::data_loss(format!(
-                "the active cluster's copy of {key} is damaged; repair it from another cluster, \
-                 then replay this task"
-            )));
+            return Err(needs_operator(at, key, Undecided::ActiveDamaged));
         }
         let has_diverged = |remote: &RemoteCopy| local.first_difference(&remote.branch).is_some();
         let agrees = |remote: &RemoteCopy| !has_diverged(remote) && contains_all(remote, &received);
@@ -135,6 +132,9 @@ impl Applier {
         let mut missing = Vec::new();
         if let Some(remote) = remote {
             if has_diverged(&remote) {
+                if self.decide(at, &local, &remote).await? == Verdict::Replace {
+                    return self.replace_loser(at, mismatch, local, remote).await;
+                }
                 let kept = KeptCopy {
                     branches: &branches,
                     ..rest
@@ -153,16 +153,23 @@ impl Applier {
             let reapply = self.deliver_here(&at.shard, key, &missing);
             self.audited(at, mismatch, &missing, reapply).await?;
         }
-        let resend = async |txn: &mut Txn| {
-            if let Some(task) = txn.peek(&key.run_id).await?.and_then(resend_last_batch) {
-                txn.add_tasks(&key.run_id, vec![task])?;
-            }
-            Ok::<_, ApplyError>(Resolution::Discard)
-        };
-        let resent = at
-            .shard
-            .replicate(&key.namespace_id, &key.workflow_id, resend);
-        resent.await.map_err(|error| status::txn(error, key))
+        self.resend_kept(at, key).await?;
+        Ok(Resolution::Discard)
+    }
+
+    async fn replace_loser(
+        &self,
+        at: &ApplyTarget,
+        mismatch: &Mismatch,
+        local: LocalCopy,
+        remote: RemoteCopy,
+    ) -> Result<Resolution, Status> {
+        let reason = format!(
+            "events from {} contradict the local history at event {}",
+            mismatch.source, mismatch.event_id
+        );
+        Box::pin(self.replace(at, local, remote, Choice::Automatic, &reason)).await?;
+        Ok(Resolution::Retry)
     }
 
     /// Runs `reapply` between its two entries in the audit log, unless no event is missing.

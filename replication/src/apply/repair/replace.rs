@@ -5,26 +5,25 @@
 //! 1. Read the local copy, then fetch the other. An event that arrives in between is then not
 //!    mistaken for one that only the local copy has.
 //! 2. Have the active cluster reapply the events that only the local copy has. It deduplicates them.
-//! 3. Commit the new copy, if the local copy has not changed.
-//! 4. Delete the old branches.
+//! 3. Store the local copy among the replaced copies.
+//! 4. Commit the new copy, if the local copy has not changed.
+//! 5. Delete the old branches.
 
 use std::collections::BTreeSet;
 
 use cluster_audit::{Action, Actor};
 use cluster_core::{BranchDigest, VersionItem};
-use cluster_shard::Txn;
+use cluster_shard::{Txn, TxnError};
 use proto_ids::{ClusterName, RunId, RunKey};
-use proto_messages::{
-    meridian::replication::v1::RepairRunRequest, temporal::api::history::v1::HistoryEvent,
-};
+use proto_messages::temporal::api::history::v1::HistoryEvent;
 use replication_ndc::{
     branch,
-    divergence::{AUTOMATIC_REPAIR_REASON, BranchCopy, KeptCopy},
+    divergence::{BranchCopy, KeptCopy},
 };
 use tonic::Status;
 
 use super::{
-    commit::{self, Committed, Replacement},
+    commit::{self, Choice, Committed, Replacement},
     local_copy::{LocalCopy, flatten},
     remote_copy::{RemoteCopy, RemoteRun},
 };
@@ -33,45 +32,10 @@ use crate::apply::{
     status,
 };
 
-/// Attempts of one repair while the local copy keeps changing.
-const ATTEMPTS_MAX: usize = 3;
-
 /// The most successors that are deleted with a copy. Verification finds any others.
 const ORPHANS_MAX: usize = 100;
 
 impl Applier {
-    /// Serves `RepairShardRun`. Returns the number of events that were reapplied.
-    pub(crate) async fn repair_run(
-        &self,
-        key: &RunKey,
-        request: &RepairRunRequest,
-    ) -> Result<usize, Status> {
-        if uuid::Uuid::parse_str(key.run_id.as_str()).is_err() {
-            return Err(Status::invalid_argument("Invalid RunId."));
-        }
-        let _permit = self.deps().repairs.acquire().await?;
-        for _ in 0..ATTEMPTS_MAX {
-            let from = ClusterName::new(&request.from_cluster);
-            let at = self.repair_target(from, key).await?;
-            self.check_direction(&at, request)?;
-            let local = LocalCopy::read(&at.shard, key).await;
-            let local = local.map_err(status::shard)?;
-            let Some(remote) = self.remote_run(&at.source, key).fetch().await? else {
-                let text = format!("cluster {} does not have {key}", at.source);
-                return Err(cluster_rpc::status::not_found(text));
-            };
-            if request.reason.starts_with(AUTOMATIC_REPAIR_REASON) {
-                check_automatic(&at, &local, &remote)?;
-            }
-            if let Some(reapplied) = self.replace(&at, local, remote, &request.reason).await? {
-                return Ok(reapplied);
-            }
-        }
-        Err(Status::unavailable(
-            "cannot repair the run: it keeps changing concurrently; retry later",
-        ))
-    }
-
     /// The run's shard and its namespace as it is now.
     pub(super) async fn repair_target(
         &self,
@@ -109,6 +73,7 @@ impl Applier {
         at: &ApplyTarget,
         mut local: LocalCopy,
         mut remote: RemoteCopy,
+        choice: Choice,
         reason: &str,
     ) -> Result<Option<usize>, Status> {
         let failover_version = at.namespace.failover_version;
@@ -122,20 +87,29 @@ impl Applier {
             let unlisted = local.add_unlisted_branches(&at.shard, &remote.branch);
             unlisted.await.map_err(status::shard)?;
         }
-        let orphans = if is_active {
+        if is_active {
             keep_local_tail(&local, &mut remote);
-            self.check_peers(at, &local.key, &remote).await?;
-            Vec::new()
-        } else {
-            self.orphans(at, &local, &remote).await?
+        }
+        let mut orphans = Vec::new();
+        match choice {
+            // The operator repairs the other clusters afterwards.
+            Choice::Restore => {}
+            _ if is_active => self.check_peers(at, &local.key, &remote).await?,
+            _ => orphans = self.orphans(at, &local, &remote).await?,
+        }
+        let mut missing = match choice {
+            // The active cluster keeps its copy, so it loses no event.
+            Choice::Restore if !is_active => Vec::new(),
+            _ => missing_events(at, &local, &orphans, &remote),
         };
-        let mut missing = missing_events(at, &local, &orphans, &remote);
         let (remotes, id) = (&self.deps().remotes, &local.key.namespace_id);
         if !is_active && !missing.is_empty() && remotes.is_temporal(&at.source, id).await {
             self.drop_known_to_temporal(at, &local, &mut missing)
                 .await?;
         }
         let plan = Replacement {
+            choice,
+            reason,
             failover_version,
             local: &local,
             orphans: &orphans,
@@ -191,19 +165,32 @@ impl Applier {
         Ok(())
     }
 
-    /// Steps 2 to 4. Returns false if the local copy has changed.
+    /// Steps 2 to 5. Returns false if the local copy has changed.
     async fn carry_out(&self, at: &ApplyTarget, plan: &Replacement<'_>) -> Result<bool, Status> {
         let (here, key) = (self.here(), &plan.local.key);
         let is_active = at.namespace.is_active_in(&here.name);
         let source = self.remote_run(&at.source, key);
         let (shard, id, workflow_id) = (&at.shard, &key.namespace_id, &key.workflow_id);
         let stage = async |txn: &mut Txn| Box::pin(commit::stage(txn, plan, &here)).await;
-        let committed = if is_active {
+        if !is_active {
+            source.reapply(plan.missing).await?;
+        }
+        let mut kept = Vec::new();
+        for copy in [plan.local].into_iter().chain(plan.orphans) {
+            kept.extend(self.keep(at, copy, plan.reason).await?);
+        }
+        // Without events to reapply, a recovering cluster drops a losing copy during its write
+        // pause, before that copy's tasks can run.
+        let is_write = plan.choice != Choice::Automatic || !plan.missing.is_empty();
+        let committed = if is_active && is_write {
             shard.transact(id, workflow_id, stage).await
         } else {
-            source.reapply(plan.missing).await?;
             shard.replicate(id, workflow_id, stage).await
         };
+        // After an error of the shard, the outcome may be unknown.
+        if !matches!(committed, Ok(Some(_)) | Err(TxnError::Shard(_))) {
+            self.discard_kept(at, &kept).await;
+        }
         let Some(Committed {
             to_reapply,
             activities,
@@ -213,9 +200,12 @@ impl Applier {
         };
         let replaced = &self.deps().repairs.replaced;
         replaced.with_label_values(&[at.source.as_str()]).inc();
-        tracing::warn!(run = %key, remote_cluster = %at.source, reapplied = plan.missing.len(),
+        tracing::warn!(run = %key, remote_cluster = %at.source, reapplied = plan.missing.len(), ?kept,
             "replaced a run with a remote cluster's copy");
-        if !is_active && let Err(error) = source.resend_activities(&activities).await {
+        if !is_active
+            && plan.choice != Choice::Restore
+            && let Err(error) = source.resend_activities(&activities).await
+        {
             // The active cluster's stored result still counts the dropped state as verified.
             shard.renew_instance_id();
             tracing::warn!(run = %key, %error,
@@ -236,30 +226,6 @@ impl Applier {
             }
         }
         Ok(true)
-    }
-
-    fn check_direction(&self, at: &ApplyTarget, request: &RepairRunRequest) -> Result<(), Status> {
-        let (namespace, from, own) = (&at.namespace, &at.source, self.here().name);
-        if *from == own || !namespace.is_replicated() || !namespace.lives_in(from) {
-            return Err(Status::invalid_argument(format!(
-                "{:?} is not another cluster of namespace {}",
-                from.as_str(),
-                namespace.name
-            )));
-        }
-        let refusal = match namespace.is_active_in(&own) {
-            true if !request.replace_active => format!(
-                "namespace {} is active in {own}; its copy of a run is replaced only if an \
-                 operator requests that explicitly",
-                namespace.name
-            ),
-            false if !namespace.is_active_in(from) => format!(
-                "a standby is repaired only from the active cluster, which is {}",
-                namespace.active_cluster
-            ),
-            _ => return Ok(()),
-        };
-        Err(cluster_rpc::status::failed_precondition(refusal))
     }
 
     /// The active cluster writes on after the new copy's last event, so no peer may have later
@@ -318,24 +284,6 @@ impl Applier {
             orphans.push(copy);
         }
         Ok(orphans)
-    }
-}
-
-/// Rejects an automatic repair if the local copy may be the only intact copy. Either copy may have
-/// been damaged before it had a digest, so an operator has to choose.
-pub(super) fn check_automatic(
-    at: &ApplyTarget,
-    local: &LocalCopy,
-    remote: &RemoteCopy,
-) -> Result<(), Status> {
-    let mut branches = local.branches.iter();
-    match branches.find_map(|own| own.first_altered_event(&remote.branch)) {
-        Some(event_id) if !local.is_damaged => Err(Status::data_loss(format!(
-            "event {event_id} of {} is damaged either here or in cluster {}; compare both \
-             histories, then replace the damaged copy with `meridian verify --repair`",
-            local.key, at.source
-        ))),
-        _ => Ok(()),
     }
 }
 

@@ -243,7 +243,7 @@ impl Verifier {
             run.sighting = Some(state.sighting(now.run, self.round_time, &difference));
         }
         if let Some(finding) = &mut run.finding {
-            // The active cluster's copy is the valid one.
+            // The standby starts the repair, whichever copy loses.
             if finding.kind == Kind::Diverged {
                 finding.is_local = state.active_in == ActiveIn::Remote;
             }

@@ -1,11 +1,10 @@
-//! Repairs findings. The active cluster resends runs, and a standby replaces its damaged or diverged
-//! copies. Nothing here changes the active cluster's copy.
+//! Repairs findings. The active cluster resends runs, and a standby requests the repair of its
+//! damaged or diverged copies. The history host then decides which copy is replaced, if any.
 
 use std::time::Duration;
 
 use proto_ids::NamespaceId;
 use proto_messages::meridian::replication::v1::RepairRunRequest;
-use replication_ndc::divergence::AUTOMATIC_REPAIR_REASON;
 use tokio::time::Instant;
 
 use super::{
@@ -132,12 +131,12 @@ impl Verifier {
             namespace_id: state.namespace.id.to_string(),
             execution: Some(execution_of(key)),
             from_cluster: self.cluster.to_string(),
+            // A 0.3.0 history host recognizes an automatic repair by these first words.
             reason: format!(
-                "{AUTOMATIC_REPAIR_REASON} {}: {}",
+                "verification found the copy {}: {}",
                 kind_name(found.kind),
                 found.detail
             ),
-            replace_active: false,
             ..Default::default()
         };
         match self.context.deps.shards.repair_shard_run(request).await {
@@ -149,7 +148,7 @@ impl Verifier {
             Err(status) => {
                 tracing::warn!(namespace = %state.namespace.name, remote_cluster = %self.cluster,
                     workflow_id = key.0, run_id = key.1, error = status.message(),
-                    "cannot replace a damaged run with the active cluster's copy; will retry");
+                    "a damaged or diverged run was not replaced; will retry");
             }
         }
     }
