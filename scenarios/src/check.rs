@@ -7,6 +7,7 @@ mod checker;
 mod equal;
 mod families;
 mod heartbeats;
+mod intact;
 mod limits;
 mod open;
 mod operations;
@@ -33,6 +34,7 @@ pub(crate) use acknowledged::{Holdings, lost, runs_of_lost};
 pub use checker::Checker;
 pub(crate) use equal::{difference as equal_difference, judge as equal_histories};
 pub(crate) use families::successor;
+pub(crate) use intact::IntactHistories;
 pub use limits::{Measured, within};
 pub(crate) use limits::{
     first_write_after, no_failed_calls, timer_lateness_ms, trouble_until, write_pause,

@@ -98,20 +98,21 @@ pub(crate) async fn run(
             Some(seed) => Random::seeded(seed),
             None => Random::system(),
         },
+        inspection: Inspection::begin(&world, &drill, clock),
     };
-    let inspection = Inspection::begin(&world, &drill, clock);
     let case = course.through(&mut world).await?;
     course
         .judgements
         .push(lists::judge(&course.sides, &case).await);
-    if let Some(inspection) = inspection {
+    if let Some(inspection) = &course.inspection {
         course
             .judgements
             .push(inspection.end(&world, &course.sides).await);
+        course.judgements.extend(inspection.check_intact(&case)?);
     }
     course.check_final_state(&case).await;
     course.check_verification(&case).await;
-    course.check_replaced_runs(&world).await;
+    course.check_replaced_runs().await;
     save_metrics(&world, &dir).await?;
     course.judge_branches(&world);
     let open = check::open_runs(&case);
@@ -140,6 +141,8 @@ struct Course<'a> {
     judgements: Vec<Judgement>,
     troubles: Vec<Trouble>,
     chance: Random,
+    /// `None` for real clusters.
+    inspection: Option<Inspection>,
 }
 
 impl Course<'_> {
@@ -205,6 +208,9 @@ impl Course<'_> {
         };
         if let Action::Failover { to, .. } = action {
             self.before_failover(nth, to).await?;
+        }
+        if let Some(inspection) = &mut self.inspection {
+            inspection.before(action)?;
         }
         let mut hands = Hands {
             world,

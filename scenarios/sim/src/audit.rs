@@ -27,6 +27,7 @@ use schema_store::{Store, visibility::VisibilityRecord};
 
 use crate::Disk;
 
+pub(crate) mod branches;
 mod digests;
 mod rest;
 mod writers;

@@ -24,7 +24,10 @@ use cluster_runtime::{Random, SharedNetwork};
 use proto_ids::maps::Order;
 use tokio::time::Instant;
 
-pub use audit::{Audited, at_rest, audit};
+pub use audit::{
+    Audited, at_rest, audit,
+    branches::{Branches, stored_branches},
+};
 pub use clock::HostClock;
 pub use cluster_server::check_settings;
 pub use logs::log_to;

@@ -1,12 +1,13 @@
-//! The server's standing verification raises no false alarm: once it is current, it reports no
-//! difference between clusters that the other checkers found equal.
+//! The server's standing verification becomes current, reports no difference between clusters that
+//! the other checkers found equal, and replaces no undamaged run. Missing evidence is a failure.
 
-use proto_messages::meridian::replication::v1::{Verification, verification::State};
+use proto_messages::meridian::replication::v1::{ReplacedCopy, Verification, verification::State};
+use tonic::Status;
 
 use super::{Checker, Judgement};
 
-/// Checks the results of all directions. A result that is not current is ignored.
-pub(crate) fn no_false_alarm(results: &[Verification]) -> Judgement {
+/// Checks that each direction between `clusters` has a current result without differences.
+pub(crate) fn no_false_alarm(clusters: &[&str], results: &[Verification]) -> Judgement {
     let current = results.iter().filter(|result| result.is_current);
     let alarms = current.clone().filter(|result| {
         result.state() == State::Different
@@ -23,35 +24,56 @@ pub(crate) fn no_false_alarm(results: &[Verification]) -> Judgement {
             result.findings.first()
         )
     });
+    let mut against: Vec<_> = alarms.collect();
+    for from in clusters {
+        for to in clusters.iter().filter(|to| *to != from) {
+            let mut results = results.iter();
+            match results.find(|r| r.from_cluster == *from && r.to_cluster == *to) {
+                Some(result) if result.is_current => {}
+                Some(stale) => {
+                    against.push(format!("{from} to {to}: not current: {}", stale.detail))
+                }
+                None => against.push(format!("{from} to {to}: no result")),
+            }
+        }
+    }
     Judgement::of(
         Checker::Verification,
         "verification reports no difference between equal clusters",
-        alarms.collect(),
+        against,
         format!(
             "{} of {} results are current",
             current.count(),
             results.len()
         ),
-        "directions report differences",
+        "directions report differences or have no current result",
     )
 }
 
-/// The counter of runs that verification took for damaged or diverged, and replaced.
-const REPLACED: &str = "meridian_verification_runs_replaced_total";
-
-/// Checks that no run was replaced. `metrics` has each cluster's name and Prometheus text.
-pub(crate) fn nothing_replaced(metrics: &[(&str, String)]) -> Judgement {
-    let counted = metrics.iter().flat_map(|(cluster, text)| {
-        let lines = text.lines();
-        let lines = lines.filter(|line| line.starts_with(REPLACED) && !line.ends_with(" 0"));
-        lines.map(move |line| format!("{cluster}: {line}"))
-    });
+/// Checks that no cluster keeps a replaced copy. Copies are stored, so they show the repairs of
+/// every process, also from before a restart.
+pub(crate) fn nothing_replaced(
+    clusters: &[(&str, Result<Vec<ReplacedCopy>, Status>)],
+) -> Judgement {
+    let mut against = Vec::new();
+    for (cluster, copies) in clusters {
+        match copies {
+            Ok(copies) => {
+                against.extend(
+                    copies
+                        .iter()
+                        .map(|c| format!("{cluster}: {}: {}", c.id, c.reason)),
+                );
+            }
+            Err(status) => against.push(format!("{cluster}: {status}")),
+        }
+    }
     Judgement::of(
         Checker::Verification,
         "verification replaces no undamaged run",
-        counted.collect(),
-        format!("{} clusters", metrics.len()),
-        "counters are not zero",
+        against,
+        format!("{} clusters", clusters.len()),
+        "runs were replaced, or their list cannot be read",
     )
 }
 
@@ -60,27 +82,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_replaced_run_fails() {
-        let passes = |count: u32| {
-            let text = format!("{REPLACED}{{remote_cluster=\"east\"}} {count}\n");
-            nothing_replaced(&[("west", text)]).passed
-        };
-        assert!(passes(0));
-        assert!(!passes(10));
+    fn a_replaced_run_or_an_unreadable_list_fails() {
+        let passes = |copies| nothing_replaced(&[("west", copies)]).passed;
+        assert!(passes(Ok(Vec::new())));
+        assert!(!passes(Ok(vec![ReplacedCopy::default()])));
+        assert!(!passes(Err(Status::unavailable("down"))));
     }
 
     #[test]
-    fn only_a_current_result_with_a_difference_fails() {
-        let passes = |state: State, is_current| {
-            let result = Verification {
-                state: state.into(),
-                is_current,
-                ..Default::default()
-            };
-            no_false_alarm(&[result]).passed
+    fn every_direction_needs_a_current_result_without_a_difference() {
+        let result = |from: &str, to: &str, state: State, is_current| Verification {
+            from_cluster: from.to_owned(),
+            to_cluster: to.to_owned(),
+            state: state.into(),
+            is_current,
+            ..Default::default()
         };
-        assert!(passes(State::Verified, true));
-        assert!(passes(State::Different, false));
-        assert!(!passes(State::Different, true));
+        let passes = |to, state, is_current| {
+            let back = result("east", "west", State::Verified, true);
+            let results = [back, result("west", to, state, is_current)];
+            no_false_alarm(&["west", "east"], &results).passed
+        };
+        assert!(passes("east", State::Verified, true));
+        assert!(!passes("east", State::Verified, false));
+        assert!(!passes("east", State::Different, true));
+        assert!(!passes("north", State::Verified, true));
     }
 }

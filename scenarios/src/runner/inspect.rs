@@ -1,15 +1,15 @@
 //! Looks again and again at what simulated clusters have stored while a drill runs. Real ones are judged by what they
 //! tell.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use proto_ids::Timestamp;
-use scenarios_sim::{Audited, Disk, audit};
+use scenarios_sim::{Audited, Branches, Disk, audit, stored_branches};
 use tokio::{task::AbortHandle, time::Instant};
 
 use crate::{
-    check::{Checker, EVIDENCE_MAX, Judgement},
+    check::{Case, Checker, EVIDENCE_MAX, IntactHistories, Judgement},
     definition::{Action, Drill},
     timeline::RunClock,
     workload::Side,
@@ -30,6 +30,7 @@ pub(super) struct Inspection {
     looks: AbortHandle,
     /// Rows were spoilt on purpose. The last of them are gone when everything is at rest.
     is_spoilt: bool,
+    intact: IntactHistories,
 }
 
 struct Looked {
@@ -53,13 +54,7 @@ impl Inspection {
     /// Begins to look; `None` for real clusters.
     pub(super) fn begin(world: &World, drill: &Drill, clock: RunClock) -> Option<Self> {
         let disk_of = |(cluster, initial_version): (&Cluster, i64)| {
-            let loses = |action: &Action| match action {
-                Action::Wipe { cluster: lost }
-                | Action::Restore { cluster: lost }
-                | Action::ReplaceDatabase { cluster: lost, .. }
-                | Action::RestoreUntold { cluster: lost } => *lost == cluster.name,
-                _ => false,
-            };
+            let loses = |action: &Action| loses_data(action) == Some(cluster.name.as_str());
             Some(Looked {
                 cluster: cluster.name.clone(),
                 disk: cluster.disk()?.clone(),
@@ -90,11 +85,31 @@ impl Inspection {
             disks,
             looks: looks.abort_handle(),
             is_spoilt,
+            intact: IntactHistories::default(),
         })
     }
 
+    /// Records the histories that must survive `action`, if it rolls back or wipes a database.
+    pub(super) fn before(&mut self, action: &Action) -> anyhow::Result<()> {
+        if let Action::OneOf { actions } = action {
+            return actions.iter().try_for_each(|action| self.before(action));
+        }
+        if let Some(cluster) = loses_data(action).filter(|_| !self.is_spoilt) {
+            self.intact.record(cluster, self.disks.branches()?);
+        }
+        Ok(())
+    }
+
+    /// Checks the recorded histories, if there are any.
+    pub(super) fn check_intact(&self, case: &Case) -> anyhow::Result<Option<Judgement>> {
+        if self.intact.is_empty() {
+            return Ok(None);
+        }
+        Ok(Some(self.intact.check(case, &self.disks.branches()?)))
+    }
+
     /// Looks once more and ends. In the clusters named, all work is done by now.
-    pub(super) async fn end(self, world: &World, at_rest: &[Side]) -> Judgement {
+    pub(super) async fn end(&self, world: &World, at_rest: &[Side]) -> Judgement {
         self.looks.abort();
         if self.is_spoilt || self.disks.look() {
             let left = self.disks.left_at_rest(world, at_rest).await;
@@ -128,6 +143,17 @@ impl Inspection {
     }
 }
 
+/// Returns the cluster whose database the action rolls back or wipes.
+fn loses_data(action: &Action) -> Option<&str> {
+    match action {
+        Action::Wipe { cluster }
+        | Action::Restore { cluster, .. }
+        | Action::ReplaceDatabase { cluster, .. }
+        | Action::RestoreUntold { cluster, .. } => Some(cluster),
+        _ => None,
+    }
+}
+
 fn audited(looked: &Looked) -> Audited<'_> {
     Audited {
         name: &looked.cluster,
@@ -141,6 +167,14 @@ fn audited(looked: &Looked) -> Audited<'_> {
 }
 
 impl Disks {
+    fn branches(&self) -> anyhow::Result<BTreeMap<String, Branches>> {
+        let read = |disk: &Looked| {
+            let branches = stored_branches(audited(disk), NAMESPACE)?;
+            Ok((disk.cluster.clone(), branches))
+        };
+        self.disks.iter().map(read).collect()
+    }
+
     /// Waits until nothing is left to do, or returns what is.
     async fn left_at_rest(&self, world: &World, sides: &[Side]) -> Vec<String> {
         let is_meant = |looked: &&Looked| sides.iter().any(|s| s.cluster == looked.cluster);

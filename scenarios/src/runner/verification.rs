@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use proto_messages::meridian::replication::v1::{GetVerificationRequest, Verification};
+use proto_messages::meridian::replication::v1::{
+    GetVerificationRequest, ListReplacedCopiesRequest, ReplacedCopy, Verification,
+};
 use proto_services::meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient;
 use scenarios_load::{client::CALL_TIMEOUT, connect::timed};
 use tokio::time::Instant;
@@ -13,7 +15,7 @@ use crate::{
     check::{self, Case, Checker, Judgement},
     definition::Action,
     workload::Side,
-    world::{NAMESPACE, World},
+    world::NAMESPACE,
 };
 
 /// How long results may take to become current and to drop differences that were repaired.
@@ -22,18 +24,16 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Course<'_> {
     /// Checks that verification replaced no run, unless a step may have damaged one.
-    pub(super) async fn check_replaced_runs(&mut self, world: &World) {
+    pub(super) async fn check_replaced_runs(&mut self) {
         let mut steps = self.drill.steps.iter();
         if self.sides.len() < 2 || !steps.all(|step| keeps_stored_data(&step.action)) {
             return;
         }
-        let mut metrics = Vec::new();
-        for cluster in &world.clusters {
-            if let Ok(text) = cluster.metrics().await {
-                metrics.push((cluster.name.as_str(), text));
-            }
+        let mut copies = Vec::new();
+        for side in &self.sides {
+            copies.push((side.cluster.as_str(), replaced_copies(side).await));
         }
-        self.judgements.push(check::nothing_replaced(&metrics));
+        self.judgements.push(check::nothing_replaced(&copies));
     }
 
     /// Checks for false alarms if the clusters have converged and implement verification.
@@ -44,25 +44,20 @@ impl Course<'_> {
         if self.sides.len() < 2 || !has_converged {
             return;
         }
+        let clusters: Vec<_> = self.sides.iter().map(|s| s.cluster.as_str()).collect();
         let deadline = Instant::now() + CURRENT_WITHIN;
         loop {
             let reads = futures::future::try_join_all(self.sides.iter().map(results_of));
-            let (is_final, judgement) = match reads.await {
+            let judgement = match reads.await {
                 Err(status) if status.code() == Code::Unimplemented => return,
                 Err(status) => {
                     let (rule, errors) = ("verification results can be read", status.to_string());
                     let (checker, good) = (Checker::Verification, String::new());
-                    let failed = Judgement::of(checker, rule, vec![errors], good, "request failed");
-                    (false, failed)
+                    Judgement::of(checker, rule, vec![errors], good, "request failed")
                 }
-                Ok(results) => {
-                    let results = results.concat();
-                    let judgement = check::no_false_alarm(&results);
-                    let is_current = results.iter().all(|result| result.is_current);
-                    (is_current && judgement.passed, judgement)
-                }
+                Ok(results) => check::no_false_alarm(&clusters, &results.concat()),
             };
-            if is_final || Instant::now() >= deadline {
+            if judgement.passed || Instant::now() >= deadline {
                 self.judgements.push(judgement);
                 return;
             }
@@ -112,4 +107,15 @@ async fn results_of(side: &Side) -> Result<Vec<Verification>, Status> {
         .get_verification(timed(request, CALL_TIMEOUT))
         .await?;
     Ok(response.into_inner().verifications)
+}
+
+/// Returns the first page of the copies that `side` has replaced.
+async fn replaced_copies(side: &Side) -> Result<Vec<ReplacedCopy>, Status> {
+    let request = ListReplacedCopiesRequest {
+        namespace: NAMESPACE.to_owned(),
+        ..Default::default()
+    };
+    let mut client = ReplicationExtensionServiceClient::new(side.client.connections().channel());
+    let response = client.list_replaced_copies(timed(request, CALL_TIMEOUT));
+    Ok(response.await?.into_inner().copies)
 }

@@ -3,7 +3,7 @@
 use cluster_core::{BranchDigest, BranchToken, VersionHistory};
 use prost::Message;
 use proto_ids::ShardId;
-use proto_messages::temporal::api::history::v1::History;
+use proto_messages::temporal::api::history::v1::{History, HistoryEvent};
 use schema_store::{
     execution::BranchRecord,
     history::{Direction, HistoryRange},
@@ -22,8 +22,8 @@ impl Stored<'_> {
             for run in &part.runs {
                 for history in &run.versions.histories {
                     if let Some(stored) = history.digest
-                        && let Some(computed) = self.compute_digest(*shard, history).await?
-                        && stored != computed
+                        && let Some(events) = self.events(*shard, history).await?
+                        && stored != BranchDigest::EMPTY.extend_all(&events)
                     {
                         faults.push(format!(
                             "{}: the digest of branch {} does not match its events",
@@ -37,11 +37,11 @@ impl Stored<'_> {
     }
 
     /// Returns `None` if events are missing, as they are while a run is being deleted.
-    async fn compute_digest(
+    pub(super) async fn events(
         &self,
         shard: ShardId,
         history: &VersionHistory,
-    ) -> anyhow::Result<Option<BranchDigest>> {
+    ) -> anyhow::Result<Option<Vec<HistoryEvent>>> {
         let until = history.last().unwrap_or_default().event_id.next().get();
         let branch = record(shard, &history.branch);
         let range = HistoryRange {
@@ -52,20 +52,16 @@ impl Stored<'_> {
             limit: NODES_MAX,
             direction: Direction::Forward,
         };
-        let (mut digest, mut next) = (BranchDigest::EMPTY, 1);
+        let mut events = Vec::new();
         for node in self.store.history.history_read(range).await? {
             // An ancestor's node may reach past the fork.
             let mut ancestors = branch.ancestors.iter();
             let ancestor = ancestors.rfind(|(id, _, _)| *id == node.branch_id);
             let end = ancestor.map_or(until, |(_, _, end)| *end);
-            for event in History::decode(node.data)?.events {
-                if event.event_id < end {
-                    digest = digest.extend(&event);
-                    next += 1;
-                }
-            }
+            let batch = History::decode(node.data)?.events.into_iter();
+            events.extend(batch.filter(|event| event.event_id < end));
         }
-        Ok((next >= until).then_some(digest))
+        Ok((events.len() as i64 + 1 >= until).then_some(events))
     }
 }
 
