@@ -113,7 +113,11 @@ impl Verifier {
             state.deletions_repeated_at = Some(Instant::now());
         }
         tracing::info!(namespace = %state.namespace.name, cluster = %self.cluster, runs = runs.len(), "resending missing runs to the remote cluster");
-        let executions = runs.iter().map(|(key, _)| execution_of(key)).collect();
+        // The difference may come from damage in this cluster, which must not spread.
+        let keys: Vec<Key> = runs.iter().map(|(key, _)| key.clone()).collect();
+        let scrubbed = check.read_runs(&keys, true).await?.into_iter();
+        let intact = scrubbed.filter(|run| run.damaged.is_empty());
+        let executions = intact.filter_map(|run| run.execution).collect();
         let sent = check.resend(executions, f64::from(per_second)).await?;
         state.stored.repaired_runs += sent;
         let counter = self
