@@ -71,6 +71,7 @@ struct Backend {
     commits: Database,
     lookups: Database,
     pointers: lookups::PointerLookups,
+    runs: lookups::RunLookups,
     /// The key of the row in `lane_commit` that this process's health check writes.
     health_lane: String,
 }
@@ -100,6 +101,7 @@ pub(crate) async fn open(options: &ServerOptions, all: &Options) -> Result<Store
         commits: pool(Purpose::General, sizes.commits, &db),
         lookups: pool(Purpose::Lookups, sizes.lookups, &db),
         pointers: Default::default(),
+        runs: Default::default(),
         db,
         health_lane: format!("health-{:016x}", RandomState::new().hash_one(())),
     });

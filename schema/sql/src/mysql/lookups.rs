@@ -1,4 +1,4 @@
-//! Reads of runs, current pointers and history. Concurrent pointer lookups share a round trip.
+//! Reads of runs, current pointers and history. Concurrent lookups by key share a round trip.
 
 use std::collections::HashMap;
 
@@ -11,18 +11,23 @@ use schema_store::{
 use super::{
     Backend, Connection,
     database::decode,
-    execution::{self, PointerRow},
+    execution::{self, Part, PointerRow},
     fail,
     history::{NodeRow, Stretch},
     script::Script,
     writes::BY_WORKFLOW,
 };
-use crate::{literal::literals, lookups::Lookups, text::Text};
+use crate::{
+    literal::literals,
+    lookups::{Lookups, by_position},
+    text::Text,
+};
 
-/// One statement, so that the run and its items come from one snapshot.
-const RUN: &str = "SELECT CAST(NULL AS SIGNED), X'', version, hot, start FROM run
+/// One statement, so that the run and its items come from one snapshot. Each row starts with the
+/// position of its key.
+const RUN: &str = "SELECT ?, CAST(NULL AS SIGNED), X'', version, hot, start FROM run
     WHERE shard_id = ? AND run_id = ? AND namespace_id = ? AND workflow_id = ?
-    UNION ALL SELECT kind, id, NULL, value, NULL FROM run_item
+    UNION ALL SELECT ?, kind, id, NULL, value, NULL FROM run_item
     WHERE shard_id = ? AND run_id = ? AND namespace_id = ? AND workflow_id = ?";
 
 const POINTERS: &str = "SELECT shard_id, namespace_id, workflow_id, run_id, request_id, status,
@@ -30,6 +35,7 @@ const POINTERS: &str = "SELECT shard_id, namespace_id, workflow_id, run_id, requ
 
 pub(super) type PointerKey = (ShardId, NamespaceId, WorkflowId);
 pub(super) type PointerLookups = Lookups<PointerKey, Option<PointerRow>>;
+pub(super) type RunLookups = Lookups<(ShardId, RunKey), Vec<Part>>;
 
 impl Backend {
     pub(super) async fn look_up_run(
@@ -37,18 +43,10 @@ impl Backend {
         shard: ShardId,
         key: &RunKey,
     ) -> Result<Option<RunRecord>, StoreError> {
-        let mut query = sqlx::query_as(RUN);
-        for _table in ["run", "run_item"] {
-            query = query
-                .bind(shard.get())
-                .bind(key.run_id.as_str())
-                .bind(key.namespace_id.as_str())
-                .bind(key.workflow_id.as_str());
-        }
-        let mut conn = self.db.take().await?;
-        let rows = query.fetch_all(&mut conn).await.map_err(fail)?;
-        let part = |(kind, Text(id), version, value, start)| (kind, id, version, value, start);
-        execution::run_of(key, rows.into_iter().map(part).collect())
+        let parts = self
+            .runs
+            .get((shard, key.clone()), || self.db.take(), read_runs);
+        execution::run_of(key, parts.await?)
     }
 
     pub(super) async fn look_up_pointer(
@@ -70,6 +68,29 @@ impl Backend {
     ) -> Result<Vec<NodeRow>, StoreError> {
         stretch.read(&mut self.db.take().await?).await
     }
+}
+
+async fn read_runs(
+    mut conn: Connection,
+    keys: Vec<(ShardId, RunKey)>,
+) -> Result<Vec<Vec<Part>>, StoreError> {
+    let mut script = Script::new("read runs");
+    for (position, (shard, key)) in (0i64..).zip(&keys) {
+        let values = literals![
+            position,
+            *shard,
+            &key.run_id,
+            &key.namespace_id,
+            &key.workflow_id
+        ];
+        script.push(RUN, [values; 2].as_flattened());
+    }
+    let mut parts = Vec::new();
+    for row in conn.run_script(script).await.map_err(fail)? {
+        let (position, kind, Text(id), version, value, start) = decode(&row)?;
+        parts.push((position, (kind, id, version, value, start)));
+    }
+    Ok(by_position(keys.len(), parts.into_iter()))
 }
 
 async fn read_pointers(
