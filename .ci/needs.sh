@@ -88,6 +88,19 @@ need_linters() {
 cost temporal-server 0 5
 need_temporal_server() { PYTHONPATH=scenarios/compat python3 -c 'import servers; servers.temporal_server()'; }
 
+cost search-engines 0 2
+need_search_engines() {
+  local version
+  pip_install botocore==1.45.8
+  command -v mvn >/dev/null || apt_install maven default-jre-headless
+  for version in 2.19.1 3.5.0; do conda_install opensearch "$version" opensearch; done
+  for version in 7.17.28 8.15.5; do
+    [ -x "$CACHE/tools/elasticsearch-$version/bin/elasticsearch" ] || mvn --quiet dependency:unpack \
+      -Dartifact="org.elasticsearch.distribution.integ-test-zip:elasticsearch:$version:zip" \
+      -DoutputDirectory="$CACHE/tools" -DmarkersDirectory="$WORK"
+  done
+}
+
 cost temporal-cli 0 1
 need_temporal_cli() { conda_install temporalio-cli 1.7.0 temporal; }
 

@@ -66,44 +66,8 @@ impl DatastoreConfig {
     }
 }
 
-/// Where visibility is kept.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum VisibilityConfig {
-    /// With everything else.
-    Default,
-    /// In another SQL database.
-    Sql(DatastoreConfig),
-}
-
-impl VisibilityConfig {
-    /// Whether no other process can be part of the cluster.
-    pub fn is_of_one_process(&self) -> bool {
-        match self {
-            Self::Default => false,
-            Self::Sql(datastore) => datastore.is_of_one_process(),
-        }
-    }
-}
-
-/// The default datastore, and that of visibility.
-pub(super) fn datastores(
-    persistence: &file::Persistence,
-) -> Result<(DatastoreConfig, VisibilityConfig), ConfigError> {
-    let name = persistence.default_store.as_deref().unwrap_or("default");
-    let default = datastore(persistence, "persistence.defaultStore", name)?;
-    let Some(name) = &persistence.visibility_store else {
-        return Ok((default, VisibilityConfig::Default));
-    };
-    let visibility = match datastore(persistence, "persistence.visibilityStore", name)? {
-        // Samples name one database twice.
-        same if same == default => VisibilityConfig::Default,
-        other => VisibilityConfig::Sql(other),
-    };
-    Ok((default, visibility))
-}
-
 /// The datastore that the key names.
-fn datastore(
+pub(super) fn datastore(
     persistence: &file::Persistence,
     key: &str,
     name: &str,

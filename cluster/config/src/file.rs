@@ -8,9 +8,11 @@ use serde::{Deserialize, de::IgnoredAny};
 use crate::secret::Secret;
 
 mod authorization;
+pub mod elasticsearch;
 mod tls;
 
 pub use authorization::{Authorization, ExternalAuthorizer};
+pub use elasticsearch::Elasticsearch;
 pub use tls::{ExpirationChecks, Tls, TlsClient, TlsGroup, TlsServer};
 
 /// A key of Temporal's without a meaning here: whatever it holds is not looked at.
@@ -75,8 +77,8 @@ pub struct Persistence {
     /// Name of a separate datastore for visibility. An empty one is filled from the stored runs. If
     /// unset, visibility uses the main datastore.
     pub visibility_store: Option<String>,
-    /// A second datastore of visibility.
-    pub secondary_visibility_store: Unused,
+    /// Name of a second datastore for visibility. `system.secondaryVisibilityWritingMode` enables it.
+    pub secondary_visibility_store: Option<String>,
     /// A datastore for queries.
     pub advanced_visibility_store: Unused,
     /// The datastore of the namespace replication queue.
@@ -93,8 +95,8 @@ pub struct Datastore {
     pub sql: Option<Sql>,
     /// A Cassandra keyspace.
     pub cassandra: Unused,
-    /// An Elasticsearch index.
-    pub elasticsearch: Unused,
+    /// An Elasticsearch or OpenSearch index, for visibility only.
+    pub elasticsearch: Option<Elasticsearch>,
     /// A datastore of a plugin.
     pub custom_datastore: Unused,
     /// Faults for tests.
@@ -170,7 +172,7 @@ pub struct DatabaseTls {
     pub cert_file: PathBuf,
     /// PEM file of the client certificate's private key.
     pub key_file: PathBuf,
-    /// Name expected in the database's certificate. It must equal the host in `connectAddr`.
+    /// Name expected in the database's certificate. For SQL, it must equal the host in `connectAddr`.
     pub server_name: String,
     /// Whether the database's certificate must match the host name.
     pub enable_host_verification: bool,

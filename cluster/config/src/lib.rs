@@ -6,6 +6,7 @@
 mod authorization;
 mod datastore;
 mod dynamic;
+mod elasticsearch;
 mod encoding;
 mod environment;
 mod file;
@@ -19,13 +20,15 @@ mod secret;
 mod template;
 mod trust;
 mod unused_tls;
+mod visibility;
 mod yaml;
 
 use std::path::{Path, PathBuf};
 
 pub use authorization::ClusterTokenConfig;
-pub use datastore::{DatastoreConfig, VisibilityConfig};
+pub use datastore::DatastoreConfig;
 pub use dynamic::{DynamicEntry, dynamic_entries};
+pub use elasticsearch::{AwsKey, AwsSigning, ElasticsearchConfig};
 pub use encoding::read_text;
 pub use file::{ConfigFile, DcRedirectionPolicyName};
 pub use nearest::distance;
@@ -35,6 +38,7 @@ pub use node::{
 };
 pub use proto_ids::parse_duration;
 pub use trust::ANY;
+pub use visibility::VisibilityConfig;
 
 /// A configuration that cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -93,8 +97,10 @@ pub fn parse(
         path: path.to_owned(),
         problem: problem.explained(text).to_string(),
     };
-    let expanded = environment::Expanded::parse(text, environment).map_err(wrong)?;
-    let (file, ignored) = yaml::read(&expanded.root).map_err(|p| wrong(expanded.redact(p)))?;
+    let mut expanded = environment::Expanded::parse(text, environment).map_err(wrong)?;
+    let unreferenced = visibility::remove_unreferenced(&mut expanded.root);
+    let (file, mut ignored) = yaml::read(&expanded.root).map_err(|p| wrong(expanded.redact(p)))?;
+    ignored.extend(unreferenced);
     let mut config = NodeConfig::from_file(file, ignored).map_err(|error| match error {
         ConfigError::Value { key, problem } => {
             let line = expanded.root.line_of(&key).unwrap_or(0);
@@ -116,3 +122,5 @@ mod release_tests;
 mod temporal_tests;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod visibility_tests;

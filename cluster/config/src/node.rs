@@ -11,7 +11,7 @@ use cluster_membership::Role;
 
 use crate::{
     ClusterTokenConfig, ConfigError, DatastoreConfig, VisibilityConfig,
-    authorization::cluster_token, datastore::datastores, file, parse_duration, trust::tls,
+    authorization::cluster_token, datastore::datastore, file, parse_duration, trust::tls,
 };
 
 pub use crate::file::{
@@ -36,6 +36,8 @@ pub struct NodeConfig {
     pub datastore: DatastoreConfig,
     /// That of visibility.
     pub visibility: VisibilityConfig,
+    /// The second store of dual visibility.
+    pub secondary_visibility: Option<VisibilityConfig>,
     /// The cluster.
     pub cluster: ClusterConfig,
     /// Ports of each role, whether or not this node plays it.
@@ -189,11 +191,16 @@ impl MembershipConfig {
 impl NodeConfig {
     /// All SQL databases.
     pub fn datastores(&self) -> impl Iterator<Item = &DatastoreConfig> {
-        let visibility = match &self.visibility {
-            VisibilityConfig::Default => None,
+        let visibility = self.visibility_stores().filter_map(|store| match store {
             VisibilityConfig::Sql(datastore) => Some(datastore),
-        };
+            VisibilityConfig::Default | VisibilityConfig::Elasticsearch(_) => None,
+        });
         std::iter::once(&self.datastore).chain(visibility)
+    }
+
+    /// The primary visibility store, then the secondary.
+    pub fn visibility_stores(&self) -> impl Iterator<Item = &VisibilityConfig> {
+        std::iter::once(&self.visibility).chain(&self.secondary_visibility)
     }
 
     /// Validates what the file says and fills in defaults.
@@ -212,7 +219,14 @@ impl NodeConfig {
             ));
         }
         let cluster = cluster(&file.cluster_metadata, shards, &roles)?;
-        let (datastore, visibility) = datastores(&file.persistence)?;
+        let default = file
+            .persistence
+            .default_store
+            .as_deref()
+            .unwrap_or("default");
+        let datastore = datastore(&file.persistence, "persistence.defaultStore", default)?;
+        let (visibility, secondary_visibility) =
+            crate::visibility::stores(&file.persistence, &datastore, &mut notices)?;
         let alone = datastore.is_of_one_process() || visibility.is_of_one_process();
         let membership = membership(&file.global.membership, alone)?;
         notices.extend(membership.notice(&roles));
@@ -235,6 +249,7 @@ impl NodeConfig {
             membership,
             datastore,
             visibility,
+            secondary_visibility,
             cluster,
             tls: tls(file.global.tls, &roles, metrics, authorization)?,
             metrics,

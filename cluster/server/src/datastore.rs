@@ -6,9 +6,12 @@ use std::sync::Arc;
 
 use anyhow::Context;
 use schema_sql::{Options, Pem, Plugin, SchemaStatus, Stats, WalCounters};
-use schema_store::{Store, StoreError, cluster::MemberRecord, visibility::VisibilityStore};
+use schema_store::{Store, StoreError, cluster::MemberRecord};
 
 use crate::config::{DatastoreConfig, NodeConfig, VisibilityConfig};
+
+mod elasticsearch;
+pub(crate) mod visibility;
 
 /// An operation on a datastore's schema.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,6 +27,7 @@ pub(crate) fn names(config: &NodeConfig) -> [&'static str; 2] {
     match &config.visibility {
         VisibilityConfig::Default => [default; 2],
         VisibilityConfig::Sql(datastore) => [default, name(datastore)],
+        VisibilityConfig::Elasticsearch(_) => [default, "elasticsearch"],
     }
 }
 
@@ -36,24 +40,6 @@ pub(crate) async fn open_default(
     opened.with_context(|| format!("cannot open the {} store", name(&config.datastore)))
 }
 
-/// Opens the visibility datastore. Returns `None` if the default datastore holds visibility.
-pub(crate) async fn open_visibility(
-    config: &NodeConfig,
-    stats: &Arc<Stats>,
-) -> anyhow::Result<Option<Arc<dyn VisibilityStore>>> {
-    let opened = match &config.visibility {
-        VisibilityConfig::Default => return Ok(None),
-        VisibilityConfig::Sql(datastore) => {
-            let opened = open_sql(datastore, stats).await;
-            opened.map(|(store, _)| store.visibility)
-        }
-    };
-    let [_, name] = names(config);
-    opened
-        .map(Some)
-        .with_context(|| format!("cannot open the {name} visibility store"))
-}
-
 /// Applies the action to each datastore in turn, and reports the resulting status.
 pub(crate) async fn schema(
     config: &NodeConfig,
@@ -62,11 +48,16 @@ pub(crate) async fn schema(
 ) -> Result<(), StoreError> {
     let default = sql_schema(&config.datastore, action).await?;
     default.into_iter().for_each(&mut report);
-    let visibility = match &config.visibility {
-        VisibilityConfig::Default => Vec::new(),
-        VisibilityConfig::Sql(datastore) => sql_schema(datastore, action).await?,
-    };
-    visibility.into_iter().for_each(report);
+    for store in config.visibility_stores() {
+        let statuses = match store {
+            VisibilityConfig::Default => Vec::new(),
+            VisibilityConfig::Sql(datastore) => sql_schema(datastore, action).await?,
+            VisibilityConfig::Elasticsearch(index) => {
+                vec![elasticsearch::schema(index, action).await?]
+            }
+        };
+        statuses.into_iter().for_each(&mut report);
+    }
     Ok(())
 }
 
@@ -77,6 +68,11 @@ pub(crate) async fn members(config: &NodeConfig) -> Result<Vec<MemberRecord>, St
 
 /// Checks that the files that the datastores name can be read.
 pub(crate) fn check_files(config: &NodeConfig) -> anyhow::Result<()> {
+    for store in config.visibility_stores() {
+        if let VisibilityConfig::Elasticsearch(index) = store {
+            elasticsearch::tls(index)?;
+        }
+    }
     for server in config.datastores().filter_map(DatastoreConfig::server) {
         let certificate = server.tls.certificate.as_ref();
         let all = certificate.into_iter().flat_map(|(file, key)| [file, key]);

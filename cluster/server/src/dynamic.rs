@@ -57,6 +57,7 @@ pub fn known_settings() -> Vec<&'static dyn AnyKey> {
     let mut all: Vec<_> = lists.into_iter().flatten().copied().collect();
     all.extend(cluster_matching::settings());
     all.extend(cluster_frontend::settings());
+    all.extend(schema_dual::KEYS);
     all
 }
 

@@ -13,7 +13,7 @@ use hyper_util::{
 };
 use object_store::client as cloud;
 
-use crate::connector::{Connector, Tls};
+use crate::{connector::Connector, tls::Tls};
 
 const RESPONSE_BYTES_MAX: usize = 256 << 20;
 

@@ -3,7 +3,6 @@
 use std::{
     io,
     pin::Pin,
-    sync::Arc,
     task::{Context, Poll},
 };
 
@@ -14,17 +13,10 @@ use hyper_util::{
     client::legacy::connect::{Connected, Connection},
     rt::TokioIo,
 };
-use rustls::{ClientConfig, pki_types::ServerName};
+use rustls::pki_types::ServerName;
 use tokio_rustls::TlsConnector;
 
-/// The TLS settings for `https` URLs.
-#[derive(Clone, Debug)]
-pub struct Tls {
-    /// Trust and client certificate. It must not offer HTTP/2.
-    pub config: Arc<ClientConfig>,
-    /// The name that the server's certificate must have, if not the URL's host.
-    pub server_name: Option<String>,
-}
+use crate::tls::Tls;
 
 #[derive(Clone)]
 pub(crate) struct Connector {

@@ -5,7 +5,8 @@
 mod aws;
 mod client;
 mod connector;
+mod tls;
 
 pub use aws::{AwsCredential, AwsSigner};
 pub use client::{Client, HttpError};
-pub use connector::Tls;
+pub use tls::{Tls, TlsOptions};

@@ -73,7 +73,7 @@ impl NodeContext {
             web,
         } = ground;
         let (store, [store_name, visibility_name]) = match store {
-            NodeStore::Configured => open_store(config, roles, &metrics, tasks).await?,
+            NodeStore::Configured => open_store(config, roles, &settings, &metrics, tasks).await?,
             NodeStore::Given(store) => (store, ["memory"; 2]),
         };
         if roles.contains(&Role::Worker) && (config.metrics.is_some() || env.is_simulated) {
@@ -325,6 +325,7 @@ pub(crate) fn own_cluster(config: &NodeConfig) -> OwnCluster {
 async fn open_store(
     config: &NodeConfig,
     roles: &BTreeSet<Role>,
+    settings: &Settings,
     metrics: &Metrics,
     tasks: &Tasks,
 ) -> anyhow::Result<(Store, [&'static str; 2])> {
@@ -335,9 +336,8 @@ async fn open_store(
     );
     let stats = Arc::default();
     let (mut store, counters) = datastore::open_default(config, &stats).await?;
-    if let Some(visibility) = datastore::open_visibility(config, &stats).await? {
-        store.visibility = visibility;
-    }
+    store.visibility =
+        datastore::visibility::open(config, &store, &stats, settings, metrics).await?;
     let names = datastore::names(config);
     // Without an endpoint nobody asks, and an idle node has one thing less to wake up for.
     if config.metrics.is_none() {

@@ -56,6 +56,7 @@ pub(super) fn configs(args: &UpArgs) -> anyhow::Result<Vec<NodeConfig>> {
                 log_json: false,
                 datastore: datastore(args, name),
                 visibility: VisibilityConfig::Default,
+                secondary_visibility: None,
                 cluster: ClusterConfig {
                     name: (*name).into(),
                     master: NAMES[0].into(),

@@ -1,0 +1,146 @@
+//! Selects the primary and the secondary visibility store.
+
+use crate::{
+    ConfigError,
+    datastore::{DatastoreConfig, datastore},
+    elasticsearch::{ElasticsearchConfig, elasticsearch},
+    file::{Elasticsearch, Persistence},
+    yaml::{Content, Entry, Node},
+};
+
+const PRIMARY: &str = "persistence.visibilityStore";
+const SECONDARY: &str = "persistence.secondaryVisibilityStore";
+
+/// Where visibility is kept.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum VisibilityConfig {
+    /// With everything else.
+    Default,
+    /// In another SQL database.
+    Sql(DatastoreConfig),
+    /// In an Elasticsearch or OpenSearch index.
+    Elasticsearch(Box<ElasticsearchConfig>),
+}
+
+impl VisibilityConfig {
+    /// Whether no other process can be part of the cluster.
+    pub fn is_of_one_process(&self) -> bool {
+        matches!(self, Self::Sql(datastore) if datastore.is_of_one_process())
+    }
+}
+
+/// Returns both stores. Releases up to 0.3.0 ignored the secondary, so an invalid one is only
+/// reported in `notices`.
+pub(crate) fn stores(
+    persistence: &Persistence,
+    default: &DatastoreConfig,
+    notices: &mut Vec<String>,
+) -> Result<(VisibilityConfig, Option<VisibilityConfig>), ConfigError> {
+    let primary = match &persistence.visibility_store {
+        Some(name) => store(persistence, default, PRIMARY, name)?,
+        None => VisibilityConfig::Default,
+    };
+    let secondary = secondary(persistence, default, &primary).unwrap_or_else(|error| {
+        notices.push(format!("ignoring the secondary visibility store: {error}"));
+        None
+    });
+    for name in persistence.datastores.keys() {
+        if let Some((key, Elasticsearch { tls, .. })) = section(persistence, name)
+            && tls.enabled
+            && !tls.enable_host_verification
+        {
+            notices.push(format!("{key}.tls: the server's certificate is verified even without enableHostVerification; set caFile and serverName to match it"));
+        }
+    }
+    Ok((primary, secondary))
+}
+
+/// Removes the Elasticsearch sections that no visibility key selects, and returns their keys. They
+/// may hold anything, as they could in releases up to 0.3.0.
+pub(crate) fn remove_unreferenced(root: &mut Node) -> Vec<String> {
+    let Some(persistence) = child(root, "persistence") else {
+        return Vec::new();
+    };
+    let selected = ["visibilityStore", "secondaryVisibilityStore"]
+        .map(|key| Some(child(persistence, key)?.text()?.to_owned()));
+    let mut removed = Vec::new();
+    for Entry { key, value, .. } in child(persistence, "datastores")
+        .into_iter()
+        .flat_map(entries)
+    {
+        let is_selected =
+            selected.iter().flatten().any(|name| name == key) && child(value, "sql").is_none();
+        if !is_selected && let Some(section) = child(value, "elasticsearch") {
+            section.content = Content::Null;
+            removed.push(format!("persistence.datastores.{key}.elasticsearch"));
+        }
+    }
+    removed
+}
+
+fn secondary(
+    persistence: &Persistence,
+    default: &DatastoreConfig,
+    primary: &VisibilityConfig,
+) -> Result<Option<VisibilityConfig>, ConfigError> {
+    let wrong = |problem: &str| Err(ConfigError::value(SECONDARY, problem));
+    let with_second_index = persistence
+        .visibility_store
+        .as_ref()
+        .and_then(|name| section(persistence, name))
+        .filter(|(_, section)| !section.index("secondary_visibility").is_empty());
+    let secondary = match (&persistence.secondary_visibility_store, with_second_index) {
+        (None, None) => return Ok(None),
+        (Some(_), Some(_)) => return wrong("cannot be combined with indices.secondary_visibility"),
+        (Some(name), None) => store(persistence, default, SECONDARY, name)?,
+        (None, Some((key, section))) => {
+            let index = elasticsearch(&key, section, section.index("secondary_visibility"))?;
+            VisibilityConfig::Elasticsearch(index.into())
+        }
+    };
+    if secondary == *primary {
+        return wrong("is the same as the primary");
+    }
+    if secondary.is_of_one_process() && !default.is_of_one_process() && !primary.is_of_one_process()
+    {
+        return wrong("is an SQLite store, which the hosts of a cluster cannot share");
+    }
+    Ok(Some(secondary))
+}
+
+fn store(
+    persistence: &Persistence,
+    default: &DatastoreConfig,
+    key: &str,
+    name: &str,
+) -> Result<VisibilityConfig, ConfigError> {
+    if let Some((key, section)) = section(persistence, name) {
+        let index = elasticsearch(&key, section, section.index("visibility"))?;
+        return Ok(VisibilityConfig::Elasticsearch(index.into()));
+    }
+    Ok(match datastore(persistence, key, name)? {
+        // Samples name one database twice.
+        same if same == *default => VisibilityConfig::Default,
+        other => VisibilityConfig::Sql(other),
+    })
+}
+
+fn section<'a>(persistence: &'a Persistence, name: &str) -> Option<(String, &'a Elasticsearch)> {
+    let section = persistence.datastores.get(name)?.elasticsearch.as_ref()?;
+    Some((
+        format!("persistence.datastores.{name}.elasticsearch"),
+        section,
+    ))
+}
+
+fn entries(node: &mut Node) -> &mut [Entry] {
+    match &mut node.content {
+        Content::Map(entries) => entries,
+        _ => &mut [],
+    }
+}
+
+fn child<'a>(node: &'a mut Node, key: &str) -> Option<&'a mut Node> {
+    let entry = entries(node).iter_mut().find(|entry| entry.key == key)?;
+    Some(&mut entry.value).filter(|value| !value.is_blank())
+}

@@ -1,0 +1,81 @@
+"""Runs one Elasticsearch or OpenSearch node on the loopback address."""
+
+import contextlib
+import json
+import os
+import shutil
+import subprocess
+import tempfile
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+START_SECONDS = 240
+JVM_OPTIONS = "-Xms768m -Xmx768m -XX:-AlwaysPreTouch -XX:TieredStopAtLevel=1"
+# Both products refuse to run as root.
+USER = "nobody" if os.geteuid() == 0 else None
+
+
+class Engine:
+    """A private copy of an installation. It uses `port` and the next port."""
+
+    def __init__(self, installation: Path, folder: Path, port: int) -> None:
+        self.home = Path(shutil.copytree(installation, folder / "home"))
+        self.product = "opensearch" if (self.home / "bin/opensearch").exists() else "elasticsearch"
+        self.address = f"127.0.0.1:{port}"
+        self.process: subprocess.Popen[bytes] | None = None
+        self.settings: dict[str, object] = {
+            "discovery.type": "single-node",
+            "network.host": "127.0.0.1",
+            "http.port": port,
+            "transport.port": port + 1,
+            "cluster.routing.allocation.disk.threshold_enabled": False,
+        }
+        if self.product == "elasticsearch":
+            self.settings["xpack.security.enabled"] = False
+        (self.home / "plugins").mkdir(exist_ok=True)
+        # OpenSearch 3 needs the Java of its conda-forge package. The others need Java 17.
+        packaged = installation.parents[1] / "lib/jvm"
+        if packaged.exists() and any(self.home.glob("lib/opensearch-3.*")):
+            java = Path(shutil.copytree(packaged, folder / "java", ignore_dangling_symlinks=True))
+        else:
+            java = Path(shutil.which("java") or "java").resolve().parents[1]
+        prefix = "ES" if self.product == "elasticsearch" else "OPENSEARCH"
+        self.environment = {
+            "PATH": os.defpath,
+            f"{prefix}_JAVA_HOME": str(java),
+            f"{prefix}_JAVA_OPTS": JVM_OPTIONS,
+            # The agent would otherwise query cloud metadata addresses.
+            "ELASTIC_APM_ENABLED": "false",
+            "ELASTIC_APM_CLOUD_PROVIDER": "NONE",
+        }
+
+    def start(self) -> None:
+        (self.home / f"config/{self.product}.yml").write_text(json.dumps(self.settings))
+        if USER:
+            subprocess.run(["chown", "-R", USER, self.home.parent], check=True)
+        log = self.home / "output.log"
+        with log.open("wb") as output:
+            line = [self.home / "bin" / self.product]
+            self.process = subprocess.Popen(line, cwd=self.home, env=self.environment, user=USER, stdout=output, stderr=output)
+        deadline = time.monotonic() + START_SECONDS
+        while not all(text in log.read_text() for text in ("] started", "indices into cluster_state")):
+            if self.process.poll() is not None or time.monotonic() > deadline:
+                raise RuntimeError(f"{self.product} did not start:\n{log.read_text()[-3000:]}")
+            time.sleep(0.2)
+
+    def stop(self) -> None:
+        if self.process is not None:
+            self.process.terminate()
+            self.process.wait()
+
+
+@contextlib.contextmanager
+def running(installation: Path, port: int) -> Iterator[Engine]:
+    with tempfile.TemporaryDirectory(prefix="meridian-search-") as folder:
+        engine = Engine(installation, Path(folder), port)
+        try:
+            engine.start()
+            yield engine
+        finally:
+            engine.stop()

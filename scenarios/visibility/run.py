@@ -1,0 +1,47 @@
+"""Tests visibility on a real Elasticsearch or OpenSearch node, with the binary in MERIDIAN_BIN.
+
+Needs Java, openssl, the `temporal` CLI, botocore and scenarios/python/requirements.txt.
+"""
+
+import argparse
+import asyncio
+import os
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+sys.path += [str(ROOT / "scenarios" / folder) for folder in ("python", "upgrade")]
+
+import engine
+from program import run_and_exit
+from test_access import aws_signing, tls_and_password
+from test_move import move_under_load
+
+# The last one needs Elasticsearch, and leaves its security on.
+TESTS = {"move": move_under_load, "aws": aws_signing, "tls": tls_and_password}
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("installation", type=Path, help="the folder with bin/elasticsearch or bin/opensearch")
+    parser.add_argument("tests", nargs="+", choices=["store", *TESTS])
+    parser.add_argument("--port", type=int, default=27400, help="the first of 100 ports; a multiple of 100")
+    arguments = parser.parse_args()
+    binary = Path(os.environ.get("MERIDIAN_BIN", ROOT / "target/debug/meridian")).resolve()
+    print(f"starting {arguments.installation}", flush=True)
+    with engine.running(arguments.installation.resolve(), arguments.port + 50) as node:
+        for name in arguments.tests:
+            if name == "store":
+                line = ["cargo", "test", "-p", "schema-elasticsearch", "--test", "server", "--", "--ignored"]
+                subprocess.run(line, cwd=ROOT, env={**os.environ, "ELASTICSEARCH_URL": f"http://{node.address}"}, check=True)
+            else:
+                with tempfile.TemporaryDirectory() as folder:
+                    asyncio.run(TESTS[name](node, binary, Path(folder), arguments.port))
+            print(f"{name} passed", flush=True)
+    return 0
+
+
+if __name__ == "__main__":
+    run_and_exit(main)

@@ -1,0 +1,161 @@
+//! Two memory stores and one shard, in paused time. The tests act as the shard's owner.
+
+use std::{sync::Arc, time::Duration};
+
+use cluster_runtime::{Metrics, Settings, settings::Value};
+use proto_ids::ShardId;
+use schema_dual::{DualVisibility, NamedStore};
+use schema_store::{
+    memory::MemoryStore,
+    namespace::NamespaceRecord,
+    visibility::{VisibilityRecord, VisibilityStore, VisibilityWrite},
+};
+
+const SHARD: ShardId = ShardId::new(1);
+
+#[derive(Default)]
+struct Cluster {
+    main: MemoryStore,
+    old: MemoryStore,
+    new: MemoryStore,
+}
+
+impl Cluster {
+    async fn with_row(run: &str) -> Self {
+        let cluster = Self::default();
+        put(&cluster.old, run).await;
+        cluster.old.visibility_set_complete(SHARD).await.unwrap();
+        cluster
+    }
+
+    /// A host that prefers to read from the secondary. An empty mode configures no secondary.
+    async fn host(&self, mode: &str) -> DualVisibility {
+        let named = |name: &str, store: &MemoryStore| NamedStore {
+            name: name.into(),
+            store: store.store().visibility,
+        };
+        let settings = Settings::of([
+            (
+                "system.secondaryVisibilityWritingMode",
+                Value::Text(mode.into()),
+            ),
+            (
+                "system.enableReadFromSecondaryVisibility",
+                Value::Bool(true),
+            ),
+        ]);
+        let secondary = (!mode.is_empty()).then(|| named("new", &self.new));
+        DualVisibility::open(
+            self.main.store(),
+            named("old", &self.old),
+            secondary,
+            1,
+            settings,
+            &Metrics::new(),
+        )
+        .await
+        .unwrap()
+    }
+}
+
+async fn put(store: &dyn VisibilityStore, run: &str) {
+    let record = VisibilityRecord {
+        namespace_id: "ns".into(),
+        run_id: run.into(),
+        ..Default::default()
+    };
+    store
+        .visibility_write(vec![VisibilityWrite::Put(record.into())])
+        .await
+        .unwrap();
+}
+
+async fn runs(store: &dyn VisibilityStore) -> String {
+    let page = store
+        .visibility_list(&"ns".into(), &Default::default(), 9, None)
+        .await
+        .unwrap();
+    page.records.iter().map(|row| row.run_id.as_str()).collect()
+}
+
+async fn begins_fill(host: &DualVisibility) -> bool {
+    let wait = tokio::time::timeout(Duration::from_secs(60), host.visibility_await_refill(SHARD));
+    wait.await.map(Result::unwrap).is_ok()
+}
+
+async fn fill(host: &DualVisibility) {
+    assert!(begins_fill(host).await);
+    host.visibility_set_complete(SHARD).await.unwrap();
+    assert!(!begins_fill(host).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_only_complete_store_is_read_and_written_whatever_the_settings() {
+    let cluster = Cluster::with_row("a").await;
+    let host = cluster.host("on").await;
+    put(&host, "b").await;
+    assert_eq!(runs(&host).await, "ab");
+    fill(&host).await;
+    put(&host, "c").await;
+    assert_eq!([runs(&host).await, runs(&cluster.old).await], ["bc", "ab"]);
+
+    let host = cluster.host("off").await;
+    put(&host, "d").await;
+    assert_eq!(runs(&host).await, "bcd");
+    fill(&host).await;
+    assert_eq!(runs(&host).await, "abd");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_fill_does_not_count_if_any_host_omitted_a_write() {
+    for mode in ["off", ""] {
+        let cluster = Cluster::with_row("a").await;
+        let (host, other) = (cluster.host("dual").await, cluster.host(mode).await);
+        assert!(begins_fill(&host).await);
+        assert!(!begins_fill(&other).await);
+        put(&other, "b").await;
+        host.visibility_set_complete(SHARD).await.unwrap();
+        assert_eq!(runs(&host).await, "ab", "{mode}");
+        assert!(begins_fill(&host).await, "{mode}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_emptied_store_is_filled_again() {
+    let mut cluster = Cluster::with_row("a").await;
+    fill(&cluster.host("dual").await).await;
+    cluster.new = MemoryStore::new();
+    let host = cluster.host("dual").await;
+    assert!(begins_fill(&host).await);
+    assert_eq!(runs(&host).await, "a");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stale_store_loses_the_rows_of_deleted_runs() {
+    let cluster = Cluster::with_row("a").await;
+    let namespaces = cluster.main.store().namespace;
+    let version = namespaces.namespace_version().await.unwrap();
+    let record = NamespaceRecord {
+        id: "ns".into(),
+        name: "orders".into(),
+        data: Default::default(),
+        notification_version: version,
+    };
+    namespaces
+        .namespace_create(record, version, None)
+        .await
+        .unwrap();
+    let host = cluster.host("dual").await;
+    put(&host, "deleted").await;
+    fill(&host).await;
+    put(&cluster.host("off").await, "b").await;
+    assert_eq!(runs(&cluster.new).await, "deleted");
+    fill(&host).await;
+    assert_eq!(runs(&host).await, "");
+}
+
+#[tokio::test]
+async fn conforms() {
+    schema_conformance::run_visibility(async || Arc::new(Cluster::default().host("").await) as _)
+        .await;
+}
