@@ -17,6 +17,7 @@ from pathlib import Path
 
 import format1
 import format2
+import format3
 import multi_cluster
 from sample import DUE_SECONDS, Sample
 from server import Cluster
@@ -38,6 +39,8 @@ REPLICATED: list[tuple[int, Part]] = [
     (1, multi_cluster.conflicts),
     (1, multi_cluster.dead_letters),
     (1, multi_cluster.standby_run),
+    (3, format3.deleted_namespace),
+    (3, format3.verification),
     (2, format2.namespace_settings),
     (1, format1.closed_runs),
     (1, format1.open_runs),

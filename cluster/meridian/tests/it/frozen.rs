@@ -107,6 +107,7 @@ macro_rules! formats {
 formats! {
     format_1: "format-1",
     format_2: "format-2",
+    format_3: "format-3",
 }
 
 #[test]
