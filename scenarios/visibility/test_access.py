@@ -21,8 +21,8 @@ async def is_rejected(binary, host, words, cause):
 
 
 async def lists_by_an_eleventh_keyword(binary, host):
-    await is_rejected(binary, host, "server", "meridian schema setup")
-    await succeed(binary, "schema", "setup", "--config", host.config)
+    await is_rejected(binary, host, "server", "meridian schema upgrade")
+    await succeed(binary, "schema", "upgrade", "--config", host.config)
     try:
         await host.start(binary)
         await succeed(binary, "namespace", "register", "-n", NAMESPACE, "--address", host.address)
@@ -61,9 +61,9 @@ async def tls_and_password(engine, binary, folder, port):
     section |= {"username": "meridian", "password": "correct-horse"}
     for change, words, cause in [
         ({"password": "wrong"}, "server", "Check the credentials"),
-        ({"tls": {"enabled": True}}, "schema setup", "UnknownIssuer"),
-        ({"tls": tls | {"serverName": "other"}}, "schema setup", "not valid for name"),
-        ({"url": {"host": f"127.0.0.1:{port + 99}"}}, "schema setup", "cannot reach Elasticsearch at"),
+        ({"tls": {"enabled": True}}, "schema upgrade", "UnknownIssuer"),
+        ({"tls": tls | {"serverName": "other"}}, "schema upgrade", "not valid for name"),
+        ({"url": {"host": f"127.0.0.1:{port + 99}"}}, "schema upgrade", "cannot reach Elasticsearch at"),
     ]:
         await is_rejected(binary, configure(folder, port, "visibilityStore", section | change), words, cause)
     await lists_by_an_eleventh_keyword(binary, configure(folder, port, "visibilityStore", section))
@@ -107,6 +107,6 @@ async def aws_signing(engine, binary, folder, port):
             section = {"url": {"host": f"127.0.0.1:{gateway.server_port}"}, "indices": {"visibility": "signed"}}
             return configure(folder, port, "visibilityStore", section | {"aws-request-signing": signing})
 
-        await is_rejected(binary, host("wrong"), "schema setup", "wrong signature")
+        await is_rejected(binary, host("wrong"), "schema upgrade", "wrong signature")
         await lists_by_an_eleventh_keyword(binary, host("secret"))
         gateway.shutdown()

@@ -148,7 +148,7 @@ impl Response {
 pub(crate) fn reason(error: &Value) -> String {
     if is_index_missing(error) {
         return format!(
-            "the index {} does not exist. Run `meridian schema setup`, then restart the history hosts",
+            "the index {} does not exist. Run `meridian schema upgrade`, then restart the history hosts",
             error["index"]
         );
     }

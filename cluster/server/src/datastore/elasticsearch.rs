@@ -17,7 +17,7 @@ pub(super) async fn open(config: &ElasticsearchConfig) -> Result<Elasticsearch, 
         Ok(MAPPING_VERSION) => {}
         Ok(_) => {
             return Err(StoreError::Invalid(format!(
-                "the index {} does not exist; run `meridian schema setup`",
+                "the index {} does not exist; run `meridian schema upgrade`",
                 store.alias()
             )));
         }

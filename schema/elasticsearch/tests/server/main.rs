@@ -75,7 +75,7 @@ async fn an_unusable_index_is_an_outage_and_is_not_created_by_a_write() {
     for (method, path, body, cause, version) in [
         ("PUT", "/_settings", block, "TOO_MANY_REQUESTS", 1),
         ("POST", "/_close", "", "closed", 1),
-        ("DELETE", "", "", "schema setup", 0),
+        ("DELETE", "", "", "schema upgrade", 0),
     ] {
         let index = Index::create(&Env::system()).await;
         index.admin(method, path, body).await;
