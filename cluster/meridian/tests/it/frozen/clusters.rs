@@ -171,7 +171,14 @@ async fn load_sqlite(folder: &Path, cluster: &str, files: Vec<(String, String)>)
 /// Creates a database from the dump and returns the datastore.
 async fn load_postgres(postgres: &Postgres, cluster: &str, dump: &str) -> Value {
     let create = format!("CREATE DATABASE {cluster}");
-    for (database, sql) in [("meridian", create), (cluster, dump.to_owned())] {
+    // An upgrade keeps the database server. On another server, the cluster would assume a rollback
+    // and fetch from its peer whatever it failed to read.
+    let dump = format!(
+        "{dump}
+        UPDATE public.queue_ack SET queue = 'timeline/' || system_identifier || '/00000001'
+        FROM pg_control_system() WHERE queue LIKE 'timeline/%'"
+    );
+    for (database, sql) in [("meridian", create), (cluster, dump)] {
         let url = format!(
             "postgres://meridian@127.0.0.1:{}/{database}",
             postgres.port()
