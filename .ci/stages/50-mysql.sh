@@ -1,9 +1,8 @@
 # shellcheck shell=bash
 stage heavy 4 'the store tests on MySQL and MariaDB; the Python SDK and a move from PostgreSQL on MySQL'
 needs mysql mariadb postgres debug release python
-covers schema scenarios/stores cluster/config docs/samples/mysql.yaml
+covers schema scenarios/stores scenarios/mysql cluster/config docs/samples/mysql.yaml
 
-# --workspace keeps the features, so nothing is rebuilt.
 store_tests() {
   MYSQLD=$1 with_clippy cargo test --workspace --test it -- --ignored mysql:: >"$WORK/store.log" 2>&1 \
     || fail_with_log "$WORK/store.log" "the store tests failed on $1"
@@ -13,6 +12,6 @@ store_tests() {
 run() {
   store_tests "$WORK/bin/mysqld"
   store_tests /usr/sbin/mariadbd
-  MERIDIAN_BIN=$DEBUG_BIN with_log "$PYTHON" scenarios/stores/on_mysql.py smoke
+  MERIDIAN_BIN=$DEBUG_BIN with_log "$PYTHON" scenarios/mysql/run.py smoke
   "$RELEASE_BIN" drill run --short --out "$WORK" scenarios/stores/postgres-to-mysql.toml
 }
