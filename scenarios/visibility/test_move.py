@@ -72,7 +72,7 @@ async def move_under_load(engine, binary, folder, port):
             await until_complete(host, "default", "elasticsearch")
             set_mode(folder, "on", reads_secondary=True)
             await until_complete(host, "elasticsearch")
-            await temporal(host, "workflow", "delete", "--workflow-id", load.completed.pop(0), "--yes")
+            await temporal(host, "workflow", "delete", "--workflow-id", load.completed.pop(0))
             print("  moved; workflows continue through an outage")
             await asyncio.to_thread(engine.stop)
             await load.advance(20)

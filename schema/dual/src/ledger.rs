@@ -31,7 +31,7 @@ impl Ledger {
         }
     }
 
-    /// Returns the progress of every store that was ever part of a pair.
+    /// Returns the progress of every store that the cluster has used.
     pub(crate) async fn snapshot(&self) -> Result<Snapshot, StoreError> {
         let mut cached = self.cached.lock().await;
         if let Some((read_at, snapshot)) = &*cached
@@ -53,6 +53,11 @@ impl Ledger {
 
     /// Stores a store's first progress, unless it has one.
     pub(crate) async fn register(&self, name: &str, progress: Progress) -> Result<(), StoreError> {
+        if self.snapshot().await?.contains_key(name) {
+            return Ok(());
+        }
+        let mut cached = self.cached.lock().await;
+        *cached = None;
         match self
             .records
             .record_set(COLLECTION, name, None, progress.0.into())

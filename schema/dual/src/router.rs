@@ -23,8 +23,8 @@ use crate::{
     settings::{READ_SECONDARY, WRITING_MODE, WritingMode},
 };
 
-/// The owner of this shard removes orphans, so that only one host does.
-const ORPHANS_SHARD: ShardId = ShardId::new(1);
+/// The owner of this shard does the work that concerns a whole store.
+const FIRST_SHARD: ShardId = ShardId::new(1);
 
 /// A visibility store with the name under which its progress is recorded.
 #[derive(Clone)]
@@ -67,10 +67,13 @@ impl DualVisibility {
     ) -> Result<Self, StoreError> {
         let shards = shard_count as usize;
         let ledger = Ledger::new(main.record.clone(), shards);
+        let mut initial = Progress::complete(shards);
+        if !ledger.snapshot().await?.is_empty() {
+            // The cluster has been writing to another store.
+            initial.invalidate();
+        }
+        ledger.register(&primary.name, initial).await?;
         if let Some(secondary) = &secondary {
-            ledger
-                .register(&primary.name, Progress::complete(shards))
-                .await?;
             ledger
                 .register(&secondary.name, Progress::empty(shards))
                 .await?;
@@ -180,7 +183,7 @@ impl DualVisibility {
         Ok(incomplete)
     }
 
-    /// Returns when the ledger shows that a written store is missing rows of the shard.
+    /// Returns when a written store has missed writes or was emptied.
     async fn await_stale(&self, shard: ShardId) -> Result<(), StoreError> {
         loop {
             for target in self.route().await?.written {
@@ -190,7 +193,12 @@ impl DualVisibility {
                 {
                     return Ok(());
                 }
-                if shard == ORPHANS_SHARD {
+                if shard == FIRST_SHARD {
+                    if !target.store.visibility_is_complete(shard).await? {
+                        self.ledger
+                            .update(&target.name, Progress::invalidate)
+                            .await?;
+                    }
                     self.remove_orphans(target).await?;
                 }
             }
@@ -298,6 +306,10 @@ impl VisibilityStore for DualVisibility {
         while incomplete.is_empty() {
             self.await_stale(shard).await?;
             incomplete = self.incomplete(shard).await?;
+        }
+        // Saves a new cluster two writes for each shard. Reads have no other store to choose.
+        if self.secondary.is_none() && self.holds(&self.primary, Progress::is_complete).await? {
+            return Ok(());
         }
         for target in incomplete {
             self.ledger

@@ -159,3 +159,38 @@ async fn conforms() {
     schema_conformance::run_visibility(async || Arc::new(Cluster::default().host("").await) as _)
         .await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_store_that_was_replaced_without_a_secondary_is_filled_on_its_return() {
+    for was_recorded in [false, true] {
+        let cluster = Cluster::with_row("a").await;
+        if was_recorded {
+            assert!(!begins_fill(&cluster.host("").await).await);
+        }
+        let new = NamedStore {
+            name: "new".into(),
+            store: cluster.new.store().visibility,
+        };
+        let host = DualVisibility::open(
+            cluster.main.store(),
+            new,
+            None,
+            1,
+            Settings::new(),
+            &Metrics::new(),
+        )
+        .await;
+        fill(&host.unwrap()).await;
+        fill(&cluster.host("").await).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_store_that_is_emptied_beside_a_running_host_is_filled_again() {
+    let cluster = Cluster::with_row("a").await;
+    let host = cluster.host("dual").await;
+    fill(&host).await;
+    let empty = async { cluster.new.roll_back_to(&MemoryStore::new()) };
+    assert!(tokio::join!(biased; begins_fill(&host), empty).0);
+    assert_eq!(runs(&host).await, "a");
+}
