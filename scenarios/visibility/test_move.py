@@ -77,6 +77,8 @@ async def move_under_load(engine, binary, folder, port):
             await asyncio.to_thread(engine.stop)
             await load.advance(20)
         await host.stop()
+        # The stored shard count must override this one.
+        host.config.write_text(host.config.read_text().replace('"numHistoryShards": 4', '"numHistoryShards": 1'))
         await host.start(binary)
         await asyncio.to_thread(engine.start)
         indexed = await listing(host, load)

@@ -156,8 +156,19 @@ async fn a_stale_store_loses_the_rows_of_deleted_runs() {
 
 #[tokio::test]
 async fn conforms() {
-    schema_conformance::run_visibility(async || Arc::new(Cluster::default().host("").await) as _)
-        .await;
+    schema_conformance::run_visibility(async || {
+        let main = MemoryStore::new().store();
+        let only = NamedStore {
+            name: "only".into(),
+            store: main.visibility.clone(),
+        };
+        Arc::new(
+            DualVisibility::open(main, only, None, 4, Settings::new(), &Metrics::new())
+                .await
+                .unwrap(),
+        ) as _
+    })
+    .await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -15,6 +15,7 @@ use crate::config::{DatastoreConfig, NodeConfig, VisibilityConfig};
 pub(crate) async fn open(
     config: &NodeConfig,
     main: &Store,
+    shards: i32,
     stats: &Arc<Stats>,
     settings: &Settings,
     metrics: &Metrics,
@@ -38,7 +39,7 @@ pub(crate) async fn open(
             }
         }
     }
-    let (main, shards) = (main.clone(), config.cluster.shards);
+    let main = main.clone();
     let combined =
         DualVisibility::open(main, primary, secondary, shards, settings.clone(), metrics);
     Ok(Arc::new(

@@ -18,7 +18,10 @@ use namespaces::{
     rules::OwnCluster,
 };
 use replication_peer::remotes::Remotes;
-use schema_store::Store;
+use schema_store::{
+    Store,
+    observed::{Observer, observed},
+};
 
 use crate::{
     config::NodeConfig,
@@ -72,9 +75,12 @@ impl NodeContext {
             memory,
             web,
         } = ground;
-        let (store, [store_name, visibility_name]) = match store {
-            NodeStore::Configured => open_store(config, roles, &settings, &metrics, tasks).await?,
-            NodeStore::Given(store) => (store, ["memory"; 2]),
+        let (mut store, configured, [store_name, visibility_name]) = match store {
+            NodeStore::Configured => {
+                let opened = ConfiguredStore::open(config, roles, &metrics, tasks).await?;
+                (opened.observed(), Some(opened), datastore::names(config))
+            }
+            NodeStore::Given(store) => (store, None, ["memory"; 2]),
         };
         if roles.contains(&Role::Worker) && (config.metrics.is_some() || env.is_simulated) {
             observing::dead_letters(store.queue.clone(), &metrics, tasks);
@@ -96,6 +102,15 @@ impl NodeContext {
             .context("cannot load the cluster metadata")?;
         clusters.check_format_level(supported)?;
         certificates.check_remotes(&clusters)?;
+        if let Some(mut opened) = configured {
+            // The stored shard count overrides the configured one.
+            let shards = clusters.current().shard_count;
+            let (main, stats) = (&opened.store, &opened.stats);
+            opened.store.visibility =
+                datastore::visibility::open(config, main, shards, stats, &settings, &metrics)
+                    .await?;
+            store = opened.observed();
+        }
         let registry = Registry::start(store.namespace.clone(), settings.clone(), tasks)
             .await
             .context("cannot load the namespaces")?;
@@ -322,28 +337,43 @@ pub(crate) fn own_cluster(config: &NodeConfig) -> OwnCluster {
     }
 }
 
-async fn open_store(
-    config: &NodeConfig,
-    roles: &BTreeSet<Role>,
-    settings: &Settings,
-    metrics: &Metrics,
-    tasks: &Tasks,
-) -> anyhow::Result<(Store, [&'static str; 2])> {
-    anyhow::ensure!(
-        roles.len() == Role::ALL.len()
-            || !(config.datastore.is_of_one_process() || config.visibility.is_of_one_process()),
-        "an SQLite or in-memory store supports only one process; run all four services in one process, or use PostgreSQL or MySQL"
-    );
-    let stats = Arc::default();
-    let (mut store, counters) = datastore::open_default(config, &stats).await?;
-    store.visibility =
-        datastore::visibility::open(config, &store, &stats, settings, metrics).await?;
-    let names = datastore::names(config);
-    // Without an endpoint nobody asks, and an idle node has one thing less to wake up for.
-    if config.metrics.is_none() {
-        return Ok((store, names));
+/// The default datastore of the configuration, and its metrics.
+struct ConfiguredStore {
+    store: Store,
+    stats: Arc<schema_sql::Stats>,
+    observer: Option<Arc<dyn Observer>>,
+}
+
+impl ConfiguredStore {
+    async fn open(
+        config: &NodeConfig,
+        roles: &BTreeSet<Role>,
+        metrics: &Metrics,
+        tasks: &Tasks,
+    ) -> anyhow::Result<Self> {
+        anyhow::ensure!(
+            roles.len() == Role::ALL.len()
+                || !(config.datastore.is_of_one_process() || config.visibility.is_of_one_process()),
+            "an SQLite or in-memory store supports only one process; run all four services in one process, or use PostgreSQL or MySQL"
+        );
+        let stats = Arc::default();
+        let (store, counters) = datastore::open_default(config, &stats).await?;
+        // Without a metrics endpoint, an idle node has one thing less to wake up for.
+        let observer = config.metrics.map(|_| -> Arc<dyn Observer> {
+            observing::log_counters(stats.clone(), counters, metrics, tasks);
+            observing::StoreMetrics::new(metrics)
+        });
+        Ok(Self {
+            store,
+            stats,
+            observer,
+        })
     }
-    observing::log_counters(stats, counters, metrics, tasks);
-    let store = schema_store::observed::observed(store, observing::StoreMetrics::new(metrics));
-    Ok((store, names))
+
+    fn observed(&self) -> Store {
+        match &self.observer {
+            Some(observer) => observed(self.store.clone(), observer.clone()),
+            None => self.store.clone(),
+        }
+    }
 }
