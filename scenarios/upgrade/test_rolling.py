@@ -1,6 +1,7 @@
 """Replaces the processes of one cluster on PostgreSQL, and upgrades its schema beside running hosts."""
 
 import asyncio
+import itertools
 import json
 import subprocess
 
@@ -49,15 +50,17 @@ async def replace_every_process(release, new, level, folder, port):
             async with load.worker(), load.running(3), load.activity_in_flight():
                 await load.advance(6)
                 await succeed(new, "schema", "upgrade", "--config", hosts[0].config)
-                for host in hosts[1:]:
+                # Frontends first, as the upgrade guide says.
+                for host in [hosts[2], hosts[5], hosts[1], hosts[3], hosts[4]]:
                     await replace(host, new)
                 mixed = await releases()
                 assert mixed["clusters"][0]["format_level"] == release.format_level, mixed
                 assert [host["format_level"] == level for host in mixed["hosts"]] == [False] + [True] * 5, mixed
                 # The level has not risen, so a rollback is possible.
-                await replace(hosts[3], old)
-                for host in [hosts[3], hosts[0]]:
-                    await replace(host, new)
+                for group in [[hosts[2], hosts[5]], [hosts[3]]]:
+                    for binary, host in itertools.product([old, new], group):
+                        await replace(host, binary)
+                await replace(hosts[0], new)
                 await until("the cluster raises its format level", is_raised)
                 await load.advance(6)
             print(f"  {len(load.completed)} workflows completed, and no call failed")

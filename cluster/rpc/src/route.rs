@@ -3,7 +3,6 @@
 //! for a short while, each time with the ring of the moment.
 
 use std::{
-    error::Error,
     future::Future,
     pin::pin,
     sync::{Arc, OnceLock},
@@ -114,7 +113,10 @@ impl<S: ?Sized> Route<S> {
                 None => made.await,
                 Some(owner) => tokio::select! {
                     biased;
-                    answer = made => answer.map_err(|error| lost_on_the_way(error, self.role, &owner.id)),
+                    answer = made => answer.map_err(|error| {
+                        let peer = format_args!("{} host {}", self.role, owner.id);
+                        status::unavailable_if_disconnected(error, peer)
+                    }),
                     () = Box::pin(self.gone(&owner)) => Err(status::unavailable(format!(
                         "{} host {} left the cluster during the call", self.role, owner.id
                     ))),
@@ -256,20 +258,6 @@ fn again<T: Clone>(request: &Request<T>) -> Request<T> {
         request.extensions().clone(),
         request.get_ref().clone(),
     )
-}
-
-/// A connection that breaks under a call shows as UNKNOWN with an error of the transport behind it; the
-/// peer itself never answers so.
-fn lost_on_the_way(status: Status, role: Role, member: &str) -> Status {
-    if status.source().is_none() {
-        return status;
-    }
-    let status = status::name_peer(status, &format!("{role} host {member}"));
-    if matches!(status.code(), Code::Unknown | Code::Internal) {
-        status::unavailable(status.message())
-    } else {
-        status
-    }
 }
 
 fn is_retryable(error: &Status) -> bool {

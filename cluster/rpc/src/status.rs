@@ -20,7 +20,7 @@ pub use peers::{
     is_sticky_worker_unavailable, retry_replication, shard_ownership_lost, sticky_worker_stopped,
     sticky_worker_unavailable,
 };
-pub use proto_services::transport::{name_peer, root_cause, summary};
+pub use proto_services::transport::{name_peer, root_cause, summary, unavailable_if_disconnected};
 pub use refusals::*;
 pub use updates::*;
 

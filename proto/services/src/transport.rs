@@ -6,7 +6,7 @@
 
 use std::{error::Error, fmt, sync::Arc};
 
-use tonic::{Status, TimeoutExpired};
+use tonic::{Code, Status, TimeoutExpired};
 
 /// Messages of tonic and hyper that only wrap a cause.
 const WRAPPERS: [&str; 5] = [
@@ -16,6 +16,9 @@ const WRAPPERS: [&str; 5] = [
     "connection error",
     "error reading a body from connection",
 ];
+
+const TIMED_OUT: &str = "timed out waiting for a response";
+const ADVICE: &str = "check that it is running and reachable";
 
 /// The source of a status whose message already names the peer and the cause. Callers still
 /// recognize a transport failure by the presence of a source.
@@ -28,10 +31,33 @@ pub fn name_peer(status: Status, peer: &str) -> Status {
     let Some(cause) = unreported_cause(&status) else {
         return status;
     };
-    let message = format!("call to {peer} failed: {cause}; check that it is running and reachable");
+    let message = format!("call to {peer} failed: {cause}; {ADVICE}");
     let mut named = Status::new(status.code(), message);
     named.set_source(Arc::new(TransportFailure));
     named
+}
+
+/// Turns a broken connection to `peer` into UNAVAILABLE, which callers retry. tonic reports it as
+/// UNKNOWN, INTERNAL or CANCELLED, depending on how far the call had got.
+///
+/// Hosts of 0.3.0 pass CANCELLED on when a connection of their own closes, so that response is
+/// converted too. An expired deadline keeps its code.
+pub fn unavailable_if_disconnected(status: Status, peer: impl fmt::Display) -> Status {
+    let is_transport = status.source().is_some();
+    let status = match is_transport {
+        true => name_peer(status, &peer.to_string()),
+        false => status,
+    };
+    let message = status.message();
+    let is_disconnected = match status.code() {
+        Code::Unknown | Code::Internal => is_transport,
+        Code::Cancelled => message.ends_with(ADVICE) && !message.contains(TIMED_OUT),
+        _ => false,
+    };
+    match is_disconnected {
+        true => Status::unavailable(message),
+        false => status,
+    }
 }
 
 /// Formats a status as `Code: message` for a log field or a stored reason. For a transport
@@ -46,7 +72,7 @@ pub fn root_cause(error: &(dyn Error + 'static)) -> String {
     let mut parts: Vec<String> = Vec::new();
     for error in std::iter::successors(Some(error), |&error| error.source()) {
         let text = if error.is::<TimeoutExpired>() {
-            "timed out waiting for a response".to_owned()
+            TIMED_OUT.to_owned()
         } else if let Some(status) = error.downcast_ref::<Status>() {
             status.message().to_owned()
         } else {
@@ -78,8 +104,6 @@ impl Error for TransportFailure {}
 
 #[cfg(test)]
 mod tests {
-    use tonic::Code;
-
     use super::*;
 
     #[derive(Debug)]
@@ -131,6 +155,25 @@ mod tests {
             summary(&canceled),
             "Unknown: the connection closed before a response arrived"
         );
+    }
+
+    #[test]
+    fn only_a_broken_connection_becomes_unavailable() {
+        let mut closed = Status::cancelled("operation was canceled");
+        closed.set_source(Arc::new(Layer("connection closed", None)));
+        let passed_on = Status::cancelled(name_peer(closed.clone(), "matching host").message());
+        let expired = Status::from_error(Box::new(TimeoutExpired(())));
+        for (status, expected) in [
+            (closed, Code::Unavailable),
+            (passed_on, Code::Unavailable),
+            (failure(&["transport error", "reset"]), Code::Unavailable),
+            (expired, Code::Cancelled),
+            (Status::cancelled("the caller left"), Code::Cancelled),
+            (Status::internal("corrupt state"), Code::Internal),
+        ] {
+            let converted = unavailable_if_disconnected(status, "history host");
+            assert_eq!(converted.code(), expected, "{converted}");
+        }
     }
 
     #[test]

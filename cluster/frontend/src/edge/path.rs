@@ -276,7 +276,12 @@ impl Host {
         let forward = async {
             let result = forward.await;
             self.metrics.forwarded(operation, cluster.as_str(), &result);
-            result.map_err(|error| lost_on_the_way(error, cluster))
+            result.map_err(|error| {
+                status::unavailable_if_disconnected(
+                    error,
+                    format_args!("the active cluster {cluster}"),
+                )
+            })
         };
         let mut forward = std::pin::pin!(forward);
         if !is_long {
@@ -382,19 +387,6 @@ impl Host {
             }
             _ => RetryAt::Later,
         }
-    }
-}
-
-/// A connection that breaks under a call shows as an inner error with the transport's behind it; clients
-/// shall try again.
-fn lost_on_the_way(status: Status, cluster: &ClusterName) -> Status {
-    if std::error::Error::source(&status).is_none() {
-        return status;
-    }
-    let status = status::name_peer(status, &format!("the active cluster {cluster}"));
-    match status.code() {
-        Code::Unknown | Code::Internal => status::unavailable(status.message()),
-        _ => status,
     }
 }
 
