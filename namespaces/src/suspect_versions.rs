@@ -19,6 +19,11 @@ impl SuspectVersions {
         *highest = version.max(*highest);
     }
 
+    /// Whether the database of `cluster` has ever gone back in time.
+    pub fn includes(&self, cluster: &ClusterName) -> bool {
+        self.0.contains_key(cluster)
+    }
+
     pub(crate) fn covers(&self, cluster: &ClusterName, version: FailoverVersion) -> bool {
         self.0.get(cluster).is_some_and(|last| version <= *last)
     }

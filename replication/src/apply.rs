@@ -30,6 +30,7 @@ mod deleted;
 mod deletion;
 mod error;
 mod finished_actions;
+mod forgotten;
 pub(crate) mod pointer;
 mod reapply_task;
 pub(crate) mod rebuild;
@@ -253,6 +254,9 @@ impl Applier {
         {
             checkpoints.clear();
         }
+        if at.namespace.suspect_versions.includes(&here.name) && at.source != here.name {
+            self.refill_current_run(at, &work.key).await?;
+        }
         let done = at
             .shard
             .replicate(
@@ -298,6 +302,9 @@ impl Applier {
                 return Err(status::txn(error, &work.key));
             }
         };
+        if absorbed.is_displaced {
+            Box::pin(self.resolve_forgotten_run(at, work)).await?;
+        }
         self.reapply_event(at, &work.key, &absorbed.lost).await?;
         for lost in absorbed.displaced {
             let key = RunKey {

@@ -100,6 +100,7 @@ impl ReplicationHost {
             registry.clone(),
             clusters.current_name(),
             self.aside.clone(),
+            self.deps.replaced.clone(),
             settings.clone(),
         )
     }

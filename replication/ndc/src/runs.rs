@@ -17,6 +17,8 @@ pub struct RunFacts {
     pub run_id: RunId,
     /// Whether it is open.
     pub open: bool,
+    /// Whether it was terminated because it lost to another run.
+    pub ended_by_conflict: bool,
     /// Version of its last event.
     pub last_version: FailoverVersion,
     /// Task id of its last event; 0 when the cluster that wrote it does not send it.
@@ -63,6 +65,8 @@ pub enum Suppress {
 impl RunFacts {
     /// Whether this run wins over another one of the same workflow id: the higher last version, then what was
     /// written later. The run id makes the order total, equal everywhere.
+    ///
+    /// After a rollback, two runs of one version can conflict. Terminating the loser does not make it win.
     pub fn wins_over(&self, other: &Self) -> bool {
         let unnumbered = (self.last_clock == 0 && other.last_clock == 0)
             || mutant::is(Mutant::RunsOrderedByClock);
@@ -76,11 +80,13 @@ impl RunFacts {
         };
         (
             self.last_version,
+            !self.ended_by_conflict,
             clock(self),
             started(self),
             self.run_id.as_str(),
         ) > (
             other.last_version,
+            !other.ended_by_conflict,
             clock(other),
             started(other),
             other.run_id.as_str(),
@@ -91,6 +97,7 @@ impl RunFacts {
     /// known to the cluster that began that one, so nothing of it is lost.
     pub fn precedes(&self, current: &Self) -> bool {
         let is_written_before = self.last_version == current.first_version
+            && !self.ended_by_conflict
             && self.last_clock != 0
             && self.last_clock < current.first_clock;
         is_written_before || current.continues == self.run_id || self.was_reset_to(current)

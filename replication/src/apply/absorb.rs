@@ -59,6 +59,8 @@ pub(super) struct Absorbed {
     pub lost: Vec<HistoryEvent>,
     /// The same of other runs, which were terminated for this one.
     pub displaced: Vec<Reappliable>,
+    /// Whether this run has lost its workflow id to another run.
+    pub is_displaced: bool,
 }
 
 impl Work {
@@ -103,7 +105,9 @@ pub(super) async fn absorb(
         settle_place(txn, &work.key.run_id, here, &mut absorbed).await?;
     }
     let run_id = &work.key.run_id;
-    if txn.peek(run_id).await?.is_some_and(|run| !run.is_running()) {
+    let run = txn.peek(run_id).await?;
+    absorbed.is_displaced = run.is_some_and(MutableState::is_displaced);
+    if run.is_some_and(|run| !run.is_running()) {
         txn.drop_tasks_of_open(run_id);
     }
     if txn

@@ -2,7 +2,7 @@
 
 use cluster_core::Corrupt;
 use cluster_shard::ShardError;
-use proto_ids::{EventId, RunKey};
+use proto_ids::{EventId, RunId, RunKey};
 use proto_messages::temporal::server::api::errordetails::v1::RetryReplicationFailure;
 use replication_ndc::{Broken, Missing, Refused};
 
@@ -24,6 +24,12 @@ pub(super) enum ApplyError {
     /// The rules refused what had to be done first.
     #[error("{0}")]
     Blocked(String),
+    /// Restoring a replaced copy would conflict with this current run, or send events to it.
+    #[error(
+        "cannot restore the copy: its workflow id has a newer run, {0}. Delete that run first, or \
+         read the copy with `meridian replaced show`"
+    )]
+    Superseded(RunId),
     /// The kernel.
     #[error(transparent)]
     Shard(#[from] ShardError),

@@ -2,7 +2,7 @@
 //! wrote the events, so that there is never more than one open run that is not a zombie.
 
 use cluster_core::{
-    Durability, MutableState, Task, TaskKind, Transition, VERSION_CONFLICT,
+    Durability, EventBatch, MutableState, Task, TaskKind, Transition, VERSION_CONFLICT,
     component::{close::Terminate, schedule::drop_finished_actions},
 };
 use cluster_shard::Txn;
@@ -18,6 +18,7 @@ use super::{
     rebuild,
     transaction::{keep_tasks, loaded},
 };
+use crate::resend::resend_last_batch;
 
 /// Lets the run take the current place, keep it, or become a zombie beside it. Returns what a run that was terminated for it had
 /// accepted: like a branch that loses, it has sent that to other clusters as its history, and they may have taken it so.
@@ -42,7 +43,8 @@ pub(super) async fn update_current_run(
             return suppressed.map(|()| None);
         }
         (Arbitration::Takes(Suppress::Zombie), Some(loser)) => {
-            suppress_as_zombie(txn, loser, Some(&target)).await?
+            suppress_as_zombie(txn, loser, Some(&target)).await?;
+            resend_if_forgotten(txn, loser, &target, here).await?;
         }
         (Arbitration::Takes(Suppress::Terminate), Some(loser)) => {
             lost = Some(Box::pin(terminate(txn, loser, &target)).await?);
@@ -59,6 +61,7 @@ pub(crate) fn facts(run: &MutableState) -> RunFacts {
     RunFacts {
         run_id: run.key.run_id.clone(),
         open: run.is_running(),
+        ended_by_conflict: run.execution_info.ended_by_conflict,
         last_version: run.last_version(),
         last_clock: run.execution_info.last_running_clock,
         first_version: first.map(|item| item.version).unwrap_or_default(),
@@ -127,14 +130,31 @@ async fn suppress_as_zombie(
     Ok(())
 }
 
-/// Terminates a run that this cluster wrote last, under the version it was written under. Other clusters
-/// hear of it. Returns those of its events that came from outside.
-async fn terminate(
+/// Resends an open run to the cluster that wrote it and then started `winner` without closing it.
+/// That cluster may have lost the run in a rollback, and verification does not resend zombies.
+async fn resend_if_forgotten(
     txn: &mut Txn,
     loser: &RunId,
     winner: &RunFacts,
-) -> Result<Reappliable, ApplyError> {
-    let context = txn.decision_context();
+    here: &LocalCluster,
+) -> Result<(), ApplyError> {
+    let run = loaded(txn, loser).await?;
+    let is_same_writer =
+        (winner.first_version.get() - run.last_version().get()) % here.increment == 0;
+    let is_new_workflow = winner.continues.is_empty() && winner.original == winner.run_id;
+    if is_same_writer && is_new_workflow {
+        let tasks = resend_last_batch(run).into_iter().collect();
+        txn.add_tasks(loser, tasks)?;
+    }
+    Ok(())
+}
+
+/// The stored events of `loser`, except for those that a reset copied from `winner`.
+pub(super) async fn unshared_history(
+    txn: &mut Txn,
+    loser: &RunId,
+    winner: &RunFacts,
+) -> Result<Vec<EventBatch>, ApplyError> {
     let run = loaded(txn, loser).await?;
     let (key, branch) = (run.key.clone(), run.versions.current().branch.clone());
     let shared = run
@@ -144,7 +164,26 @@ async fn terminate(
         .filter(|base| base.run_id == winner.run_id);
     let first = shared.map_or(EventId::new(1), |base| base.last_shared.event_id.next());
     let next = run.execution_info.next_event_id;
-    let stored = rebuild::read(txn, &key, &branch, first, next).await?;
+    rebuild::read(txn, &key, &branch, first, next).await
+}
+
+/// The events of a losing run that came from outside and still have to take effect.
+pub(super) fn reappliable(loser: &RunId, history: &[EventBatch]) -> Reappliable {
+    let events = history.iter().flat_map(|batch| &batch.events);
+    let mut lost = Reappliable::pick(loser, events.clone(), |_| false);
+    drop_finished_actions(&mut lost.events, events);
+    lost
+}
+
+/// Terminates a run that this cluster wrote last, under the version it was written under. The
+/// termination is replicated. Returns those of its events that came from outside.
+pub(super) async fn terminate(
+    txn: &mut Txn,
+    loser: &RunId,
+    winner: &RunFacts,
+) -> Result<Reappliable, ApplyError> {
+    let context = txn.decision_context();
+    let mut history = unshared_history(txn, loser, winner).await?;
     let (run, winner) = (loaded(txn, loser).await?, winner.last_version);
     tracing::warn!(
         run = %run.key,
@@ -174,17 +213,14 @@ async fn terminate(
         first_execution_run_id: RunId::default(),
         links: Vec::new(),
     };
+    // A zombie accepts no request.
+    run.revive();
     match run.handle(request, &ctx) {
         Ok(transition) => {
             // Events that were buffered have got their place just now.
-            let events = stored
-                .iter()
-                .chain(&transition.events)
-                .flat_map(|batch| &batch.events);
-            let mut lost = Reappliable::pick(loser, events.clone(), |_| false);
-            drop_finished_actions(&mut lost.events, events);
+            history.extend(transition.events.iter().cloned());
             txn.put(loser, transition)?;
-            Ok(lost)
+            Ok(reappliable(loser, &history))
         }
         Err(refusal) => {
             txn.invalidate();

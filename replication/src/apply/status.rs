@@ -45,7 +45,9 @@ fn decided(fault: ApplyError, key: &RunKey) -> Status {
         ApplyError::Gap(missing) => {
             statuses::retry_replication("events are missing", &gap_to_wire(key, &missing))
         }
-        mismatch @ ApplyError::Mismatch(_) => statuses::failed_precondition(mismatch.to_string()),
+        ApplyError::Mismatch(_) | ApplyError::Superseded(_) => {
+            statuses::failed_precondition(fault.to_string())
+        }
         ApplyError::Refused(refused) => statuses::invalid_argument(refused.to_string()),
         ApplyError::Corrupt(corrupt) => Status::data_loss(corrupt.to_string()),
         ApplyError::Blocked(text) => statuses::unavailable(text),

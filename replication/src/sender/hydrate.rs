@@ -113,19 +113,13 @@ pub(super) async fn message(
 /// What is sent instead of events that cannot be: that there are some. The receiver fetches them, or has a dead letter, and so knows what
 /// it lacks even when this cluster is gone.
 pub(super) fn notice(row: &QueuedTask) -> Option<ReplicationTask> {
-    let TaskKind::ReplicateHistory { next_event_id, .. } = row.task.kind else {
-        return None;
-    };
-    let last = VersionItem {
-        event_id: EventId::new(next_event_id.get() - 1),
-        version: row.task.version,
-    };
+    let last = last_event(row)?;
     let attributes = Attributes::VerifyVersionedTransitionTaskAttributes(
         VerifyVersionedTransitionTaskAttributes {
             namespace_id: row.run.namespace_id.to_string(),
             workflow_id: row.run.workflow_id.to_string(),
             run_id: row.run.run_id.to_string(),
-            next_event_id: next_event_id.get(),
+            next_event_id: last.event_id.next().get(),
             event_version_history: wire::items_to_wire(&[last]),
             ..Default::default()
         },
@@ -135,6 +129,24 @@ pub(super) fn notice(row: &QueuedTask) -> Option<ReplicationTask> {
         ReplicationTaskType::VerifyVersionedTransitionTask,
         Some(attributes),
     ))
+}
+
+/// Whether the row names events that its run does not have.
+pub(super) async fn is_on_no_branch(shard: &Shard, row: &QueuedTask) -> Result<bool, SourceError> {
+    let is_missing = |run: &MutableState| {
+        last_event(row).is_some_and(|last| holder(&run.versions, last).is_none())
+    };
+    Ok(present(shard.read(&row.run, is_missing).await)?.unwrap_or(false))
+}
+
+fn last_event(row: &QueuedTask) -> Option<VersionItem> {
+    let TaskKind::ReplicateHistory { next_event_id, .. } = row.task.kind else {
+        return None;
+    };
+    Some(VersionItem {
+        event_id: EventId::new(next_event_id.get() - 1),
+        version: row.task.version,
+    })
 }
 
 /// The task of a row with this content.

@@ -3,9 +3,10 @@
 use async_trait::async_trait;
 use cluster_runtime::Settings;
 use cluster_shard::{AckRefused, QueuedTask, Reader, Shard, ShardError};
-use namespaces::Registry;
+use namespaces::{Namespace, Registry};
 use proto_ids::{ClusterName, ShardId, TaskId};
 use proto_messages::temporal::server::api::replication::v1::ReplicationTask;
+use replication_peer::replaced::ReplacedCopies;
 
 use super::{
     aside::UnsentRows,
@@ -24,6 +25,7 @@ pub struct ShardSource {
     /// The cluster of this process.
     own: ClusterName,
     aside: UnsentRows,
+    replaced: ReplacedCopies,
     settings: Settings,
     progress: Progress,
     is_for_temporal: bool,
@@ -36,6 +38,7 @@ impl ShardSource {
         registry: Registry,
         own: ClusterName,
         aside: UnsentRows,
+        replaced: ReplacedCopies,
         settings: Settings,
     ) -> Self {
         Self {
@@ -43,6 +46,7 @@ impl ShardSource {
             own,
             registry,
             aside,
+            replaced,
             settings,
             progress: Progress::default(),
             is_for_temporal: false,
@@ -62,6 +66,23 @@ impl ShardSource {
     /// Whether a row's message can be made by now, or none is needed.
     pub(crate) async fn can_send(&self, row: &QueuedTask, cluster: &str) -> bool {
         self.hydrate(row, cluster).await.is_ok()
+    }
+
+    /// Whether a repair has replaced the row's events. It reapplied them and resent the run.
+    async fn was_replaced(
+        &self,
+        namespace: &Namespace,
+        row: &QueuedTask,
+    ) -> Result<bool, SourceError> {
+        if !hydrate::is_on_no_branch(&self.shard, row).await? {
+            return Ok(false);
+        }
+        let copies = self
+            .replaced
+            .list(namespace, row.run.run_id.as_str(), "")
+            .await;
+        let copies = copies.map_err(|error| SourceError::Unavailable(error.to_string()))?;
+        Ok(!copies.is_empty())
     }
 }
 
@@ -154,7 +175,13 @@ impl TaskSource for ShardSource {
             return Ok(Some(task));
         }
         self.progress.forget(&row.run);
-        hydrate::message(&self.shard, row, is_active).await
+        let message = hydrate::message(&self.shard, row, is_active).await;
+        if matches!(message, Err(SourceError::Stuck(_)))
+            && Box::pin(self.was_replaced(&namespace, row)).await?
+        {
+            return Ok(None);
+        }
+        message
     }
 
     async fn unsent_rows(

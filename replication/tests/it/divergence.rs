@@ -35,6 +35,7 @@ use crate::{
     world::{Cluster, NAMESPACE, World, key, namespace, until},
 };
 
+mod forgotten_runs;
 mod replaced_copies;
 
 /// Both clusters have a run with one signal, and are disconnected. Both accept writes under version

@@ -25,7 +25,7 @@ impl Executor for Pending {
     }
 }
 
-async fn reload_and_run_tasks(cluster: &Cluster) {
+pub async fn reload_and_run_tasks(cluster: &Cluster) {
     cluster.reload_shard("wf").await;
     let executors = cluster.host.extend_executors(Executors {
         transfer: Arc::new(Pending),

@@ -85,6 +85,12 @@ pub(super) async fn stage(
         ));
     }
     let (run, tasks) = build(txn, plan, latest.as_ref(), batches.clone(), here)?;
+    if plan.choice == Choice::Restore
+        && (run.is_running() || !plan.missing.is_empty())
+        && let Some(newer) = txn.current_run().await?.filter(|id| id != run_id)
+    {
+        return Err(ApplyError::Superseded(newer));
+    }
     let activities = run.activities.values().map(|activity| VersionItem {
         event_id: activity.scheduled_event_id,
         version: activity.version,

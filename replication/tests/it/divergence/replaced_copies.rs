@@ -200,3 +200,43 @@ async fn a_completed_history_wins_and_is_reset_for_the_losing_copys_signal() {
     let _pulling = east.pull().await;
     equal(&world, "wf", &reset).await;
 }
+
+#[tokio::test]
+async fn unsent_events_of_a_replaced_copy_are_skipped() {
+    let world = split().await;
+    let (west, east) = (&world.west, &world.east);
+    signal_all(east, &["first"]).await;
+    signal_all(west, &["second", "third"]).await;
+    recover(&world, "west", 11);
+    deliver(east, west).await;
+    let is_notice = |attributes| {
+        matches!(
+            attributes,
+            Attributes::VerifyVersionedTransitionTaskAttributes(_)
+        )
+    };
+    let tasks = Stream::all(west, east).await.into_iter();
+    assert!(!tasks.filter_map(|task| task.attributes).any(is_notice));
+    deliver(west, east).await;
+    converge(&world, &["shared", "first", "second", "third"]).await;
+}
+
+#[tokio::test]
+async fn an_open_copy_is_not_restored_beside_a_newer_run() {
+    let world = diverged().await;
+    let west = &world.west;
+    recover(&world, "west", 11);
+    deliver(&world.east, west).await;
+    let [copy] = kept(west).await.try_into().unwrap();
+    west.ask(&key("wf", RUN), Terminate::default()).await;
+    west.start("wf", forgotten_runs::SECOND).await;
+    let before = west.history("wf", RUN).await;
+    let refused = restore(west, "wf", &copy.id).await.unwrap_err();
+    assert_eq!(refused.code(), Code::FailedPrecondition);
+    assert!(refused.message().contains(forgotten_runs::SECOND));
+    assert_eq!(west.history("wf", RUN).await, before);
+
+    west.delete("wf", forgotten_runs::SECOND).await;
+    restore(west, "wf", &copy.id).await.unwrap();
+    assert_eq!(west.current("wf").await.as_deref(), Some(RUN));
+}
