@@ -15,6 +15,11 @@ fn main() -> Result<(), Box<dyn Error>> {
         .bytes(["."])
         // Rows of the same content are the same bytes.
         .btree_map([".meridian.record"])
+        // Unversioned runs and tasks pay for a pointer only.
+        .boxed(".meridian.record.v1.ExecutionInfo.versioning")
+        .boxed(".meridian.record.v1.ExecutionInfo.task_versioning")
+        .boxed(".meridian.matching.v1.AddTaskRequest.directive")
+        .boxed(".meridian.history.v1.ParentExecution.versioning")
         .service_generator(Box::new(Wires::default()))
         .include_file("api.rs")
         .compile_fds(prost_types::FileDescriptorSet::decode(

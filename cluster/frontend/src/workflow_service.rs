@@ -12,6 +12,7 @@ use crate::frontend::Host;
 mod batch;
 mod cancel;
 mod delete;
+mod deployments;
 mod describe;
 mod history;
 mod list;

@@ -202,6 +202,7 @@ pub(crate) fn to_message(namespace: &Namespace) -> ConfiguredTaskQueues {
     ConfiguredTaskQueues {
         queues: namespace.task_queues.iter().map(queue).collect(),
         versioning: namespace.worker_versioning.clone(),
+        deployments: BTreeMap::new(),
     }
 }
 

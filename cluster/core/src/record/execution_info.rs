@@ -60,6 +60,8 @@ pub(super) fn encode(w: &MutableState) -> Vec<u8> {
         pause: h.pause.as_ref().map(pause),
         failed_workflow_tasks: h.workflow_task_problems.attempts as u64,
         reported_problems: h.workflow_task_problems.told.clone(),
+        versioning: None,
+        task_versioning: None,
         versions: Some(versions(&w.versions)),
         transitions: w.transitions.to_record(),
     };

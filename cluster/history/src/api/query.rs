@@ -246,6 +246,7 @@ async fn direct(
     let (sticky, full, normal) = looked;
     if let Some((sticky, view)) = sticky {
         let call = matching::QueryWorkflowRequest {
+            directive: None,
             namespace_id: key.namespace_id.as_str().to_owned(),
             task_queue: Some(poll::sticky_queue(&sticky.task_queue, &normal)),
             request: Some(api_request.clone()),
@@ -262,6 +263,7 @@ async fn direct(
         forget_sticky(shard, key).await;
     }
     let call = matching::QueryWorkflowRequest {
+        directive: None,
         namespace_id: key.namespace_id.as_str().to_owned(),
         task_queue: Some(poll::normal_queue(&normal)),
         request: Some(api_request),

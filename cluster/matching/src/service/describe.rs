@@ -84,6 +84,7 @@ impl MatchingService {
         partition: Option<i32>,
     ) -> Result<api::DescribeTaskQueueResponse, Status> {
         let request = DescribeTaskQueueRequest {
+            version: None,
             namespace_id: namespace_id.to_owned(),
             request: Some(request),
             partition,

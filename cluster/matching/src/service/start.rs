@@ -46,6 +46,7 @@ impl Poll<'_> {
                 request_id: self.engine.env.random.uuid().to_string(),
                 durable: from_backlog(task),
                 range_id: task.request.range_id,
+                directive: task.request.directive.as_deref().cloned(),
                 poll_request: Some(public.clone()),
                 priority: task.request.priority.clone(),
             };
@@ -80,6 +81,7 @@ impl Poll<'_> {
             request_id: self.engine.env.random.uuid().to_string(),
             durable: from_backlog(task),
             range_id: task.request.range_id,
+            directive: task.request.directive.as_deref().cloned(),
             poll_request: Some(public.clone()),
         };
         let started = self

@@ -345,6 +345,7 @@ async fn polls_of_a_worker_that_has_stopped_end_empty() {
     assert_eq!(poll("stays").await.as_deref(), Some("w"));
 
     let describe = DescribeTaskQueueRequest {
+        version: None,
         partition: None,
         namespace_id: NAMESPACE.into(),
         request: Some(api::DescribeTaskQueueRequest {
@@ -363,6 +364,7 @@ async fn a_query_finds_a_worker_and_its_answer_finds_the_caller() {
     let store = MemoryStore::new();
     let world = world(&store);
     let query = QueryWorkflowRequest {
+        directive: None,
         namespace_id: NAMESPACE.into(),
         task_queue: queue("q", TaskQueueKind::Normal),
         request: Some(api::QueryWorkflowRequest {
@@ -463,6 +465,7 @@ async fn describe_tells_what_waits_since_when_and_how_fast_it_comes() {
     }
     let describe = async |public: api::DescribeTaskQueueRequest| {
         let request = DescribeTaskQueueRequest {
+            version: None,
             partition: None,
             namespace_id: NAMESPACE.into(),
             request: Some(api::DescribeTaskQueueRequest {
@@ -551,6 +554,7 @@ async fn describe_counts_what_an_earlier_owner_left() {
     let world = world(&store);
     let counted = async || {
         let request = DescribeTaskQueueRequest {
+            version: None,
             partition: None,
             namespace_id: NAMESPACE.into(),
             request: Some(api::DescribeTaskQueueRequest {

@@ -175,6 +175,7 @@ async fn call(
         root_execution: Some(wanted.root.clone()),
         version_history_items: items,
         time_skipping: attributes.time_skipping_state_propagation,
+        versioning: None,
     };
     let mut request = request(attributes, namespace);
     request.request_id = wanted.child.create_request_id.clone();
