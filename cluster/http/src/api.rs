@@ -3,7 +3,10 @@
 use std::sync::LazyLock;
 
 use prost_reflect::{DescriptorPool, MessageDescriptor, MethodDescriptor};
-use proto_rpcs::{OPERATOR_SERVICE, WORKFLOW_SERVICE, http::ROUTES};
+use proto_rpcs::{
+    OPERATOR_SERVICE, WORKFLOW_SERVICE,
+    http::{FAILOVER_SERVICE, ROUTES},
+};
 
 use crate::route::Table;
 
@@ -17,8 +20,12 @@ pub(crate) struct Api {
 static API: LazyLock<Api> = LazyLock::new(|| {
     // The build has read them before.
     let pool = DescriptorPool::decode(proto_messages::DESCRIPTORS).unwrap_or_default();
-    let services = [WORKFLOW_SERVICE, OPERATOR_SERVICE];
-    let services = services.map(|service| pool.get_service_by_name(service.name));
+    let services = [
+        WORKFLOW_SERVICE.name,
+        OPERATOR_SERVICE.name,
+        FAILOVER_SERVICE,
+    ];
+    let services = services.map(|service| pool.get_service_by_name(service));
     let methods = services.iter().flatten().flat_map(|s| s.methods());
     let mut api = Api {
         rpcs: methods.collect(),

@@ -162,4 +162,11 @@ pub const ROUTES: &[Route] = &[
     Route::new(Post, "UpdateNexusEndpoint", "/cluster/nexus/endpoints/{id}/update").v1("/nexus/endpoints/{id}/update"),
     Route::new(Delete, "DeleteNexusEndpoint", "/cluster/nexus/endpoints/{id}").v1("/nexus/endpoints/{id}"),
     Route::new(Get, "ListNexusEndpoints", "/cluster/nexus/endpoints").v1("/nexus/endpoints"),
+    Route::new(Get, "Preflight", "/namespaces/{namespace}/preflight"),
+    Route::new(Post, "StartOperation", "/namespaces/{namespace}/failovers"),
+    Route::new(Get, "ListOperations", "/namespaces/{namespace}/failovers"),
+    Route::new(Get, "GetOperation", "/namespaces/{namespace}/failovers/{id}"),
 ];
+
+/// Meridian's own service with routes. The other routes belong to Temporal's services.
+pub const FAILOVER_SERVICE: &str = "meridian.failover.v1.FailoverService";

@@ -91,6 +91,7 @@ pub(super) async fn of(
         shard_time: Some(time::to_proto(now)),
         remotes,
         frozen: frozen(host, end),
+        ..Default::default()
     };
     Ok((status, namespaces))
 }
