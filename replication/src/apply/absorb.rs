@@ -86,7 +86,9 @@ pub(super) async fn absorb(
     }
     let mut absorbed = Absorbed::default();
     for batch in &work.batches {
-        if !work.is_pulled && absorbed.events > 0 && absorbed.batches + 1 == work.batches.len() {
+        // Events that this cluster wrote and lost are all applied before anything is reapplied.
+        let is_past = work.is_pulled || here.wrote(batch.version());
+        if !is_past && absorbed.events > 0 && absorbed.batches + 1 == work.batches.len() {
             // The last batch may close the run. One that has lost its place becomes a zombie before that, as it would if the
             // batches came one by one; or nobody would get its signals.
             settle_place(txn, &work.key.run_id, here, &mut absorbed).await?;
