@@ -75,7 +75,8 @@ async fn tick(bar: ProgressBar, oracle: Oracle) {
         let (good, bad) = oracle.counts();
         bar.set_message(format!(
             "{} acknowledged/s, {good} total, {bad} failed",
-            good - last
+            // The count falls when writes are lost with a disk.
+            good.saturating_sub(last)
         ));
         bar.tick();
         last = good;
