@@ -12,6 +12,13 @@ pub(super) fn check(topology: &Topology, namespace: &Namespace) -> Result<(), Re
     {
         check_known(topology, cluster)?;
     }
+    check_active(topology, namespace)
+}
+
+/// Checks only the active cluster. A failover must work although the connection to a failed
+/// cluster is disabled.
+pub(super) fn check_active(topology: &Topology, namespace: &Namespace) -> Result<(), Refusal> {
+    check_known(topology, &namespace.active_cluster)?;
     if !namespace.is_global {
         return check_local(topology, namespace);
     }

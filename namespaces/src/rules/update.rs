@@ -151,7 +151,10 @@ pub fn update(
             false => after.active_cluster = to.clone(),
         }
     }
-    replicas::check(topology, &after)?;
+    match before.is_global && fails_over {
+        true => replicas::check_active(topology, &after)?,
+        false => replicas::check(topology, &after)?,
+    }
     super::partial::give_up_the_gone(&mut after, &topology.current);
     if after == *before {
         return Ok(None);
