@@ -82,6 +82,7 @@ impl Followers for Shard {
                 self.0.changes.note(proof, run);
             }
             if let Some(progress) = &run.progress {
+                self.0.write_stats.committed(run, progress);
                 self.0.watchers.notify(proof, &run.key, progress);
             }
         }

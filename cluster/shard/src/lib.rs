@@ -54,6 +54,7 @@ mod tombstones;
 mod transact;
 mod txn;
 mod workflow_rules;
+mod write_stats;
 
 pub use cluster_shard_state::{
     AckRefused, ChangedRuns, EndOfRun, ExecutionMode, HistoryBatch, LogPage, LogPosition, LogRead,
@@ -74,3 +75,4 @@ pub use shard::Shard;
 pub use tombstones::{TOMBSTONES, tombstones};
 pub use transact::Updated;
 pub use txn::{CurrentChange, OwnedDecisionContext, Txn};
+pub use write_stats::NamespaceWriteStats;

@@ -27,6 +27,7 @@ use crate::{
     host::Host,
     notify::Watchers,
     queues::Queues,
+    write_stats::WriteStats,
 };
 
 /// The tombstones that were read; none until somebody asks for one.
@@ -54,6 +55,7 @@ pub(crate) struct ShardInner {
     pub(crate) wait_list: Mutex<WaitList<Executable>>,
     pub(crate) watchers: Watchers,
     pub(crate) changes: Changes,
+    pub(crate) write_stats: WriteStats,
     pub(crate) tombstones: tokio::sync::Mutex<TombstonesRead>,
     pub(crate) event_cache: EventCache,
     pub(crate) damaged_runs: DamagedRuns,
@@ -108,6 +110,7 @@ impl Shard {
             wait_list: Mutex::default(),
             watchers: Watchers::default(),
             changes: Changes::default(),
+            write_stats: WriteStats::default(),
             tombstones: Default::default(),
             event_cache: EventCache::default(),
             damaged_runs: DamagedRuns::new(id, host.deps.store.queue.clone()),

@@ -60,8 +60,15 @@ impl ReplicationApplyService for ReplicationHost {
             if !request.shard_ids.is_empty() && !request.shard_ids.contains(&shard.id().get()) {
                 continue;
             }
+            // Before the queue is read: a buffered event must appear in at least one of the two.
+            let writes = request
+                .streams_only
+                .then(|| standing::writes(&shard))
+                .flatten();
             let stands = standing::of(self, &shard, &request.remote_clusters, pages).await;
-            let (status, namespaces) = stands.map_err(status::shard)?;
+            let (mut status, namespaces) = stands.map_err(status::shard)?;
+            status.buffered_events_known = writes.is_some();
+            status.writes = writes.unwrap_or_default();
             answer.shards.push(status);
             standing::merge(&mut answer.namespaces, namespaces);
         }

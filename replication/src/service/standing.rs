@@ -12,7 +12,9 @@ use cluster_core::{Task, TaskKind};
 use cluster_shard::{Shard, ShardError};
 use proto_ids::{ClusterName, NamespaceId, TaskId, Timestamp};
 use proto_messages::{
-    meridian::replication::v1::{FrozenNamespace, NamespaceStatus, RemoteStatus, ShardStatus},
+    meridian::replication::v1::{
+        FrozenNamespace, NamespaceStatus, NamespaceWrites, RemoteStatus, ShardStatus,
+    },
     time,
 };
 
@@ -94,6 +96,19 @@ pub(super) async fn of(
         ..Default::default()
     };
     Ok((status, namespaces))
+}
+
+/// Returns the shard's writes by namespace, once it knows all its buffered events.
+pub(super) fn writes(shard: &Shard) -> Option<Vec<NamespaceWrites>> {
+    let writes = shard
+        .write_stats()?
+        .into_iter()
+        .map(|(id, stats)| NamespaceWrites {
+            namespace_id: id.to_string(),
+            oldest_buffered_time: stats.oldest_buffered.map(time::to_proto),
+            count: stats.count,
+        });
+    Some(writes.collect())
 }
 
 /// The tasks that a reader has not acknowledged and needs.

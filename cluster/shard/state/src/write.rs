@@ -64,6 +64,8 @@ pub struct RunProgress {
     pub new_run_id: RunId,
     /// The run was deleted.
     pub deleted: bool,
+    /// The time of the first buffered event.
+    pub oldest_buffered: Option<Timestamp>,
 }
 
 impl RunWrite {
@@ -139,6 +141,9 @@ impl RunProgress {
             closed: !ms.is_running(),
             new_run_id: ms.execution_info.new_run_id.clone(),
             deleted: false,
+            oldest_buffered: ms.buffered.first().map(|event| {
+                proto_messages::time::from_proto(&event.event_time.unwrap_or_default())
+            }),
         }
     }
 }
