@@ -5,7 +5,7 @@ use std::{fmt, sync::Arc};
 use cluster_audit::{Action, Actor, Proof};
 use cluster_rpc::{
     Connection,
-    guard::{AUDIT_REPLICATION, AuthenticatedPeer, BETWEEN_CLUSTERS},
+    guard::{AUDIT_REPLICATION, AuthenticatedPeer, BETWEEN_CLUSTERS, is_failover_peer_call},
     status,
 };
 use proto_messages::meridian::authorization::v1::{Access as Asked, CheckAuthorizationRequest};
@@ -149,6 +149,7 @@ impl Caller {
         let is_between = match service {
             EXTENSION => EXTENSION_BETWEEN_CLUSTERS.contains(&method),
             _ if (service, method) == AUDIT_REPLICATION => true,
+            _ if is_failover_peer_call(service, method) => true,
             service => service == ADMIN_SERVICE.name && BETWEEN_CLUSTERS.contains(&method),
         };
         let is_introduction = service == ADMIN_SERVICE.name && method == INTRODUCTION;

@@ -118,7 +118,10 @@ impl Host {
         {
             Box::pin(caller.check_for_cluster(R::ROW)).await?;
         }
-        self.run_plain(request, |message| message.serve(self)).await
+        let caller =
+            Request::from_parts(request.metadata().clone(), request.extensions().clone(), ());
+        self.run_plain(request, |message| message.serve_for(self, caller))
+            .await
     }
 
     /// Refuses a call on a namespace that its caller may not make. What is about the cluster was decided before.

@@ -11,8 +11,8 @@ use proto_ids::Release;
 use schema_store::visibility::VisibilityStore;
 
 use crate::{
-    health::Readiness, limits::Limits, metrics::FrontendMetrics, quota::Quota,
-    redirect::ForwardingPolicy, remotes::RemoteFrontends,
+    failover_hooks::FailoverHooks, health::Readiness, limits::Limits, metrics::FrontendMetrics,
+    quota::Quota, redirect::ForwardingPolicy, remotes::RemoteFrontends,
 };
 
 /// Information about the installation.
@@ -40,6 +40,7 @@ pub(crate) struct Host {
     pub(crate) history_hosts: ReplicationClient,
     pub(crate) remotes: RemoteFrontends,
     pub(crate) membership: Membership,
+    pub(crate) failover_hooks: Arc<dyn FailoverHooks>,
     pub(crate) policy: ForwardingPolicy,
     pub(crate) is_authorized: bool,
     pub(crate) readiness: Readiness,

@@ -12,6 +12,7 @@ mod attributes;
 mod audit;
 mod callback_access;
 mod edge;
+mod failover_hooks;
 mod frontend;
 mod gate;
 mod health;
@@ -31,6 +32,7 @@ mod versions;
 mod workflow_service;
 
 pub use admin_service::Delegates;
+pub use failover_hooks::FailoverHooks;
 pub use frontend::About;
 pub use health::Readiness;
 pub use redirect::ForwardingPolicy;

@@ -25,6 +25,7 @@ use schema_store::{queue::QueueStore, visibility::VisibilityStore};
 use crate::{
     admin_service::{Admin, Delegates},
     audit::Audit,
+    failover_hooks::FailoverHooks,
     frontend::{About, Host, Ids},
     gate::StartGate,
     health::Readiness,
@@ -61,6 +62,8 @@ pub struct FrontendDeps {
     pub membership: Membership,
     /// The services behind the admin RPCs that are not the frontend's own.
     pub delegates: Delegates,
+    /// Receives polls and failovers.
+    pub failover_hooks: Arc<dyn FailoverHooks>,
     /// Which calls are passed on to the active cluster.
     pub policy: ForwardingPolicy,
     /// Whether calls come through an authorization, without which none is served then.
@@ -102,6 +105,7 @@ impl Frontend {
             history_hosts: deps.delegates.replication.clone(),
             remotes: deps.remotes,
             membership: deps.membership,
+            failover_hooks: deps.failover_hooks,
             policy: deps.policy,
             is_authorized: deps.is_authorized,
             readiness: deps.readiness,

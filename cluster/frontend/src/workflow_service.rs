@@ -14,6 +14,7 @@ mod cancel;
 mod delete;
 mod deployments;
 mod describe;
+mod failover;
 mod history;
 mod list;
 mod list_by_filter;

@@ -34,12 +34,13 @@ use tower::{Layer, Service};
 use crate::serve::{Connection, ShownCertificates};
 
 /// How the paths begin that are for peers and operators.
-const GUARDED: [&str; 5] = [
+const GUARDED: [&str; 6] = [
     "temporal.api.operatorservice.v1.OperatorService/AddOrUpdateRemoteCluster",
     "temporal.api.operatorservice.v1.OperatorService/RemoveRemoteCluster",
     proto_rpcs::ADMIN_SERVICE.name,
     "meridian.replication.v1.",
     "meridian.audit.v1.",
+    "meridian.failover.v1.",
 ];
 
 /// What clusters ask of one another's admin service: streams, namespaces and histories. Which namespace a request is about is
@@ -64,6 +65,12 @@ pub const AUDIT_REPLICATION: (&str, &str) = (
     "meridian.audit.v1.AuditService",
     "GetAuditReplicationEntries",
 );
+
+/// Whether clusters call this method of each other's failover service.
+pub fn is_failover_peer_call(service: &str, method: &str) -> bool {
+    service == proto_rpcs::http::FAILOVER_SERVICE
+        && ["GetClusterFacts", "GetWriteProgress", "CopyOperation"].contains(&method)
+}
 
 /// Certificates whose holders are remembered. Reading one takes longer than a small call.
 const PEERS_MAX: usize = 1_024;
@@ -205,6 +212,7 @@ fn is_for_clusters(path: &str) -> bool {
     let Some(known) = proto_rpcs::SERVICES.iter().find(|s| s.name == service) else {
         // Health and descriptions of the API, and the service between clusters of this kind.
         return (service, method) == AUDIT_REPLICATION
+            || is_failover_peer_call(service, method)
             || service.starts_with("grpc.")
             || service.starts_with("meridian.replication.v1.");
     };

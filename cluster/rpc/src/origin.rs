@@ -10,6 +10,9 @@ use tonic::{
 
 use crate::{guard::AuthenticatedPeer, serve::Connection};
 
+/// Marks the `UpdateNamespace` call that ends a switchover, and holds the new failover version.
+pub const ANNOUNCED_VERSION_HEADER: &str = "meridian-announced-version";
+
 /// The name that a token has proved. Among the extensions of a request that an authorization let in.
 #[derive(Clone, Debug)]
 pub struct ProvenName(pub Arc<str>);

@@ -49,6 +49,7 @@ pub fn known_settings() -> Vec<&'static dyn AnyKey> {
         cluster_shard::SETTINGS,
         cluster_history::SETTINGS,
         replication::SETTINGS,
+        replication_failover::SETTINGS,
         replication_peer::SETTINGS,
         replication_verify::SETTINGS,
         crate::node::SETTINGS,

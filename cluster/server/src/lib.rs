@@ -3,6 +3,7 @@
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
+mod active_health;
 mod backup;
 mod commands;
 mod datastore;

@@ -1,4 +1,4 @@
-//! `/metrics` for Prometheus, `/health/live` and `/health/ready` for orchestrators and load balancers, over
+//! `/metrics` for Prometheus, and `/health/...` for orchestrators and load balancers, over
 //! HTTP/1.1.
 
 use std::{
@@ -8,7 +8,7 @@ use std::{
     task::{Context as TaskContext, Poll},
 };
 
-use crate::{legacy_metrics::Exporter, node::Health, tls::InUse};
+use crate::{active_health::ActiveHealth, legacy_metrics::Exporter, node::Health, tls::InUse};
 use anyhow::Context;
 use bytes::Bytes;
 use certs::ServerTls;
@@ -25,6 +25,7 @@ pub(crate) struct Endpoint {
     pub(crate) metrics: Metrics,
     pub(crate) exporter: Exporter,
     pub(crate) health: Health,
+    pub(crate) active: ActiveHealth,
     pub(crate) certificates: InUse,
 }
 
@@ -69,16 +70,16 @@ impl<B> Service<http::Request<B>> for Endpoint {
     }
 
     fn call(&mut self, request: http::Request<B>) -> Self::Future {
-        ready(Ok(self.answer(request.uri().path())))
+        ready(Ok(self.answer(request.uri())))
     }
 }
 
 impl Endpoint {
-    fn answer(&self, path: &str) -> Response<Full<Bytes>> {
+    fn answer(&self, uri: &http::Uri) -> Response<Full<Bytes>> {
         const TEXT: &str = "text/plain";
         const AWAY: StatusCode = StatusCode::SERVICE_UNAVAILABLE;
         let state = self.health.state();
-        let (status, kind, body) = match path {
+        let (status, kind, body) = match uri.path() {
             "/health/live" if state.is_live => (StatusCode::OK, TEXT, "live\n".to_owned()),
             "/health/live" => (AWAY, TEXT, "starting or stopping\n".to_owned()),
             "/health/ready" => {
@@ -96,10 +97,15 @@ impl Endpoint {
                 lines.extend(self.certificates.ending());
                 (status, TEXT, format!("{}\n", lines.join("\n")))
             }
+            "/health/active" => {
+                let (status, text) = self
+                    .active
+                    .respond(uri.query().unwrap_or_default(), state.is_ready());
+                (status, TEXT, format!("{text}\n"))
+            }
             "/metrics" => (StatusCode::OK, Metrics::CONTENT_TYPE, self.exporter.text()),
             _ => {
-                let where_to =
-                    "metrics are at /metrics, health at /health/live and /health/ready\n";
+                let where_to = "metrics are at /metrics, health at /health/live, /health/ready and /health/active\n";
                 (StatusCode::NOT_FOUND, TEXT, where_to.to_owned())
             }
         };

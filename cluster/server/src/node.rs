@@ -4,6 +4,7 @@
 //! closed, calls drained, shards handed over, lanes emptied.
 
 mod context;
+mod failover;
 mod format_level;
 mod ground;
 mod health;
@@ -29,7 +30,7 @@ use namespaces::{Clusters, Manager, Registry};
 use schema_store::Store;
 use tokio::time::{Instant, timeout_at};
 
-use crate::{config::NodeConfig, throttle::throttled};
+use crate::{active_health::ActiveHealth, config::NodeConfig, throttle::throttled};
 
 pub(crate) use context::own_cluster;
 pub(crate) use format_level::SETTINGS;
@@ -112,9 +113,13 @@ impl Node {
     ) -> anyhow::Result<Self> {
         let ground = Ground::lay(&env, config, tasks).await?;
         let metrics = ground.metrics.clone();
-        let health = Health::new();
+        let (health, active) = (Health::new(), ActiveHealth::default());
         let metrics_address = match config.metrics {
-            Some(at) => Some(ground.tell(&env.network, at, &health, tasks).await?),
+            Some(at) => Some(
+                ground
+                    .tell(&env.network, at, &health, &active, tasks)
+                    .await?,
+            ),
             None => None,
         };
         let databases = match store {
@@ -125,6 +130,7 @@ impl Node {
             context::NodeContext::build(env, store, config, roles, ground, tasks).await?;
         (context.rollback_guard().start(&metrics, tasks).await)
             .context("cannot check the database for a rollback")?;
+        active.attach(context.registry.clone(), context.clusters.current_name());
         observing::program(&metrics);
         observing::namespaces(
             context.registry.clone(),

@@ -20,7 +20,8 @@ use cluster_runtime::{
 use namespaces::Clusters;
 use parking_lot::Mutex;
 use prometheus::IntGaugeVec;
-use proto_ids::maps::HashMap;
+use proto_ids::{Timestamp, maps::HashMap};
+use proto_messages::{meridian::failover::v1::CertificateFacts, time};
 use tokio::time::Instant;
 
 use crate::config::{ANY, Expiration, TlsConfig, TlsGroup, TlsServer};
@@ -65,6 +66,20 @@ impl InUse {
             .collect::<BTreeSet<_>>()
             .into_iter()
             .collect()
+    }
+
+    /// Returns each certificate's subject and expiry.
+    pub(crate) fn expiries(&self) -> Vec<CertificateFacts> {
+        let mut all = Vec::new();
+        for store in self.stores.lock().iter() {
+            all.extend(store.expiries().iter().map(|expiry| CertificateFacts {
+                name: expiry.subject.clone(),
+                expiry_time: Some(time::to_proto(Timestamp::from_nanos(
+                    expiry.not_after.saturating_mul(1_000_000_000),
+                ))),
+            }));
+        }
+        all
     }
 
     /// Sets the gauge of each file to the time until the file's first certificate expires.

@@ -35,15 +35,16 @@ use tonic::{
     metadata::{AsciiMetadataValue, MetadataMap},
 };
 
-use crate::switchover::Switchovers;
+use crate::{operation::log::OperationLog, switchover::Switchovers};
 
 mod access;
 mod comparison;
 mod full_pass;
-mod peers;
+pub(crate) mod peers;
 mod repair_run;
 mod replaced_copies;
 mod replication_status;
+pub(crate) mod switchover;
 mod verification;
 
 /// Runs in one message of the tail.
@@ -58,6 +59,8 @@ const BEHIND: usize = 16;
 pub struct ExtensionDeps {
     /// Planned failovers; its parts serve the rest, too.
     pub switchovers: Switchovers,
+    /// The records of switchovers and forced failovers.
+    pub operations: OperationLog,
     /// The rows that this cluster could not send.
     pub dead_letters: ReplicationDlq,
     /// Namespaces as they are.
@@ -75,7 +78,7 @@ pub struct ExtensionDeps {
 }
 
 /// Serves the extension.
-pub struct Extension(ExtensionDeps);
+pub struct Extension(pub(crate) ExtensionDeps);
 
 impl Extension {
     /// Over the shards of this cluster.
@@ -144,7 +147,10 @@ impl Extension {
     }
 
     /// The way to another cluster for a call that is passed on. It speaks for whoever called here, not for this cluster.
-    fn client(&self, cluster: &ClusterName) -> Result<ReplicationExtensionServiceClient, Status> {
+    pub(crate) fn client(
+        &self,
+        cluster: &ClusterName,
+    ) -> Result<ReplicationExtensionServiceClient, Status> {
         let remotes = &self.0.switchovers.remotes;
         let channel = remotes.channel_to(cluster)?;
         let client = ReplicationExtensionServiceClient::new(channel).peer(&remotes.label(cluster));
@@ -166,7 +172,7 @@ impl Extension {
 }
 
 /// The call as it is passed on. Its deadline stays the caller's.
-fn passed_on<T>(request: Request<T>) -> Request<T> {
+pub(crate) fn passed_on<T>(request: Request<T>) -> Request<T> {
     // Who gave the command counts there, too.
     let (given, _, message) = request.into_parts();
     let mut on = Request::new(message);
@@ -415,44 +421,7 @@ impl ReplicationExtensionService for Extension {
         &self,
         request: Request<SwitchoverRequest>,
     ) -> Result<Response<BoxStream<SwitchoverProgress>>, Status> {
-        let namespace = self.named(&request, &request.get_ref().namespace).await?;
-        if let Some(active) = self.elsewhere(&request, namespace) {
-            let answer = self.client(&active)?.switchover(passed_on(request)).await?;
-            return Ok(Response::new(self.relay(&active, answer.into_inner())));
-        }
-        let mut actor = origin::actor(request.metadata(), request.extensions());
-        let request = request.into_inner();
-        if actor.why.is_empty() {
-            actor.why.clone_from(&request.reason);
-        }
-        let (send, receive) = mpsc::channel(BEHIND);
-        let name = NamespaceName::new(&request.namespace);
-        let is_told = !request.dry_run;
-        let action = Action {
-            what: "Switchover".to_owned(),
-            namespace: name.to_string(),
-            target: format!("{name} to {}", request.to_cluster),
-            before: self.brief(&name).await,
-        };
-        let prepared = self.0.switchovers.prepare(request, actor.clone(), send);
-        let work = prepared.await?;
-        let begun = match is_told {
-            true => Some(self.begin(&actor, action).await?),
-            false => None,
-        };
-        let service = Self(self.0.clone());
-        let work = async move {
-            let result = work.await;
-            if let Some(begun) = begun {
-                let failed = (!result.switched).then_some(result.reason.as_str());
-                let after = service.brief(&name).await;
-                service.0.audit.end(begun, failed, after).await;
-            }
-        };
-        // Runs to its end even when the caller goes away.
-        self.0.tasks.spawn(TaskKind::Request, "switchover", work);
-        let messages = tokio_stream::StreamExt::map(ReceiverStream::new(receive), Ok);
-        Ok(Response::new(Box::pin(messages)))
+        self.start_switchover(request).await.map(Response::new)
     }
 
     async fn tally(

@@ -1,16 +1,34 @@
-//! Moves a namespace to another cluster without data loss.
+//! Moves a namespace to another cluster.
 //!
-//! A switchover ([`Switchovers`]) forecasts the write pause, pauses writes, waits until the target
-//! has every run, and makes the target active. [`Extension`] is the gRPC service on frontends
-//! through which operators and other clusters request switchovers, comparisons and replication
-//! status.
+//! - [`Failovers`] is the gRPC service for preflight checks and for stored operations: switchovers
+//!   and forced failovers.
+//! - [`Switchovers`] is the protocol that the active cluster runs. It pauses writes, waits until the
+//!   target has every run, and makes the target active.
+//! - [`Extension`] is the gRPC service for replication status, comparisons and that protocol.
+//! - [`watermark`] stores how far a standby is, for the time when the active cluster is down.
+//! - [`webhook`] announces failovers.
 //!
 //! The crate reaches shards only through [`cluster_rpc::ReplicationClient`].
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
+mod context;
+mod error;
 mod extension;
+mod operation;
+mod peer;
+mod preflight;
+mod records;
+mod service;
+mod settings;
 mod switchover;
+pub mod watermark;
+pub mod webhook;
 
+pub use context::{FailoverDeps, TargetCheck};
 pub use extension::{Extension, ExtensionDeps};
+pub use operation::log::OperationLog;
+pub use preflight::{finding::Finding, polled_queues::PolledQueues};
+pub use service::Failovers;
+pub use settings::SETTINGS;
 pub use switchover::Switchovers;

@@ -33,9 +33,10 @@ use tokio::{sync::mpsc, time::Instant};
 use tonic::Status;
 use tracing::Instrument;
 
+pub(crate) mod announce;
 mod drain;
 mod flip;
-mod forecast;
+pub(crate) mod forecast;
 
 /// Most of the hold that is kept back for the flip itself.
 const FLIP_RESERVE_MAX: Duration = Duration::from_millis(250);
@@ -211,6 +212,7 @@ impl Run {
         let ended = self.go_on(&mut check, dry_run).await;
         check.end().await;
         let (told, result) = match ended {
+            Ok(result) if result.unconfirmed => ("the switchover is unconfirmed".into(), result),
             Ok(result) if result.switched => (format!("{} is active", self.to), result),
             Ok(result) => ("nothing was changed".into(), result),
             Err(Stop::Refused(result)) => (format!("refused: {}", result.reason), *result),
@@ -274,11 +276,21 @@ impl Run {
             None,
         )
         .await;
-        let announced = self.announce().await;
+        let announced = announce::announce(&self.deps.remotes, &self.actor, &flipped).await;
         let pause = clock.elapsed();
         self.unfreeze().await;
-        self.report(Step::Announce, announced, None).await;
+        let (to, mut reason) = (&self.to, String::new());
+        let detail = match &announced {
+            Ok(()) => format!("both clusters confirmed the change; calls are forwarded to {to}"),
+            Err(error) => {
+                reason = announce::unconfirmed(&flipped, to, error.message());
+                format!("{to} has not confirmed the change")
+            }
+        };
+        self.report(Step::Announce, detail, None).await;
         Ok(SwitchoverResult {
+            unconfirmed: announced.is_err(),
+            reason,
             switched: true,
             pause: Some(time::duration_to_proto(pause)),
             drained_tasks: waited_for,

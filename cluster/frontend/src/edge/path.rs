@@ -22,7 +22,9 @@ use super::{
     rpc::{ErasedAnswer, ErasedCall, priority_of},
 };
 use crate::{
+    failover_hooks::polled_queue,
     frontend::Host,
+    limits,
     quota::Permit,
     redirect::{self, RedirectionHeaders},
 };
@@ -38,6 +40,8 @@ const END_POLL_GRACE: Duration = Duration::from_secs(3);
 /// How long a poll that was passed on is still waited for: its side may be dead, which is why the namespace
 /// moved, and the worker is needed here.
 const LEAVE_GRACE: Duration = Duration::from_millis(500);
+/// How long any other forwarded call may take after a failover. A running cluster responds sooner.
+const FORWARD_GRACE: Duration = Duration::from_secs(2);
 
 /// How long a poll waits here, at most, for a cluster that cannot be reached. Refused, workers would pause for up to ten
 /// seconds, and be missed when another cluster takes over.
@@ -108,6 +112,7 @@ impl Host {
         if self.has_level_1_peer(&namespace) {
             legacy_calls::check(row, &namespace)?;
         }
+        let _poll = self.register_poll(incoming, rpc, &namespace);
         let mut named_active: Option<ClusterName> = None;
         loop {
             if must_wait(row, &namespace) {
@@ -156,6 +161,21 @@ impl Host {
                 }
             }
         }
+    }
+
+    /// Reports the poll of a worker that is connected to this cluster, for preflight checks.
+    fn register_poll(
+        &self,
+        incoming: &IncomingCall,
+        rpc: &dyn ErasedCall,
+        namespace: &Namespace,
+    ) -> Option<Arc<()>> {
+        if rpc.row().long_poll != LongPoll::Task || incoming.redirection.came_over {
+            return None;
+        }
+        let name_bytes_max = self.limits(namespace.name.as_str()).get(&limits::ID_LENGTH);
+        let queue = polled_queue(rpc.message(), namespace, name_bytes_max)?;
+        self.failover_hooks.poll_started(queue)
     }
 
     fn call(&self, incoming: &IncomingCall, row: &Rpc, namespace: Arc<Namespace>) -> Call {
@@ -285,7 +305,11 @@ impl Host {
         };
         let mut forward = std::pin::pin!(forward);
         if !is_long {
-            return Ended::Answered(forward.await);
+            return tokio::select! {
+                biased;
+                answered = forward => Ended::Answered(answered),
+                ended = self.abandon_after_failover(cluster, call, rpc.row()) => ended,
+            };
         }
         tokio::select! {
             biased;
@@ -299,6 +323,27 @@ impl Host {
         match timeout(LEAVE_GRACE, forward).await {
             Ok(Ok(answer)) if !answer.is_empty() => Ended::Answered(Ok(answer)),
             Ok(_) | Err(_) => Ended::Moved,
+        }
+    }
+
+    /// Ends a call that `cluster` has not answered soon after it stopped being active.
+    async fn abandon_after_failover(&self, cluster: &ClusterName, call: &Call, row: &Rpc) -> Ended {
+        let mut namespace = call.namespace.clone();
+        loop {
+            self.moved(&namespace).await;
+            tokio::time::sleep(FORWARD_GRACE).await;
+            namespace = self.newest(namespace);
+            // The call may have gone to the new active cluster before this host knew of it.
+            if namespace.active_cluster != *cluster {
+                break;
+            }
+        }
+        match row.access {
+            Access::ReadOnly => Ended::Moved,
+            // The write may have happened, so only the client can decide to repeat it.
+            _ => Ended::Answered(Err(status::unavailable(format!(
+                "Cluster {cluster} did not respond and is no longer active. Please try again."
+            )))),
         }
     }
 

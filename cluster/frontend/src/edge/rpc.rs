@@ -29,6 +29,15 @@ pub(crate) trait ServeHere: Rpc {
         false
     }
 
+    /// Like [`Self::serve`], for RPCs that need the caller's headers and identity.
+    fn serve_for(
+        self,
+        host: &Host,
+        _caller: Request<()>,
+    ) -> impl Future<Output = Result<Self::Answer, Status>> + Send {
+        self.serve(host)
+    }
+
     /// Validates and answers.
     fn serve(self, host: &Host) -> impl Future<Output = Result<Self::Answer, Status>> + Send;
 }
@@ -92,6 +101,9 @@ pub(crate) trait Serve: Rpc {
 pub(crate) trait ErasedCall: Send + Sync {
     /// Its row of the table of RPCs.
     fn row(&self) -> &'static proto_rpcs::Rpc;
+
+    /// The request.
+    fn message(&self) -> &dyn Any;
 
     /// The namespace that it names; empty when it names none.
     fn namespace(&self) -> &str;
@@ -194,6 +206,10 @@ impl<R: Serve> ErasedCall for TypedCall<R> {
 
     fn workflow_id(&self) -> Option<&str> {
         self.0.workflow_id()
+    }
+
+    fn message(&self) -> &dyn Any {
+        &self.0
     }
 
     fn begins_on(&self) -> Option<&str> {

@@ -146,6 +146,15 @@ impl ServeHere for UpdateNamespaceRequest {
         is_active && *self == announcement
     }
 
+    async fn serve_for(
+        self,
+        host: &Host,
+        caller: tonic::Request<()>,
+    ) -> Result<UpdateNamespaceResponse, Status> {
+        check_name(host, &self.namespace)?;
+        Box::pin(super::failover::update(self, host, caller)).await
+    }
+
     fn is_for_cluster_admins(&self, host: &Host) -> bool {
         let replication = self.replication_config.as_ref();
         replication.is_some_and(|config| !config.active_cluster_name.is_empty())

@@ -6,7 +6,10 @@ use cluster_rpc::{proxy::Proxies, web::WebClient};
 use cluster_runtime::{Env, Metrics, Settings, SharedNetwork, Tasks};
 
 use super::{Health, memory::MemoryBudget};
-use crate::{config::NodeConfig, dynamic, metrics_endpoint::Endpoint, tls::Certificates};
+use crate::{
+    active_health::ActiveHealth, config::NodeConfig, dynamic, metrics_endpoint::Endpoint,
+    tls::Certificates,
+};
 
 pub(super) struct Ground {
     pub(super) settings: Settings,
@@ -47,12 +50,14 @@ impl Ground {
         network: &SharedNetwork,
         at: SocketAddr,
         health: &Health,
+        active: &ActiveHealth,
         tasks: &Tasks,
     ) -> anyhow::Result<SocketAddr> {
         let endpoint = Endpoint {
             metrics: self.metrics.clone(),
             exporter: crate::legacy_metrics::Exporter::new(self.metrics.clone()),
             health: health.clone(),
+            active: active.clone(),
             certificates: self.certificates.in_use.clone(),
         };
         let tls = self.certificates.metrics.clone();

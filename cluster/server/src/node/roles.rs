@@ -27,10 +27,7 @@ use proto_services::{
         history::v1::history_service_server::HistoryServiceServer,
         matching::v1::matching_service_server::MatchingServiceServer,
         nexus::v1::nexus_service_server::NexusServiceServer,
-        replication::v1::{
-            replication_apply_service_server::ReplicationApplyServiceServer,
-            replication_extension_service_server::ReplicationExtensionServiceServer,
-        },
+        replication::v1::replication_apply_service_server::ReplicationApplyServiceServer,
     },
     temporal::{
         api::{
@@ -47,14 +44,16 @@ use replication::{
     recovery::{RecoveryDeps, peer_check},
     service::{HostDeps, ReplicationHost},
 };
-use replication_failover::{Extension, ExtensionDeps, Switchovers};
 use replication_peer::{dlq::ReplicationDlq, replaced::ReplacedCopies};
 use replication_verify::{results::VerificationStore, resync::ResyncDeps};
 use tonic::service::RoutesBuilder;
 
 use crate::{
     config::{DatastoreConfig, NodeConfig, RedirectionPolicy},
-    node::context::NodeContext,
+    node::{
+        context::NodeContext,
+        failover::{self, FailoverState},
+    },
 };
 
 /// Roles that run.
@@ -336,6 +335,7 @@ fn worker(
         ),
         tasks: tasks.clone(),
     });
+    failover::start_jobs(context, membership, &tasks);
     replication::recovery::start(recovery(context, membership), &tasks);
     replication_verify::resync::start(ResyncDeps {
         store: VerificationStore::new(context.store.queue.clone()),
@@ -361,6 +361,7 @@ fn frontend(
     running: &mut Running,
     tasks: &Tasks,
 ) {
+    let failover = FailoverState::start(context, membership, tasks);
     let frontend = Frontend::new(FrontendDeps {
         registry: context.registry.clone(),
         manager: context.manager.clone(),
@@ -386,6 +387,7 @@ fn frontend(
                 settings: context.settings.clone(),
             })),
         },
+        failover_hooks: failover.clone(),
         policy: match config.redirection {
             RedirectionPolicy::Noop => ForwardingPolicy::Noop,
             RedirectionPolicy::SelectedApisForwarding => ForwardingPolicy::Selected,
@@ -426,34 +428,7 @@ fn frontend(
         INTERNAL_MESSAGE_BYTES_MAX
     ));
     replication_peer::releases::start(context.remotes(), tasks);
-    let extension = Extension::new(ExtensionDeps {
-        replaced: ReplacedCopies::new(context.store.record.clone()),
-        roster: context.roster(membership),
-        switchovers: Switchovers {
-            verifications: VerificationStore::new(context.store.queue.clone()),
-            settings: context.settings.clone(),
-            manager: context.manager.clone(),
-            clusters: context.clusters.clone(),
-            shards: clients.replication.clone(),
-            remotes: context.remotes(),
-            env: context.env.clone(),
-        },
-        dead_letters: ReplicationDlq::new(
-            context.store.queue.clone(),
-            context.clusters.current_name(),
-        ),
-        registry: context.registry.clone(),
-        audit: context.audit.clone(),
-        tasks: tasks.child("frontend"),
-        warnings: {
-            let certificates = context.certificates.in_use.clone();
-            Arc::new(move || certificates.ending())
-        },
-    });
-    mount.add_service(tuned!(
-        ReplicationExtensionServiceServer::from_arc(extension),
-        INTERNAL_MESSAGE_BYTES_MAX
-    ));
+    failover.mount(context, membership, &clients.replication, &mut mount, tasks);
     running.routes.insert(Role::Frontend, mount);
 }
 

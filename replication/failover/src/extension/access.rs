@@ -28,7 +28,7 @@ impl Extension {
     }
 
     /// The namespace that a request names, if it exists and the caller may ask about it.
-    pub(super) async fn named<T>(
+    pub(crate) async fn named<T>(
         &self,
         request: &Request<T>,
         name: &str,
@@ -43,7 +43,7 @@ impl Extension {
     }
 
     /// The same by id.
-    pub(super) async fn of_id<T>(
+    pub(crate) async fn of_id<T>(
         &self,
         request: &Request<T>,
         id: &str,

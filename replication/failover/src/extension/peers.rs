@@ -119,7 +119,7 @@ async fn reach(remotes: &Remotes, cluster: &ClusterName) -> Result<(), Status> {
     releases::describe(remotes, cluster).await.map(drop)
 }
 
-async fn last_contact(remotes: &Remotes, peer: &ClusterInfo) -> PeerStatus {
+pub(crate) async fn last_contact(remotes: &Remotes, peer: &ClusterInfo) -> PeerStatus {
     let last = match remotes.contacts() {
         Some(contacts) => contacts.last(&peer.name).await,
         None => None,

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use super::{Run, Stop, refused};
 
 /// A target that is further behind than this does not get to the hold.
-const LAG_MAX: Duration = Duration::from_secs(10);
+pub(crate) const LAG_MAX: Duration = Duration::from_secs(10);
 /// How long a stream may be away that is only being renewed.
 const REOPENED_WITHIN: Duration = Duration::from_secs(1);
 /// How long the rehearsal of a freeze may take.

@@ -1,0 +1,76 @@
+//! What the frontend reports to the failover service.
+
+use std::{any::Any, sync::Arc};
+
+use async_trait::async_trait;
+use cluster_audit::Actor;
+use namespaces::Namespace;
+use proto_messages::{
+    meridian::failover::v1::TaskQueueFacts,
+    temporal::api::{
+        enums::v1::{TaskQueueKind, TaskQueueType},
+        workflowservice::v1::{
+            PollActivityTaskQueueRequest, PollNexusTaskQueueRequest, PollWorkflowTaskQueueRequest,
+        },
+    },
+};
+
+/// Receives the events that preflight checks and failover records need.
+#[async_trait]
+pub trait FailoverHooks: Send + Sync {
+    /// A worker that is connected to this cluster polls a queue, until the result is dropped.
+    fn poll_started(&self, queue: TaskQueueFacts) -> Option<Arc<()>>;
+
+    /// An `UpdateNamespace` call made `target` active with `version`.
+    async fn failed_over(&self, actor: &Actor, before: &Namespace, target: &str, version: i64);
+}
+
+/// Returns the queue that `request` polls, unless the queue belongs to a single worker.
+pub(crate) fn polled_queue(
+    request: &dyn Any,
+    namespace: &Namespace,
+    name_bytes_max: usize,
+) -> Option<TaskQueueFacts> {
+    let (kind, queue, deployment) =
+        if let Some(poll) = request.downcast_ref::<PollWorkflowTaskQueueRequest>() {
+            (
+                TaskQueueType::Workflow,
+                &poll.task_queue,
+                &poll.deployment_options,
+            )
+        } else if let Some(poll) = request.downcast_ref::<PollActivityTaskQueueRequest>() {
+            (
+                TaskQueueType::Activity,
+                &poll.task_queue,
+                &poll.deployment_options,
+            )
+        } else {
+            let poll = request.downcast_ref::<PollNexusTaskQueueRequest>()?;
+            (
+                TaskQueueType::Nexus,
+                &poll.task_queue,
+                &poll.deployment_options,
+            )
+        };
+    let is_shared = |kind| matches!(kind, TaskQueueKind::Unspecified | TaskQueueKind::Normal);
+    let queue = queue
+        .as_ref()
+        .filter(|queue| is_shared(queue.kind()) && !queue.name.is_empty())?;
+    let deployment = deployment.clone().unwrap_or_default();
+    // The request is validated later, possibly by another cluster.
+    let names = [
+        &queue.name,
+        &deployment.deployment_name,
+        &deployment.build_id,
+    ];
+    names
+        .iter()
+        .all(|name| name.len() <= name_bytes_max)
+        .then(|| TaskQueueFacts {
+            name: queue.name.clone(),
+            r#type: kind.into(),
+            namespace_id: namespace.id.to_string(),
+            deployment_name: deployment.deployment_name,
+            build_id: deployment.build_id,
+        })
+}

@@ -1,0 +1,70 @@
+//! `UpdateNamespace` calls that change the active cluster.
+
+use cluster_rpc::{origin, status};
+use namespaces::{
+    Namespace,
+    rules::{ReplicationChange, Update},
+};
+use proto_messages::temporal::api::workflowservice::v1::{
+    UpdateNamespaceRequest, UpdateNamespaceResponse,
+};
+use tonic::{Request, Status};
+
+use crate::{edge::ServeHere, frontend::Host, refusal};
+
+/// Serves the update, and records it if it is a failover.
+pub(super) async fn update(
+    request: UpdateNamespaceRequest,
+    host: &Host,
+    caller: Request<()>,
+) -> Result<UpdateNamespaceResponse, Status> {
+    let config = request.replication_config.as_ref();
+    let target = config
+        .map(|c| c.active_cluster_name.clone())
+        .unwrap_or_default();
+    if target.is_empty() {
+        return request.serve(host).await;
+    }
+    let before = host.manager.get(&request.namespace.as_str().into()).await;
+    let before = before.map_err(refusal::of_change)?;
+    if let Some(version) = caller.metadata().get(origin::ANNOUNCED_VERSION_HEADER) {
+        let version = version.to_str().ok().and_then(|text| text.parse().ok());
+        let version = version.ok_or_else(|| {
+            status::invalid_argument("The announced failover version is not a number.")
+        })?;
+        return accept_announcement(host, &before, target, version).await;
+    }
+    let response = request.serve(host).await?;
+    if before.is_global && before.failover_version.get() != response.failover_version {
+        let actor = origin::actor(caller.metadata(), caller.extensions());
+        host.failover_hooks
+            .failed_over(&actor, &before, &target, response.failover_version)
+            .await;
+    }
+    Ok(response)
+}
+
+/// Applies the end of another cluster's switchover, unless this cluster is already at or past it.
+/// A late announcement would otherwise undo a later failover.
+async fn accept_announcement(
+    host: &Host,
+    stored: &Namespace,
+    target: String,
+    version: i64,
+) -> Result<UpdateNamespaceResponse, Status> {
+    if stored.failover_version.get() < version {
+        let update = Update {
+            replication: ReplicationChange {
+                active_cluster: target.into(),
+                expected_version: Some(stored.notification_version),
+                ..Default::default()
+            },
+            ..Default::default()
+        };
+        host.manager
+            .update(&stored.name, update)
+            .await
+            .map_err(refusal::of_change)?;
+    }
+    Ok(UpdateNamespaceResponse::default())
+}

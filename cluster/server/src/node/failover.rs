@@ -1,0 +1,143 @@
+//! Wires the failover service to the frontend and worker roles.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use cluster_audit::Actor;
+use cluster_frontend::FailoverHooks;
+use cluster_membership::Membership;
+use cluster_rpc::{INTERNAL_MESSAGE_BYTES_MAX, ReplicationClient, tuned};
+use cluster_runtime::Tasks;
+use namespaces::Namespace;
+use proto_messages::meridian::failover::v1::TaskQueueFacts;
+use proto_services::meridian::{
+    failover::v1::failover_service_server::FailoverServiceServer,
+    replication::v1::replication_extension_service_server::ReplicationExtensionServiceServer,
+};
+use replication_failover::{
+    Extension, ExtensionDeps, FailoverDeps, Failovers, OperationLog, PolledQueues, Switchovers,
+    watermark::{WatermarkPoller, WatermarkStore},
+    webhook::Webhook,
+};
+use replication_peer::{dlq::ReplicationDlq, replaced::ReplacedCopies};
+use replication_verify::results::VerificationStore;
+use tonic::service::RoutesBuilder;
+
+use super::context::NodeContext;
+
+/// The state that the frontend shares with the failover service.
+pub(super) struct FailoverState {
+    operations: OperationLog,
+    polled_queues: PolledQueues,
+}
+
+impl FailoverState {
+    pub(super) fn start(
+        context: &NodeContext,
+        membership: &Membership,
+        tasks: &Tasks,
+    ) -> Arc<Self> {
+        let (records, env) = (&context.store.record, &context.env);
+        let tasks = tasks.child("failover");
+        Arc::new(Self {
+            polled_queues: PolledQueues::start(
+                records.clone(),
+                membership.clone(),
+                env.clock.clone(),
+                &tasks,
+            ),
+            operations: OperationLog::new(records.clone(), context.remotes(), env.clone(), tasks),
+        })
+    }
+
+    /// Adds the replication extension service and the failover service to a frontend's routes.
+    pub(super) fn mount(
+        &self,
+        context: &NodeContext,
+        membership: &Membership,
+        shards: &ReplicationClient,
+        mount: &mut RoutesBuilder,
+        tasks: &Tasks,
+    ) {
+        let extension = Extension::new(ExtensionDeps {
+            operations: self.operations.clone(),
+            replaced: ReplacedCopies::new(context.store.record.clone()),
+            roster: context.roster(membership),
+            switchovers: Switchovers {
+                verifications: VerificationStore::new(context.store.queue.clone()),
+                settings: context.settings.clone(),
+                manager: context.manager.clone(),
+                clusters: context.clusters.clone(),
+                shards: shards.clone(),
+                remotes: context.remotes(),
+                env: context.env.clone(),
+            },
+            dead_letters: ReplicationDlq::new(
+                context.store.queue.clone(),
+                context.clusters.current_name(),
+            ),
+            registry: context.registry.clone(),
+            audit: context.audit.clone(),
+            tasks: tasks.child("frontend"),
+            warnings: {
+                let certificates = context.certificates.in_use.clone();
+                Arc::new(move || certificates.ending())
+            },
+        });
+        mount.add_service(tuned!(
+            ReplicationExtensionServiceServer::from_arc(extension.clone()),
+            INTERNAL_MESSAGE_BYTES_MAX
+        ));
+        mount.add_service(tuned!(
+            FailoverServiceServer::from_arc(self.service(context, extension)),
+            INTERNAL_MESSAGE_BYTES_MAX
+        ));
+    }
+
+    fn service(&self, context: &NodeContext, extension: Arc<Extension>) -> Arc<Failovers> {
+        let certificates = context.certificates.in_use.clone();
+        Failovers::new(FailoverDeps {
+            extension,
+            queues: context.store.queue.clone(),
+            watermarks: WatermarkStore::new(context.store.record.clone()),
+            polled_queues: self.polled_queues.clone(),
+            certificates: Box::new(move || certificates.expiries()),
+            target_checks: Vec::new(),
+        })
+    }
+}
+
+#[async_trait]
+impl FailoverHooks for FailoverState {
+    fn poll_started(&self, queue: TaskQueueFacts) -> Option<Arc<()>> {
+        self.polled_queues.poll_started(queue)
+    }
+
+    async fn failed_over(&self, actor: &Actor, before: &Namespace, target: &str, version: i64) {
+        self.operations
+            .record_update(actor, before, target, version)
+            .await;
+    }
+}
+
+/// Starts the jobs of the worker role.
+pub(super) fn start_jobs(context: &NodeContext, membership: &Membership, tasks: &Tasks) {
+    let watermarks = WatermarkPoller {
+        store: WatermarkStore::new(context.store.record.clone()),
+        remotes: context.remotes(),
+        registry: context.registry.clone(),
+        membership: membership.clone(),
+        clock: context.env.clock.clone(),
+    };
+    watermarks.start(tasks);
+    let webhook = Webhook {
+        records: context.store.record.clone(),
+        registry: context.registry.clone(),
+        clusters: context.clusters.clone(),
+        membership: membership.clone(),
+        web: context.web.clone(),
+        settings: context.settings.clone(),
+        clock: context.env.clock.clone(),
+    };
+    webhook.start(tasks);
+}

@@ -1,0 +1,128 @@
+//! The dependencies of the failover service, and the context of one operator's request.
+
+use std::sync::Arc;
+
+use cluster_audit::Actor;
+use cluster_rpc::origin;
+use futures::future::BoxFuture;
+use namespaces::Namespace;
+use proto_ids::{ClusterName, Timestamp};
+use proto_messages::meridian::failover::v1::{CertificateFacts, CheckResult};
+use replication_peer::remotes::Remotes;
+use schema_store::queue::QueueStore;
+use tonic::{Extensions, Request, metadata::MetadataMap};
+
+use crate::{
+    error::FailoverError,
+    extension::{Extension, ExtensionDeps},
+    preflight::polled_queues::PolledQueues,
+    switchover::Switchovers,
+    watermark::WatermarkStore,
+};
+
+/// A preflight check that the target cluster runs on itself. Returns `None` if it does not apply to
+/// the namespace. It must bound its own duration, to about a second.
+pub type TargetCheck =
+    Box<dyn Fn(Arc<Namespace>) -> BoxFuture<'static, Option<CheckResult>> + Send + Sync>;
+
+/// The dependencies of the failover service.
+pub struct FailoverDeps {
+    /// Compares runs and switches over, in this cluster or by forwarding.
+    pub extension: Arc<Extension>,
+    /// The store of the dead-letter queues.
+    pub queues: Arc<dyn QueueStore>,
+    /// How far this cluster is as a standby.
+    pub watermarks: WatermarkStore,
+    /// The task queues that workers poll.
+    pub polled_queues: PolledQueues,
+    /// Lists the certificates that this process uses.
+    pub certificates: Box<dyn Fn() -> Vec<CertificateFacts> + Send + Sync>,
+    /// The preflight checks of other components.
+    pub target_checks: Vec<TargetCheck>,
+}
+
+/// A validated request to move a namespace.
+pub(crate) struct MoveContext {
+    pub deps: Arc<FailoverDeps>,
+    /// As stored when the request arrived.
+    pub namespace: Arc<Namespace>,
+    pub target: ClusterName,
+    metadata: MetadataMap,
+    extensions: Extensions,
+}
+
+impl FailoverDeps {
+    pub(crate) fn services(&self) -> &ExtensionDeps {
+        &self.extension.0
+    }
+
+    pub(crate) fn cluster(&self) -> &Switchovers {
+        &self.services().switchovers
+    }
+
+    pub(crate) fn now(&self) -> Timestamp {
+        Timestamp::from_nanos(self.cluster().env.clock.now_nanos())
+    }
+}
+
+impl MoveContext {
+    pub fn new<T>(
+        deps: Arc<FailoverDeps>,
+        request: &Request<T>,
+        namespace: Arc<Namespace>,
+        target: &str,
+    ) -> Result<Self, FailoverError> {
+        let target = ClusterName::new(target);
+        if !namespace.is_global {
+            return Err(FailoverError::LocalNamespace(namespace.name.clone()));
+        }
+        if !namespace.lives_in(&target) {
+            let clusters: Vec<_> = namespace.clusters.iter().map(|c| c.as_str()).collect();
+            return Err(FailoverError::NotAReplica {
+                namespace: namespace.name.clone(),
+                target,
+                clusters: clusters.join(", "),
+            });
+        }
+        Ok(Self {
+            deps,
+            namespace,
+            target,
+            metadata: origin::onward(request.metadata()),
+            extensions: request.extensions().clone(),
+        })
+    }
+
+    pub fn source(&self) -> &ClusterName {
+        &self.namespace.active_cluster
+    }
+
+    pub fn check_target_is_standby(&self) -> Result<(), FailoverError> {
+        if *self.source() != self.target {
+            return Ok(());
+        }
+        let (name, version) = (self.namespace.name.clone(), self.namespace.failover_version);
+        Err(FailoverError::AlreadyActive(
+            name,
+            self.target.clone(),
+            version,
+        ))
+    }
+
+    pub fn is_here(&self, cluster: &ClusterName) -> bool {
+        *cluster == self.deps.cluster().clusters.current_name()
+    }
+
+    pub fn remotes(&self) -> &Remotes {
+        &self.deps.cluster().remotes
+    }
+
+    pub fn actor(&self) -> Actor {
+        origin::actor(&self.metadata, &self.extensions)
+    }
+
+    /// Builds a request with the operator's credentials, which another cluster checks again.
+    pub fn request<T>(&self, message: T) -> Request<T> {
+        Request::from_parts(self.metadata.clone(), self.extensions.clone(), message)
+    }
+}

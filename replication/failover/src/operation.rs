@@ -1,0 +1,13 @@
+//! Switchovers and forced failovers as stored operations.
+//!
+//! The frontend that receives the request is the [`coordinator`], and the only writer of the
+//! operation's record. The record describes the move but never decides it: the namespace row does.
+//! So nothing resumes an operation whose coordinator died.
+
+pub(crate) mod coordinator;
+mod forced;
+pub(crate) mod journal;
+pub(crate) mod log;
+mod loss_limits;
+mod planned;
+mod store;

@@ -1,0 +1,178 @@
+//! A forced failover: changes the active cluster here, without waiting for replication.
+
+use std::sync::Arc;
+
+use cluster_audit::Action;
+use namespaces::{
+    Namespace, Refusal,
+    rules::{ReplicationChange, Update},
+};
+use proto_messages::meridian::failover::v1::{Outcome, StartOperationRequest};
+use replication_verify::completeness::is_complete;
+
+use super::{
+    journal::{Conclusion, Journal},
+    loss_limits, planned,
+};
+use crate::{context::MoveContext, preflight::evidence::Evidence, switchover::announce};
+
+pub(super) async fn run(
+    context: &MoveContext,
+    request: &StartOperationRequest,
+    evidence: &Evidence,
+    journal: &Journal,
+) -> Conclusion {
+    let forecast = &evidence.forecast;
+    // A running cluster acknowledges more writes after the comparison, unless it has paused them
+    // for its recovery. Only the switchover protocol can then promise that none is lost.
+    let is_paused = evidence
+        .source
+        .facts
+        .as_ref()
+        .is_ok_and(|f| f.is_in_handover && f.recovery.is_some());
+    if request.accept_loss == Some(0)
+        && !is_paused
+        && forecast.comparison.as_ref().is_some_and(is_complete)
+    {
+        return match planned::run(context, request, journal).await {
+            Conclusion(outcome @ (Outcome::Refused | Outcome::RolledBack), cause) => Conclusion(
+                outcome,
+                format!("--accept-loss is 0, which needs a switchover: {cause}"),
+            ),
+            conclusion => conclusion,
+        };
+    }
+    match loss_limits::check(request, forecast) {
+        Err(refusal) => refusal,
+        Ok(()) if request.dry_run => Conclusion(Outcome::Ready, String::new()),
+        Ok(()) => activate(context, request, journal).await,
+    }
+}
+
+/// Resumes writes in the cluster that is already active.
+pub(super) async fn end_handover(
+    context: &MoveContext,
+    request: &StartOperationRequest,
+    journal: &Journal,
+) -> Conclusion {
+    if request.accept_unknown && !request.dry_run {
+        return activate(context, request, journal).await;
+    }
+    let (name, target) = (&context.namespace.name, &context.target);
+    let recovery = context
+        .deps
+        .cluster()
+        .clusters
+        .current()
+        .recovery([&*context.namespace]);
+    let recovery = recovery
+        .map(|r| format!(". {}", r.description))
+        .unwrap_or_default();
+    let detail = format!(
+        "writes to {name} are paused in {target} (handover). If the database of {target} was \
+         restored from a backup, another cluster may have newer data: fail over to that cluster \
+         with --to, then switch back with a switchover. To make {target} active anyway with a \
+         higher failover version, pass --accept-unknown; conflicting writes in other clusters then \
+         lose. See docs/runbooks/restored-database.md{recovery}"
+    );
+    Conclusion(Outcome::LossUnknown, detail)
+}
+
+async fn activate(
+    context: &MoveContext,
+    request: &StartOperationRequest,
+    journal: &Journal,
+) -> Conclusion {
+    let (audit, name, target) = (
+        &context.deps.services().audit,
+        &context.namespace.name,
+        &context.target,
+    );
+    let mut actor = context.actor();
+    actor.why.clone_from(&request.reason);
+    // Audit queries find every forced failover under this name, whichever client requested it.
+    let action = Action {
+        what: "UpdateNamespace".to_owned(),
+        namespace: name.to_string(),
+        target: name.to_string(),
+        before: context.namespace.brief(),
+    };
+    let begun = match audit.begin(&actor, action).await {
+        Ok(begun) => begun,
+        Err(error) => return failure(&error.into()),
+    };
+    let changed = match change_active(context).await {
+        Ok(changed) => changed,
+        Err(refusal) => {
+            audit
+                .end(begun, Some(&refusal.to_string()), String::new())
+                .await;
+            return failure(&refusal);
+        }
+    };
+    journal.changed_active(target.as_str(), changed.failover_version.get());
+    let after = format!(
+        "{}; forced failover {}",
+        changed.brief(),
+        journal.snapshot().id
+    );
+    audit.end(begun, None, after).await;
+    if !context.is_here(target) {
+        if let Err(error) = announce::wait_until_active(context.remotes(), &changed).await {
+            return Conclusion(
+                Outcome::Open,
+                announce::unconfirmed(&changed, target, error.message()),
+            );
+        }
+        journal.step("announce", format!("{target} confirmed the change"));
+    }
+    Conclusion(Outcome::Done, String::new())
+}
+
+/// Makes the target active, unless another failover has happened since the checks.
+async fn change_active(context: &MoveContext) -> Result<Arc<Namespace>, Refusal> {
+    let manager = &context.deps.cluster().manager;
+    let mut known = context.namespace.clone();
+    loop {
+        let update = Update {
+            replication: ReplicationChange {
+                active_cluster: context.target.clone(),
+                expected_version: Some(known.notification_version),
+                ..Default::default()
+            },
+            ..Default::default()
+        };
+        let refusal = match manager.update(&known.name, update).await {
+            Ok(changed) => return Ok(changed),
+            Err(refusal) => refusal,
+        };
+        let stored = manager.get_by_id(&known.id).await?;
+        if stored.notification_version == known.notification_version {
+            return Err(refusal);
+        }
+        // The write may have committed although its response was lost.
+        if stored.active_cluster == context.target && !stored.handover {
+            return Ok(stored);
+        }
+        if stored.failover_version != known.failover_version {
+            return Err(Refusal::Precondition(format!(
+                "{} became active during the checks; repeat the command if it still applies",
+                stored.active_cluster
+            )));
+        }
+        known = stored;
+    }
+}
+
+fn failure(refusal: &Refusal) -> Conclusion {
+    match refusal {
+        Refusal::Invalid(_)
+        | Refusal::Precondition(_)
+        | Refusal::NamespaceNotFound(_)
+        | Refusal::ClusterNotFound(_) => Conclusion(Outcome::Refused, refusal.to_string()),
+        _ => Conclusion(
+            Outcome::Interrupted,
+            format!("{refusal}. Run `meridian namespace describe` to see which cluster is active"),
+        ),
+    }
+}

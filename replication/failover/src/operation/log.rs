@@ -1,0 +1,203 @@
+//! Keeps the record of a running operation current, and copies the finished record to the
+//! namespace's other clusters. A finished record never changes, so copies need no merge.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use cluster_audit::Actor;
+use cluster_runtime::{Env, TaskKind, Tasks, retry};
+use futures::FutureExt;
+use namespaces::Namespace;
+use parking_lot::Mutex;
+use proto_ids::{ClusterName, Timestamp};
+use proto_messages::{
+    meridian::failover::v1::{
+        CopyOperationRequest, Operation, OperationKind, Outcome, StartOperationRequest,
+    },
+    time,
+};
+use replication_peer::{
+    remotes::{self, Remotes},
+    tally::is_passing,
+};
+use schema_store::record::RecordStore;
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, timeout},
+};
+
+use super::{
+    journal::{Conclusion, Journal},
+    store::{OperationStore, new_id},
+};
+use crate::{error::FailoverError, peer};
+
+/// How often the record of a running operation is stored. This also shows that it still runs.
+const SAVE_INTERVAL: Duration = Duration::from_millis(500);
+const LONG_POLL: Duration = Duration::from_secs(5);
+const COPY_TIMEOUT: Duration = Duration::from_secs(10);
+const COPY_RETRY: retry::Policy = retry::Policy {
+    within: Some(Duration::from_secs(86_400)),
+    ..retry::Policy::exponential(Duration::from_secs(1), Duration::from_secs(30))
+};
+
+/// The failover operations of this cluster. Cheap to clone.
+#[derive(Clone)]
+pub struct OperationLog {
+    pub(crate) store: OperationStore,
+    /// The operations that this process coordinates, by id.
+    running: Arc<Mutex<BTreeMap<String, watch::Receiver<Operation>>>>,
+    remotes: Remotes,
+    env: Env,
+    tasks: Tasks,
+}
+
+impl OperationLog {
+    /// Keeps the operations in `store`.
+    pub fn new(store: Arc<dyn RecordStore>, remotes: Remotes, env: Env, tasks: Tasks) -> Self {
+        Self {
+            store: OperationStore::new(store, env.clock.clone()),
+            running: Arc::default(),
+            remotes,
+            env,
+            tasks,
+        }
+    }
+
+    /// Records that an `UpdateNamespace` call made `target` active with `version`.
+    pub async fn record_update(
+        &self,
+        actor: &Actor,
+        before: &Namespace,
+        target: &str,
+        version: i64,
+    ) {
+        let request = StartOperationRequest {
+            namespace: before.name.to_string(),
+            target_cluster: target.to_owned(),
+            kind: OperationKind::NamespaceUpdate.into(),
+            reason: actor.why.clone(),
+            ..Default::default()
+        };
+        let journal = self.journal(actor, before, request);
+        journal.changed_active(target, version);
+        let conclusion = match self.remotes.clusters().current_name().as_str() == target {
+            true => Conclusion(Outcome::Done, String::new()),
+            false => Conclusion(
+                Outcome::Open,
+                format!("UpdateNamespace does not wait for {target} to confirm the change"),
+            ),
+        };
+        self.finish(&journal, &before.clusters, conclusion).await;
+    }
+
+    /// Creates an operation in memory.
+    pub(crate) fn journal(
+        &self,
+        actor: &Actor,
+        namespace: &Namespace,
+        request: StartOperationRequest,
+    ) -> Journal {
+        let now = Timestamp::from_nanos(self.env.clock.now_nanos());
+        let operation = Operation {
+            id: new_id(now, self.env.random.number()),
+            namespace_id: namespace.id.to_string(),
+            request: Some(request),
+            coordinator: self.remotes.clusters().current_name().to_string(),
+            actor: actor.who.clone(),
+            source_cluster: namespace.active_cluster.to_string(),
+            source_version: namespace.failover_version.get(),
+            outcome: Outcome::Running.into(),
+            start_time: Some(time::to_proto(now)),
+            ..Default::default()
+        };
+        Journal::new(operation, self.env.clock.clone())
+    }
+
+    /// Runs `work` to its end, even if the caller disconnects, and stores its journal.
+    pub(crate) fn spawn(
+        &self,
+        journal: Journal,
+        clusters: Vec<ClusterName>,
+        work: impl Future<Output = Conclusion> + Send + 'static,
+    ) {
+        let (log, id) = (self.clone(), journal.snapshot().id);
+        self.running
+            .lock()
+            .insert(id.clone(), journal.operation.subscribe());
+        self.tasks.spawn(TaskKind::Request, "failover", async move {
+            let (running, mut ended) = watch::channel(());
+            // A write is never cancelled, so that none is in flight during the final write.
+            let save = async {
+                while timeout(SAVE_INTERVAL, ended.changed()).await.is_err() {
+                    log.save(&journal.snapshot()).await;
+                }
+            };
+            let (conclusion, ()) = tokio::join!(work.inspect(|_| drop(running)), save);
+            log.finish(&journal, &clusters, conclusion).await;
+            log.running.lock().remove(&id);
+        });
+    }
+
+    /// Returns an operation. With `known_steps`, waits a few seconds for another step or the end.
+    pub(crate) async fn get(
+        &self,
+        namespace_id: &str,
+        id: &str,
+        known_steps: Option<usize>,
+    ) -> Result<Operation, FailoverError> {
+        let is_new = |operation: &Operation| {
+            operation.outcome() != Outcome::Running
+                || known_steps.is_none_or(|known| known < operation.steps.len())
+        };
+        let deadline = Instant::now() + LONG_POLL;
+        let running = self.running.lock().get(id).cloned();
+        if let Some(mut running) = running.filter(|r| r.borrow().namespace_id == namespace_id) {
+            let is_abandoned = matches!(
+                timeout(LONG_POLL, running.wait_for(is_new)).await,
+                Ok(Err(_))
+            );
+            if !is_abandoned {
+                return Ok(running.borrow().clone());
+            }
+        }
+        loop {
+            let stored = self.store.get(namespace_id, id).await?;
+            if is_new(&stored) || deadline <= Instant::now() {
+                return Ok(stored);
+            }
+            sleep(SAVE_INTERVAL / 2).await;
+        }
+    }
+
+    async fn finish(&self, journal: &Journal, clusters: &[ClusterName], conclusion: Conclusion) {
+        let operation = journal.finished(conclusion);
+        self.save(&operation).await;
+        for remote in self.remotes.clusters().remotes() {
+            if clusters.contains(&remote.name) && peer::has_service(remote.release.as_ref()) {
+                let copy = copy(self.remotes.clone(), remote.name.clone(), operation.clone());
+                self.tasks
+                    .spawn(TaskKind::Background, "failover-copy", copy);
+            }
+        }
+        journal.edit(|published| *published = operation);
+    }
+
+    /// A failed write must not stop a failover.
+    async fn save(&self, operation: &Operation) {
+        if let Err(error) = self.store.update(operation).await {
+            tracing::warn!(operation = operation.id, %error, "cannot store the failover operation");
+        }
+    }
+}
+
+async fn copy(remotes: Remotes, cluster: ClusterName, operation: Operation) {
+    let attempt = || async {
+        let operation = Some(operation.clone());
+        let request = remotes::request(CopyOperationRequest { operation });
+        let mut client = peer::client(&remotes, &cluster)?;
+        peer::within(COPY_TIMEOUT, &cluster, client.copy_operation(request)).await
+    };
+    if let Err(error) = retry::retry(&COPY_RETRY, is_passing, attempt).await {
+        tracing::info!(operation = operation.id, remote_cluster = %cluster, %error, "cannot copy the failover operation");
+    }
+}

@@ -1,0 +1,12 @@
+//! Checks whether a namespace can move to another cluster.
+//!
+//! Each cluster reports [`facts`] about itself. The addressed cluster collects them as
+//! [`evidence`] ([`gather`], [`loss`]), and the [`checks`] are pure functions of that evidence.
+
+pub(crate) mod checks;
+pub(crate) mod evidence;
+pub(crate) mod facts;
+pub(crate) mod finding;
+pub(crate) mod gather;
+pub(crate) mod loss;
+pub(crate) mod polled_queues;

@@ -1,0 +1,153 @@
+//! Checks whether the target has the namespace's data.
+
+use cluster_runtime::terminal::counted;
+use replication_verify::completeness;
+
+use crate::{
+    preflight::{
+        evidence::{Evidence, Side, Streams},
+        finding::Finding,
+    },
+    switchover::forecast::LAG_MAX,
+};
+
+pub(crate) const REPLICATION_DLQ: &str = "replication-dlq";
+
+const RESTORE_RUNBOOK: &str = "Follow docs/runbooks/restored-database.md";
+
+pub(super) fn source_responds(evidence: &Evidence) -> Result<Finding, Finding> {
+    let remedy = "Restore the cluster or the link, or run `meridian namespace failover`";
+    Ok(responds(&evidence.source, remedy))
+}
+
+pub(super) fn target_responds(evidence: &Evidence) -> Result<Finding, Finding> {
+    let remedy = "Start the target, or set --address to its frontend";
+    Ok(responds(&evidence.target, remedy))
+}
+
+fn responds(side: &Side, remedy: &str) -> Finding {
+    match &side.probe {
+        Ok(probe) => Finding::pass(format!("{} responds", side.name))
+            .with("round_trip_ms", probe.round_trip.as_millis()),
+        Err(error) => Finding::fail(error.message(), remedy),
+    }
+}
+
+pub(super) fn target_database(evidence: &Evidence) -> Result<Finding, Finding> {
+    if let Some(stale) = evidence.forecast.comparison.as_ref().filter(|c| c.old_copy) {
+        return Ok(Finding::fail(&stale.unknown, RESTORE_RUNBOOK));
+    }
+    Ok(
+        match &evidence.target.facts_for("target-database")?.recovery {
+            Some(recovery) => Finding::fail(&recovery.description, RESTORE_RUNBOOK),
+            None => Finding::pass("no rollback detected"),
+        },
+    )
+}
+
+pub(super) fn backfill(evidence: &Evidence) -> Result<Finding, Finding> {
+    let target = &evidence.target.name;
+    match evidence.forecast.target_is_partial {
+        Some(false) => Ok(Finding::pass(format!("{target} is a full replica"))),
+        Some(true) => Ok(Finding::fail(
+            format!("{target} is a partial replica"),
+            "Wait for the backfill, or force a failover with --accept-partial",
+        )),
+        None => Err(evidence
+            .target
+            .unknown("cannot read the namespace in the target")),
+    }
+}
+
+pub(super) fn write_pause(evidence: &Evidence) -> Result<Finding, Finding> {
+    let source = &evidence.source.name;
+    let facts = evidence.source.facts_for("write-pause")?;
+    Ok(match &facts.recovery {
+        Some(recovery) => Finding::fail(&recovery.description, RESTORE_RUNBOOK),
+        None if facts.is_in_handover => Finding::fail(
+            format!("the namespace is in handover in {source}"),
+            "Wait for the running switchover to end",
+        ),
+        None => Finding::pass(format!("{source} accepts writes")),
+    })
+}
+
+fn streams_of(evidence: &Evidence) -> Result<&Streams, Finding> {
+    evidence
+        .streams
+        .as_ref()
+        .map_err(|error| evidence.source.unknown(error.message()))
+}
+
+pub(super) fn streams(evidence: &Evidence) -> Result<Finding, Finding> {
+    let Streams {
+        shards, connected, ..
+    } = *streams_of(evidence)?;
+    let detail = format!("{connected} of {shards} shards are connected");
+    let finding = match connected < shards {
+        true => Finding::fail(detail, "See `meridian replication status`"),
+        false => Finding::pass(detail),
+    };
+    Ok(finding
+        .with("shards", shards)
+        .with("connected_shards", connected))
+}
+
+pub(super) fn lag(evidence: &Evidence) -> Result<Finding, Finding> {
+    let lag = streams_of(evidence)?.lag;
+    let detail = format!("{} ms (limit {} s)", lag.as_millis(), LAG_MAX.as_secs());
+    let finding = match LAG_MAX < lag {
+        true => Finding::fail(detail, "Follow docs/runbooks/replication-lag.md"),
+        false => Finding::pass(detail),
+    };
+    Ok(finding.with("lag_ms", lag.as_millis()))
+}
+
+pub(super) fn runs(evidence: &Evidence) -> Result<Finding, Finding> {
+    let Some(found) = &evidence.forecast.comparison else {
+        return Err(Finding::unknown("not compared", "Run `meridian preflight`"));
+    };
+    if !found.unknown.is_empty() {
+        let mut sides = [&evidence.source, &evidence.target].into_iter();
+        return Err(match sides.find(|side| side.probe.is_err()) {
+            Some(side) => side.unknown(&found.unknown),
+            None => Finding::unknown(&found.unknown, "Repeat when `meridian verify` exits with 0"),
+        });
+    }
+    let target = &evidence.target.name;
+    let finding = if completeness::is_complete(found) {
+        let about = if found.is_estimate { "about " } else { "" };
+        let runs = counted(found.checked_runs, "run");
+        Finding::pass(format!("nothing is missing ({about}{runs} compared)"))
+    } else {
+        Finding::fail(
+            format!(
+                "{target} is missing changes of {}",
+                completeness::names(found)
+            ),
+            "Run `meridian replication repair`; `meridian verify` lists damaged runs",
+        )
+    };
+    Ok(finding
+        .with("compared_runs", found.checked_runs)
+        .with("missing_runs", found.lacking_runs)
+        .with("buffered_runs", found.buffered_runs))
+}
+
+pub(super) fn dead_letters(evidence: &Evidence) -> Result<Finding, Finding> {
+    let (source, target) = (&evidence.source, &evidence.target);
+    let mut count = target.facts_for(REPLICATION_DLQ)?.replication_dead_letters;
+    let mut detail = format!("{count} in {}", target.name);
+    if let Ok(facts) = source.facts_for(REPLICATION_DLQ) {
+        count = count.saturating_add(facts.replication_dead_letters);
+        detail += &format!(", {} in {}", facts.replication_dead_letters, source.name);
+    }
+    let finding = match count {
+        0 => Finding::pass(detail),
+        _ => Finding::fail(
+            detail,
+            "Run `meridian dlq list`, then `meridian dlq replay`",
+        ),
+    };
+    Ok(finding.with("dead_letters", count))
+}

@@ -1,0 +1,69 @@
+//! The input of the checks.
+
+use std::time::Duration;
+
+use proto_ids::{ClusterName, NamespaceName, Release, Timestamp};
+use proto_messages::meridian::failover::v1::{ClusterFacts, LossForecast};
+use tonic::Status;
+
+use super::finding::Finding;
+
+pub(crate) struct Evidence {
+    pub namespace: NamespaceName,
+    pub failover_version: i64,
+    pub time: Timestamp,
+    pub source: Side,
+    pub target: Side,
+    pub streams: Result<Streams, Status>,
+    pub forecast: LossForecast,
+}
+
+/// The active cluster or the target.
+pub(crate) struct Side {
+    pub name: ClusterName,
+    pub probe: Result<Probe, Status>,
+    pub facts: Result<ClusterFacts, Status>,
+    /// The bounds of the cluster's clock minus this host's.
+    pub clock_offset_ms: (i64, i64),
+}
+
+/// The response of a reachable cluster.
+#[derive(Clone)]
+pub(crate) struct Probe {
+    /// `None` for a Temporal cluster.
+    pub release: Option<Release>,
+    pub round_trip: Duration,
+}
+
+/// Replication from the active cluster to the target.
+pub(crate) struct Streams {
+    pub shards: usize,
+    pub connected: usize,
+    pub lag: Duration,
+}
+
+impl Side {
+    /// Returns the facts, or the result of `check` if the facts that it needs are missing.
+    pub fn facts_for(&self, check: &str) -> Result<&ClusterFacts, Finding> {
+        let facts = self
+            .facts
+            .as_ref()
+            .map_err(|error| self.unknown(error.message()))?;
+        facts
+            .errors
+            .get(check)
+            .map_or(Ok(facts), |error| Err(self.unknown(error)))
+    }
+
+    /// The result of a check for which this cluster returned `error`.
+    pub fn unknown(&self, error: &str) -> Finding {
+        let name = &self.name;
+        match self.probe {
+            Ok(_) => Finding::unknown(error, format!("Check this in {name} manually")),
+            Err(_) => Finding::unknown(
+                format!("{name} is unreachable"),
+                format!("Repeat when {name} responds"),
+            ),
+        }
+    }
+}

@@ -1,0 +1,182 @@
+//! Collects the evidence. A cheap probe comes first, and a cluster that fails it is not called
+//! again, so that a frozen cluster costs one short timeout.
+
+use std::time::Duration;
+
+use namespaces::clusters::release;
+use proto_ids::{ClusterName, Release};
+use proto_messages::{
+    meridian::{
+        failover::v1::{ClusterFacts, GetClusterFactsRequest, LossForecast},
+        replication::v1::{GetReplicationStatusRequest, GetShardReplicationStatusRequest},
+    },
+    time,
+};
+use replication_peer::{releases, remotes};
+use tokio::time::Instant;
+use tonic::Status;
+
+use super::{
+    evidence::{Evidence, Probe, Side, Streams},
+    facts, loss,
+};
+use crate::{context::MoveContext, extension::passed_on, peer, settings::PROBE_TIMEOUT};
+
+/// The limit for a cluster that has passed the probe.
+const CALL_TIMEOUT: Duration = Duration::from_secs(4);
+/// The first call can fail on a connection to a process that has since restarted.
+const PROBE_RETRIES: usize = 2;
+const PROBE_BACKOFF: Duration = Duration::from_millis(100);
+
+/// Collects all evidence.
+pub(crate) async fn with_comparison(context: &MoveContext) -> Evidence {
+    let mut evidence = without_comparison(context).await;
+    Box::pin(loss::measure(context, &mut evidence)).await;
+    evidence
+}
+
+/// Collects the evidence for a switchover, which compares the runs itself.
+pub(crate) async fn without_comparison(context: &MoveContext) -> Evidence {
+    let source = async {
+        let probe = probe(context, context.source()).await;
+        let reached = probe.clone();
+        let streams = async {
+            reached?;
+            peer::within(CALL_TIMEOUT, context.source(), streams(context)).await
+        };
+        tokio::join!(side(context, context.source(), probe), streams)
+    };
+    let target = async {
+        let probe = probe(context, &context.target).await;
+        let is_reachable = probe.is_ok();
+        let view = async {
+            match is_reachable {
+                true => loss::view(context, &context.target).await.ok(),
+                false => None,
+            }
+        };
+        tokio::join!(side(context, &context.target, probe), view)
+    };
+    let ((source, streams), (target, view)) = tokio::join!(Box::pin(source), Box::pin(target));
+    let facts = target.facts.as_ref().ok();
+    Evidence {
+        namespace: context.namespace.name.clone(),
+        failover_version: context.namespace.failover_version.get(),
+        time: context.deps.now(),
+        forecast: LossForecast {
+            window: facts.and_then(|facts| facts.window),
+            target_recovery: facts.and_then(|facts| facts.recovery.clone()),
+            target_is_partial: view.map(|view| view.is_partial),
+            ..Default::default()
+        },
+        source,
+        target,
+        streams,
+    }
+}
+
+async fn probe(context: &MoveContext, cluster: &ClusterName) -> Result<Probe, Status> {
+    let own = context.deps.cluster();
+    if context.is_here(cluster) {
+        return Ok(Probe {
+            release: Some(Release {
+                format_level: own.clusters.format_level(),
+                ..Release::clone(&own.env.release)
+            }),
+            round_trip: Duration::ZERO,
+        });
+    }
+    let attempt = || async {
+        let start = Instant::now();
+        let response = releases::describe(&own.remotes, cluster).await?;
+        Ok(Probe {
+            release: release::announced(&response),
+            round_trip: start.elapsed(),
+        })
+    };
+    peer::within(own.settings.get(&PROBE_TIMEOUT), cluster, async {
+        for _ in 0..PROBE_RETRIES {
+            if let Ok(probe) = attempt().await {
+                return Ok(probe);
+            }
+            tokio::time::sleep(PROBE_BACKOFF).await;
+        }
+        attempt().await
+    })
+    .await
+}
+
+async fn side(context: &MoveContext, cluster: &ClusterName, probe: Result<Probe, Status>) -> Side {
+    let before = context.deps.now().millis();
+    let facts = match &probe {
+        Ok(probe) => peer::within(CALL_TIMEOUT, cluster, facts_of(context, cluster, probe)).await,
+        Err(error) => Err(error.clone()),
+    };
+    let after = context.deps.now().millis();
+    let clock = facts.as_ref().ok().and_then(|facts| facts.time);
+    let clock = clock.map_or(before, |at| time::from_proto(&at).millis());
+    Side {
+        name: cluster.clone(),
+        probe,
+        facts,
+        clock_offset_ms: (clock - after, clock - before),
+    }
+}
+
+async fn facts_of(
+    context: &MoveContext,
+    cluster: &ClusterName,
+    probe: &Probe,
+) -> Result<ClusterFacts, Status> {
+    let is_target = *cluster == context.target;
+    if context.is_here(cluster) {
+        return Ok(facts::collect(&context.deps, &context.namespace, is_target).await);
+    }
+    if !peer::has_service(probe.release.as_ref()) {
+        let text = format!("{cluster} does not report this; it needs Meridian 0.4.0 or later");
+        return Err(Status::unimplemented(text));
+    }
+    let request = remotes::request(GetClusterFactsRequest {
+        namespace: context.namespace.name.to_string(),
+        is_target,
+    });
+    let mut client = peer::client(context.remotes(), cluster)?;
+    Ok(client.get_cluster_facts(request).await?.into_inner())
+}
+
+async fn streams(context: &MoveContext) -> Result<Streams, Status> {
+    let (own, source) = (context.deps.cluster(), context.source());
+    let remote_clusters = vec![context.target.to_string()];
+    let (shards, namespaces) = if context.is_here(source) {
+        let request = GetShardReplicationStatusRequest {
+            remote_clusters,
+            ..Default::default()
+        };
+        let status = own.shards.get_shard_replication_status(request).await;
+        (status.shards, status.namespaces)
+    } else {
+        let request = passed_on(context.request(GetReplicationStatusRequest {
+            remote_clusters,
+            by_namespace: true,
+            ..Default::default()
+        }));
+        let mut client = context.deps.extension.client(source)?;
+        let status = client.get_replication_status(request).await?.into_inner();
+        (status.shards, status.namespaces)
+    };
+    let lags = namespaces
+        .iter()
+        .filter(|status| status.namespace_id == context.namespace.id.as_str())
+        .map(|status| time::duration_from_proto(status.lag.as_ref()));
+    Ok(Streams {
+        shards: own
+            .clusters
+            .get(source)
+            .map_or(shards.len(), |c| c.shard_count as usize),
+        connected: shards
+            .iter()
+            .filter(|s| s.remotes.iter().any(|r| r.connected))
+            .count(),
+        lag: lags.max().unwrap_or_default(),
+    })
+}

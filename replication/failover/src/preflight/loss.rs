@@ -1,0 +1,195 @@
+//! Measures what a forced failover would lose, as far as the reachable clusters know.
+
+use std::time::Duration;
+
+use futures::{TryStreamExt, future::join_all};
+use proto_ids::ClusterName;
+use proto_messages::meridian::{
+    failover::v1::OtherReplica,
+    replication::v1::{
+        CheckCompletenessRequest, Completeness, GetNamespaceViewRequest, GetNamespaceViewResponse,
+        ListUnreplicatedRequest, UnreplicatedRun,
+    },
+};
+use proto_services::meridian::replication::v1::replication_extension_service_server::ReplicationExtensionService;
+use replication_verify::completeness::is_complete;
+use tonic::{Code, Status};
+
+use super::evidence::Evidence;
+use crate::{context::MoveContext, extension::peers, peer};
+
+const COMPARISON_TIMEOUT: Duration = Duration::from_secs(8);
+const CALL_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Completes the forecast of `evidence`.
+pub(super) async fn measure(context: &MoveContext, evidence: &mut Evidence) {
+    let (source, target) = (context.source(), &context.target);
+    let comparison = async {
+        match evidence
+            .source
+            .probe
+            .as_ref()
+            .and(evidence.target.probe.as_ref())
+        {
+            Ok(_) => compare(context, None, target).await,
+            Err(error) => unknown(error.message()),
+        }
+    };
+    let unreplicated = async {
+        evidence.source.probe.clone()?;
+        peer::within(CALL_TIMEOUT, source, unreplicated(context)).await
+    };
+    let (mut comparison, unreplicated) = tokio::join!(comparison, unreplicated);
+    if !comparison.unknown.is_empty() {
+        if !comparison.old_copy {
+            comparison.unknown = format!(
+                "cannot compare {source} with {target}: {}",
+                comparison.unknown
+            );
+        }
+        evidence.forecast.other_replicas = other_replicas(context, evidence).await;
+        if let Some(known) = context.remotes().clusters().get(source) {
+            evidence.forecast.last_contact =
+                Some(peers::last_contact(context.remotes(), &known).await);
+        }
+    }
+    let forecast = &mut evidence.forecast;
+    match unreplicated {
+        Ok(runs) => {
+            let events = |run: &UnreplicatedRun| (run.next_event_id - run.first_event_id).max(0);
+            forecast.unreplicated_run_count = runs.len() as i64;
+            forecast.unreplicated_event_count = runs.iter().map(events).sum();
+            forecast.unreplicated_runs = runs;
+        }
+        Err(error) => forecast.unreplicated_error = explain(&error).to_owned(),
+    }
+    add_comparison(evidence, comparison);
+}
+
+pub(crate) fn add_comparison(evidence: &mut Evidence, comparison: Completeness) {
+    // A comparison that finds nothing missing clears the target's flag.
+    if is_complete(&comparison) {
+        evidence.forecast.target_is_partial = Some(false);
+    }
+    evidence.forecast.comparison = Some(comparison);
+}
+
+/// Reads the namespace as `cluster` sees it.
+pub(super) async fn view(
+    context: &MoveContext,
+    cluster: &ClusterName,
+) -> Result<GetNamespaceViewResponse, Status> {
+    let request = context.request(GetNamespaceViewRequest {
+        namespace: context.namespace.name.to_string(),
+        cluster: cluster.to_string(),
+    });
+    let view = context.deps.extension.get_namespace_view(request);
+    Ok(peer::within(CALL_TIMEOUT, cluster, view)
+        .await?
+        .into_inner())
+}
+
+/// Finds the runs of `from` that `to` is missing. `None` is the active cluster.
+async fn compare(
+    context: &MoveContext,
+    from: Option<&ClusterName>,
+    to: &ClusterName,
+) -> Completeness {
+    let request = context.request(CheckCompletenessRequest {
+        namespace: context.namespace.name.to_string(),
+        from_cluster: from.map(ToString::to_string).unwrap_or_default(),
+        to_cluster: to.to_string(),
+        send_again: false,
+    });
+    let result = async {
+        let mut messages = context
+            .deps
+            .extension
+            .check_completeness(request)
+            .await?
+            .into_inner();
+        while let Some(message) = messages.try_next().await? {
+            if let Some(result) = message.result {
+                return Ok(result);
+            }
+        }
+        Err(Status::unavailable("the comparison ended without a result"))
+    };
+    match tokio::time::timeout(COMPARISON_TIMEOUT, result).await {
+        Ok(result) => result.unwrap_or_else(|error| unknown(explain(&error))),
+        Err(_) => unknown(&format!(
+            "the comparison did not finish within {COMPARISON_TIMEOUT:?}"
+        )),
+    }
+}
+
+/// Never returns an empty text, which would mean success.
+fn explain(error: &Status) -> &str {
+    match (error.code(), error.message()) {
+        (Code::Unimplemented, _) => "Temporal clusters do not report this",
+        (code, "") => code.description(),
+        (_, message) => message,
+    }
+}
+
+fn unknown(reason: &str) -> Completeness {
+    let reason = if reason.is_empty() {
+        "the call failed"
+    } else {
+        reason
+    };
+    Completeness {
+        unknown: reason.to_owned(),
+        ..Default::default()
+    }
+}
+
+async fn unreplicated(context: &MoveContext) -> Result<Vec<UnreplicatedRun>, Status> {
+    let request = context.request(ListUnreplicatedRequest {
+        namespace_id: context.namespace.id.to_string(),
+        remote_cluster: context.target.to_string(),
+        here: false,
+    });
+    let pages = context.deps.extension.list_unreplicated(request).await?;
+    pages
+        .into_inner()
+        .map_ok(|page| page.runs)
+        .try_concat()
+        .await
+}
+
+/// Compares the target with the other standbys. A cluster replicates only its own writes, so the
+/// target does not receive what they have by waiting.
+async fn other_replicas(context: &MoveContext, evidence: &Evidence) -> Vec<OtherReplica> {
+    let (source, target) = (context.source(), &context.target);
+    let mut others: Vec<_> = context.namespace.clusters.iter().collect();
+    if others.len() < 3 {
+        return Vec::new();
+    }
+    // The presumed active cluster may have become a standby without this cluster knowing.
+    others.retain(|c| *c != target && (*c != source || evidence.source.probe.is_ok()));
+    let views: Vec<_> = others
+        .iter()
+        .map(|cluster| view(context, cluster))
+        .collect();
+    let mut comparisons = Vec::new();
+    for (view, cluster) in join_all(views).await.into_iter().zip(others) {
+        let Ok(view) = view else { continue };
+        if cluster == source && view.active_cluster == source.as_str() {
+            return Vec::new();
+        }
+        comparisons.push(async move {
+            let (in_target, in_replica) = tokio::join!(
+                compare(context, Some(cluster), target),
+                compare(context, Some(target), cluster)
+            );
+            OtherReplica {
+                cluster: cluster.to_string(),
+                is_partial: view.is_partial,
+                missing_in_target: Some(in_target),
+                missing_in_replica: Some(in_replica),
+            }
+        });
+    }
+    join_all(comparisons).await
+}

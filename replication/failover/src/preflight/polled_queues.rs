@@ -1,0 +1,150 @@
+//! The task queues that workers poll through this cluster.
+//!
+//! Matching does not know them on a standby, whose frontends forward the polls. So each frontend
+//! tracks its own polls, and stores the list for the cluster's other frontends.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use cluster_membership::{Membership, Role};
+use cluster_runtime::{SharedClock, TaskKind, Tasks};
+use parking_lot::Mutex;
+use proto_ids::{NamespaceId, Timestamp, maps::HashMap};
+use proto_messages::{
+    meridian::failover::v1::{PolledTaskQueues, TaskQueueFacts},
+    time,
+};
+use schema_store::{StoreError, record::RecordStore};
+use tokio::time::Instant;
+
+use crate::records::Records;
+
+/// How long a queue counts as polled after its last poll. A busy worker does not poll.
+const IDLE_MAX: Duration = Duration::from_secs(15);
+const PUBLISH_INTERVAL: Duration = Duration::from_secs(5);
+/// The age from which a host's record is ignored.
+const RECORD_AGE_MAX: Duration = Duration::from_secs(30);
+const QUEUES_MAX: usize = 10_000;
+const HOSTS_MAX: usize = 1_000;
+
+/// Tracks the polls of one frontend. Cheap to clone.
+#[derive(Clone)]
+pub struct PolledQueues {
+    queues: Arc<Mutex<HashMap<TaskQueueFacts, Polls>>>,
+    records: Records<PolledTaskQueues>,
+    membership: Membership,
+    clock: SharedClock,
+}
+
+struct Polls {
+    /// Each open poll holds a clone.
+    open: Arc<()>,
+    last_seen: Instant,
+}
+
+impl PolledQueues {
+    /// Starts publishing this host's list.
+    pub fn start(
+        store: Arc<dyn RecordStore>,
+        membership: Membership,
+        clock: SharedClock,
+        tasks: &Tasks,
+    ) -> Self {
+        let queues = Self {
+            queues: Arc::default(),
+            records: Records::new(store, "polled-task-queues"),
+            membership,
+            clock,
+        };
+        let publisher = queues.clone();
+        tasks.spawn_restarting(TaskKind::Background, "polled-queues", move || {
+            publisher.clone().publish_forever()
+        });
+        queues
+    }
+
+    /// Registers a poll, which is open until the result is dropped.
+    pub fn poll_started(&self, queue: TaskQueueFacts) -> Option<Arc<()>> {
+        let (mut queues, now) = (self.queues.lock(), Instant::now());
+        if QUEUES_MAX <= queues.len() && !queues.contains_key(&queue) {
+            return None;
+        }
+        let polls = queues.entry(queue).or_insert_with(|| Polls {
+            open: Arc::default(),
+            last_seen: now,
+        });
+        polls.last_seen = now;
+        Some(polls.open.clone())
+    }
+
+    /// Lists the namespace's queues on all frontends. A queue can appear more than once.
+    pub async fn list(&self, namespace: &NamespaceId) -> Result<Vec<TaskQueueFacts>, StoreError> {
+        let mut queues = self.local();
+        let others = self.other_frontends();
+        for (host, record) in self.records.list("", None, HOSTS_MAX).await? {
+            if others.contains(&host) && self.is_current(&record) {
+                queues.extend(record.task_queues);
+            }
+        }
+        queues.retain(|queue| queue.namespace_id == namespace.as_str());
+        Ok(queues)
+    }
+
+    /// Drops the idle queues and returns the others.
+    fn local(&self) -> Vec<TaskQueueFacts> {
+        let mut queues = self.queues.lock();
+        queues.retain(|_, polls| {
+            if Arc::strong_count(&polls.open) > 1 {
+                polls.last_seen = Instant::now();
+            }
+            polls.last_seen.elapsed() < IDLE_MAX
+        });
+        queues.keys().cloned().collect()
+    }
+
+    fn other_frontends(&self) -> BTreeSet<String> {
+        let ring = self.membership.ring(Role::Frontend);
+        let others = ring
+            .members()
+            .filter(|member| !self.membership.is_me(member));
+        others.map(|member| member.id.clone()).collect()
+    }
+
+    fn is_current(&self, record: &PolledTaskQueues) -> bool {
+        record
+            .time
+            .is_some_and(|at| self.now().since(time::from_proto(&at)) < RECORD_AGE_MAX)
+    }
+
+    async fn publish_forever(self) {
+        if let Err(error) = self.delete_expired().await {
+            tracing::debug!(%error, "cannot delete the polled task queues of former hosts");
+        }
+        let host = self.membership.me().id.clone();
+        loop {
+            tokio::time::sleep(PUBLISH_INTERVAL).await;
+            let record = PolledTaskQueues {
+                time: Some(time::to_proto(self.now())),
+                task_queues: self.local(),
+            };
+            if !record.task_queues.is_empty()
+                && !self.other_frontends().is_empty()
+                && let Err(error) = self.records.put(&host, &record).await
+            {
+                tracing::debug!(%error, "cannot store the polled task queues");
+            }
+        }
+    }
+
+    async fn delete_expired(&self) -> Result<(), StoreError> {
+        for (host, record) in self.records.list("", None, HOSTS_MAX).await? {
+            if !self.is_current(&record) {
+                self.records.delete(&host).await?;
+            }
+        }
+        Ok(())
+    }
+
+    fn now(&self) -> Timestamp {
+        Timestamp::from_nanos(self.clock.now_nanos())
+    }
+}

@@ -1,0 +1,27 @@
+//! The live settings of failovers.
+
+use std::time::Duration;
+
+use cluster_runtime::{AnyKey, Key};
+
+pub(crate) static PROBE_TIMEOUT: Key<Duration> = Key::new(
+    "frontend.preflightProbeTimeout",
+    Duration::from_millis(1_500),
+    "How long preflight and forced failover wait for another cluster before they consider it down. 0 means the default.",
+)
+.default_if_zero();
+
+pub(crate) static WEBHOOK_URL: Key<String> = Key::new(
+    "worker.failoverWebhookUrl",
+    String::new(),
+    "URL that receives a signed POST request when a namespace becomes active in this cluster. Empty disables the webhook.",
+);
+
+pub(crate) static WEBHOOK_SECRET_FILE: Key<String> = Key::new(
+    "worker.failoverWebhookSecretFile",
+    String::new(),
+    "File on the worker hosts with the secret that signs the failover webhook. The webhook requires it.",
+);
+
+/// The live settings of this crate.
+pub static SETTINGS: &[&dyn AnyKey] = &[&PROBE_TIMEOUT, &WEBHOOK_URL, &WEBHOOK_SECRET_FILE];

@@ -1,0 +1,88 @@
+//! Notifies the target that it is active, and waits for its confirmation.
+
+use std::time::Duration;
+
+use cluster_audit::Actor;
+use cluster_rpc::origin;
+use cluster_runtime::terminal::shell_option;
+use namespaces::Namespace;
+use proto_ids::ClusterName;
+use proto_messages::temporal::api::{
+    replication::v1::NamespaceReplicationConfig,
+    workflowservice::v1::{DescribeNamespaceRequest, UpdateNamespaceRequest},
+};
+use replication_peer::remotes::{self, Remotes};
+use tokio::time::{sleep, timeout};
+use tonic::Status;
+
+pub(crate) const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Repeats the change in the target, which derives the same failover version. Namespace replication
+/// delivers the change too, but later.
+pub(super) async fn announce(
+    remotes: &Remotes,
+    actor: &Actor,
+    changed: &Namespace,
+) -> Result<(), Status> {
+    let mut request = remotes::request(UpdateNamespaceRequest {
+        namespace: changed.name.to_string(),
+        replication_config: Some(NamespaceReplicationConfig {
+            active_cluster_name: changed.active_cluster.to_string(),
+            ..Default::default()
+        }),
+        ..Default::default()
+    });
+    origin::tell(actor, request.metadata_mut());
+    let version = changed.failover_version.get().into();
+    request
+        .metadata_mut()
+        .insert(origin::ANNOUNCED_VERSION_HEADER, version);
+    let mut client = remotes.workflows(&changed.active_cluster)?;
+    tokio::select! {
+        biased;
+        Ok(_) = client.update_namespace(request) => Ok(()),
+        confirmed = wait_until_active(remotes, changed) => confirmed,
+    }
+}
+
+/// Waits until the new active cluster has the failover version of `changed`, or a later one.
+pub(crate) async fn wait_until_active(
+    remotes: &Remotes,
+    changed: &Namespace,
+) -> Result<(), Status> {
+    let mut client = remotes.workflows(&changed.active_cluster)?;
+    let mut cause = Status::unavailable(format!(
+        "no response within {} s",
+        CONFIRMATION_TIMEOUT.as_secs()
+    ));
+    let poll = async {
+        loop {
+            sleep(POLL_INTERVAL).await;
+            let request = remotes::request(DescribeNamespaceRequest {
+                namespace: changed.name.to_string(),
+                ..Default::default()
+            });
+            let described = client.describe_namespace(request).await;
+            cause = match described.map(|response| response.get_ref().failover_version) {
+                Ok(version) if changed.failover_version.get() <= version => return,
+                Ok(version) => {
+                    Status::unavailable(format!("it still has failover version {version}"))
+                }
+                Err(error) => error,
+            };
+        }
+    };
+    timeout(CONFIRMATION_TIMEOUT, poll).await.map_err(|_| cause)
+}
+
+/// Describes a missing confirmation and its remedy.
+pub(crate) fn unconfirmed(namespace: &Namespace, target: &ClusterName, cause: &str) -> String {
+    format!(
+        "{target} has not confirmed that it is active ({cause}). Writes can fail until the clusters \
+         reconnect. To finish now, run `meridian namespace failover {} {}` with --address set to \
+         the target's own frontend",
+        shell_option("--namespace", namespace.name.as_str()),
+        shell_option("--to", target.as_str())
+    )
+}

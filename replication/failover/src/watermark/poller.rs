@@ -1,0 +1,120 @@
+//! The standby's side: requests samples and stores the watermarks.
+//!
+//! The ring assigns each remote cluster to one worker host. If two hosts write during a ring
+//! change, either record is true.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use cluster_membership::{Membership, Role};
+use cluster_runtime::{SharedClock, TaskKind, Tasks, task::Task};
+use namespaces::Registry;
+use proto_ids::{ClusterName, Timestamp};
+use proto_messages::meridian::failover::v1::GetWriteProgressRequest;
+use replication_peer::{
+    dlq::unavailable,
+    remotes::{self, Remotes},
+};
+use tokio::time::sleep;
+use tonic::Status;
+
+use super::{
+    store::{SAMPLE_INTERVAL, WatermarkStore},
+    tracker::Tracker,
+};
+use crate::peer;
+
+const SAMPLE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Under load, some tasks of each sample are in flight. A second sample after this delay usually
+/// confirms them, which narrows the window by most of an interval.
+const CONFIRMATION_DELAY: Duration = Duration::from_millis(100);
+
+/// The background job that keeps the watermarks current.
+#[derive(Clone)]
+pub struct WatermarkPoller {
+    /// Receives the watermarks.
+    pub store: WatermarkStore,
+    /// The clusters to poll.
+    pub remotes: Remotes,
+    /// Shows which clusters are active for a namespace.
+    pub registry: Registry,
+    /// Assigns the clusters to worker hosts.
+    pub membership: Membership,
+    /// The wall clock.
+    pub clock: SharedClock,
+}
+
+impl WatermarkPoller {
+    /// Runs the job until `tasks` stops.
+    pub fn start(self, tasks: &Tasks) {
+        let group = tasks.clone();
+        tasks.spawn_restarting(TaskKind::Background, "watermarks", move || {
+            self.clone().supervise(group.clone())
+        });
+    }
+
+    /// Gives each cluster its own task, so that a frozen cluster delays no other.
+    async fn supervise(self, tasks: Tasks) {
+        let mut running: BTreeMap<ClusterName, Task<()>> = BTreeMap::new();
+        loop {
+            running.retain(|_, task| !task.is_finished());
+            for remote in self.remotes.clusters().remotes() {
+                if !running.contains_key(&remote.name) && self.must_poll(&remote.name) {
+                    let (poller, source) = (self.clone(), remote.name.clone());
+                    let task = tasks.spawn(TaskKind::Background, "watermark", async move {
+                        if let Err(error) = poller.follow(&source).await {
+                            tracing::debug!(remote_cluster = %source, %error, "cannot update the watermarks");
+                        }
+                    });
+                    running.insert(remote.name.clone(), task);
+                }
+            }
+            sleep(SAMPLE_INTERVAL).await;
+        }
+    }
+
+    fn must_poll(&self, source: &ClusterName) -> bool {
+        let ring = self.membership.ring(Role::Worker);
+        let owner = ring.owner(&format!("watermark/{source}"));
+        let known = self.remotes.clusters().get(source);
+        owner.is_some_and(|owner| self.membership.is_me(owner))
+            && known.is_some_and(|known| peer::has_service(known.release.as_ref()))
+            && self
+                .registry
+                .all()
+                .iter()
+                .any(|n| n.active_cluster == *source)
+    }
+
+    async fn follow(&self, source: &ClusterName) -> Result<(), Status> {
+        let (records, key) = (&self.store.0, source.as_str());
+        let stored = records.get(key).await.map_err(unavailable)?;
+        let mut tracker = Tracker::resume(stored.unwrap_or_default());
+        while self.must_poll(source) {
+            let next = sleep(SAMPLE_INTERVAL);
+            self.sample(source, &mut tracker).await?;
+            if !tracker.is_caught_up() {
+                sleep(CONFIRMATION_DELAY).await;
+                self.sample(source, &mut tracker).await?;
+            }
+            records
+                .put(key, &tracker.watermarks)
+                .await
+                .map_err(unavailable)?;
+            next.await;
+        }
+        Ok(())
+    }
+
+    async fn sample(&self, source: &ClusterName, tracker: &mut Tracker) -> Result<(), Status> {
+        let own = self.remotes.clusters().current();
+        let now = Timestamp::from_nanos(self.clock.now_nanos());
+        let request = remotes::request(GetWriteProgressRequest {
+            cluster_name: own.name.to_string(),
+        });
+        let mut client = peer::client(&self.remotes, source)?;
+        let progress =
+            peer::within(SAMPLE_TIMEOUT, source, client.get_write_progress(request)).await?;
+        tracker.observe(progress.into_inner(), &own.cluster_id, now);
+        Ok(())
+    }
+}

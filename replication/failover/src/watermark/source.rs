@@ -1,0 +1,72 @@
+//! The active cluster's side: takes a sample of its shards.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use namespaces::Registry;
+use proto_ids::{ClusterName, Timestamp};
+use proto_messages::{
+    meridian::{
+        failover::v1::{GetWriteProgressResponse, NamespaceWatermark},
+        replication::v1::GetShardReplicationStatusRequest,
+    },
+    time,
+};
+use tonic::Status;
+
+use crate::switchover::Switchovers;
+
+const SHARDS_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Samples the namespaces that are active here and replicated to `standby`.
+pub(crate) async fn progress(
+    cluster: &Switchovers,
+    registry: &Registry,
+    standby: &ClusterName,
+) -> Result<GetWriteProgressResponse, Status> {
+    let own = cluster.clusters.current();
+    // Read before the shards, so that their queues contain every earlier write.
+    let now = Timestamp::from_nanos(cluster.env.clock.now_nanos());
+    let mut namespaces = registry.all();
+    namespaces.retain(|n| n.is_active_in(&own.name) && n.lives_in(standby));
+    let status = cluster
+        .shards
+        .get_shard_replication_status(GetShardReplicationStatusRequest {
+            shard_ids: Vec::new(),
+            remote_clusters: vec![standby.to_string()],
+            streams_only: true,
+        });
+    let mut shards = tokio::time::timeout(SHARDS_TIMEOUT, status)
+        .await
+        .unwrap_or_default()
+        .shards;
+    let has_one_owner_each = shards.iter().map(|s| s.shard_id).eq(1..=own.shard_count);
+    if !has_one_owner_each || !shards.iter().all(|s| s.buffered_events_known) {
+        return Err(Status::unavailable("some shards are moving or loading"));
+    }
+    let mut times: BTreeMap<_, _> = namespaces.iter().map(|n| (n.id.as_str(), now)).collect();
+    for shard in &mut shards {
+        // The caller must not learn about namespaces that it does not share.
+        shard.frozen.clear();
+        shard.writes.retain(|writes| {
+            let Some(earliest) = times.get_mut(writes.namespace_id.as_str()) else {
+                return false;
+            };
+            if let Some(buffered) = &writes.oldest_buffered_time {
+                *earliest = time::from_proto(buffered).min(*earliest);
+            }
+            true
+        });
+    }
+    let namespaces = namespaces.iter().map(|namespace| NamespaceWatermark {
+        namespace_id: namespace.id.to_string(),
+        failover_version: namespace.failover_version.get(),
+        complete_through: Some(time::to_proto(times[namespace.id.as_str()])),
+        writes_per_second: 0.0,
+    });
+    Ok(GetWriteProgressResponse {
+        cluster_id: own.cluster_id.clone(),
+        time: Some(time::to_proto(now)),
+        namespaces: namespaces.collect(),
+        shards,
+    })
+}

@@ -1,0 +1,64 @@
+//! The stored watermarks, and the loss window that follows from them.
+
+use std::{sync::Arc, time::Duration};
+
+use namespaces::{Clusters, Namespace};
+use proto_ids::Timestamp;
+use proto_messages::{
+    meridian::failover::v1::{LossWindow, Watermarks},
+    time,
+};
+use schema_store::{StoreError, record::RecordStore};
+
+use crate::records::Records;
+
+/// How often a standby requests a sample.
+pub(super) const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// One record for each remote cluster. Cheap to clone.
+#[derive(Clone)]
+pub struct WatermarkStore(pub(super) Records<Watermarks>);
+
+impl WatermarkStore {
+    /// Keeps the watermarks in `store`.
+    pub fn new(store: Arc<dyn RecordStore>) -> Self {
+        Self(Records::new(store, "replication-watermarks"))
+    }
+
+    /// Returns the period whose writes this cluster may be missing. Calls no other cluster.
+    pub(crate) async fn window(
+        &self,
+        clusters: &Clusters,
+        namespace: &Namespace,
+        now: Timestamp,
+    ) -> Result<Option<LossWindow>, StoreError> {
+        let Some(source) = clusters.get(&namespace.active_cluster) else {
+            return Ok(None);
+        };
+        let stored = self.0.get(source.name.as_str()).await?.filter(|stored| {
+            stored.source_cluster_id == source.cluster_id
+                && stored.cluster_id == clusters.current().cluster_id
+        });
+        Ok(stored.and_then(|stored| window(&stored, namespace, now)))
+    }
+}
+
+fn window(stored: &Watermarks, namespace: &Namespace, now: Timestamp) -> Option<LossWindow> {
+    let watermark = stored.namespaces.iter().find(|watermark| {
+        watermark.namespace_id == namespace.id.as_str()
+            && watermark.failover_version == namespace.failover_version.get()
+    })?;
+    // Each difference uses one cluster's clock, so skew between the clusters has no effect.
+    let lag = time::from_proto(&stored.source_time?)
+        .since(time::from_proto(&watermark.complete_through?));
+    let silence = now.since(time::from_proto(&stored.receive_time?));
+    // On average, a cluster fails halfway between two samples.
+    let writing = lag + SAMPLE_INTERVAL / 2;
+    Some(LossWindow {
+        complete_through: watermark.complete_through,
+        last_heard: stored.source_time,
+        length: Some(time::duration_to_proto(lag + silence)),
+        writes_per_second: watermark.writes_per_second,
+        estimated_writes: (watermark.writes_per_second * writing.as_secs_f64()).round() as i64,
+    })
+}

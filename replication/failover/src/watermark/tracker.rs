@@ -1,0 +1,218 @@
+//! Turns the active cluster's samples into watermarks and write rates. Pure.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use proto_ids::Timestamp;
+use proto_messages::{
+    meridian::{
+        failover::v1::{GetWriteProgressResponse, NamespaceWatermark, Watermarks},
+        replication::v1::{RemoteStatus, ShardStatus},
+    },
+    time,
+};
+
+/// Dropping a sample only delays the watermark.
+const PENDING_MAX: usize = 32;
+/// The time constant of the write rate's moving average.
+const RATE_SECONDS: f64 = 3.0;
+
+#[derive(Default)]
+pub(super) struct Tracker {
+    pub watermarks: Watermarks,
+    /// The samples that this cluster has not caught up with, oldest first.
+    pending: VecDeque<Sample>,
+    /// By namespace id. `None` before the first sample.
+    rates: Option<BTreeMap<String, Rate>>,
+}
+
+struct Sample {
+    last_task_ids: Vec<i64>,
+    namespaces: Vec<NamespaceWatermark>,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Rate {
+    count: i64,
+    per_second: f64,
+}
+
+impl Tracker {
+    pub fn resume(watermarks: Watermarks) -> Self {
+        Self {
+            watermarks,
+            ..Self::default()
+        }
+    }
+
+    pub fn is_caught_up(&self) -> bool {
+        self.pending.is_empty()
+    }
+
+    /// Adds a sample that the database `own_id` requested at `request_time`.
+    pub fn observe(
+        &mut self,
+        progress: GetWriteProgressResponse,
+        own_id: &str,
+        request_time: Timestamp,
+    ) {
+        let known = &self.watermarks;
+        if known.source_cluster_id != progress.cluster_id || known.cluster_id != own_id {
+            *self = Self::resume(Watermarks {
+                source_cluster_id: progress.cluster_id.clone(),
+                cluster_id: own_id.to_owned(),
+                ..Default::default()
+            });
+        }
+        let rates = self.next_rates(&progress);
+        self.pending.truncate(PENDING_MAX - 1);
+        self.pending.push_back(Sample {
+            last_task_ids: progress.shards.iter().map(|s| s.max_task_id).collect(),
+            namespaces: progress.namespaces,
+        });
+        while let Some(sample) = self
+            .pending
+            .pop_front_if(|s| s.is_applied(&progress.shards, own_id))
+        {
+            self.watermarks.namespaces = sample.namespaces;
+        }
+        for namespace in &mut self.watermarks.namespaces {
+            let rate = rates.get(&namespace.namespace_id);
+            namespace.writes_per_second = rate.map_or(0.0, |rate| rate.per_second);
+        }
+        self.rates = Some(rates);
+        self.watermarks.source_time = progress.time;
+        self.watermarks.receive_time = Some(time::to_proto(request_time));
+    }
+
+    fn next_rates(&self, progress: &GetWriteProgressResponse) -> BTreeMap<String, Rate> {
+        let mut rates: BTreeMap<String, Rate> = BTreeMap::new();
+        for writes in progress.shards.iter().flat_map(|shard| &shard.writes) {
+            let rate = rates.entry(writes.namespace_id.clone()).or_default();
+            rate.count = rate.count.saturating_add(writes.count);
+        }
+        let (Some(previous), Some(then), Some(now)) =
+            (&self.rates, &self.watermarks.source_time, &progress.time)
+        else {
+            return rates;
+        };
+        let seconds = time::from_proto(now)
+            .since(time::from_proto(then))
+            .as_secs_f64();
+        for (id, rate) in &mut rates {
+            let previous = previous.get(id).copied().unwrap_or_default();
+            // A count falls when a shard moves.
+            let writes = rate.count.saturating_sub(previous.count).max(0) as f64;
+            rate.per_second =
+                (previous.per_second * RATE_SECONDS + writes) / (RATE_SECONDS + seconds);
+        }
+        rates
+    }
+}
+
+impl Sample {
+    fn is_applied(&self, shards: &[ShardStatus], own_id: &str) -> bool {
+        // An acknowledgement also covers the tasks that the sender dropped or could not send.
+        let has_no_gap = |reader: &RemoteStatus| {
+            reader.incarnation == own_id && !reader.needs_resync && reader.set_aside_tasks == 0
+        };
+        shards.len() == self.last_task_ids.len()
+            && shards.iter().zip(&self.last_task_ids).all(|(shard, last)| {
+                let mut readers = shard.remotes.iter();
+                !shard.remotes.is_empty()
+                    && readers.all(|r| has_no_gap(r) && *last <= r.acked_task_id)
+            })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proto_messages::meridian::replication::v1::NamespaceWrites;
+
+    use super::*;
+
+    /// Each shard is its last task id and its acknowledged task id, and writes 10 times a second.
+    fn sample(second: i64, shards: [(i64, i64); 2]) -> GetWriteProgressResponse {
+        let time = Some(time::to_proto(Timestamp::from_millis(second * 1_000)));
+        let shard = |(max_task_id, acked_task_id)| ShardStatus {
+            max_task_id,
+            remotes: vec![RemoteStatus {
+                acked_task_id,
+                incarnation: "east".into(),
+                ..Default::default()
+            }],
+            writes: vec![NamespaceWrites {
+                count: second * 10,
+                ..Default::default()
+            }],
+            ..Default::default()
+        };
+        GetWriteProgressResponse {
+            cluster_id: "west".into(),
+            shards: shards.map(shard).into(),
+            time,
+            namespaces: vec![NamespaceWatermark {
+                complete_through: time,
+                ..Default::default()
+            }],
+        }
+    }
+
+    fn observe(tracker: &mut Tracker, sample: GetWriteProgressResponse) -> Option<i64> {
+        tracker.observe(sample, "east", Timestamp::ZERO);
+        Some(
+            tracker
+                .watermarks
+                .namespaces
+                .first()?
+                .complete_through?
+                .seconds,
+        )
+    }
+
+    #[test]
+    fn the_watermark_waits_for_the_slowest_shard() {
+        let tracker = &mut Tracker::default();
+        assert_eq!(observe(tracker, sample(1, [(5, 5), (7, 6)])), None);
+        assert_eq!(observe(tracker, sample(2, [(9, 5), (8, 8)])), Some(1));
+        assert_eq!(observe(tracker, sample(3, [(9, 8), (8, 8)])), Some(1));
+        assert_eq!(observe(tracker, sample(4, [(9, 9), (8, 8)])), Some(4));
+    }
+
+    #[test]
+    fn acknowledgements_with_gaps_do_not_advance_the_watermark() {
+        let gaps: [fn(&mut RemoteStatus); 3] = [
+            |reader| reader.needs_resync = true,
+            |reader| reader.set_aside_tasks = 1,
+            |reader| reader.incarnation = "an earlier database".into(),
+        ];
+        for gap in gaps {
+            let tracker = &mut Tracker::default();
+            observe(tracker, sample(1, [(5, 5); 2]));
+            let mut next = sample(2, [(9, 9); 2]);
+            gap(&mut next.shards[1].remotes[0]);
+            assert_eq!(observe(tracker, next), Some(1));
+        }
+    }
+
+    #[test]
+    fn a_new_source_database_voids_the_watermark() {
+        let tracker = &mut Tracker::default();
+        observe(tracker, sample(1, [(5, 5); 2]));
+        let mut next = sample(2, [(9, 5); 2]);
+        next.cluster_id = "restored".into();
+        assert_eq!(observe(tracker, next), None);
+    }
+
+    #[test]
+    fn the_rate_follows_the_source_while_replication_stalls() {
+        let tracker = &mut Tracker::default();
+        for second in 1..100 {
+            assert_eq!(observe(tracker, sample(second, [(second, 1); 2])), Some(1));
+        }
+        assert_eq!(
+            tracker.watermarks.namespaces[0].writes_per_second.round(),
+            20.0
+        );
+        assert_eq!(tracker.pending.len(), PENDING_MAX);
+    }
+}

@@ -1,0 +1,216 @@
+//! Announces each failover to a web server, at least once.
+//!
+//! The cluster that became active sends the request, because the other may be down. The job reads
+//! the namespace's failover history, which commits with the failover, so no crash loses an
+//! announcement. It stores the last version that it delivered.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use cluster_membership::{Membership, Role};
+use cluster_rpc::web::{WebClient, WebError};
+use cluster_runtime::{Settings, SharedClock, TaskKind, Tasks};
+use futures::{StreamExt, stream};
+use namespaces::{Clusters, Namespace, Registry};
+use proto_ids::{FailoverVersion, NamespaceId, Timestamp};
+use proto_messages::time;
+use ring::hmac;
+use schema_store::{StoreError, record::RecordStore};
+use tokio::time::{Instant, timeout};
+
+use crate::{
+    records::{Records, hex},
+    settings::{WEBHOOK_SECRET_FILE, WEBHOOK_URL},
+};
+
+/// Older failovers are not announced. This ends the retries, and limits what a new URL receives.
+const AGE_MAX: Duration = Duration::from_secs(3_600);
+const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+const BACKOFF_MIN: Duration = Duration::from_secs(1);
+const BACKOFF_MAX: Duration = Duration::from_secs(60);
+const CONCURRENCY: usize = 32;
+
+/// The background job that sends the webhook.
+pub struct Webhook {
+    /// Stores what was delivered.
+    pub records: Arc<dyn RecordStore>,
+    /// The namespaces.
+    pub registry: Registry,
+    /// The cluster directory.
+    pub clusters: Clusters,
+    /// Assigns the job to one worker host.
+    pub membership: Membership,
+    /// Sends the requests.
+    pub web: WebClient,
+    /// The URL and the secret's file.
+    pub settings: Settings,
+    /// The wall clock.
+    pub clock: SharedClock,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum DeliveryError {
+    #[error("cannot read worker.failoverWebhookSecretFile: {0}")]
+    Secret(#[from] std::io::Error),
+    #[error("the file in worker.failoverWebhookSecretFile is empty")]
+    EmptySecret,
+    #[error("worker.failoverWebhookUrl is not an http or https URL")]
+    Url,
+    #[error("{0}")]
+    Call(WebError),
+    #[error("the receiver returned {0}")]
+    Rejected(http::StatusCode),
+    #[error(transparent)]
+    Store(#[from] StoreError),
+}
+
+/// The state of one namespace's announcements.
+#[derive(Clone, Copy, Default)]
+struct Delivery {
+    delivered_version: i64,
+    backoff: Duration,
+    retry_at: Option<Instant>,
+}
+
+impl Webhook {
+    /// Runs the job until `tasks` stops.
+    pub fn start(self, tasks: &Tasks) {
+        let webhook = Arc::new(self);
+        tasks.spawn_restarting(TaskKind::Background, "failover-webhook", move || {
+            webhook.clone().run()
+        });
+    }
+
+    async fn run(self: Arc<Self>) {
+        let mut changes = self.registry.watch();
+        let mut deliveries: BTreeMap<NamespaceId, Delivery> = BTreeMap::new();
+        loop {
+            let mut rounds = Vec::new();
+            for namespace in self.namespaces() {
+                let delivery = deliveries.get(&namespace.id).copied().unwrap_or_default();
+                rounds.push(self.advance(namespace, delivery));
+            }
+            deliveries = stream::iter(rounds)
+                .buffer_unordered(CONCURRENCY)
+                .collect()
+                .await;
+            // Without a change, the next round performs the retries.
+            let _ = timeout(BACKOFF_MIN, changes.changed()).await;
+        }
+    }
+
+    fn namespaces(&self) -> Vec<Arc<Namespace>> {
+        let ring = self.membership.ring(Role::Worker);
+        let owner = ring.owner("failover-webhook");
+        if !owner.is_some_and(|owner| self.membership.is_me(owner)) {
+            return Vec::new();
+        }
+        let mut all = self.registry.all();
+        all.retain(|n| {
+            !n.failover_history.is_empty() && !n.is_deleted() && !self.url(n).is_empty()
+        });
+        all
+    }
+
+    fn url(&self, namespace: &Namespace) -> String {
+        self.settings
+            .get_for_namespace(&WEBHOOK_URL, namespace.name.as_str())
+    }
+
+    /// Delivers the namespace's oldest pending announcement, if one is due.
+    async fn advance(
+        &self,
+        namespace: Arc<Namespace>,
+        mut delivery: Delivery,
+    ) -> (NamespaceId, Delivery) {
+        let now = Timestamp::from_nanos(self.clock.now_nanos());
+        let pending = namespace
+            .failover_history
+            .iter()
+            .copied()
+            .find(|(at, version)| {
+                delivery.delivered_version < version.get()
+                    && now.since(*at) < AGE_MAX
+                    && self.clusters.cluster_of(*version) == self.clusters.current_name()
+            });
+        if let Some((at, version)) = pending
+            && delivery.retry_at.is_none_or(|at| at <= Instant::now())
+        {
+            match self.deliver(&namespace, at, version).await {
+                Ok(()) => {
+                    delivery = Delivery {
+                        delivered_version: version.get(),
+                        ..Delivery::default()
+                    };
+                }
+                Err(error) => {
+                    tracing::warn!(namespace = %namespace.name, %error, "cannot deliver the failover webhook; retrying");
+                    delivery.backoff = (delivery.backoff * 2).clamp(BACKOFF_MIN, BACKOFF_MAX);
+                    delivery.retry_at = Some(Instant::now() + delivery.backoff);
+                }
+            }
+        }
+        (namespace.id.clone(), delivery)
+    }
+
+    async fn deliver(
+        &self,
+        namespace: &Namespace,
+        at: Timestamp,
+        version: FailoverVersion,
+    ) -> Result<(), DeliveryError> {
+        let delivered = Records::<i64>::new(self.records.clone(), "failover-webhook");
+        if Some(version.get()) <= delivered.get(namespace.id.as_str()).await? {
+            return Ok(());
+        }
+        let body = serde_json::json!({
+            "id": format!("{}/{version}", namespace.id),
+            "namespace": namespace.name.as_str(),
+            "active_cluster": self.clusters.current_name().as_str(),
+            "failover_version": version.get(),
+            "time": time::to_proto(at).to_string(),
+            "superseded": version < namespace.failover_version,
+        });
+        let request = self.signed_request(namespace, body.to_string()).await?;
+        let response = timeout(CALL_TIMEOUT, self.web.call(request)).await;
+        let response = response.unwrap_or_else(|_| Err("the request timed out".into()));
+        let status = response.map_err(DeliveryError::Call)?.status();
+        if !status.is_success() {
+            return Err(DeliveryError::Rejected(status));
+        }
+        Ok(delivered.put(namespace.id.as_str(), &version.get()).await?)
+    }
+
+    async fn signed_request(
+        &self,
+        namespace: &Namespace,
+        body: String,
+    ) -> Result<http::Request<Bytes>, DeliveryError> {
+        let url: http::Uri = self
+            .url(namespace)
+            .parse()
+            .map_err(|_| DeliveryError::Url)?;
+        if !matches!(url.scheme_str(), Some("http" | "https")) {
+            return Err(DeliveryError::Url);
+        }
+        let file = self
+            .settings
+            .get_for_namespace(&WEBHOOK_SECRET_FILE, namespace.name.as_str());
+        let secret = tokio::fs::read(file).await?;
+        if secret.trim_ascii().is_empty() {
+            return Err(DeliveryError::EmptySecret);
+        }
+        let key = hmac::Key::new(hmac::HMAC_SHA256, secret.trim_ascii());
+        let seconds = self.clock.now_nanos() / 1_000_000_000;
+        let signature = hmac::sign(&key, format!("{seconds}.{body}").as_bytes());
+        http::Request::post(url)
+            .header(http::header::CONTENT_TYPE, "application/json")
+            .header("meridian-timestamp", seconds)
+            .header(
+                "meridian-signature",
+                format!("sha256={}", hex(signature.as_ref())),
+            )
+            .body(body.into())
+            .map_err(|_| DeliveryError::Url)
+    }
+}
