@@ -7,6 +7,7 @@ use cluster_cli_connection::{ClientFlags, DEFAULT_ADDRESS, Flag, Profile};
 use proto_services::{
     meridian::{
         audit::v1::audit_service_client::AuditServiceClient,
+        failover::v1::failover_service_client::FailoverServiceClient,
         replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient,
     },
     temporal::{
@@ -149,6 +150,23 @@ impl Server {
         AuditServiceClient::new(self.channel.clone())
             .metadata(self.metadata.clone())
             .max_decoding_message_size(ANSWER_BYTES_MAX)
+    }
+
+    pub(crate) fn failover(&self) -> FailoverServiceClient {
+        FailoverServiceClient::new(self.channel.clone())
+            .metadata(self.metadata.clone())
+            .max_decoding_message_size(ANSWER_BYTES_MAX)
+    }
+
+    /// Explains an error of the failover service, which older servers do not have.
+    pub(crate) fn failover_error(&self, action: &str, status: tonic::Status) -> anyhow::Error {
+        let cause = match status.code() {
+            tonic::Code::Unimplemented => {
+                anyhow::anyhow!("this needs a server with Meridian 0.4.0 or later")
+            }
+            _ => status.into(),
+        };
+        cause.context(self.cannot(action))
     }
 
     pub(crate) fn replication(&self) -> ReplicationExtensionServiceClient {

@@ -1,5 +1,17 @@
 //! Examples and exit codes that `--help` prints after the options.
 
+pub(crate) const PREFLIGHT: &str = "\
+Example:
+  meridian preflight --address east:7233 --namespace orders --to east
+
+Exit codes:
+  0  GO: a switchover loses no writes
+  1  NO GO, or the request failed
+  3  GO WITH LOSS: a forced failover is possible, but may lose writes
+  4  The server at --address is unreachable
+
+Reference: docs/reference/failover.md";
+
 pub(crate) const SWITCHOVER: &str = "\
 Examples:
   # Run the checks without changing anything
@@ -14,6 +26,7 @@ Exit codes:
   2  Rolled back; retry with a longer --max-pause
   3  The target could not be verified; see --accept-unknown
   4  A server is unreachable
+  5  The change was made, but the target has not confirmed it
 
 Runbook: docs/runbooks/switchover.md";
 
@@ -24,6 +37,9 @@ Examples (west is down, so --address is a frontend of east):
 
   # Fail over, whatever the loss
   meridian namespace failover --address east:7233 --namespace orders --to east
+
+  # Refuse if east may be missing writes that are older than 5 minutes
+  meridian namespace failover --address east:7233 --namespace orders --to east --accept-loss-window 5m
 
   # Refuse if more than 10 workflows are affected, or if the loss is unknown
   meridian namespace failover --address east:7233 --namespace orders --to east --accept-loss 10

@@ -59,7 +59,9 @@ pub fn run_inside(
 
 /// Prints lines of data, each escaped.
 pub(crate) fn say(lines: &[String]) {
-    say_json(&terminal::join_lines(lines));
+    if !lines.is_empty() {
+        say_json(&terminal::join_lines(lines));
+    }
 }
 
 /// Prints JSON exactly as it is. JSON has its own escapes, and the audit chain hashes the bytes.

@@ -25,8 +25,11 @@ mod grpc_error;
 mod help;
 mod inside;
 mod last_contact;
+mod loss_window;
 mod namespaces;
+mod operations;
 mod output;
+mod preflight;
 mod recovery;
 mod replaced;
 mod status;
@@ -61,6 +64,17 @@ pub enum Command {
     /// List, describe, register and update namespaces, and change their active cluster.
     #[command(subcommand)]
     Namespace(namespaces::NamespaceCommand),
+    /// Check whether a namespace can move to another cluster, and what it would lose.
+    ///
+    /// The verdict is GO, GO WITH LOSS or NO GO. If the active cluster is down, point --address at
+    /// the target: it reports the time up to which it has every write.
+    #[command(after_help = help::PREFLIGHT)]
+    Preflight(preflight::PreflightArgs),
+    /// List and show past switchovers and forced failovers.
+    ///
+    /// To start one, use `meridian namespace switchover` or `meridian namespace failover`.
+    #[command(subcommand)]
+    Failover(operations::FailoverCommand),
     /// Manage connections to remote clusters.
     #[command(subcommand)]
     Cluster(clusters::ClusterCommand),
@@ -111,6 +125,8 @@ pub fn run(command: Command) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>
 async fn run_command(command: Command) -> anyhow::Result<ExitCode> {
     match command {
         Command::Namespace(command) => namespaces::run(command).await,
+        Command::Preflight(args) => preflight::run(args).await,
+        Command::Failover(command) => operations::run(command).await,
         Command::Cluster(command) => clusters::run(command).await,
         Command::Replication(command) => status::run(command).await,
         Command::Verify(args) => verify::run(args).await,

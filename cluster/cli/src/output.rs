@@ -69,6 +69,11 @@ pub(crate) fn explain(error: &anyhow::Error) -> String {
     parts.join(": ")
 }
 
+/// The name of a protobuf enum value in lower case, without the enum's prefix.
+pub(crate) fn enum_name(name: &str, prefix: &str) -> String {
+    name.trim_start_matches(prefix).to_lowercase()
+}
+
 /// A span as people say it.
 pub(crate) fn span(d: Duration) -> String {
     let ms = d.as_millis();

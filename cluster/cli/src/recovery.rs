@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use proto_messages::meridian::replication::v1::{
-    GetReplicationStatusRequest, GetReplicationStatusResponse,
+    DatabaseRecovery, GetReplicationStatusRequest, GetReplicationStatusResponse,
 };
 use serde::Serialize;
 
@@ -22,20 +22,23 @@ pub(crate) struct Recovery {
 }
 
 impl Recovery {
+    pub(crate) fn new(cluster: &str, recovery: DatabaseRecovery) -> Self {
+        Self {
+            cluster: cluster.to_owned(),
+            state: recovery.state,
+            paused_namespaces: recovery.paused_namespaces,
+            description: recovery.description,
+        }
+    }
+
     /// Returns the recoveries of the responding cluster and its peers.
     pub(crate) fn all(status: &GetReplicationStatusResponse) -> Vec<Self> {
         let peers = status.peers.iter().map(|p| (&p.cluster, &p.recovery));
         let all = [(&status.cluster, &status.recovery)]
             .into_iter()
             .chain(peers);
-        let found = all.filter_map(|(cluster, recovery)| {
-            recovery.clone().map(|recovery| Self {
-                cluster: cluster.clone(),
-                state: recovery.state,
-                paused_namespaces: recovery.paused_namespaces,
-                description: recovery.description,
-            })
-        });
+        let found =
+            all.filter_map(|(cluster, recovery)| Some(Self::new(cluster, recovery.clone()?)));
         found.collect()
     }
 

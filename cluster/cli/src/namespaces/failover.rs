@@ -1,29 +1,29 @@
-//! `meridian namespace failover`: the forced way. What the active side has and the target has not is asked
-//! of the active side while it can be reached; the change itself is an ordinary `UpdateNamespace` on whichever
-//! cluster is asked, so it works when the other side is dead. It is done when the target says that it is active.
+//! `meridian namespace failover`: requests a forced failover and prints its forecast and outcome.
 
 use std::{process::ExitCode, time::Duration};
 
-use anyhow::Context;
 use clap::Args;
 use cluster_cli_connection::{DEFAULT_NAMESPACE, Flag};
-use proto_messages::temporal::api::{
-    enums::v1::ReplicationState, replication::v1::NamespaceReplicationConfig,
-    workflowservice::v1::UpdateNamespaceRequest,
+use proto_messages::{
+    meridian::failover::v1::{
+        LossForecast, Operation, OperationKind, OperationStep, Outcome, StartOperationRequest,
+    },
+    time,
 };
 use serde::Serialize;
 
 use super::view;
 use crate::{
     Format, GlobalArgs, REFUSED, UNCONFIRMED, UNKNOWN,
-    completeness::{self, Found},
-    connect::Server,
+    completeness::Found,
     grpc_error, inside,
     last_contact::LastContact,
-    output,
+    operations::follow::{self, OperationArgs, PREFLIGHT_STEP, StepShown},
+    preflight::Preflight,
     recovery::Recovery,
 };
 
+mod client_side;
 mod tail;
 mod third;
 
@@ -32,11 +32,6 @@ use third::Third;
 
 /// How long the comparison of both sides may take.
 const COMPARE_WITHIN: Duration = Duration::from_secs(8);
-/// How long the target may take to say that it is active.
-const CONFIRM_WITHIN: Duration = Duration::from_secs(15);
-/// Pause between two looks at the target.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
-
 /// Runs of the tail that are listed.
 const TAIL_SHOWN: usize = 10;
 
@@ -55,8 +50,17 @@ pub struct FailoverArgs {
     pub dry_run: bool,
     /// Refuse if more than this many workflows have changes that the target is missing. Without
     /// this option there is no limit.
+    ///
+    /// With 0 and a reachable active cluster, the command pauses writes and drains replication, as
+    /// a switchover does.
     #[arg(long)]
     pub accept_loss: Option<usize>,
+    /// Refuse if the target may be missing writes that are older than this. Works while the active
+    /// cluster is down.
+    ///
+    /// The window lasts until now, because a cluster that is only cut off still accepts writes.
+    #[arg(long, value_name = "DURATION", value_parser = proto_ids::duration_argument)]
+    pub accept_loss_window: Option<Duration>,
     /// Fail over even if the loss cannot be measured.
     ///
     /// The loss is unknown when the active cluster is down, and --accept-loss then refuses with
@@ -71,6 +75,9 @@ pub struct FailoverArgs {
     /// may be missing any number of older workflows.
     #[arg(long)]
     pub accept_partial: bool,
+    /// Guards against mistakes and repetition.
+    #[command(flatten)]
+    pub operation: OperationArgs,
     /// Where and how. Name a frontend of the target, or of any cluster that still answers.
     #[command(flatten)]
     pub global: GlobalArgs,
@@ -97,255 +104,91 @@ struct Report {
     last_contact: Option<LastContact>,
     /// Set if the target's database went back in time.
     target_recovery: Option<Recovery>,
+    /// `None` for a dry run and with an older server.
+    operation_id: Option<String>,
+    preflight: Option<Preflight>,
 }
 
 pub(super) async fn run(mut args: FailoverArgs) -> anyhow::Result<ExitCode> {
     args.global.connect.resolve_namespace(&mut args.namespace)?;
     let server = args.global.connect.connect().await?;
-    let described = super::described(&server, &args.namespace).await?;
-    let replication = described.replication_config.unwrap_or_default();
-    let is_held = replication.state() == ReplicationState::Handover;
-    let from = replication.active_cluster_name.clone();
-    anyhow::ensure!(
-        described.is_global_namespace,
-        "namespace {} is local and cannot fail over; add clusters first with `meridian namespace \
-         update --clusters`",
-        args.namespace
-    );
-    let clusters = replication.clusters.into_iter().map(|c| c.cluster_name);
-    let clusters: Vec<_> = clusters.collect();
-    anyhow::ensure!(
-        clusters.contains(&args.to),
-        "namespace {} is not replicated to {}; its clusters are {}",
-        args.namespace,
-        args.to,
-        clusters.join(", ")
-    );
-    if from == args.to && is_held {
-        return release(&args, &server).await;
-    }
-    anyhow::ensure!(
-        from != args.to,
-        "{} is already active in {} (version {})",
-        args.namespace,
-        args.to,
-        described.failover_version
-    );
-    let namespace_id = described.namespace_info.unwrap_or_default().id;
-    let version = described.failover_version;
-    let mut report = look(&args, &server, &namespace_id, (from, version), &clusters).await;
-    if let Some((code, why)) = refusal(&args, &report) {
-        args.global.output.print(&report, forecast)?;
-        tell!("refused: {why}");
-        return Ok(ExitCode::from(code));
-    }
-    if args.dry_run {
-        args.global.output.print(&report, forecast)?;
-        return Ok(match report.lacking.known || args.accept_unknown {
-            true => ExitCode::SUCCESS,
-            false => ExitCode::from(UNKNOWN),
-        });
-    }
-    if args.global.output == Format::Text {
-        // What it costs is said before anything is changed.
-        inside::say(&forecast(&report));
-    }
-    let version = make_active(&args, &server).await?;
-    report.failover_version = Some(version);
-    let confirmed = confirm(&server, &args, version).await;
-    report.confirmed = confirmed.is_ok();
-    args.global
-        .output
-        .print(&report, |report| match &confirmed {
-            Ok(()) => vec![done(report)],
-            Err(why) => vec![open(report, why)],
-        })?;
-    Ok(match report.confirmed {
-        true => ExitCode::SUCCESS,
-        false => ExitCode::from(UNCONFIRMED),
-    })
-}
-
-/// What it would cost to take the namespace from the cluster that is active under this version.
-async fn look(
-    args: &FailoverArgs,
-    server: &Server,
-    namespace_id: &str,
-    (from, version): (String, i64),
-    clusters: &[String],
-) -> Report {
-    let question = completeness::question(&args.namespace, None, &args.to);
-    let (tail, mut lacking, target, living, target_recovery) = tokio::join!(
-        tail::of(args, server, &from, namespace_id),
-        completeness::ask(server, question, Some(COMPARE_WITHIN)),
-        view::soon(server, &args.namespace, &args.to),
-        third::living(args, server, clusters),
-        Recovery::read(server, &args.to),
-    );
-    if !lacking.known && !lacking.old_copy {
-        lacking.reason = format!("cannot compare {from} with {}: {}", args.to, lacking.reason);
-    }
-    let (thirds, last_contact) = match lacking.known {
-        true => (Vec::new(), None),
-        false => tokio::join!(
-            third::compare(args, server, &from, living),
-            LastContact::read(server, &from),
-        ),
-    };
-    Report {
-        // A comparison that finds nothing lacking ends that.
-        partial: target.map(|view| view.is_partial && !lacking.is_complete()),
-        tail,
-        lacking,
-        thirds,
-        last_contact,
-        target_recovery,
-        confirmed: false,
+    let request = StartOperationRequest {
         namespace: args.namespace.to_string(),
-        to: args.to.clone(),
-        failover_version_before: version,
-        failover_version: None,
-        from,
-    }
-}
-
-/// Ends a hold where it is: of a namespace whose cluster was put back from a copy, and of a switchover that goes on.
-async fn release(args: &FailoverArgs, server: &Server) -> anyhow::Result<ExitCode> {
-    if !args.accept_unknown || args.dry_run {
-        if let Some(recovery) = Recovery::read(server, &args.to).await {
-            tell!("{}", recovery.description);
-        }
-        tell!(
-            "refused: writes to {} are paused in {} (handover). If the database of {} was \
-             restored from a backup, another cluster may have newer data: fail over to that \
-             cluster with --to, then switch back with a switchover. To make {} active anyway \
-             with a higher failover version, pass --accept-unknown; conflicting writes in other \
-             clusters then lose. See docs/runbooks/restored-database.md",
-            args.namespace,
-            args.to,
-            args.to,
-            args.to
-        );
-        return Ok(ExitCode::from(UNKNOWN));
-    }
-    let version = make_active(args, server).await?;
-    say!(
-        "DONE  {} is active in {} (version {version})",
-        args.namespace,
-        args.to
-    );
-    Ok(ExitCode::SUCCESS)
-}
-
-/// The change itself; the version it made.
-async fn make_active(args: &FailoverArgs, server: &Server) -> anyhow::Result<i64> {
-    let request = UpdateNamespaceRequest {
-        namespace: args.namespace.to_string(),
-        replication_config: Some(NamespaceReplicationConfig {
-            active_cluster_name: args.to.clone(),
-            ..Default::default()
-        }),
-        ..Default::default()
+        target_cluster: args.to.clone(),
+        kind: OperationKind::Forced.into(),
+        reason: args.global.connect.reason.clone(),
+        dry_run: args.dry_run,
+        accept_loss: args
+            .accept_loss
+            .map(|limit| i64::try_from(limit).unwrap_or(i64::MAX)),
+        accept_loss_window: args.accept_loss_window.map(time::duration_to_proto),
+        accept_unknown: args.accept_unknown,
+        accept_partial: args.accept_partial,
+        ..args.operation.request()
     };
     let action = format!("make {} active for namespace {}", args.to, args.namespace);
-    let updated = server
-        .workflow()
-        .update_namespace(request)
-        .await
-        .context(server.cannot(&action))?;
-    Ok(updated.into_inner().failover_version)
-}
-
-/// The reason why it is not done with these limits, and the exit code.
-fn refusal(args: &FailoverArgs, report: &Report) -> Option<(u8, String)> {
-    if report.lacking.old_copy {
-        return Some((REFUSED, report.lacking.reason.clone()));
-    }
-    if report.partial == Some(true) && !args.accept_partial {
-        let text = format!(
-            "{} is a partial replica. The workflows it is missing make no progress until it \
-             reaches a cluster that has them, and their workflow IDs can be reused meanwhile. \
-             Pass --accept-partial to fail over anyway",
-            args.to
-        );
-        return Some((REFUSED, text));
-    }
-    let limit = args.accept_loss?;
-    // The same runs may be in each of them, so they are not added up.
-    let elsewhere = report
-        .thirds
-        .iter()
-        .map(|third| third.target_lacks.runs_left_behind());
-    let elsewhere = usize::try_from(elsewhere.max().unwrap_or(0)).unwrap_or(usize::MAX);
-    let at_least = report.tail.workflows.unwrap_or(0).max(elsewhere);
-    let lacking = usize::try_from(report.lacking.runs_left_behind()).unwrap_or(usize::MAX);
-    let (known, lost) = match report.lacking.known {
-        true => (true, lacking),
-        false => (false, at_least.max(lacking)),
+    let print = |operation: &Operation, step: &OperationStep| match step.name.as_str() {
+        _ if args.global.output != Format::Text => {}
+        PREFLIGHT_STEP => inside::say(&forecast(&Report::from(operation.clone()))),
+        _ => say!("{}", StepShown::from(step).line()),
     };
-    if lost > limit {
-        let text = format!(
-            "{lost} workflows have changes that {} is missing, and --accept-loss is {limit}. \
-             Wait for replication, use a switchover, or raise --accept-loss",
-            args.to
-        );
-        return Some((REFUSED, text));
+    let Some(operation) = follow::run(&server, &action, request, print).await? else {
+        return client_side::run(args, server).await;
+    };
+    let (outcome, detail) = (operation.outcome(), grpc_error::reword(&operation.detail));
+    args.global
+        .output
+        .print(&Report::from(operation), |report| match outcome {
+            Outcome::Done => vec![done(report)],
+            Outcome::Open => vec![format!("OPEN  {detail}")],
+            _ => Vec::new(),
+        })?;
+    let code = match outcome {
+        Outcome::Done | Outcome::Ready => return Ok(ExitCode::SUCCESS),
+        Outcome::Open => return Ok(ExitCode::from(UNCONFIRMED)),
+        Outcome::LossUnknown => UNKNOWN,
+        _ => REFUSED,
+    };
+    if !detail.is_empty() {
+        tell!("refused: {detail}");
     }
-    if !known && !args.accept_unknown {
-        let text = format!(
-            "cannot determine how many workflows have changes that {} is missing ({}), and \
-             --accept-loss is {limit}. Pass --accept-unknown to fail over anyway",
-            args.to, report.lacking.reason
-        );
-        return Some((UNKNOWN, text));
-    }
-    if known && report.lacking.dead_letters > 0 && limit == 0 {
-        let text = format!(
-            "{} replication tasks are in the dead-letter queue of {}, and --accept-loss is 0. \
-             Replay them with `meridian dlq replay`, or raise --accept-loss",
-            report.lacking.dead_letters, args.to
-        );
-        return Some((REFUSED, text));
-    }
-    None
+    Ok(ExitCode::from(code))
 }
 
-/// Waits until the target itself says that it is active.
-async fn confirm(server: &Server, args: &FailoverArgs, version: i64) -> Result<(), String> {
-    let until = tokio::time::Instant::now() + CONFIRM_WITHIN;
-    loop {
-        let view =
-            tokio::time::timeout_at(until, view::of(server, &args.namespace, &args.to)).await;
-        let why = match view {
-            Ok(Ok(view)) => {
-                if view.active_cluster == args.to && view.failover_version >= version {
-                    return Ok(());
-                }
-                format!(
-                    "it still reports {} as active (version {})",
-                    view.active_cluster, view.failover_version
-                )
-            }
-            Ok(Err(status)) => format!("the request failed: {}", grpc_error::cause(&status)),
-            Err(_) => "it did not respond".to_owned(),
-        };
-        if tokio::time::Instant::now() + LOOK_EVERY >= until {
-            return Err(why);
+impl From<Operation> for Report {
+    fn from(operation: Operation) -> Self {
+        const NOT_MEASURED: &str = "the loss was not measured";
+        let confirmed = operation.outcome() == Outcome::Done;
+        let request = operation.request.unwrap_or_default();
+        let forecast = operation
+            .preflight
+            .as_ref()
+            .and_then(|report| report.forecast.clone());
+        let forecast = forecast.unwrap_or_else(|| LossForecast {
+            unreplicated_error: NOT_MEASURED.into(),
+            ..Default::default()
+        });
+        Self {
+            namespace: request.namespace,
+            from: operation.source_cluster,
+            failover_version_before: operation.source_version,
+            failover_version: Some(operation.failover_version).filter(|version| *version != 0),
+            confirmed,
+            partial: forecast.target_is_partial,
+            tail: Tail::from(&forecast),
+            lacking: forecast
+                .comparison
+                .map_or_else(|| Found::unknown(NOT_MEASURED.into()), Found::from),
+            thirds: third::from_forecast(forecast.other_replicas),
+            last_contact: forecast.last_contact.as_ref().and_then(LastContact::of),
+            target_recovery: forecast
+                .target_recovery
+                .map(|r| Recovery::new(&request.target_cluster, r)),
+            to: request.target_cluster,
+            operation_id: Some(operation.id).filter(|id| !id.is_empty()),
+            preflight: operation.preflight.map(Preflight::from),
         }
-        tokio::time::sleep(LOOK_EVERY).await;
     }
-}
-
-fn open(report: &Report, why: &str) -> String {
-    format!(
-        "OPEN  failover version {} makes {} active, but {} did not confirm it within {}: {why}. \
-         The change takes effect there when the clusters reconnect. To apply it now, run this \
-         command again with --address set to the target's own frontend",
-        report.failover_version.unwrap_or_default(),
-        report.to,
-        report.to,
-        output::span(CONFIRM_WITHIN)
-    )
 }
 
 fn forecast(report: &Report) -> Vec<String> {
@@ -353,6 +196,7 @@ fn forecast(report: &Report) -> Vec<String> {
         "{}   active {} (version {})   target {}",
         report.namespace, report.from, report.failover_version_before, report.to
     )];
+    lines.extend(report.preflight.iter().flat_map(Preflight::warnings));
     if let Some(recovery) = &report.target_recovery {
         lines.push(format!("  WARNING   {}", recovery.description));
         lines.push(format!(
@@ -384,7 +228,13 @@ fn forecast(report: &Report) -> Vec<String> {
         return lines;
     }
     lines.push(format!("  missing   unknown: {}", lacking.reason));
-    if let Some(contact) = &report.last_contact {
+    let window = report.preflight.iter().flat_map(Preflight::window_lines);
+    lines.extend(window.map(|line| format!("            {line}")));
+    let has_window = report
+        .preflight
+        .as_ref()
+        .is_some_and(|p| p.loss_window.is_some());
+    if let Some(contact) = report.last_contact.as_ref().filter(|_| !has_window) {
         lines.push(format!(
             "            last contact with {}: {contact}; later writes, and the backlog at that \
              time, may be missing",
@@ -418,8 +268,8 @@ fn forecast(report: &Report) -> Vec<String> {
         }
         if tail.runs.len() > TAIL_SHOWN {
             lines.push(format!(
-                "            and {} more (--output json lists all)",
-                tail.runs.len() - TAIL_SHOWN
+                "            and {} more (--dry-run --output json lists all)",
+                workflows.saturating_sub(TAIL_SHOWN)
             ));
         }
     }
@@ -432,74 +282,4 @@ fn done(report: &Report) -> String {
         "DONE  {} is active in {} (version {version})",
         report.namespace, report.to
     )
-}
-
-#[cfg(test)]
-mod tests {
-    use clap::Parser;
-
-    use proto_messages::{
-        meridian::replication::v1::{Completeness, RunDifference, run_difference::Kind},
-        temporal::api::common::v1::WorkflowExecution,
-    };
-
-    use super::*;
-
-    #[derive(Parser)]
-    struct Line {
-        #[command(flatten)]
-        args: FailoverArgs,
-    }
-
-    fn report(lacking: Found) -> Report {
-        Report {
-            namespace: "orders".into(),
-            from: "west".into(),
-            to: "east".into(),
-            failover_version_before: 1,
-            failover_version: None,
-            confirmed: false,
-            partial: Some(false),
-            tail: Tail {
-                known: true,
-                reason: String::new(),
-                workflows: Some(0),
-                events: Some(0),
-                runs: vec![],
-            },
-            lacking,
-            thirds: Vec::new(),
-            last_contact: None,
-            target_recovery: None,
-        }
-    }
-
-    /// A signal that was accepted while a worker has the workflow task is in no event and in no task yet.
-    #[test]
-    fn buffered_events_count_as_left_behind_by_a_forced_failover() {
-        let finding = Completeness {
-            checked_runs: 3,
-            buffered_runs: 1,
-            differences: vec![RunDifference {
-                execution: Some(WorkflowExecution {
-                    workflow_id: "order-1".into(),
-                    run_id: "r".into(),
-                }),
-                kind: Kind::Buffered as i32,
-                ..Default::default()
-            }],
-            ..Default::default()
-        };
-        let report = report(finding.into());
-        let text = forecast(&report).join("\n");
-        assert!(text.contains("INCOMPLETE: 1 of 3 runs in east:"), "{text}");
-        assert!(text.contains("order-1 (r) has buffered events"), "{text}");
-        let line = ["failover", "--to", "east", "--accept-loss", "0"];
-        let Line { args } = Line::parse_from(line);
-        let (code, _) = refusal(&args, &report).unwrap();
-        assert_eq!(code, REFUSED);
-        let line = ["failover", "--to", "east", "--accept-loss", "1"];
-        let Line { args } = Line::parse_from(line);
-        assert!(refusal(&args, &report).is_none());
-    }
 }

@@ -6,13 +6,23 @@ use std::{process::ExitCode, time::Duration};
 use anyhow::Context;
 use clap::Args;
 use cluster_cli_connection::{DEFAULT_NAMESPACE, Flag};
-use proto_messages::meridian::replication::v1::{
-    SwitchoverRequest, SwitchoverResult, switchover_progress::Step,
+use proto_messages::{
+    meridian::{
+        failover::v1::{Operation, OperationKind, OperationStep, Outcome, StartOperationRequest},
+        replication::v1::SwitchoverRequest,
+    },
+    time,
 };
 use serde::Serialize;
 
 use crate::{
-    Format, GlobalArgs, REFUSED, ROLLED_BACK, UNKNOWN, completeness::Found, grpc_error, output,
+    Format, GlobalArgs, REFUSED, ROLLED_BACK, UNCONFIRMED, UNKNOWN,
+    completeness::Found,
+    connect::Server,
+    grpc_error, inside,
+    operations::follow::{self, OperationArgs, PREFLIGHT_STEP, StepShown},
+    output,
+    preflight::Preflight,
 };
 
 /// A planned failover.
@@ -39,6 +49,9 @@ pub struct SwitchoverArgs {
     /// still refused.
     #[arg(long)]
     pub accept_unknown: bool,
+    /// Guards against mistakes and repetition.
+    #[command(flatten)]
+    pub operation: OperationArgs,
     /// Where and how. Any cluster of the namespace can be asked.
     #[command(flatten)]
     pub global: GlobalArgs,
@@ -62,77 +75,52 @@ struct Report {
     /// The result of the comparison.
     completeness: Option<Found>,
     steps: Vec<StepShown>,
-}
-
-#[derive(Debug, Serialize)]
-struct StepShown {
-    time: Option<String>,
-    step: &'static str,
-    detail: String,
+    /// Whether the target has not confirmed the change. Writes may then still be paused.
+    unconfirmed: bool,
+    /// `None` for a dry run and with an older server.
+    operation_id: Option<String>,
+    preflight: Option<Preflight>,
 }
 
 pub(super) async fn run(mut args: SwitchoverArgs) -> anyhow::Result<ExitCode> {
     args.global.connect.resolve_namespace(&mut args.namespace)?;
-    // Whichever cluster is asked passes it on to the active one.
     let server = args.global.connect.connect().await?;
-    let request = SwitchoverRequest {
+    let request = StartOperationRequest {
         namespace: args.namespace.to_string(),
-        to_cluster: args.to.clone(),
-        max_pause: Some(proto_messages::time::duration_to_proto(args.max_pause)),
-        dry_run: args.dry_run,
+        target_cluster: args.to.clone(),
+        kind: OperationKind::Switchover.into(),
         reason: args.global.connect.reason.clone(),
+        dry_run: args.dry_run,
+        max_pause: Some(time::duration_to_proto(args.max_pause)),
         accept_unknown: args.accept_unknown,
+        ..args.operation.request()
     };
     let action = format!("switch namespace {} over to {}", args.namespace, args.to);
-    let mut progress = server
-        .replication()
-        .switchover(request)
-        .await
-        .context(server.cannot(&action))?
-        .into_inner();
-    let mut steps = Vec::new();
-    let mut result: Option<SwitchoverResult> = None;
-    let interrupted = || {
-        let failure = server.cannot("follow the switchover");
-        format!("{failure}; run `meridian namespace describe` to see which cluster is active")
-    };
-    while let Some(message) = progress.message().await.with_context(interrupted)? {
-        let shown = StepShown {
-            time: output::moment(message.time.as_ref()),
-            step: step_name(message.step()),
-            detail: grpc_error::reword(&message.detail),
-        };
+    let print = |operation: &Operation, step: &OperationStep| {
         if args.global.output == Format::Text {
-            let clock = output::clock(message.time.as_ref());
-            say!("{clock}  {:<9} {}", shown.step, shown.detail);
+            let mut lines = vec![StepShown::from(step).line()];
+            if let Some(report) = operation
+                .preflight
+                .as_ref()
+                .filter(|_| step.name == PREFLIGHT_STEP)
+            {
+                lines.extend(Preflight::from(report.clone()).warnings());
+            }
+            inside::say(&lines);
         }
-        steps.push(shown);
-        result = message.result.or(result);
-    }
-    let result = result.context(
-        "the server ended the switchover without a result; run `meridian namespace describe` to \
-         see which cluster is active",
-    )?;
-    let report = Report {
-        namespace: args.namespace.to_string(),
-        to: args.to,
-        switched: result.switched,
-        pause_ms: output::wire_span(result.pause.as_ref()).as_millis(),
-        drained_tasks: result.drained_tasks,
-        failover_version: result.failover_version,
-        reason: grpc_error::reword(&result.reason),
-        unknown: result.unknown,
-        accepted_unknown: result.switched && result.completeness.is_none(),
-        rolled_back: steps
-            .iter()
-            .any(|s: &StepShown| s.step == step_name(Step::Rollback)),
-        completeness: result.completeness.map(Found::from),
-        steps,
     };
+    let operation = match follow::run(&server, &action, request.clone(), print).await? {
+        Some(operation) => operation,
+        None => run_on_older_server(&server, &action, request, print).await?,
+    };
+    let report = Report::new(&args, operation);
     args.global
         .output
         .print(&report, |r| conclusion(r, args.dry_run))?;
     Ok(match report {
+        Report {
+            unconfirmed: true, ..
+        } => ExitCode::from(UNCONFIRMED),
         Report { switched: true, .. } => ExitCode::SUCCESS,
         Report { unknown: true, .. } => ExitCode::from(UNKNOWN),
         Report {
@@ -143,8 +131,82 @@ pub(super) async fn run(mut args: SwitchoverArgs) -> anyhow::Result<ExitCode> {
     })
 }
 
+/// Follows the `Switchover` stream of releases before 0.4.0.
+async fn run_on_older_server(
+    server: &Server,
+    action: &str,
+    request: StartOperationRequest,
+    on_step: impl Fn(&Operation, &OperationStep),
+) -> anyhow::Result<Operation> {
+    const REMEDY: &str = "run `meridian namespace describe` to see which cluster is active";
+    let request = SwitchoverRequest {
+        namespace: request.namespace,
+        to_cluster: request.target_cluster,
+        max_pause: request.max_pause,
+        dry_run: request.dry_run,
+        reason: request.reason,
+        accept_unknown: request.accept_unknown,
+    };
+    let response = server.replication().switchover(request).await;
+    let mut progress = response.context(server.cannot(action))?.into_inner();
+    let interrupted = || format!("{}; {REMEDY}", server.cannot("follow the switchover"));
+    let mut operation = Operation::default();
+    while let Some(message) = progress.message().await.with_context(interrupted)? {
+        let step = OperationStep {
+            name: output::enum_name(message.step().as_str_name(), "STEP_"),
+            time: message.time,
+            detail: message.detail,
+        };
+        on_step(&operation, &step);
+        operation.steps.push(step);
+        if let Some(result) = message.result {
+            operation.detail.clone_from(&result.reason);
+            operation.switchover = Some(result);
+        }
+    }
+    anyhow::ensure!(
+        operation.switchover.is_some(),
+        "the server ended the switchover without a result; {REMEDY}"
+    );
+    Ok(operation)
+}
+
+impl Report {
+    fn new(args: &SwitchoverArgs, operation: Operation) -> Self {
+        let is_open = operation.outcome() == Outcome::Open;
+        let result = operation.switchover.unwrap_or_default();
+        let steps = operation
+            .steps
+            .iter()
+            .filter(|step| step.name != PREFLIGHT_STEP);
+        Self {
+            namespace: args.namespace.to_string(),
+            to: args.to.clone(),
+            switched: result.switched,
+            pause_ms: output::wire_span(result.pause.as_ref()).as_millis(),
+            drained_tasks: result.drained_tasks,
+            failover_version: result.failover_version,
+            reason: grpc_error::reword(&operation.detail),
+            unknown: result.unknown,
+            accepted_unknown: result.switched && result.completeness.is_none(),
+            rolled_back: operation.steps.iter().any(|step| step.name == "rollback"),
+            completeness: result.completeness.map(Found::from),
+            steps: steps.map(StepShown::from).collect(),
+            unconfirmed: is_open || result.unconfirmed,
+            operation_id: Some(operation.id).filter(|id| !id.is_empty()),
+            preflight: operation.preflight.map(Preflight::from),
+        }
+    }
+}
+
 fn conclusion(report: &Report, dry_run: bool) -> Vec<String> {
-    let line = if report.switched {
+    let line = if report.unconfirmed {
+        let pause = match report.pause_ms {
+            0 => String::new(),
+            ms => format!("writes have been paused for {ms} ms so far; "),
+        };
+        format!("OPEN  {pause}{}", report.reason)
+    } else if report.switched {
         format!(
             "DONE  {} is active in {} (version {})   pause {} ms   loss {}   waited for {} runs",
             report.namespace,
@@ -159,7 +221,7 @@ fn conclusion(report: &Report, dry_run: bool) -> Vec<String> {
             report.drained_tasks
         )
     } else if dry_run && report.reason.is_empty() {
-        "GO    all checks passed and nothing was changed; run the command without --dry-run to switch over".into()
+        "GO    all required checks passed and nothing was changed; run the command without --dry-run to switch over".into()
     } else if dry_run || !report.rolled_back {
         let mut lines = vec![match dry_run {
             true => format!("NO-GO {}", report.reason),
@@ -179,17 +241,4 @@ fn conclusion(report: &Report, dry_run: bool) -> Vec<String> {
         )
     };
     vec![line]
-}
-
-fn step_name(step: Step) -> &'static str {
-    match step {
-        Step::Unspecified => "",
-        Step::Forecast => "forecast",
-        Step::Hold => "hold",
-        Step::Drain => "drain",
-        Step::Flip => "flip",
-        Step::Announce => "announce",
-        Step::Rollback => "rollback",
-        Step::Done => "done",
-    }
 }

@@ -25,7 +25,8 @@ With `--output json`, an error is one line of JSON on standard error:
 | 0 | any | Success. | None. |
 | 1 | any | A check or the server rejected the request. | The error gives the reason and what is accepted. |
 | 1 | `server`, `up` | The server could not start, or failed. | The error names the failed step; read the log for earlier events. |
-| 1 | `namespace failover` | The target is a partial replica, or the loss exceeds `--accept-loss`. | Wait for the backfill or pass `--accept-partial`; choose another target or raise `--accept-loss`. |
+| 1 | `namespace failover` | The target is a partial replica, or the loss exceeds `--accept-loss` or `--accept-loss-window`. | Wait for the backfill or pass `--accept-partial`; choose another target or raise the limit. |
+| 1 | `preflight` | NO GO. | The output gives a remedy for each check. |
 | 1 | `replication status` | A cluster is missing data of a namespace, could not be compared, or is rejected as stale; or a namespace's active cluster is unreachable. | `meridian replication repair` resends missing runs. `--streams-only` skips the checks of namespaces. |
 | 1 | `verify` | Runs or settings differ, or a copy is damaged. | The output lists the findings and their remedies. |
 | 1 | `drill run` | A check failed, or a drill file is invalid. | The report names the check and shows evidence; the error names the line. |
@@ -33,9 +34,10 @@ With `--output json`, an error is one line of JSON on standard error:
 | 2 | `drill run` | The drill could not run. | The error names the step. |
 | 2 | `drill check` | A drill file is invalid. | The error names the line or step. |
 | 3 | `namespace switchover`, `namespace failover` | The possible loss is unknown, so nothing changed. | Fix the reported cause, or pass `--accept-unknown`. |
+| 3 | `preflight` | GO WITH LOSS: a forced failover is possible, but may lose writes. | Read the loss window, and decide. |
 | 3 | `verify` | A result is pending, stale or unknown, and no difference is known. | Wait, or pass `--full`. |
 | 4 | any that calls a server, including `bench` | The server is unreachable or not ready. | The error gives the address, the cause and the remedy. |
-| 5 | `namespace failover` | The active cluster changed, but the target has not confirmed it. | The target receives the change when the clusters reconnect. Or run the command against the target's frontend. |
+| 5 | `namespace switchover`, `namespace failover` | The active cluster changed, but the target has not confirmed it. | The target receives the change when the clusters reconnect. Or run `namespace failover` against the target's frontend. |
 | 64 | any | The arguments are invalid. | See `--help`. |
 | 141 | any that only prints | The reader closed standard output. | None. |
 

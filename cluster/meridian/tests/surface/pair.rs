@@ -107,6 +107,7 @@ fn healthy_pair(west: &Server, east: &Server, seen: &mut Observed) {
         (west.metrics_port, "/metrics"),
         (west.metrics_port, "/health/live"),
         (west.metrics_port, "/health/ready"),
+        (west.metrics_port, "/health/active?namespace=orders"),
         (west.http_port, "/swagger.json"),
         (west.http_port, "/openapi.yaml"),
     ] {
@@ -120,6 +121,7 @@ fn healthy_pair(west: &Server, east: &Server, seen: &mut Observed) {
         ("namespace update", "-n orders --clusters west,east"),
         ("replication status", ""),
         ("replication repair", "-n orders --to east"),
+        ("preflight", "-n orders --to east"),
         ("audit list", "--here"),
         ("audit verify", ""),
     ] {
@@ -155,8 +157,10 @@ fn change_active_cluster(west: &Server, east: &Server, seen: &mut Observed) {
 fn active_cluster_down(east: &Server, seen: &mut Observed) {
     let (failover, flags) = ("namespace failover", "-n orders --to east");
     let bounded = format!("{flags} --accept-loss 0");
+    seen.run(east, "preflight", flags, "active cluster is down");
     seen.run(east, failover, &bounded, "loss is unknown");
     seen.run(east, failover, flags, "active cluster is down");
+    seen.succeed(east, "failover list", "-n orders");
     seen.run(east, "replication status", "", "standby is down");
 
     dead_letters::insert(&east.database, &[1]);

@@ -146,6 +146,7 @@ pub fn served(descriptors: &DescriptorPool) -> Vec<(String, &'static Rpc)> {
     let own = [
         "meridian.replication.v1.ReplicationExtensionService",
         "meridian.audit.v1.AuditService",
+        "meridian.failover.v1.FailoverService",
     ];
     let own = own
         .into_iter()

@@ -109,6 +109,12 @@ fn about(descriptors: &DescriptorPool, path: &str, name: &str, id: &str, cluster
     if path.ends_with("/AddTasks") {
         return added(3, id).to_wire().to_vec();
     }
+    if path.ends_with("/CopyOperation") {
+        let mut request = proto_messages::meridian::failover::v1::CopyOperationRequest::default();
+        let operation = request.operation.get_or_insert_default();
+        (operation.namespace_id, operation.coordinator) = (id.into(), cluster.into());
+        return request.encode_to_vec();
+    }
     if path.ends_with("/GetNamespace") {
         let attributes = Some(By::Id(id.into()));
         return admin::GetNamespaceRequest { attributes }.to_wire().to_vec();
@@ -120,6 +126,7 @@ fn about(descriptors: &DescriptorPool, path: &str, name: &str, id: &str, cluster
     let pulls = [
         "GetNamespaceReplicationMessages",
         "GetAuditReplicationEntries",
+        "GetWriteProgress",
         "Tally",
     ]
     .contains(&method.name());
@@ -154,9 +161,9 @@ fn about(descriptors: &DescriptorPool, path: &str, name: &str, id: &str, cluster
 fn is_for_clusters(path: &str, rpc: &Rpc, shares: bool, is_authorized: bool) -> bool {
     let (service, method) = path[1..].split_once('/').unwrap();
     match (method, service == ADMIN_SERVICE.name) {
-        ("GetAuditReplicationEntries" | "Tally", _) => true,
+        ("GetAuditReplicationEntries" | "GetWriteProgress" | "Tally", _) => true,
         ("CompareRuns" | "GetHistoryDigests" | "GetNamespaceView" | "GetHandoff", _) => shares,
-        ("GetVerification", _) => shares,
+        ("GetVerification" | "GetClusterFacts" | "CopyOperation", _) => shares,
         // An operator's command that is passed on.
         ("GetReplicationStatus", _) => !is_authorized,
         ("ListUnreplicated" | "CheckCompleteness" | "Switchover" | "Verify", _) => {

@@ -32,7 +32,7 @@ async fn call(cluster: &Cluster, first_line: &str, headers: &str, body: &str) ->
     (status, body.to_owned())
 }
 
-async fn json_of(cluster: &Cluster, first_line: &str, body: &str) -> (u16, Value) {
+pub async fn json_of(cluster: &Cluster, first_line: &str, body: &str) -> (u16, Value) {
     let (status, body) = call(cluster, first_line, "", body).await;
     (status, serde_json::from_str(&body).unwrap())
 }

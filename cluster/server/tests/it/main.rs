@@ -13,6 +13,7 @@ mod completion_pages;
 mod deletion;
 mod failing_over;
 mod failover_access;
+mod failovers;
 mod history_hosts;
 mod hostile_peer;
 mod http;

@@ -25,7 +25,7 @@ use crate::cluster::{start, stop};
 
 const DAY: Duration = Duration::from_secs(86_400);
 
-async fn get(mut socket: impl AsyncRead + AsyncWrite + Unpin, path: &str) -> String {
+pub async fn get(mut socket: impl AsyncRead + AsyncWrite + Unpin, path: &str) -> String {
     let request = format!("GET {path} HTTP/1.1\r\nHost: monitored\r\nConnection: close\r\n\r\n");
     let mut answer = Vec::new();
     // Whoever is refused may learn it while writing or reading.

@@ -240,6 +240,7 @@ async fn time_commands(
             east,
             "replication status",
         ),
+        ("preflight", east, "preflight --to east"),
         ("failover --dry-run", east, dry_run),
     ];
     let mut progress = Progress::new("timing commands".to_owned());

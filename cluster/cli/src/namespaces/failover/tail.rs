@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use proto_messages::meridian::replication::v1::ListUnreplicatedRequest;
+use proto_messages::meridian::{
+    failover::v1::LossForecast,
+    replication::v1::{ListUnreplicatedRequest, UnreplicatedRun},
+};
 use serde::Serialize;
 
 use super::FailoverArgs;
@@ -30,6 +33,37 @@ pub(super) struct TailRun {
     pub run_id: String,
     pub first_event_id: i64,
     pub next_event_id: i64,
+}
+
+impl From<&LossForecast> for Tail {
+    fn from(forecast: &LossForecast) -> Self {
+        let known = forecast.unreplicated_error.is_empty();
+        Self {
+            known,
+            reason: forecast.unreplicated_error.clone(),
+            workflows: usize::try_from(forecast.unreplicated_run_count)
+                .ok()
+                .filter(|_| known),
+            events: known.then_some(forecast.unreplicated_event_count),
+            runs: forecast
+                .unreplicated_runs
+                .iter()
+                .map(TailRun::from)
+                .collect(),
+        }
+    }
+}
+
+impl From<&UnreplicatedRun> for TailRun {
+    fn from(run: &UnreplicatedRun) -> Self {
+        let execution = run.execution.clone().unwrap_or_default();
+        Self {
+            workflow_id: execution.workflow_id,
+            run_id: execution.run_id,
+            first_event_id: run.first_event_id,
+            next_event_id: run.next_event_id,
+        }
+    }
 }
 
 /// Asks the active side.
@@ -83,15 +117,7 @@ async fn ask_tail(
         .into_inner();
     let mut runs = Vec::new();
     while let Some(page) = pages.message().await? {
-        runs.extend(page.runs.into_iter().map(|r| {
-            let execution = r.execution.unwrap_or_default();
-            TailRun {
-                workflow_id: execution.workflow_id,
-                run_id: execution.run_id,
-                first_event_id: r.first_event_id,
-                next_event_id: r.next_event_id,
-            }
-        }));
+        runs.extend(page.runs.iter().map(TailRun::from));
     }
     Ok(runs)
 }

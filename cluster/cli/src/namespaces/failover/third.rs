@@ -3,6 +3,7 @@
 
 use cluster_runtime::terminal::shell_option;
 use futures::future::join_all;
+use proto_messages::meridian::failover::v1::OtherReplica;
 use serde::Serialize;
 
 use super::{COMPARE_WITHIN, FailoverArgs, view};
@@ -81,6 +82,25 @@ pub(super) async fn compare(
         }
     });
     let mut thirds = join_all(compared).await;
+    thirds.sort_by_key(|third| -third.lead());
+    thirds
+}
+
+/// Converts the server's comparisons. The best target comes first.
+pub(super) fn from_forecast(replicas: Vec<OtherReplica>) -> Vec<Third> {
+    let thirds = replicas.into_iter().map(|replica| Third {
+        cluster: replica.cluster,
+        partial: replica.is_partial,
+        target_lacks: replica
+            .missing_in_target
+            .map(Found::from)
+            .unwrap_or_default(),
+        lacks: replica
+            .missing_in_replica
+            .map(Found::from)
+            .unwrap_or_default(),
+    });
+    let mut thirds: Vec<_> = thirds.collect();
     thirds.sort_by_key(|third| -third.lead());
     thirds
 }

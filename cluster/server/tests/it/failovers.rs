@@ -1,0 +1,59 @@
+//! The failover service, through the operator's commands on two replicating clusters.
+
+mod clients;
+mod operations;
+mod preflight;
+
+use std::{process::ExitCode, time::SystemTime};
+
+use cluster_cli::{Inside, run_inside};
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::cluster::{Cluster, register, settings, start_with_worker, until};
+
+/// Runs a command on `orders`. Returns its exit code, and its JSON output or its error text.
+async fn cli(cluster: &Cluster, line: &str) -> (u8, Value) {
+    let (said, mut printed) = tokio::sync::mpsc::unbounded_channel();
+    let inside = Inside {
+        channel: cluster.channel.clone(),
+        others: Default::default(),
+        said,
+        now: Box::new(SystemTime::now),
+    };
+    let line = format!("{line} -n orders -o json --identity ann");
+    let code = run_inside(line.split(' ').map(str::to_owned), inside).await;
+    let code = (0..=u8::MAX)
+        .find(|number| ExitCode::from(*number) == code)
+        .unwrap();
+    let text = printed.try_recv().unwrap();
+    (code, serde_json::from_str(&text).unwrap_or(text.into()))
+}
+
+async fn expect(cluster: &Cluster, expected: u8, line: &str) -> Value {
+    let (code, output) = cli(cluster, line).await;
+    assert_eq!(code, expected, "{line}: {output:#}");
+    output
+}
+
+/// Starts west and east, and waits until east has a watermark. Keep the folders of the settings.
+async fn replicating_pair(east_settings: &[(&str, &str)]) -> (Cluster, Cluster, [TempDir; 2]) {
+    let start = async |name, values: &[(&str, &str)]| {
+        let folder = tempfile::tempdir().unwrap();
+        let values = [values, &[("frontend.preflightProbeTimeout", "20s")]].concat();
+        let cluster =
+            start_with_worker(name, |c| c.dynamic = settings(folder.path(), &values)).await;
+        (cluster, folder)
+    };
+    let ((west, first), (east, second)) =
+        (start("west", &[]).await, start("east", east_settings).await);
+    west.connect(&east).await;
+    east.connect(&west).await;
+    register(&west, "orders", &["west", "east"]).await;
+    until("east is ready", async || {
+        let (code, report) = cli(&east, "preflight --to east").await;
+        code == 0 && report["loss_window"].is_object()
+    })
+    .await;
+    (west, east, [first, second])
+}

@@ -1,0 +1,144 @@
+//! Stored operations and their guards.
+
+use cluster_rpc::origin::ANNOUNCED_VERSION_HEADER;
+use proto_messages::{
+    meridian::replication::v1::SwitchoverRequest,
+    temporal::api::workflowservice::v1::UpdateNamespaceRequest,
+};
+use proto_services::meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient;
+
+use super::*;
+use crate::{
+    cluster::{pair, stop},
+    http::json_of,
+};
+
+fn column<'a>(list: &'a Value, field: &str) -> Vec<&'a str> {
+    list.as_array()
+        .unwrap()
+        .iter()
+        .map(|item| item[field].as_str().unwrap())
+        .collect()
+}
+
+async fn active(cluster: &Cluster) -> Value {
+    expect(cluster, 0, "namespace describe").await["active_cluster"].take()
+}
+
+#[tokio::test]
+async fn a_key_starts_one_operation_and_both_clusters_keep_its_record() {
+    let (west, east, _folders) = replicating_pair(&[]).await;
+    let line = "namespace switchover --to east --max-pause 25s --idempotency-key k --reason CHG-1";
+    let (first, second) = tokio::join!(expect(&east, 0, line), expect(&east, 0, line));
+    assert_eq!(first["operation_id"], second["operation_id"]);
+    let show = format!("failover show {}", first["operation_id"].as_str().unwrap());
+    let record = expect(&east, 0, &show).await;
+    assert_eq!(
+        ["kind", "actor", "reason", "outcome"].map(|f| &record[f]),
+        ["switchover", "ann", "CHG-1", "done"]
+    );
+    assert_eq!(record["preflight"]["verdict"], "go");
+    assert!(
+        column(&record["steps"], "step").ends_with(&["hold", "drain", "flip", "announce", "done"])
+    );
+    until("west has the copy", async || cli(&west, line).await.0 == 0).await;
+    assert_eq!(
+        expect(&west, 0, "failover list").await,
+        Value::Array(vec![record])
+    );
+
+    east.fail_over_to("west").await;
+    expect(&east, 0, line).await;
+    expect(&east, 1, "namespace failover --to east --idempotency-key k").await;
+    expect(
+        &east,
+        1,
+        "namespace failover --to east --expect-active north",
+    )
+    .await;
+    assert_eq!(active(&east).await, "west");
+    let records = expect(&east, 0, "failover list").await;
+    assert_eq!(
+        column(&records, "kind"),
+        ["forced", "namespace_update", "switchover"]
+    );
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn the_switchover_of_an_older_client_is_recorded() {
+    let (west, east, _folders) = replicating_pair(&[]).await;
+    let mut request = SwitchoverRequest {
+        namespace: "orders".into(),
+        to_cluster: "east".into(),
+        ..Default::default()
+    };
+    request.max_pause.get_or_insert_default().seconds = 25;
+    ReplicationExtensionServiceClient::new(west.channel.clone())
+        .switchover(request)
+        .await
+        .unwrap();
+    until("the record is final", async || {
+        column(&expect(&west, 0, "failover list").await, "outcome") == ["done"]
+    })
+    .await;
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn accepting_no_loss_drains_a_reachable_cluster() {
+    let (west, east, _folders) = replicating_pair(&[]).await;
+    expect(&east, 0, "namespace failover --to east --accept-loss 0").await;
+    assert_eq!(active(&west).await, "east");
+    let records = expect(&east, 0, "failover list").await;
+    assert!(
+        column(&records[0]["steps"], "step").contains(&"drain"),
+        "{records:#}"
+    );
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn a_disabled_connection_does_not_block_a_forced_failover_over_http() {
+    let (west, east) = pair(|_| {}).await;
+    let mut entry = (*east.node.clusters().get(&"west".into()).unwrap()).clone();
+    (entry.connection_enabled, entry.replication_enabled) = (false, false);
+    east.node.clusters().upsert(entry).await.unwrap();
+    let path = "/api/v1/namespaces/orders/failovers";
+    let post = async |body: &str| json_of(&east, &format!("POST {path}"), body).await;
+    assert_eq!(post(r#"{"targetCluster": "east"}"#).await.0, 400);
+    let (_, started) = post(r#"{"targetCluster": "east", "kind": "OPERATION_KIND_FORCED"}"#).await;
+    let get = format!(
+        "GET {path}/{}",
+        started["operation"]["id"].as_str().unwrap()
+    );
+    until("the operation is done", async || {
+        json_of(&east, &get, "").await.1["operation"]["outcome"] == "OUTCOME_DONE"
+    })
+    .await;
+    assert_eq!(active(&east).await, "east");
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn a_late_announcement_does_not_undo_a_later_failover() {
+    let (west, east) = pair(|_| {}).await;
+    let announce = async || {
+        let mut request = tonic::Request::new(UpdateNamespaceRequest::default());
+        request
+            .metadata_mut()
+            .insert(ANNOUNCED_VERSION_HEADER, 2.into());
+        request.get_mut().namespace = "orders".into();
+        request
+            .get_mut()
+            .replication_config
+            .get_or_insert_default()
+            .active_cluster_name = "east".into();
+        east.workflows().update_namespace(request).await.unwrap();
+        active(&east).await
+    };
+    assert_eq!(announce().await, "east");
+    east.fail_over_to("west").await;
+    assert_eq!(announce().await, "west");
+    stop([west, east]).await;
+}

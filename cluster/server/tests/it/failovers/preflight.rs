@@ -1,0 +1,199 @@
+//! The facts behind the checks, and the loss window.
+
+use cluster_shard::TaskDlq;
+use proto_messages::{
+    meridian::replication::v1::DeadLetter,
+    temporal::{
+        api::workflowservice::v1::{
+            RespondWorkflowTaskCompletedRequest, SignalWorkflowExecutionRequest,
+        },
+        server::api::adminservice::v1::CloseShardRequest,
+    },
+    time,
+};
+use replication_peer::dlq::ReplicationDlq;
+use serde_json::json;
+
+use super::*;
+use crate::{
+    cluster::{poll_request, start_request, stop, within},
+    http::json_of,
+};
+
+async fn not_passed(cluster: &Cluster) -> Vec<Value> {
+    let report = cli(cluster, "preflight --to east").await.1;
+    let checks = report["checks"].as_array().unwrap().iter();
+    checks
+        .filter(|c| c["status"] != "pass")
+        .map(|c| c["name"].clone())
+        .collect()
+}
+
+#[tokio::test]
+async fn a_worker_counts_in_the_cluster_that_it_connects_to() {
+    let (west, east, _folders) = replicating_pair(&[]).await;
+    let poll = |cluster: &Cluster| {
+        let mut client = cluster.workflows();
+        tokio::spawn(async move {
+            client
+                .poll_workflow_task_queue(within(poll_request(), 60_000))
+                .await
+        })
+    };
+    expect(&west, 0, "preflight --to east --strict").await;
+    let in_west = poll(&west);
+    until("east has no worker", async || {
+        not_passed(&east).await == ["workers"]
+    })
+    .await;
+    expect(&west, 0, "preflight --to east").await;
+    for command in ["preflight", "namespace switchover", "namespace failover"] {
+        expect(&west, 1, &format!("{command} --to east --strict")).await;
+    }
+    let in_east = poll(&east);
+    until("east has a worker", async || {
+        not_passed(&west).await.is_empty()
+    })
+    .await;
+    in_west.abort();
+    in_east.abort();
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn drift_and_dead_letters_are_found_in_the_other_cluster() {
+    let (west, east, _folders) = replicating_pair(&[("limit.maxIDLength", "500")]).await;
+    assert_eq!(not_passed(&west).await, ["settings"]);
+
+    register(&west, "local", &[]).await;
+    let worker = json!({"namespace": "local", "taskQueue": "billing"});
+    let endpoint = json!({"spec": {"name": "billing", "target": {"worker": worker}}});
+    let created = json_of(
+        &west,
+        "POST /cluster/nexus/endpoints",
+        &endpoint.to_string(),
+    )
+    .await;
+    assert_eq!(created.0, 200, "{}", created.1);
+    assert_eq!(not_passed(&east).await, ["settings", "nexus-endpoints"]);
+
+    let queues = &east.store.queue;
+    let timers = TaskDlq::new(queues.clone(), "east".into()).queue_name(2);
+    queues.queue_enqueue(&timers, "task".into()).await.unwrap();
+    assert_eq!(
+        not_passed(&west).await,
+        ["task-dlq", "settings", "nexus-endpoints"]
+    );
+
+    let letter = DeadLetter {
+        source_cluster: "west".into(),
+        ..Default::default()
+    };
+    ReplicationDlq::new(queues.clone(), "east".into())
+        .put(&letter)
+        .await
+        .unwrap();
+    assert!(not_passed(&west).await.contains(&"replication-dlq".into()));
+    assert_eq!(
+        cli(&east, "preflight --to east").await.1["loss_window"],
+        Value::Null
+    );
+    stop([west, east]).await;
+}
+
+fn now_ms() -> i64 {
+    SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis() as i64
+}
+
+async fn window_ms(east: &Cluster, field: &str) -> i64 {
+    let report = cli(east, "preflight --to east").await.1;
+    time::from_rfc3339(report["loss_window"][field].as_str().unwrap())
+        .unwrap()
+        .millis()
+}
+
+#[tokio::test]
+async fn the_window_covers_a_buffered_signal_even_after_its_shard_is_reloaded() {
+    let (west, east, _folders) = replicating_pair(&[]).await;
+    let (mut client, mut start) = (west.workflows(), start_request("a"));
+    start.workflow_task_timeout.get_or_insert_default().seconds = 120;
+    client.start_workflow_execution(start).await.unwrap();
+    let task = client
+        .poll_workflow_task_queue(within(poll_request(), 30_000))
+        .await
+        .unwrap()
+        .into_inner();
+    let signal = SignalWorkflowExecutionRequest {
+        namespace: "orders".into(),
+        workflow_execution: task.workflow_execution,
+        signal_name: "paid".into(),
+        ..Default::default()
+    };
+    client.signal_workflow_execution(signal).await.unwrap();
+    let acknowledged = now_ms();
+    let assert_covered = async || {
+        for _ in 0..3 {
+            let since = now_ms();
+            until("a new sample", async || {
+                since < window_ms(&east, "last_heard").await
+            })
+            .await;
+        }
+        assert!(window_ms(&east, "complete_through").await <= acknowledged);
+    };
+    assert_covered().await;
+    for shard_id in 1..=4 {
+        west.admin()
+            .close_shard(CloseShardRequest { shard_id })
+            .await
+            .unwrap();
+    }
+    west.describe("a").await;
+    assert_covered().await;
+
+    let completion = RespondWorkflowTaskCompletedRequest {
+        task_token: task.task_token,
+        ..Default::default()
+    };
+    client
+        .respond_workflow_task_completed(completion)
+        .await
+        .unwrap();
+    until("the window moves", async || {
+        acknowledged < window_ms(&east, "complete_through").await
+    })
+    .await;
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn a_restarted_standby_forecasts_alone_and_enforces_the_window() {
+    let (west, east, _folders) = replicating_pair(&[]).await;
+    stop([west]).await;
+    let east = east.restart(|_| {}).await;
+    let report = expect(&east, 3, "preflight --to east").await;
+    let start = &report["loss_window"]["complete_through"];
+    assert!(start.is_string(), "{report:#}");
+    expect(
+        &east,
+        1,
+        "namespace failover --to east --accept-loss-window 1ms",
+    )
+    .await;
+    expect(
+        &east,
+        0,
+        "namespace failover --to east --accept-loss-window 1h",
+    )
+    .await;
+    let records = expect(&east, 0, "failover list").await;
+    assert_eq!(
+        [&records[0]["outcome"], &records[1]["outcome"]],
+        ["done", "refused"]
+    );
+    assert_eq!(
+        &records[0]["preflight"]["loss_window"]["complete_through"],
+        start
+    );
+    stop([east]).await;
+}
