@@ -9,6 +9,7 @@ mod families;
 mod heartbeats;
 mod intact;
 mod limits;
+mod loss_window;
 mod open;
 mod operations;
 mod queries;
@@ -39,6 +40,7 @@ pub use limits::{Measured, within};
 pub(crate) use limits::{
     first_write_after, no_failed_calls, timer_lateness_ms, trouble_until, write_pause,
 };
+pub(crate) use loss_window::lost_within_window;
 pub(crate) use open::open_runs;
 pub(crate) use settings::settings_kept;
 pub(crate) use state::{ClusterState, equal_state, parents_notified};

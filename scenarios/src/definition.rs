@@ -55,6 +55,10 @@ pub struct Limits {
     /// Recovery point objective: the maximum span of acknowledged writes that the new active
     /// cluster may be missing at a forced failover.
     pub rpo: Option<Span>,
+    /// Whether the target of a forced failover must forecast a loss window that contains every
+    /// write it is missing.
+    #[serde(default)]
+    pub loss_window: bool,
     /// Recovery time objective: the maximum time from a fault until writes succeed again.
     pub rto: Option<Span>,
     /// Maximum time without a successful write while clients keep trying.

@@ -4,6 +4,7 @@
 mod destroyed;
 mod inspect;
 mod lists;
+mod loss_window;
 mod measure;
 mod progress;
 mod settle;
@@ -261,6 +262,9 @@ impl Course<'_> {
         let calls = self.oracle.calls();
         let (side, from_ms) = (side.clone(), from_ms.saturating_sub(10_000));
         self.faults.rpo = Some(measure::lacking(&side, &calls, from_ms, fault).await);
+        if self.drill.limits.loss_window {
+            self.check_loss_window(&side).await?;
+        }
         self.excuse_destroyed_tail(nth, (&old, &side), from_ms)
             .await;
         Ok(())

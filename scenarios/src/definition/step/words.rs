@@ -85,6 +85,8 @@ pub enum Ends {
     RolledBack,
     /// The possible loss is unknown, so nothing changed (exit code 3).
     Unknown,
+    /// The active cluster changed, but the target has not confirmed it (exit code 5).
+    Open,
     /// Any exit code.
     Any,
 }
@@ -97,6 +99,7 @@ impl Ends {
             Self::Refused => code == cluster_cli::REFUSED,
             Self::RolledBack => code == cluster_cli::ROLLED_BACK,
             Self::Unknown => code == cluster_cli::UNKNOWN,
+            Self::Open => code == cluster_cli::UNCONFIRMED,
             Self::Any => true,
         }
     }
