@@ -132,7 +132,10 @@ async fn pair(dir: &Path, postgres: Option<&Postgres>, settings: Value) -> [(Clu
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_deposed_cluster_asks_its_peer_before_it_writes() {
     let dir = tempfile::tempdir().expect("folder");
-    let patient = json!({ "history.peerCheckTimeout": [{ "value": "10m" }] });
+    let patient = json!({
+        "history.peerCheckTimeout": [{ "value": "10m" }],
+        "frontend.preflightProbeTimeout": [{ "value": "8s" }],
+    });
     let [(west, west_process), (east, east_process)] = pair(dir.path(), None, patient).await;
 
     west_process.kill().await;
