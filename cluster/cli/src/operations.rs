@@ -191,7 +191,7 @@ impl OperationRecord {
             (
                 "operation",
                 format!(
-                    "{} of {} from {} to {}",
+                    "{}: {} from {} to {}",
                     self.kind, self.namespace, self.from, self.to
                 ),
             ),

@@ -30,8 +30,15 @@ const PROBE_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Collects all evidence.
 pub(crate) async fn with_comparison(context: &MoveContext) -> Evidence {
+    let start = context.deps.now();
     let mut evidence = without_comparison(context).await;
     Box::pin(loss::measure(context, &mut evidence)).await;
+    evidence.time = context.deps.now();
+    // The target reported its window at the start, and it has grown during the wait for the others.
+    if let Some(window) = &mut evidence.forecast.window {
+        let length = time::duration_from_proto(window.length.as_ref()) + evidence.time.since(start);
+        window.length = Some(time::duration_to_proto(length));
+    }
     evidence
 }
 

@@ -126,7 +126,7 @@ async fn compare(
 /// Never returns an empty text, which would mean success.
 fn explain(error: &Status) -> &str {
     match (error.code(), error.message()) {
-        (Code::Unimplemented, _) => "Temporal clusters do not report this",
+        (Code::Unimplemented, _) => "Temporal and Meridian 0.1.0 do not report this",
         (code, "") => code.description(),
         (_, message) => message,
     }

@@ -105,11 +105,13 @@ fn now_ms() -> i64 {
     SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis() as i64
 }
 
+fn unix_ms(text: &Value) -> i64 {
+    time::from_rfc3339(text.as_str().unwrap()).unwrap().millis()
+}
+
 async fn window_ms(east: &Cluster, field: &str) -> i64 {
     let report = cli(east, "preflight --to east").await.1;
-    time::from_rfc3339(report["loss_window"][field].as_str().unwrap())
-        .unwrap()
-        .millis()
+    unix_ms(&report["loss_window"][field])
 }
 
 #[tokio::test]
@@ -173,7 +175,9 @@ async fn a_restarted_standby_forecasts_alone_and_enforces_the_window() {
     let east = east.restart(|_| {}).await;
     let report = expect(&east, 3, "preflight --to east").await;
     let start = &report["loss_window"]["complete_through"];
-    assert!(start.is_string(), "{report:#}");
+    let end = unix_ms(start) + report["loss_window"]["length_ms"].as_i64().unwrap();
+    // Both terms are rounded down.
+    assert!(unix_ms(&report["time"]) <= end + 2, "{report:#}");
     expect(
         &east,
         1,
