@@ -1,0 +1,129 @@
+//! Writes a history batch by batch. The close event is written last, so an interrupted write never
+//! looks complete.
+
+use bytes::Bytes;
+use proto_messages::{Wire, temporal::api::history::v1::History};
+use serde_json::json;
+
+use super::reader::{ArchivedHistory, PART_BYTES};
+use crate::{
+    error::{ArchiveError, Result},
+    json,
+    names::Layout,
+    storage::PartialFile,
+};
+
+/// Replaces one version of a run's history.
+pub struct HistoryWriter<'a> {
+    target: ArchivedHistory<'a>,
+    namespace: &'a str,
+    file: Option<PartialFile>,
+    part: u64,
+    /// The part's JSON so far.
+    buffer: Vec<u8>,
+    /// The part's first event.
+    first: EventMark,
+    last: EventMark,
+}
+
+#[derive(Clone, Copy, Default)]
+struct EventMark {
+    id: i64,
+    version: i64,
+}
+
+impl<'a> HistoryWriter<'a> {
+    /// `namespace` is the namespace's name.
+    pub fn new(target: ArchivedHistory<'a>, namespace: &'a str) -> Self {
+        Self {
+            target,
+            namespace,
+            file: None,
+            part: 0,
+            buffer: Vec::new(),
+            first: EventMark::default(),
+            last: EventMark::default(),
+        }
+    }
+
+    /// Adds an encoded `History`, whose events must follow those added before.
+    pub async fn push(&mut self, batch: Bytes) -> Result<()> {
+        if PART_BYTES <= self.buffer.len() {
+            self.write_part(Ending::More).await?;
+        }
+        let events = History::from_wire(batch.clone())
+            .map_err(ArchiveError::invalid)?
+            .events;
+        for (index, event) in events.into_iter().enumerate() {
+            let id = self.last.id + 1;
+            if event.event_id != id {
+                return Err(ArchiveError::Invalid(format!(
+                    "event {id} is missing from the database"
+                )));
+            }
+            self.last = EventMark {
+                id,
+                version: event.version,
+            };
+            if index == 0 && self.buffer.is_empty() {
+                self.first = self.last;
+            }
+        }
+        let separator = match self.target.location.layout {
+            _ if !self.buffer.is_empty() || self.file.is_some() => ",",
+            Layout::S3 => r#"{"body":["#,
+            Layout::File | Layout::Gcs => "[",
+        };
+        self.buffer.extend(separator.as_bytes());
+        serde_json::to_writer(&mut self.buffer, &json::serializable::<History>(batch)?)
+            .map_err(ArchiveError::invalid)
+    }
+
+    /// Returns when the whole history is durable.
+    pub async fn finish(mut self) -> Result<()> {
+        self.write_part(Ending::Last).await?;
+        match self.target.location.directory().zip(self.file) {
+            Some((directory, file)) => directory.publish(file, &self.target.name(0)).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn write_part(&mut self, ending: Ending) -> Result<()> {
+        let (location, mut data) = (self.target.location, std::mem::take(&mut self.buffer));
+        match (location.layout, ending) {
+            (Layout::S3, _) => {
+                data.extend(format!(r#"],"header":{}}}"#, self.header(ending)).bytes())
+            }
+            (Layout::File, Ending::More) => {}
+            (Layout::File | Layout::Gcs, _) => data.push(b']'),
+        }
+        match location.directory() {
+            Some(directory) => self.file = Some(directory.append(self.file.take(), data).await?),
+            None => location.put(&self.target.name(self.part), data).await?,
+        }
+        self.part += 1;
+        Ok(())
+    }
+
+    fn header(&self, ending: Ending) -> serde_json::Value {
+        let (run, first, last) = (self.target.run, self.first, self.last);
+        json!({
+            "namespace": self.namespace,
+            "namespaceId": run.namespace_id.as_str(),
+            "workflowId": run.workflow_id.as_str(),
+            "runId": run.run_id.as_str(),
+            "isLast": ending == Ending::Last,
+            "firstFailoverVersion": first.version.to_string(),
+            "lastFailoverVersion": last.version.to_string(),
+            "firstEventId": first.id.to_string(),
+            "lastEventId": last.id.to_string(),
+            "eventCount": (last.id - first.id + 1).to_string(),
+        })
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Ending {
+    More,
+    Last,
+}

@@ -1,0 +1,195 @@
+//! Resolves an archival URI to its storage. All names are relative to the URI's path.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::{
+    error::{ArchiveError, Result},
+    names::{Layout, is_safe_path},
+    storage::{Directory, FileModes, Listing, ObjectStore},
+};
+
+/// With the longest name, a key stays within S3's 1,024 bytes.
+const PREFIX_BYTES_MAX: usize = 180;
+
+const PROBE: &str = ".meridian-probe";
+
+/// `None` if the provider is not configured. A provider that cannot be built fails its calls, not
+/// the start of the server.
+pub type Provider<T> = Option<std::result::Result<T, ArchiveError>>;
+
+/// The storage behind each URI scheme.
+#[derive(Clone, Default)]
+pub struct Providers {
+    /// For `file://`.
+    pub file: Provider<FileModes>,
+    /// For `s3://`.
+    pub s3: Provider<Arc<dyn ObjectStore>>,
+    /// For `gs://`.
+    pub gcs: Provider<Arc<dyn ObjectStore>>,
+}
+
+/// The place that a URI names.
+#[derive(Clone)]
+pub struct Location {
+    pub(crate) layout: Layout,
+    storage: Storage,
+}
+
+#[derive(Clone)]
+enum Storage {
+    Directory(Directory),
+    Bucket(Bucket),
+}
+
+#[derive(Clone)]
+struct Bucket {
+    store: Arc<dyn ObjectStore>,
+    name: String,
+    /// Empty, or ends with a slash.
+    prefix: String,
+}
+
+impl Providers {
+    /// Checks the URI's form and provider, without calling the storage.
+    pub fn open(&self, uri: &str) -> Result<Location> {
+        let malformed = || {
+            ArchiveError::invalid(
+                "the URI must be file:///PATH, s3://BUCKET/PATH or gs://BUCKET/PATH",
+            )
+        };
+        let (scheme, rest) = uri.split_once("://").ok_or_else(malformed)?;
+        let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
+        let path = percent_encoding::percent_decode_str(path.trim_end_matches('/'));
+        let path = path.decode_utf8().map_err(|_| malformed())?;
+        if rest.contains(['?', '#']) || !(path.is_empty() || is_safe_path(&path)) {
+            return Err(ArchiveError::invalid(
+                "the URI must not contain `.`, `..`, an empty segment or a query",
+            ));
+        }
+        let is_bucket = host.starts_with(|c: char| c.is_ascii_alphanumeric())
+            && host
+                .chars()
+                .all(|c| c.is_ascii_alphanumeric() || "-._".contains(c));
+        let (layout, store) = match scheme {
+            "file" if host.is_empty() && !path.is_empty() => {
+                let (root, modes) = (
+                    format!("/{path}").into(),
+                    configured(&self.file, "filestore")?,
+                );
+                return Ok(Location {
+                    layout: Layout::File,
+                    storage: Storage::Directory(Directory { root, modes }),
+                });
+            }
+            "s3" if is_bucket => (Layout::S3, configured(&self.s3, "s3store")?),
+            "gs" if is_bucket => (Layout::Gcs, configured(&self.gcs, "gstorage")?),
+            _ => return Err(malformed()),
+        };
+        if PREFIX_BYTES_MAX < path.len() {
+            return Err(ArchiveError::Invalid(format!(
+                "the URI's path exceeds {PREFIX_BYTES_MAX} bytes"
+            )));
+        }
+        let prefix = format!("{path}/").trim_start_matches('/').to_owned();
+        Ok(Location {
+            layout,
+            storage: Storage::Bucket(Bucket {
+                store,
+                name: host.to_owned(),
+                prefix,
+            }),
+        })
+    }
+}
+
+fn configured<T: Clone>(provider: &Provider<T>, key: &str) -> Result<T> {
+    provider.clone().ok_or_else(|| {
+        ArchiveError::Invalid(format!(
+            "the configuration of this cluster has no valid archival provider `{key}`"
+        ))
+    })?
+}
+
+impl Bucket {
+    fn key(&self, name: &str) -> String {
+        format!("{}{name}", self.prefix)
+    }
+}
+
+impl Location {
+    /// Writes a small object and reads it back. It is left in place for concurrent probes.
+    pub(crate) async fn probe(&self) -> Result<()> {
+        const TEXT: &[u8] = b"Meridian writes this object to check its access.\n";
+        self.put(PROBE, TEXT.to_vec()).await?;
+        // Listing is a permission of its own in a bucket, and slow in a large directory.
+        if self.directory().is_none() {
+            self.list(PROBE, None).await?;
+        }
+        match self.get(PROBE).await? {
+            Some(data) if data == TEXT => Ok(()),
+            _ => Err(ArchiveError::unavailable(
+                "a written object cannot be read back",
+            )),
+        }
+    }
+
+    pub(crate) fn directory(&self) -> Option<&Directory> {
+        match &self.storage {
+            Storage::Directory(directory) => Some(directory),
+            Storage::Bucket(_) => None,
+        }
+    }
+
+    pub(crate) async fn put(&self, name: &str, data: Vec<u8>) -> Result<()> {
+        match &self.storage {
+            Storage::Directory(files) => files.publish(files.append(None, data).await?, name).await,
+            Storage::Bucket(bucket) => {
+                bucket
+                    .store
+                    .put(&bucket.name, &bucket.key(name), data.into())
+                    .await
+            }
+        }
+    }
+
+    pub(crate) async fn get(&self, name: &str) -> Result<Option<Bytes>> {
+        match &self.storage {
+            Storage::Directory(files) => {
+                files
+                    .if_exists(name, |path| Ok(std::fs::read(path)?.into()))
+                    .await
+            }
+            Storage::Bucket(bucket) => bucket.store.get(&bucket.name, &bucket.key(name)).await,
+        }
+    }
+
+    pub(crate) async fn delete(&self, name: &str) -> Result<()> {
+        match &self.storage {
+            Storage::Directory(files) => files
+                .if_exists(name, |path| std::fs::remove_file(path))
+                .await
+                .map(drop),
+            Storage::Bucket(bucket) => bucket.store.delete(&bucket.name, &bucket.key(name)).await,
+        }
+    }
+
+    pub(crate) async fn list(&self, prefix: &str, after: Option<&str>) -> Result<Listing> {
+        let bucket = match &self.storage {
+            Storage::Directory(files) => return files.list(prefix, after).await,
+            Storage::Bucket(bucket) => bucket,
+        };
+        let (prefix, after) = (bucket.key(prefix), after.map(|name| bucket.key(name)));
+        let mut listing = bucket
+            .store
+            .list(&bucket.name, &prefix, after.as_deref())
+            .await?;
+        let names = listing
+            .names
+            .iter()
+            .filter_map(|key| key.strip_prefix(&bucket.prefix));
+        listing.names = names.map(str::to_owned).collect();
+        Ok(listing)
+    }
+}

@@ -1,0 +1,208 @@
+//! Temporal's object names, which differ for each provider.
+//!
+//! S3 names contain ids as text. An id that a server could resolve to another path, or refuse, is
+//! replaced by its hash.
+
+use proto_ids::{FailoverVersion, NamespaceId, RunKey, Timestamp};
+use proto_messages::time;
+use ring::digest::{SHA256, digest};
+use schema_store::visibility::VisibilityRecord;
+
+const ID_BYTES_MAX: usize = 700;
+const SEGMENT_BYTES_MAX: usize = 255;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Layout {
+    File,
+    S3,
+    Gcs,
+}
+
+impl Layout {
+    /// The prefix of all versions and parts of a run's history.
+    pub(crate) fn history_prefix(self, run: &RunKey) -> String {
+        let ids = [
+            run.namespace_id.as_str(),
+            run.workflow_id.as_str(),
+            run.run_id.as_str(),
+        ];
+        if self == Self::S3 {
+            let [namespace, workflow, run] = ids.map(safe);
+            return format!("{namespace}/history/{workflow}/{run}/");
+        }
+        ids.map(fingerprint).concat() + "_"
+    }
+
+    /// A file holds all parts.
+    pub(crate) fn history(self, run: &RunKey, version: FailoverVersion, part: u64) -> String {
+        let prefix = self.history_prefix(run);
+        match self {
+            Self::File => format!("{prefix}{version}.history"),
+            Self::S3 => format!("{prefix}{version}/{part}"),
+            Self::Gcs => format!("{prefix}{version}_{part}.history"),
+        }
+    }
+
+    /// Returns the version if `name` is the first part of a history of this run.
+    pub(crate) fn version_in(self, run: &RunKey, name: &str) -> Option<FailoverVersion> {
+        let rest = name.strip_prefix(&self.history_prefix(run))?;
+        let version = rest
+            .split(['.', '/', '_'])
+            .next()?
+            .parse::<i64>()
+            .ok()?
+            .into();
+        (name == self.history(run, version, 0)).then_some(version)
+    }
+
+    /// A record is stored once for each index.
+    pub(crate) fn visibility(self, record: &VisibilityRecord) -> Vec<String> {
+        let namespace = safe(record.namespace_id.as_str());
+        let ids = [
+            record.workflow_type.as_str(),
+            record.workflow_id.as_str(),
+            record.run_id.as_str(),
+        ];
+        let times = [
+            ("startTimeout", record.start_time),
+            ("closeTimeout", record.close_time),
+        ];
+        let times = times.map(|(index, at)| {
+            (
+                index,
+                prost_types::Timestamp {
+                    nanos: 0,
+                    ..time::to_proto(at)
+                },
+            )
+        });
+        match self {
+            Self::File => {
+                let (at, run) = (
+                    record.close_time.nanos(),
+                    fingerprint(record.run_id.as_str()),
+                );
+                vec![format!("{namespace}/{at}_{run}.visibility")]
+            }
+            Self::S3 => {
+                let [kind, workflow, run] = ids.map(safe);
+                let names = |(index, at)| {
+                    [
+                        format!("{namespace}/visibility/workflowID/{workflow}/{index}/{at}/{run}"),
+                        format!(
+                            "{namespace}/visibility/workflowTypeName/{kind}/{index}/{at}/{run}"
+                        ),
+                    ]
+                };
+                times.map(names).concat()
+            }
+            Self::Gcs => {
+                let ids = ids.map(fingerprint).join("_");
+                times
+                    .map(|(index, at)| format!("{namespace}/{index}_{at}_{ids}.visibility"))
+                    .into()
+            }
+        }
+    }
+
+    /// The narrowest prefix under which each matching run has one name with a close time.
+    pub(crate) fn visibility_prefix(
+        self,
+        namespace: &NamespaceId,
+        workflow_id: Option<&str>,
+        workflow_type: Option<&str>,
+    ) -> String {
+        let index = match (self, workflow_id.map(safe), workflow_type.map(safe)) {
+            (Self::File, ..) => String::new(),
+            (Self::Gcs, ..) => "closeTimeout_".to_owned(),
+            (Self::S3, Some(id), _) => format!("visibility/workflowID/{id}/closeTimeout/"),
+            (Self::S3, _, Some(kind)) => {
+                format!("visibility/workflowTypeName/{kind}/closeTimeout/")
+            }
+            (Self::S3, None, None) => "visibility/workflowTypeName/".to_owned(),
+        };
+        format!("{}/{index}", safe(namespace.as_str()))
+    }
+
+    /// The close time in a visibility record's name, which may be rounded down to a second.
+    pub(crate) fn close_time_in(self, name: &str) -> Option<Timestamp> {
+        let segments: Vec<_> = name.split('/').collect();
+        match (self, segments.as_slice()) {
+            (Self::File, [.., file]) => file
+                .split_once('_')?
+                .0
+                .parse()
+                .ok()
+                .map(Timestamp::from_nanos),
+            (Self::S3, [.., "closeTimeout", at, _]) => time::from_rfc3339(at),
+            (Self::Gcs, [.., file]) => {
+                time::from_rfc3339(file.strip_prefix("closeTimeout_")?.split_once('_')?.0)
+            }
+            _ => None,
+        }
+    }
+}
+
+/// Whether every server takes `path` literally.
+pub(crate) fn is_safe_path(path: &str) -> bool {
+    let is_safe = |segment: &str| {
+        segment.len() <= SEGMENT_BYTES_MAX && !matches!(segment.trim(), "" | "." | "..")
+    };
+    !path.contains(char::is_control)
+        && path
+            .split('/')
+            .all(|segment| is_safe(segment) && segment.split('\\').all(is_safe))
+}
+
+fn safe(id: &str) -> String {
+    if id.len() <= ID_BYTES_MAX && is_safe_path(id) {
+        return id.to_owned();
+    }
+    let hash = digest(&SHA256, id.as_bytes());
+    let mut name = "sha256-".to_owned();
+    name.extend(hash.as_ref().iter().map(|byte| format!("{byte:02x}")));
+    name
+}
+
+fn fingerprint(id: &str) -> String {
+    farmhash::fingerprint64(id.as_bytes()).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_workflow_id_cannot_leave_its_namespace() {
+        let name = |id: &str| Layout::S3.history(&RunKey::new("ns", id, "run"), 7.into(), 2);
+        assert_eq!(name("eu/order 1"), "ns/history/eu/order 1/run/7/2");
+        let long = [
+            "x".repeat(SEGMENT_BYTES_MAX + 1),
+            "x/".repeat(ID_BYTES_MAX / 2) + "x",
+        ];
+        for id in [
+            "../../other",
+            "a/./b",
+            "a//b",
+            "/a",
+            "a/",
+            "..\\b",
+            " .. ",
+            "a\nb",
+            &long[0],
+            &long[1],
+        ] {
+            assert!(name(id).starts_with("ns/history/sha256-"), "{id}");
+            assert_eq!(name(id).split('/').count(), 6, "{id}");
+        }
+    }
+
+    #[test]
+    fn a_nested_workflow_id_is_not_a_version_of_another_run() {
+        let nested = Layout::S3.history(&RunKey::new("ns", "a/run/99", "other"), 1.into(), 0);
+        assert_eq!(
+            Layout::S3.version_in(&RunKey::new("ns", "a", "run"), &nested),
+            None
+        );
+    }
+}

@@ -1,0 +1,191 @@
+//! Combines the cluster's configuration with a namespace's settings. A namespace is archived only
+//! if both enable it.
+
+use std::{fmt, time::Duration};
+
+use namespaces::Archival;
+use proto_messages::temporal::api::enums::v1::ArchivalState;
+
+use crate::{
+    error::{ArchiveError, Result},
+    location::{Location, Providers},
+};
+
+const ENABLED: i32 = ArchivalState::Enabled as i32;
+const UNSPECIFIED: i32 = ArchivalState::Unspecified as i32;
+
+/// Short enough for the cause to reach a caller before its own deadline.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// The two archives of a namespace.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// Events.
+    History,
+    /// Records for lists.
+    Visibility,
+}
+
+/// The cluster's configuration of one kind of archive.
+#[derive(Clone, Default)]
+pub struct Policy {
+    /// Whether runs are archived.
+    pub is_enabled: bool,
+    /// Whether the API reads the archive.
+    pub is_readable: bool,
+    /// Whether a new namespace is archived unless it opts out.
+    pub is_default: bool,
+    /// The URI of a namespace that enables archival without one.
+    pub default_uri: String,
+    /// The storage.
+    pub providers: Providers,
+}
+
+/// The cluster's configuration of archival.
+#[derive(Clone, Default)]
+pub struct Archives {
+    /// Of histories.
+    pub history: Policy,
+    /// Of visibility records.
+    pub visibility: Policy,
+}
+
+impl Kind {
+    /// Both kinds.
+    pub const ALL: [Self; 2] = [Self::History, Self::Visibility];
+
+    /// Whether the namespace enables this archive, whatever the cluster's configuration.
+    pub fn is_requested(self, settings: &Archival) -> bool {
+        self.setting(settings).0 == ENABLED
+    }
+
+    fn setting(self, settings: &Archival) -> (i32, &str) {
+        match self {
+            Self::History => (settings.history_state, &settings.history_uri),
+            Self::Visibility => (settings.visibility_state, &settings.visibility_uri),
+        }
+    }
+
+    fn setting_mut(self, settings: &mut Archival) -> (&mut i32, &mut String) {
+        match self {
+            Self::History => (&mut settings.history_state, &mut settings.history_uri),
+            Self::Visibility => (&mut settings.visibility_state, &mut settings.visibility_uri),
+        }
+    }
+}
+
+impl fmt::Display for Kind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::History => "history",
+            Self::Visibility => "visibility",
+        })
+    }
+}
+
+impl Archives {
+    /// Whether this cluster can archive anything.
+    pub fn is_enabled(&self) -> bool {
+        self.history.is_enabled || self.visibility.is_enabled
+    }
+
+    /// Whether this cluster archives a namespace with these settings.
+    pub fn applies_to(&self, settings: &Archival) -> bool {
+        Kind::ALL
+            .into_iter()
+            .any(|kind| self.writes(kind, settings))
+    }
+
+    /// The archive to which this cluster writes the namespace's runs.
+    pub fn for_writing(&self, kind: Kind, settings: &Archival) -> Result<Option<Location>> {
+        let open = || self.policy(kind).providers.open(kind.setting(settings).1);
+        self.writes(kind, settings).then(open).transpose()
+    }
+
+    /// The archive that the API reads. It stays readable after the namespace disables archival.
+    pub fn for_reading(&self, kind: Kind, settings: &Archival) -> Result<Option<Location>> {
+        let (policy, (_, uri)) = (self.policy(kind), kind.setting(settings));
+        (policy.is_readable && !uri.is_empty())
+            .then(|| policy.providers.open(uri))
+            .transpose()
+    }
+
+    /// Checks that this host can write to every archive that the namespace enables.
+    pub async fn check(&self, settings: &Archival) -> Result<()> {
+        for kind in Kind::ALL {
+            if let (ENABLED, uri) = kind.setting(settings) {
+                self.probe(kind, uri).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Enables the default archives of a new namespace, unless it states a choice.
+    pub fn apply_defaults(&self, requested: &mut Archival) {
+        for kind in Kind::ALL {
+            let (policy, (state, _)) = (self.policy(kind), kind.setting_mut(requested));
+            if *state == UNSPECIFIED && policy.is_enabled && policy.is_default {
+                *state = ENABLED;
+            }
+        }
+    }
+
+    /// Validates a change of settings, in which empty fields mean no change, and adds default URIs.
+    /// Only a new or newly enabled archive is probed, so an outage blocks no other change.
+    pub async fn admit(&self, stored: &Archival, change: &mut Archival) -> Result<()> {
+        for kind in Kind::ALL {
+            let policy = self.policy(kind);
+            let ((stored_state, stored_uri), (state, uri)) =
+                (kind.setting(stored), kind.setting_mut(change));
+            let enables = *state == ENABLED && stored_state != ENABLED;
+            let sets_uri = policy.is_enabled && !uri.is_empty() && uri != stored_uri;
+            if sets_uri && !stored_uri.is_empty() {
+                return Err(ArchiveError::Invalid(format!(
+                    "the {kind} archival URI cannot be changed: the runs in {stored_uri} would become unreadable"
+                )));
+            }
+            if enables && uri.is_empty() {
+                uri.push_str(if stored_uri.is_empty() {
+                    &policy.default_uri
+                } else {
+                    stored_uri
+                });
+            }
+            if enables || sets_uri {
+                self.probe(kind, uri).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn probe(&self, kind: Kind, uri: &str) -> Result<()> {
+        let policy = self.policy(kind);
+        if !policy.is_enabled {
+            return Err(ArchiveError::Invalid(format!(
+                "the cluster is not configured for {kind} archival; set archival.{kind}.state to enabled in its configuration file"
+            )));
+        }
+        let probe = async { policy.providers.open(uri)?.probe().await };
+        let cause = match tokio::time::timeout(PROBE_TIMEOUT, probe).await {
+            Ok(Ok(())) => return Ok(()),
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => format!(
+                "no response within {PROBE_TIMEOUT:?}; check the endpoint and the credentials"
+            ),
+        };
+        Err(ArchiveError::Invalid(format!(
+            "cannot use the {kind} archival URI {uri:?}: {cause}"
+        )))
+    }
+
+    fn writes(&self, kind: Kind, settings: &Archival) -> bool {
+        self.policy(kind).is_enabled && kind.is_requested(settings)
+    }
+
+    fn policy(&self, kind: Kind) -> &Policy {
+        match kind {
+            Kind::History => &self.history,
+            Kind::Visibility => &self.visibility,
+        }
+    }
+}

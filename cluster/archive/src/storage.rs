@@ -1,0 +1,14 @@
+//! Directories and object stores. They store bytes under names, and know no archive format.
+
+mod directory;
+mod gcs;
+mod object_store;
+mod s3;
+
+pub use self::{
+    directory::FileModes,
+    gcs::Gcs,
+    object_store::{Listing, ObjectStore},
+    s3::S3,
+};
+pub(crate) use directory::{Directory, PartialFile};

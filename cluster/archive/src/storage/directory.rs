@@ -1,0 +1,171 @@
+//! A directory whose files appear atomically and survive a power loss.
+
+use std::{
+    collections::BTreeSet,
+    fs::{self, DirBuilder, File, Permissions},
+    io::{self, ErrorKind, Write},
+    os::unix::fs::{DirBuilderExt, PermissionsExt},
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use tempfile::NamedTempFile;
+use tokio::sync::Semaphore;
+
+use super::object_store::{LISTING_MAX, Listing};
+use crate::error::{ArchiveError, Result};
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A call to a hung mount cannot be cancelled. This keeps such calls from taking all of the
+/// runtime's blocking threads, which name resolution needs too.
+static THREADS: Semaphore = Semaphore::const_new(64);
+
+/// The permission bits of new files and directories.
+#[derive(Clone, Copy, Debug)]
+pub struct FileModes {
+    /// Of files.
+    pub file: u32,
+    /// Of directories, before the umask applies.
+    pub directory: u32,
+}
+
+#[derive(Clone)]
+pub(crate) struct Directory {
+    pub(crate) root: PathBuf,
+    pub(crate) modes: FileModes,
+}
+
+/// A file that readers cannot see yet. Dropping it deletes it.
+pub(crate) struct PartialFile(NamedTempFile);
+
+impl Directory {
+    /// Appends to `file`, or to a new file.
+    pub(crate) async fn append(
+        &self,
+        file: Option<PartialFile>,
+        data: Vec<u8>,
+    ) -> Result<PartialFile> {
+        let modes = self.modes;
+        self.blocking("", move |root| {
+            let mut file = match file {
+                Some(PartialFile(file)) => file,
+                None => {
+                    create_directory(root, modes)?;
+                    NamedTempFile::with_prefix_in(".partial-", root)?
+                }
+            };
+            file.write_all(&data)?;
+            Ok(PartialFile(file))
+        })
+        .await
+    }
+
+    /// Makes the file durable under `name`.
+    pub(crate) async fn publish(&self, PartialFile(file): PartialFile, name: &str) -> Result<()> {
+        let modes = self.modes;
+        self.blocking(name, move |path| {
+            let parent = path.parent().ok_or(ErrorKind::InvalidInput)?;
+            create_directory(parent, modes)?;
+            file.as_file()
+                .set_permissions(Permissions::from_mode(modes.file))?;
+            file.as_file().sync_all()?;
+            file.persist(path)?;
+            File::open(parent)?.sync_all()
+        })
+        .await
+    }
+
+    /// Makes an existing file durable. Its writer may have died before it did so.
+    pub(crate) async fn sync(&self, name: &str) -> Result<()> {
+        self.blocking(name, |path| {
+            path.ancestors()
+                .take(2)
+                .try_for_each(|path| File::open(path)?.sync_all())
+        })
+        .await
+    }
+
+    /// Runs `call` on the path of `name`. Returns `None` if the path does not exist.
+    pub(crate) async fn if_exists<T: Send + 'static>(
+        &self,
+        name: &str,
+        call: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
+    ) -> Result<Option<T>> {
+        self.blocking(name, |path| match call(path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            result => result.map(Some),
+        })
+        .await
+    }
+
+    /// Lists one folder in descending order, which puts the newest visibility records first.
+    pub(crate) async fn list(&self, prefix: &str, after: Option<&str>) -> Result<Listing> {
+        let folder = &prefix[..prefix.rfind('/').map_or(0, |at| at + 1)];
+        let (parent, prefix, after) = (
+            folder.to_owned(),
+            prefix.to_owned(),
+            after.map(str::to_owned),
+        );
+        let listing = self.if_exists(folder, move |path| {
+            let (mut names, mut is_truncated) = (BTreeSet::new(), false);
+            for entry in fs::read_dir(path)? {
+                let name = format!("{parent}{}", entry?.file_name().display());
+                if name.starts_with(&prefix) && after.as_ref().is_none_or(|after| name < *after) {
+                    names.insert(name);
+                }
+                if LISTING_MAX < names.len() {
+                    names.pop_first();
+                    is_truncated = true;
+                }
+            }
+            Ok(Listing {
+                names: names.into_iter().rev().collect(),
+                is_truncated,
+            })
+        });
+        Ok(listing.await?.unwrap_or_default())
+    }
+
+    #[allow(
+        clippy::disallowed_methods,
+        reason = "simulations archive to an object store"
+    )]
+    async fn blocking<T: Send + 'static>(
+        &self,
+        name: &str,
+        call: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let path = self.root.join(name);
+        let result = tokio::time::timeout(TIMEOUT, async {
+            let permit = THREADS.acquire().await;
+            tokio::task::spawn_blocking(move || {
+                let _permit = permit;
+                call(&path)
+            })
+            .await?
+        });
+        result
+            .await
+            .unwrap_or_else(|elapsed| Err(elapsed.into()))
+            .map_err(|error| {
+                let cause = format!("{}: {error}", self.root.join(name).display());
+                match error.kind() {
+                    ErrorKind::InvalidData | ErrorKind::UnexpectedEof => {
+                        ArchiveError::Damaged(cause)
+                    }
+                    _ => ArchiveError::Unavailable(cause),
+                }
+            })
+    }
+}
+
+fn create_directory(path: &Path, modes: FileModes) -> io::Result<()> {
+    let missing = path.ancestors().take_while(|path| !path.is_dir()).count();
+    DirBuilder::new()
+        .recursive(true)
+        .mode(modes.directory)
+        .create(path)?;
+    let mut changed = path.ancestors().skip(1).take(missing);
+    changed.try_for_each(|parent| File::open(parent)?.sync_all())
+}

@@ -1,0 +1,145 @@
+//! Google Cloud Storage, through its JSON API.
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use http::{Method, Request, Response, header};
+use object_store::{
+    RetryConfig,
+    gcp::{GcpCredentialProvider, GoogleCloudStorageBuilder},
+};
+use schema_http::Client;
+use serde_json::Value;
+
+use super::object_store::{LISTING_MAX, Listing, ObjectStore, escape};
+use crate::error::{ArchiveError, Result};
+
+/// A client of one endpoint.
+pub struct Gcs {
+    client: Client,
+    credentials: GcpCredentialProvider,
+    endpoint: String,
+}
+
+impl Gcs {
+    /// Without a file, it uses the application default credentials. Without an endpoint, it calls Google.
+    pub fn new(
+        client: Client,
+        credentials_path: Option<&str>,
+        endpoint: Option<&str>,
+    ) -> Result<Self> {
+        // The library offers its credential providers only as a part of a storage client.
+        let builder = match credentials_path {
+            Some(path) => GoogleCloudStorageBuilder::new().with_application_credentials(path),
+            None => GoogleCloudStorageBuilder::from_env(),
+        };
+        let storage = builder
+            .with_bucket_name("unused")
+            .with_retry(RetryConfig {
+                max_retries: 0,
+                ..RetryConfig::default()
+            })
+            .with_http_connector(client.clone())
+            .build()
+            .map_err(ArchiveError::invalid)?;
+        let endpoint = endpoint.unwrap_or("https://storage.googleapis.com");
+        Ok(Self {
+            client,
+            credentials: storage.credentials().clone(),
+            endpoint: endpoint.trim_end_matches('/').to_owned(),
+        })
+    }
+
+    async fn send(&self, method: Method, path: String, body: Bytes) -> Result<Response<Bytes>> {
+        let credential = self
+            .credentials
+            .get_credential()
+            .await
+            .map_err(ArchiveError::unavailable)?;
+        let request = Request::builder()
+            .method(method)
+            .uri(format!("{}/{path}", self.endpoint))
+            .header(
+                header::AUTHORIZATION,
+                format!("Bearer {}", credential.bearer),
+            )
+            .header(header::CONTENT_TYPE, "application/octet-stream")
+            .body(body)
+            .map_err(|error| ArchiveError::Invalid(format!("gstorage.endpoint: {error}")))?;
+        let response = self.client.send(request).await;
+        response.map_err(|error| {
+            ArchiveError::Unavailable(format!("GCS at {}: {error}", self.endpoint))
+        })
+    }
+}
+
+#[async_trait]
+impl ObjectStore for Gcs {
+    async fn put(&self, bucket: &str, key: &str, data: Bytes) -> Result<()> {
+        let path = format!(
+            "upload/storage/v1/b/{bucket}/o?uploadType=media&name={}",
+            escape(key)
+        );
+        body(self.send(Method::POST, path, data).await?).map(drop)
+    }
+
+    async fn get(&self, bucket: &str, key: &str) -> Result<Option<Bytes>> {
+        let path = format!("download/storage/v1/b/{bucket}/o/{}?alt=media", escape(key));
+        body_if_found(self.send(Method::GET, path, Bytes::new()).await?)
+    }
+
+    async fn delete(&self, bucket: &str, key: &str) -> Result<()> {
+        let path = format!("storage/v1/b/{bucket}/o/{}", escape(key));
+        body_if_found(self.send(Method::DELETE, path, Bytes::new()).await?).map(drop)
+    }
+
+    async fn list(&self, bucket: &str, prefix: &str, after: Option<&str>) -> Result<Listing> {
+        let mut first = format!(
+            "storage/v1/b/{bucket}/o?maxResults={LISTING_MAX}&prefix={}",
+            escape(prefix)
+        );
+        first.extend(after.map(|key| format!("&startOffset={}", escape(key))));
+        let mut path = first.clone();
+        loop {
+            let json = body(self.send(Method::GET, path, Bytes::new()).await?)?;
+            let page: Value = serde_json::from_slice(&json).map_err(ArchiveError::unavailable)?;
+            let items = page["items"].as_array().into_iter().flatten();
+            // The offset is inclusive, and emulators do not sort.
+            let names = items
+                .filter_map(|item| item["name"].as_str())
+                .filter(|name| after < Some(*name));
+            let mut names: Vec<_> = names.map(str::to_owned).collect();
+            names.sort();
+            match page["nextPageToken"].as_str() {
+                Some(token) if names.is_empty() => {
+                    path = format!("{first}&pageToken={}", escape(token))
+                }
+                token => {
+                    return Ok(Listing {
+                        names,
+                        is_truncated: token.is_some(),
+                    });
+                }
+            }
+        }
+    }
+}
+
+fn body_if_found(response: Response<Bytes>) -> Result<Option<Bytes>> {
+    (response.status() != 404)
+        .then(|| body(response))
+        .transpose()
+}
+
+fn body(response: Response<Bytes>) -> Result<Bytes> {
+    let status = response.status();
+    if status.is_success() {
+        return Ok(response.into_body());
+    }
+    let json: Value = serde_json::from_slice(response.body()).unwrap_or_default();
+    let cause = json["error"]["message"]
+        .as_str()
+        .unwrap_or("check the bucket and the credentials");
+    Err(ArchiveError::Unavailable(format!(
+        "GCS returned {status}: {cause}"
+    )))
+}

@@ -1,0 +1,132 @@
+//! Archived visibility records. Names are the only index, so a list reads records and filters them.
+
+mod filter;
+mod record;
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::{StreamExt, future::try_join_all, stream};
+use namespaces::Namespace;
+use proto_ids::Timestamp;
+use schema_store::visibility::{VisibilityRecord, query::Column};
+use tokio::time::Instant;
+
+use self::filter::Filter;
+use crate::{
+    error::{ArchiveError, Result},
+    location::Location,
+};
+
+const CONCURRENT_READS: usize = 16;
+/// Keeps a response below gRPC's usual limit.
+const PAGE_BYTES: usize = 2 << 20;
+/// After this time a list returns a short page, rather than run into the caller's deadline.
+const SCAN_TIME: Duration = Duration::from_secs(3);
+
+/// The visibility records of one namespace.
+pub struct VisibilityArchive<'a> {
+    /// The archive.
+    pub location: &'a Location,
+    /// The namespace.
+    pub namespace: &'a Namespace,
+}
+
+/// A page of a list. It may be short or empty although more runs follow.
+#[derive(Debug, Default)]
+pub struct ArchivedRuns {
+    /// The matching runs, with custom search attributes under their fields.
+    pub records: Vec<VisibilityRecord>,
+    /// Empty on the last page.
+    pub next_page_token: Bytes,
+}
+
+impl VisibilityArchive<'_> {
+    /// Stores the record, whose custom search attributes have their public names.
+    pub async fn put(&self, record: &VisibilityRecord) -> Result<()> {
+        let data = record::encode(record, self.namespace)?;
+        let names = self.location.layout.visibility(record);
+        try_join_all(
+            names
+                .iter()
+                .map(|name| self.location.put(name, data.clone())),
+        )
+        .await
+        .map(drop)
+    }
+
+    /// Deletes the record of a losing branch of the same run, which closed at `close_time`.
+    pub async fn delete_loser(
+        &self,
+        winner: &VisibilityRecord,
+        close_time: Timestamp,
+    ) -> Result<()> {
+        let layout = self.location.layout;
+        let kept = layout.visibility(winner);
+        for name in layout.visibility(&VisibilityRecord {
+            close_time,
+            ..winner.clone()
+        }) {
+            if !kept.contains(&name) {
+                self.location.delete(&name).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns up to `size` runs that match the list filter.
+    pub async fn list(&self, query: &str, size: usize, token: &[u8]) -> Result<ArchivedRuns> {
+        let (layout, aliases) = (
+            self.location.layout,
+            &self.namespace.custom_search_attribute_aliases,
+        );
+        let filter = Filter::parse(query, aliases)?;
+        let prefix = layout.visibility_prefix(
+            &self.namespace.id,
+            filter.required(Column::WorkflowId),
+            filter.required(Column::WorkflowType),
+        );
+        let mut after = match std::str::from_utf8(token) {
+            Ok("") => None,
+            Ok(name) if name.starts_with(&prefix) => Some(name.to_owned()),
+            _ => return Err(ArchiveError::page_token()),
+        };
+        let (mut page, mut bytes, began) = (ArchivedRuns::default(), 0, Instant::now());
+        loop {
+            let mut listing = self.location.list(&prefix, after.as_deref()).await?;
+            after = listing
+                .names
+                .last()
+                .filter(|_| listing.is_truncated)
+                .cloned();
+            listing.names.retain(|name| {
+                layout
+                    .close_time_in(name)
+                    .is_some_and(|at| filter.admits_close_time(at))
+            });
+            let read = |name: String| async move { (self.location.get(&name).await, name) };
+            let mut objects = stream::iter(listing.names)
+                .map(read)
+                .buffered(CONCURRENT_READS);
+            while let Some((data, name)) = objects.next().await {
+                let Some(data) = data? else { continue };
+                let record = record::decode(&data, aliases).ok_or_else(|| {
+                    ArchiveError::Damaged(format!("{name} is not a visibility record"))
+                })?;
+                if filter.matches(&record) {
+                    bytes += data.len();
+                    page.records.push(record);
+                }
+                if size <= page.records.len() || PAGE_BYTES <= bytes || SCAN_TIME <= began.elapsed()
+                {
+                    page.next_page_token = name.into();
+                    return Ok(page);
+                }
+            }
+            if after.is_none() || SCAN_TIME <= began.elapsed() {
+                page.next_page_token = after.unwrap_or_default().into();
+                return Ok(page);
+            }
+        }
+    }
+}
