@@ -7,10 +7,12 @@ use serde::{Deserialize, de::IgnoredAny};
 
 use crate::secret::Secret;
 
+pub mod archival;
 mod authorization;
 pub mod elasticsearch;
 mod tls;
 
+pub use archival::{Archival, NamespaceDefaults};
 pub use authorization::{Authorization, ExternalAuthorizer};
 pub use elasticsearch::Elasticsearch;
 pub use tls::{ExpirationChecks, Tls, TlsClient, TlsGroup, TlsServer};
@@ -38,9 +40,9 @@ pub struct ConfigFile {
     /// The file of live settings.
     pub dynamic_config_client: Option<DynamicConfigClient>,
     /// Archives of closed workflows.
-    pub archival: Unused,
+    pub archival: Archival,
     /// Defaults for new namespaces.
-    pub namespace_defaults: Unused,
+    pub namespace_defaults: NamespaceDefaults,
     /// How system workers reach the frontend.
     pub public_client: Unused,
     /// OpenTelemetry exporters.

@@ -3,6 +3,7 @@
 //! An unknown key is an error, a blank value is absent, and a Temporal key without effect is
 //! reported. This is a separate crate because its code runs once and needs little optimisation.
 
+mod archival;
 mod authorization;
 mod datastore;
 mod dynamic;
@@ -25,6 +26,7 @@ mod yaml;
 
 use std::path::{Path, PathBuf};
 
+pub use archival::{ArchivalConfig, ArchiveConfig};
 pub use authorization::ClusterTokenConfig;
 pub use datastore::DatastoreConfig;
 pub use dynamic::{DynamicEntry, dynamic_entries};
@@ -99,8 +101,10 @@ pub fn parse(
     };
     let mut expanded = environment::Expanded::parse(text, environment).map_err(wrong)?;
     let unreferenced = visibility::remove_unreferenced(&mut expanded.root);
+    let (archival, unused_archival) = archival::take(&mut expanded);
     let (file, mut ignored) = yaml::read(&expanded.root).map_err(|p| wrong(expanded.redact(p)))?;
     ignored.extend(unreferenced);
+    ignored.extend(unused_archival);
     let mut config = NodeConfig::from_file(file, ignored).map_err(|error| match error {
         ConfigError::Value { key, problem } => {
             let line = expanded.root.line_of(&key).unwrap_or(0);
@@ -108,6 +112,7 @@ pub fn parse(
         }
         other => other,
     })?;
+    config.archival = archival;
     config.notices.extend(expanded.notices);
     Ok(config)
 }

@@ -38,6 +38,8 @@ pub struct NodeConfig {
     pub visibility: VisibilityConfig,
     /// The second store of dual visibility.
     pub secondary_visibility: Option<VisibilityConfig>,
+    /// The archives of closed runs.
+    pub archival: crate::ArchivalConfig,
     /// The cluster.
     pub cluster: ClusterConfig,
     /// Ports of each role, whether or not this node plays it.
@@ -250,6 +252,7 @@ impl NodeConfig {
             datastore,
             visibility,
             secondary_visibility,
+            archival: Default::default(),
             cluster,
             tls: tls(file.global.tls, &roles, metrics, authorization)?,
             metrics,

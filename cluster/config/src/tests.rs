@@ -562,8 +562,8 @@ fn files_of_temporal_load_and_what_has_no_effect_is_named_once() {
         "it is the same file"
     );
     let notices = config.notices.join("\n");
+    assert!(config.archival.history.is_enabled);
     for key in [
-        "archival",
         "publicClient",
         "global.pprof",
         "log.stdout",

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use cluster_archive::Archives;
 use cluster_audit::{AuditLog, Copies};
 use cluster_membership::Membership;
 use cluster_rpc::{HistoryClient, MatchingClient, ReplicationClient};
@@ -34,6 +35,7 @@ pub(crate) struct Host {
     pub(crate) audit: AuditLog,
     pub(crate) audit_copies: Copies,
     pub(crate) visibility: Arc<dyn VisibilityStore>,
+    pub(crate) archives: Arc<Archives>,
     pub(crate) outbox: Outbox,
     pub(crate) history: HistoryClient,
     pub(crate) matching: MatchingClient,

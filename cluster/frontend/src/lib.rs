@@ -8,6 +8,7 @@
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
 mod admin_service;
+mod archive;
 mod attributes;
 mod audit;
 mod callback_access;

@@ -2,6 +2,7 @@
 
 use std::{fmt, sync::Arc};
 
+use cluster_archive::Archives;
 use cluster_audit::{AuditLog, Copies};
 use cluster_membership::Membership;
 use cluster_rpc::{Gate, HistoryClient, MatchingClient};
@@ -50,6 +51,8 @@ pub struct FrontendDeps {
     pub audit: AuditLog,
     /// Lists and counts.
     pub visibility: Arc<dyn VisibilityStore>,
+    /// The archives of closed runs.
+    pub archives: Arc<Archives>,
     /// The queue that other clusters pull namespaces from.
     pub queue: Arc<dyn QueueStore>,
     /// Workflows.
@@ -100,6 +103,7 @@ impl Frontend {
             clusters: deps.clusters,
             audit: deps.audit,
             visibility: deps.visibility,
+            archives: deps.archives,
             history: deps.history,
             matching: deps.matching,
             history_hosts: deps.delegates.replication.clone(),

@@ -26,6 +26,8 @@ mod token;
 
 pub use admin::HostAdmin;
 pub use engine::HistoryDeps;
-pub use queue::{Batches, ExecutorDeps, Outbound, OutboundDeps, ScheduledStarts, executors};
+pub use queue::{
+    Archiver, Batches, ExecutorDeps, Outbound, OutboundDeps, ScheduledStarts, executors,
+};
 pub use service::HistoryService;
 pub use settings::SETTINGS;

@@ -31,3 +31,30 @@ pub fn outbound_requests(metrics: &Metrics) -> IntCounterVec {
         &["namespace", "destination", "method", "outcome"],
     )
 }
+
+/// Counters of archival, by namespace.
+#[derive(Clone)]
+pub struct ArchivalMeters {
+    /// All attempts.
+    pub attempts: IntCounterVec,
+    /// The failed attempts.
+    pub errors: IntCounterVec,
+}
+
+impl ArchivalMeters {
+    /// Registers them.
+    pub fn new(metrics: &Metrics) -> Self {
+        Self {
+            attempts: metrics.counters(
+                "archival_attempts",
+                "Attempts to archive a closed run, or to verify its archive before deleting it.",
+                &["namespace"],
+            ),
+            errors: metrics.counters(
+                "archival_errors",
+                "Archival attempts that failed. The run stays in the database and is retried.",
+                &["namespace"],
+            ),
+        }
+    }
+}

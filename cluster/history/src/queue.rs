@@ -6,6 +6,7 @@
 //! replicated state has got as far as the task would have brought it, and wait until then, so that a failover
 //! finds every pending task waiting.
 
+mod archival;
 mod batches;
 mod callback;
 mod displaced;
@@ -28,6 +29,7 @@ use namespaces::Registry;
 use crate::attempts::AttemptMeters;
 
 pub use self::{
+    archival::Archiver,
     batches::Batches,
     outbound::{Outbound, OutboundDeps},
     scheduled_starts::ScheduledStarts,
@@ -48,6 +50,8 @@ pub struct ExecutorDeps {
     pub batches: Batches,
     /// How Nexus handlers and the targets of callbacks are called.
     pub outbound: Outbound,
+    /// Set if the cluster archives closed runs.
+    pub archiver: Option<Archiver>,
     /// Where metrics are registered.
     pub metrics: Metrics,
 }

@@ -3,6 +3,7 @@
 //! Start: store, namespaces, listeners, membership, clients, roles, then serving. Stop: readiness off, ports
 //! closed, calls drained, shards handed over, lanes emptied.
 
+mod archival;
 mod context;
 mod failover;
 mod format_level;

@@ -18,6 +18,7 @@ use proto_messages::{
 use tonic::Status;
 
 use crate::{
+    archive::ArchivedRun,
     attributes,
     edge::{Call, Serve},
     frontend::Host,
@@ -36,22 +37,28 @@ impl Serve for GetWorkflowExecutionHistoryRequest {
     ) -> Result<GetWorkflowExecutionHistoryResponse, Status> {
         let limits = host.limits(call.namespace.name.as_str());
         validate::execution(self.execution.as_ref(), limits)?;
-        token::check_history(&self.next_page_token, call.namespace.id.as_str())?;
+        let archived = ArchivedRun::of(host, &call.namespace, self.execution.as_ref())
+            .filter(|_| !self.skip_archival);
+        check_token(&self.next_page_token, call, archived.as_ref())?;
         self.maximum_page_size = page_size(self.maximum_page_size, limits);
         if self.history_event_filter_type == HistoryEventFilterType::Unspecified as i32 {
             self.history_event_filter_type = HistoryEventFilterType::AllEvent as i32;
         }
         let only_close =
             self.history_event_filter_type == HistoryEventFilterType::CloseEvent as i32;
+        let archived = archived.map(|run| (run, self.clone()));
         let request = history::GetWorkflowExecutionHistoryRequest {
             namespace_id: call.namespace_id(),
             request: Some(self),
             with_transient_events: !shows_to_people(call),
         };
-        let mut answer = host
+        let live = host
             .history
-            .get_workflow_execution_history(call.onward(request))
-            .await?;
+            .get_workflow_execution_history(call.onward(request));
+        let mut answer = match archived {
+            Some((run, request)) => Box::pin(run.history(request, live)).await?,
+            None => live.await?,
+        };
         if only_close
             && !follows_next_run(call)
             && let Some(last) = answer.history.as_mut().and_then(|h| h.events.last_mut())
@@ -84,19 +91,35 @@ impl Serve for GetWorkflowExecutionHistoryReverseRequest {
     ) -> Result<GetWorkflowExecutionHistoryReverseResponse, Status> {
         let limits = host.limits(call.namespace.name.as_str());
         validate::execution(self.execution.as_ref(), limits)?;
-        token::check_history(&self.next_page_token, call.namespace.id.as_str())?;
+        let archived = ArchivedRun::of(host, &call.namespace, self.execution.as_ref());
+        check_token(&self.next_page_token, call, archived.as_ref())?;
         self.maximum_page_size = page_size(self.maximum_page_size, limits);
+        let archived = archived.map(|run| (run, self.clone()));
         let request = history::GetWorkflowExecutionHistoryReverseRequest {
             namespace_id: call.namespace_id(),
             request: Some(self),
         };
         let request = call.onward(request);
         let answer = host.history.get_workflow_execution_history_reverse(request);
-        let mut answer = answer.await?;
+        let mut answer = match archived {
+            Some((run, request)) => Box::pin(run.reverse_history(request, answer)).await?,
+            None => answer.await?,
+        };
         let aliases = &call.namespace.custom_search_attribute_aliases;
         attributes::name_in_history(aliases, answer.history.as_mut());
         Ok(answer)
     }
+}
+
+fn check_token(
+    page_token: &[u8],
+    call: &Call,
+    archived: Option<&ArchivedRun>,
+) -> Result<(), Status> {
+    if archived.is_some() && cluster_archive::is_page_token(page_token) {
+        return Ok(());
+    }
+    token::check_history(page_token, call.namespace.id.as_str())
 }
 
 /// Clients that show history to people. They are shown what is stored; workers and their tests also need the

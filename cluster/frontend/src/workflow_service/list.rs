@@ -1,5 +1,6 @@
 //! ListWorkflowExecutions, ScanWorkflowExecutions and CountWorkflowExecutions.
 
+use cluster_archive::{Kind, VisibilityArchive};
 use cluster_rpc::status;
 use proto_messages::{
     attributes::{Aliases, SearchAttributeValue},
@@ -20,6 +21,7 @@ use schema_store::visibility::query::{Query, Value};
 use tonic::Status;
 
 use crate::{
+    archive,
     edge::{Call, Serve},
     frontend::Host,
     limits, refusal,
@@ -56,16 +58,46 @@ impl Serve for ListWorkflowExecutionsRequest {
     }
 }
 
-/// No namespace has an archive, as with a Temporal cluster where archival is off.
 impl Serve for ListArchivedWorkflowExecutionsRequest {
     async fn serve(
         self,
-        _: &Host,
-        _: &Call,
+        host: &Host,
+        call: &Call,
     ) -> Result<ListArchivedWorkflowExecutionsResponse, Status> {
-        Err(status::invalid_argument(
-            "Cluster is not configured for visibility archival.",
-        ))
+        let (namespace, policy) = (&*call.namespace, &host.archives.visibility);
+        let location = host
+            .archives
+            .for_reading(Kind::Visibility, &namespace.archival);
+        let Some(location) = &location.map_err(archive::to_status)? else {
+            return Err(status::invalid_argument(
+                match (policy.is_enabled, policy.is_readable) {
+                    (_, true) => "Namespace is not configured for visibility archival.",
+                    (true, false) => {
+                        "Cluster is not configured for reading archived visibility records."
+                    }
+                    (false, false) => "Cluster is not configured for visibility archival.",
+                },
+            ));
+        };
+        let records = VisibilityArchive {
+            location,
+            namespace,
+        };
+        let page = records.list(
+            &self.query,
+            limited(host, call, self.page_size),
+            &self.next_page_token,
+        );
+        let page = page.await.map_err(archive::to_status)?;
+        let aliases = &namespace.custom_search_attribute_aliases;
+        Ok(ListArchivedWorkflowExecutionsResponse {
+            executions: page
+                .records
+                .into_iter()
+                .map(|row| row::info(row, aliases))
+                .collect(),
+            next_page_token: page.next_page_token,
+        })
     }
 }
 
@@ -108,14 +140,7 @@ pub(super) async fn read(
     page_size: i32,
     token: bytes::Bytes,
 ) -> Result<Page, Status> {
-    let most = host
-        .limits(call.namespace.name.as_str())
-        .get(&limits::VISIBILITY_PAGE)
-        .max(1);
-    let size = match usize::try_from(page_size) {
-        Ok(0) | Err(_) => most,
-        Ok(asked) => asked.min(most),
-    };
+    let size = limited(host, call, page_size);
     let after = (!token.is_empty()).then_some(token);
     let listed = host
         .visibility
@@ -127,6 +152,17 @@ pub(super) async fn read(
         executions: rows.map(|row| row::info(row, aliases)).collect(),
         next_page_token: page.next.unwrap_or_default(),
     })
+}
+
+fn limited(host: &Host, call: &Call, page_size: i32) -> usize {
+    let most = host
+        .limits(call.namespace.name.as_str())
+        .get(&limits::VISIBILITY_PAGE)
+        .max(1);
+    match usize::try_from(page_size) {
+        Ok(0) | Err(_) => most,
+        Ok(asked) => asked.min(most),
+    }
 }
 
 fn parse_any(text: &str, aliases: &Aliases) -> Result<Query, Status> {

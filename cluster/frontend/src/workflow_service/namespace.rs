@@ -24,7 +24,7 @@ use proto_messages::{
 use proto_rpcs::capability;
 use tonic::Status;
 
-use crate::{edge::ServeHere, frontend::Host, limits, refusal, validate};
+use crate::{archive, edge::ServeHere, frontend::Host, limits, refusal, validate};
 
 /// Namespaces of a page, and the default.
 const PAGE: i32 = 100;
@@ -32,7 +32,12 @@ const PAGE: i32 = 100;
 impl ServeHere for RegisterNamespaceRequest {
     async fn serve(self, host: &Host) -> Result<RegisterNamespaceResponse, Status> {
         check_name(host, &self.namespace)?;
-        no_archival(self.history_archival_state, self.visibility_archival_state)?;
+        let archival = Archival {
+            history_state: self.history_archival_state,
+            history_uri: self.history_archival_uri,
+            visibility_state: self.visibility_archival_state,
+            visibility_uri: self.visibility_archival_uri,
+        };
         let mut retention = self.workflow_execution_retention_period;
         time::cap_duration(retention.as_mut());
         let wanted = Registration {
@@ -41,12 +46,7 @@ impl ServeHere for RegisterNamespaceRequest {
             owner_email: self.owner_email,
             data: self.data,
             retention: time::duration_from_proto(retention.as_ref()),
-            archival: Archival {
-                history_state: self.history_archival_state,
-                history_uri: self.history_archival_uri,
-                visibility_state: self.visibility_archival_state,
-                visibility_uri: self.visibility_archival_uri,
-            },
+            archival: archive::admit_new(host, archival).await?,
             is_global: self.is_global_namespace,
             active_cluster: self.active_cluster_name.into(),
             clusters: names(self.clusters),
@@ -163,13 +163,10 @@ impl ServeHere for UpdateNamespaceRequest {
                 .is_on(&limits::FAILOVER_BY_CLUSTER_ADMIN)
     }
 
-    async fn serve(self, host: &Host) -> Result<UpdateNamespaceResponse, Status> {
+    async fn serve(mut self, host: &Host) -> Result<UpdateNamespaceResponse, Status> {
         check_name(host, &self.namespace)?;
-        if let Some(config) = &self.config {
-            no_archival(
-                config.history_archival_state,
-                config.visibility_archival_state,
-            )?;
+        if let Some(config) = &mut self.config {
+            archive::admit_update(host, &self.namespace, config).await?;
             for (field, name) in &config.custom_search_attribute_aliases {
                 validate::storable("CustomSearchAttributeAliases", field)?;
                 validate::storable("CustomSearchAttributeAliases", name)?;
@@ -294,18 +291,6 @@ fn names(clusters: Vec<ClusterReplicationConfig>) -> Vec<ClusterName> {
         .into_iter()
         .map(|c| c.cluster_name.into())
         .collect()
-}
-
-/// Refuses archival, which would otherwise be shown as enabled while runs are deleted for good.
-fn no_archival(history: i32, visibility: i32) -> Result<(), Status> {
-    for (what, state) in [("history", history), ("visibility", visibility)] {
-        if state == ArchivalState::Enabled as i32 {
-            return Err(status::invalid_argument(format!(
-                "{what}_archival_state: this server does not support archival"
-            )));
-        }
-    }
-    Ok(())
 }
 
 fn check_name(host: &Host, name: &str) -> Result<(), Status> {

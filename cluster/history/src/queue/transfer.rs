@@ -18,6 +18,7 @@ use async_trait::async_trait;
 use proto_ids::{EventId, NamespaceId, RunKey};
 use proto_messages::temporal::api::history::v1::HistoryEvent;
 
+use cluster_archive::Trigger;
 use cluster_core::{TaskKind, version::BranchToken};
 use cluster_shard::{ExecutionMode, Executor, Outcome, QueuedTask, Shard};
 
@@ -34,7 +35,7 @@ pub struct Transfer(pub Arc<ExecutorDeps>);
 #[async_trait]
 impl Executor for Transfer {
     async fn execute(&self, shard: &Shard, task: &QueuedTask, mode: ExecutionMode) -> Outcome {
-        match (&task.task.kind, mode) {
+        let outcome = match (&task.task.kind, mode) {
             (TaskKind::DeleteExecution, _) => delete::requested(&self.0, shard, task, mode).await,
             (TaskKind::Close, ExecutionMode::Standby) => {
                 match close::look(shard, &task.run).await {
@@ -48,7 +49,15 @@ impl Executor for Transfer {
             }
             (_, ExecutionMode::Standby) => verify(shard, task).await,
             (_, ExecutionMode::Active) => self.act(shard, task).await,
+        };
+        if let (Some(archiver), TaskKind::Close, Outcome::Done) =
+            (&self.0.archiver, &task.task.kind, &outcome)
+        {
+            return Box::pin(archiver.enqueue(shard, &task.run, Trigger::Closed))
+                .await
+                .unwrap_or(outcome);
         }
+        outcome
     }
 }
 

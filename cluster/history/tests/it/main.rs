@@ -2,6 +2,7 @@
 
 mod activities;
 mod answers;
+mod archival;
 mod batches;
 mod callbacks;
 mod children;

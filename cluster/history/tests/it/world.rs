@@ -8,16 +8,17 @@ use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use cluster_archive::{Archives, Backlog};
 use cluster_history::{
-    Batches, ExecutorDeps, HistoryDeps, HistoryService, Outbound, OutboundDeps, ScheduledStarts,
-    executors,
+    Archiver, Batches, ExecutorDeps, HistoryDeps, HistoryService, Outbound, OutboundDeps,
+    ScheduledStarts, executors,
 };
 use cluster_matching::{MatchingDeps, MatchingService};
 use cluster_membership::{Member, Membership, Role};
 use cluster_rpc::{ChannelOptions, Channels, HistoryClient, MatchingClient, Security};
 use cluster_runtime::{Clock, Env, Metrics, Settings, SystemClock, Tasks, settings::Value};
 use cluster_shard::{Shards, ShardsDeps, ShardsOptions};
-use namespaces::{ClusterInfo, Clusters, Namespace, Registry};
+use namespaces::{Archival, ClusterInfo, Clusters, Namespace, Registry};
 use proto_ids::ShardId;
 use proto_messages::{
     meridian::{history::v1 as history, matching::v1 as matching},
@@ -65,10 +66,12 @@ pub struct World {
     /// Reads of stored history.
     pub reads: Arc<HeldReads>,
     pub metrics: Metrics,
-    store: MemoryStore,
+    pub store: MemoryStore,
     tasks: Tasks,
     pub shards: Shards,
     registry: Registry,
+    env: Env,
+    archives: Arc<Archives>,
 }
 
 /// The store's history, whose reads can be held back.
@@ -167,16 +170,26 @@ impl World {
 
     /// For a test in paused time.
     pub async fn in_paused_time() -> Self {
+        Self::archiving(Archives::default()).await
+    }
+
+    /// In paused time, with a namespace that has the default archives.
+    pub async fn archiving(archives: Archives) -> Self {
         let clock = Following(SystemClock.now_nanos(), tokio::time::Instant::now());
         let env = Env::system().with_clock(Arc::new(clock));
-        Self::within(env, memory_store(), Vec::new()).await
+        Self::within(env, memory_store(), Vec::new(), Arc::new(archives)).await
     }
 
     async fn over(store: MemoryStore, changed: Changed) -> Self {
-        Self::within(Env::system(), store, changed).await
+        Self::within(Env::system(), store, changed, Arc::default()).await
     }
 
-    async fn within(env: Env, store: MemoryStore, changed: Changed) -> Self {
+    async fn within(
+        env: Env,
+        store: MemoryStore,
+        changed: Changed,
+        archives: Arc<Archives>,
+    ) -> Self {
         let tasks = Tasks::new("test");
         let usual = [
             ("history.workflowIdReuseMinimalInterval", Value::from("0s")),
@@ -185,7 +198,16 @@ impl World {
             allowed_callbacks("127.0.0.1:*"),
         ];
         let settings = Settings::of(usual.into_iter().chain(changed));
-        let registry = Registry::fixed(vec![namespace("here", 1)]);
+        let mut archival = Archival {
+            history_uri: archives.history.default_uri.clone(),
+            visibility_uri: archives.visibility.default_uri.clone(),
+            ..Archival::default()
+        };
+        archives.apply_defaults(&mut archival);
+        let registry = Registry::fixed(vec![Namespace {
+            archival,
+            ..namespace("here", 1)
+        }]);
         let clusters = Clusters::fixed(cluster("here", 1), vec![cluster("there", 2)]);
         let at = ([127, 0, 0, 1], 1).into();
         let membership = Membership::alone(Member {
@@ -232,13 +254,21 @@ impl World {
             history: history.clone(),
             membership,
             overload: Default::default(),
-            env,
+            env: env.clone(),
             registry: registry.clone(),
             settings: settings.clone(),
             metrics: metrics.clone(),
             tasks: tasks.child("matching"),
         }));
         shards.run_queues(executors(ExecutorDeps {
+            archiver: Archiver::start(
+                archives.clone(),
+                Backlog::new(store.store().record),
+                registry.clone(),
+                shards.clone(),
+                &metrics,
+                &tasks,
+            ),
             registry: registry.clone(),
             matching: matching.clone(),
             history: history.clone(),
@@ -268,6 +298,8 @@ impl World {
             tasks,
             shards,
             registry,
+            env,
+            archives,
         }
     }
 
@@ -275,6 +307,7 @@ impl World {
     pub fn fail_over(&self, to: &str, version: i64) {
         self.registry.set(vec![Namespace {
             retention: self.namespace().retention,
+            archival: self.namespace().archival,
             ..namespace(to, version)
         }]);
     }
@@ -287,7 +320,14 @@ impl World {
         }]);
     }
 
-    fn namespace(&self) -> Namespace {
+    pub fn stop_archiving(&self) {
+        self.registry.set(vec![Namespace {
+            archival: Archival::default(),
+            ..self.namespace()
+        }]);
+    }
+
+    pub fn namespace(&self) -> Namespace {
         Namespace::clone(&self.registry.by_id(&NS.into()).unwrap())
     }
 
@@ -299,7 +339,7 @@ impl World {
     /// Ends the process in the midst of whatever it does, and starts another one over what is stored.
     pub async fn crash(self) -> Self {
         self.tasks.shutdown(Duration::ZERO).await;
-        Self::over(self.store, Vec::new()).await
+        Self::within(self.env, self.store, Vec::new(), self.archives).await
     }
 
     /// Stops everything and starts anew over what is stored.

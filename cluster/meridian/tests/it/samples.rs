@@ -91,6 +91,7 @@ async fn every_sample_is_good_as_it_is() {
     assert!(good, "{errors}");
     for name in [
         "one-node.yaml",
+        "archival.yaml",
         "mysql.yaml",
         "several-processes.yaml",
         "two-clusters/west.yaml",

@@ -34,6 +34,7 @@ use crate::{
 
 pub(super) struct NodeContext {
     pub(super) store: Store,
+    pub(super) archives: Arc<cluster_archive::Archives>,
     pub(super) store_name: &'static str,
     pub(super) visibility_name: &'static str,
     pub(super) settings: Settings,
@@ -179,6 +180,7 @@ impl NodeContext {
             false => WebClient::new(env.network.clone()),
         };
         Ok(Self {
+            archives: super::archival::open(&config.archival, &env),
             memory,
             web,
             contacts: (!config.membership.alone).then(|| Arc::new(contacts)),

@@ -81,7 +81,8 @@ impl FailoverState {
             tasks: tasks.child("frontend"),
             warnings: {
                 let certificates = context.certificates.in_use.clone();
-                Arc::new(move || certificates.ending())
+                let archival = context.watch_archival(tasks);
+                Arc::new(move || [certificates.ending(), archival.borrow().clone()].concat())
             },
         });
         mount.add_service(tuned!(
@@ -102,7 +103,7 @@ impl FailoverState {
             watermarks: WatermarkStore::new(context.store.record.clone()),
             polled_queues: self.polled_queues.clone(),
             certificates: Box::new(move || certificates.expiries()),
-            target_checks: Vec::new(),
+            target_checks: vec![context.archive_check()],
         })
     }
 }

@@ -189,6 +189,7 @@ fn history(
     );
     let (recovery, settings) = (recovery(context, membership), context.settings.clone());
     peer_check::start(recovery, shards.clone(), settings, &tasks);
+    let archiver = context.start_archiver(&shards, &tasks);
     let has_frontend = roles.contains(&Role::Frontend);
     let service = HistoryService::new(HistoryDeps {
         shards: shards.clone(),
@@ -235,6 +236,7 @@ fn history(
             context.env.clock.clone(),
         ),
         outbound: outbound(context),
+        archiver,
         metrics: context.metrics.clone(),
     });
     shards.run_queues(host.extend_executors(executors));
@@ -367,6 +369,7 @@ fn frontend(
         manager: context.manager.clone(),
         clusters: context.clusters.clone(),
         audit: context.audit.clone(),
+        archives: context.archives.clone(),
         visibility: context.store.visibility.clone(),
         queue: context.store.queue.clone(),
         history: clients.history.clone(),

@@ -57,6 +57,7 @@ pub(super) fn configs(args: &UpArgs) -> anyhow::Result<Vec<NodeConfig>> {
                 datastore: datastore(args, name),
                 visibility: VisibilityConfig::Default,
                 secondary_visibility: None,
+                archival: Default::default(),
                 cluster: ClusterConfig {
                     name: (*name).into(),
                     master: NAMES[0].into(),

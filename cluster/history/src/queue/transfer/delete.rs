@@ -2,6 +2,7 @@
 
 use proto_ids::RunKey;
 
+use cluster_archive::Trigger;
 use cluster_core::{MutableState, Task, TaskKind};
 use cluster_shard::{
     EndOfRun, ExecutionMode, Outcome, QueuedTask, ReadError, Shard, ShardError, Txn, TxnError,
@@ -16,7 +17,7 @@ use crate::queue::{
 
 /// The reason of a deletion.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Cause {
+pub enum Cause {
     /// A client: other clusters delete their copies too.
     Asked,
     /// Time: each cluster decides for its own copy.
@@ -77,6 +78,11 @@ pub async fn expired(
             return told;
         }
     }
+    if let Some(archiver) = &deps.archiver
+        && let Some(outcome) = archiver.enqueue(shard, &task.run, Trigger::Expired).await
+    {
+        return outcome;
+    }
     remove(shard, &task.run, Cause::Retention).await
 }
 
@@ -96,7 +102,8 @@ async fn is_awaited(deps: &ExecutorDeps, shard: &Shard, run: &RunKey) -> Result<
     Ok(is_so(by_state).await? && is_so(close::look(shard, run).await?).await?)
 }
 
-async fn remove(shard: &Shard, run: &RunKey, cause: Cause) -> Outcome {
+/// Deletes a closed run or a zombie, whether or not it is archived.
+pub async fn remove(shard: &Shard, run: &RunKey, cause: Cause) -> Outcome {
     let look = |ms: &MutableState| {
         let info = &ms.execution_info;
         (

@@ -1,0 +1,158 @@
+//! Builds the configured archives, and reports those that fail.
+
+use std::{sync::Arc, time::Duration};
+
+use cluster_archive::{
+    ArchiveError, Archives, Backlog, FileModes, Gcs, Kind, ObjectStore, Policy, Providers, S3,
+};
+use cluster_history::Archiver;
+use cluster_runtime::{Env, TaskKind, Tasks};
+use cluster_shard::Shards;
+use namespaces::Registry;
+use proto_messages::meridian::failover::v1::Severity;
+use replication_failover::{Finding, TargetCheck};
+use schema_http::{Client, Tls, TlsOptions};
+use schema_store::StoreError;
+use tokio::sync::watch;
+
+use super::context::NodeContext;
+use crate::config::{ArchivalConfig, ArchiveConfig};
+
+const CALL_TIMEOUT: Duration = Duration::from_secs(30);
+const PREFLIGHT_TIMEOUT: Duration = Duration::from_secs(1);
+const STATUS_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Warnings travel in response headers, which are small.
+const WARNINGS_MAX: usize = 5;
+
+/// Calls no storage: an outage of an archive must not keep a host from starting.
+pub(super) fn open(config: &ArchivalConfig, env: &Env) -> Arc<Archives> {
+    Arc::new(Archives {
+        history: policy(&config.history, env),
+        visibility: policy(&config.visibility, env),
+    })
+}
+
+fn policy(config: &ArchiveConfig, env: &Env) -> Policy {
+    let client = || match Tls::new(TlsOptions::default()) {
+        Ok(tls) => Ok(Client::new(env.network.clone(), tls, CALL_TIMEOUT)),
+        Err(error) => Err(ArchiveError::Invalid(error.to_string())),
+    };
+    let file = config.providers.filestore.as_ref().map(|store| {
+        Ok(FileModes {
+            file: mode(store.file_mode.as_deref().unwrap_or("0640"))?,
+            directory: mode(store.dir_mode.as_deref().unwrap_or("0750"))?,
+        })
+    });
+    let s3 = config.providers.s3store.as_ref().map(|store| {
+        let store = S3::new(
+            client()?,
+            &store.region,
+            store.endpoint.as_deref(),
+            store.s3_force_path_style,
+        )?;
+        Ok(Arc::new(store) as Arc<dyn ObjectStore>)
+    });
+    let gcs = config.providers.gstorage.as_ref().map(|store| {
+        let store = Gcs::new(
+            client()?,
+            store.credentials_path.as_deref(),
+            store.endpoint.as_deref(),
+        )?;
+        Ok(Arc::new(store) as Arc<dyn ObjectStore>)
+    });
+    Policy {
+        is_enabled: config.is_enabled,
+        is_readable: config.is_readable,
+        is_default: config.is_default,
+        default_uri: config.default_uri.clone(),
+        providers: Providers { file, s3, gcs },
+    }
+}
+
+fn mode(text: &str) -> Result<u32, ArchiveError> {
+    let bits = u32::from_str_radix(text.trim_start_matches("0o"), 8)
+        .ok()
+        .filter(|bits| *bits <= 0o7777);
+    bits.ok_or_else(|| {
+        ArchiveError::Invalid(format!(
+            "filestore: `{text}` is not an octal mode, such as 0640"
+        ))
+    })
+}
+
+impl NodeContext {
+    pub(super) fn start_archiver(&self, shards: &Shards, tasks: &Tasks) -> Option<Archiver> {
+        let backlog = Backlog::new(self.store.record.clone());
+        Archiver::start(
+            self.archives.clone(),
+            backlog,
+            self.registry.clone(),
+            shards.clone(),
+            &self.metrics,
+            tasks,
+        )
+    }
+
+    /// The preflight check that this cluster can archive a namespace.
+    pub(super) fn archive_check(&self) -> TargetCheck {
+        const REMEDY: &str =
+            "Check the target's `archival` configuration and its access to the archive";
+        let archives = self.archives.clone();
+        Box::new(move |namespace| {
+            let archives = archives.clone();
+            Box::pin(async move {
+                let settings = &namespace.archival;
+                if !Kind::ALL.iter().any(|kind| kind.is_requested(settings)) {
+                    return None;
+                }
+                let finding =
+                    match tokio::time::timeout(PREFLIGHT_TIMEOUT, archives.check(settings)).await {
+                        Ok(Ok(())) => Finding::pass("the target can write to the archive"),
+                        Ok(Err(error)) => Finding::fail(error.to_string(), REMEDY),
+                        Err(_) => Finding::unknown("the archive did not respond in time", REMEDY),
+                    };
+                Some(finding.into_result("archive", Severity::Warning))
+            })
+        })
+    }
+
+    /// Returns a status line for each namespace whose archive fails, kept up to date.
+    pub(super) fn watch_archival(&self, tasks: &Tasks) -> watch::Receiver<Vec<String>> {
+        let (sender, receiver) = watch::channel(Vec::new());
+        if self.archives.is_enabled() {
+            let (backlog, registry) = (
+                Backlog::new(self.store.record.clone()),
+                self.registry.clone(),
+            );
+            tasks.spawn(TaskKind::Background, "archival-status", async move {
+                loop {
+                    if let Ok(lines) = failures(&backlog, &registry).await {
+                        sender.send_replace(lines);
+                    }
+                    tokio::time::sleep(STATUS_INTERVAL).await;
+                }
+            });
+        }
+        receiver
+    }
+}
+
+async fn failures(backlog: &Backlog, registry: &Registry) -> Result<Vec<String>, StoreError> {
+    let mut lines = Vec::new();
+    for id in backlog.namespaces().await? {
+        if let Some((namespace, (run, error))) =
+            registry.by_id(&id).zip(backlog.first_failure(&id).await?)
+        {
+            lines.push(format!(
+                "archival of namespace {:.100} is failing, so its runs stay in the database (run {}): {error:.400}",
+                namespace.name.as_str(), run.run_id
+            ));
+        }
+    }
+    if WARNINGS_MAX < lines.len() {
+        let more = lines.drain(WARNINGS_MAX..).len();
+        lines.push(format!("archival is failing in {more} more namespaces"));
+    }
+    Ok(lines)
+}
