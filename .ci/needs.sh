@@ -101,6 +101,13 @@ need_search_engines() {
   done
 }
 
+cost object-stores 0 1
+need_object_stores() {
+  pip_install botocore==1.45.8 gcp-storage-emulator==2026.7.19
+  conda_install minio-server 2025.01.20 minio
+  compgen -G '/usr/lib/*/faketime/libfaketimeMT.so.1' >/dev/null || apt_install libfaketime
+}
+
 cost temporal-cli 0 1
 need_temporal_cli() { conda_install temporalio-cli 1.7.0 temporal; }
 
