@@ -93,7 +93,8 @@ pub fn of_status(status: &Status) -> Failure {
         Code::NotFound => "NOT_FOUND",
         Code::ResourceExhausted => "RESOURCE_EXHAUSTED",
         Code::Unimplemented => "NOT_IMPLEMENTED",
-        Code::DeadlineExceeded => "UPSTREAM_TIMEOUT",
+        // tonic reports the expired deadline of a forwarded call as CANCELLED.
+        Code::DeadlineExceeded | Code::Cancelled => "UPSTREAM_TIMEOUT",
         _ => "INTERNAL",
     };
     handler_error(kind, status.message())
@@ -207,6 +208,15 @@ pub(crate) fn json_response(status: u16, body: &Json) -> Response<Bytes> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_transport_timeout_is_an_upstream_timeout() {
+        let expired = Status::from_error(Box::new(tonic::TimeoutExpired(())));
+        assert_eq!(
+            of_status(&expired),
+            handler_error("UPSTREAM_TIMEOUT", expired.message())
+        );
+    }
 
     #[test]
     fn the_answer_says_whether_to_come_again() {
