@@ -31,6 +31,7 @@ use crate::{
 mod acting;
 mod callback_keys;
 mod deletions;
+mod deployments;
 mod endpoints;
 mod master;
 mod merging;
@@ -87,6 +88,7 @@ enum Request<'a> {
     CreateRule(&'a NamespaceName, &'a WorkflowRule, usize),
     DeleteRule(&'a NamespaceName, &'a str),
     Endpoint(&'a str, &'a EndpointChange),
+    Deployments(&'a NamespaceId, &'a deployments::Edit<'a>),
     SettleEndpoint,
     CallbackKey(&'a NamespaceId),
     Merge(Option<&'a ClusterName>, &'a NamespaceTaskAttributes),
@@ -338,6 +340,7 @@ impl Manager {
             Request::Update(name, wanted) => {
                 let before = self.stored(name).await?;
                 let change = rules::update(&topology, &before, wanted.clone(), stamp)?;
+                self.check_new_clusters(&before, change.as_ref())?;
                 Ok(Write::update(before, change))
             }
             Request::Deprecate(name) => {
@@ -367,6 +370,7 @@ impl Manager {
                 let endpoints = self.endpoints().await?;
                 endpoints.change(id, wanted, stamp).map(Write::Update)
             }
+            Request::Deployments(id, edit) => self.decide_deployments(id, edit, stamp).await,
             Request::SettleEndpoint => self.decide_settling(stamp).await,
             Request::CallbackKey(id) => self.decide_callback_key(id, stamp).await,
             Request::Wiped(id) => {

@@ -5,6 +5,7 @@ use std::{
     time::Duration,
 };
 
+use cluster_deployments::Deployments;
 use proto_ids::{ClusterName, FailoverVersion, NamespaceId, NamespaceName, Timestamp};
 use proto_messages::{
     attributes::Aliases,
@@ -73,9 +74,11 @@ pub struct Namespace {
     pub failover_history: Vec<(Timestamp, FailoverVersion)>,
     /// The configuration of its task queues, of those that have one.
     pub task_queues: TaskQueueConfigs,
-    /// By the name of a task queue, what a Temporal Server has told of it beside its configuration: the versions of its workers. No
-    /// task goes by that here. It is kept for the Temporal Servers of the namespace.
+    /// By the name of a task queue, what a Temporal Server has told of it beside its configuration: the versions of its workers.
+    /// Deployments are imported from it, and it is kept unchanged for the Temporal Servers of the namespace.
     pub worker_versioning: BTreeMap<String, TaskQueueUserData>,
+    /// Its Worker Deployments.
+    pub deployments: Deployments,
     /// Its workflow rules, oldest first.
     pub workflow_rules: Vec<WorkflowRule>,
     /// The Nexus endpoints that it keeps, and tombstones of those that have left, by id; see [`crate::rules::Endpoints`].

@@ -210,6 +210,7 @@ impl Namespace {
             name: record.name.to_string(),
             source,
         })?;
+        let mut task_queues = row.task_queues.unwrap_or_default();
         let mut namespace = Self {
             is_global: row.is_global,
             active_cluster: row.active_cluster.into(),
@@ -222,12 +223,9 @@ impl Namespace {
             handover_until: Timestamp::from_nanos(row.handover_until),
             held_by_rollback: row.held_by_rollback,
             suspect_versions: row.suspect_versions.into_iter().collect(),
-            worker_versioning: row
-                .task_queues
-                .as_ref()
-                .map(|all| all.versioning.clone())
-                .unwrap_or_default(),
-            task_queues: task_queue::from_message(row.task_queues.unwrap_or_default()),
+            worker_versioning: std::mem::take(&mut task_queues.versioning),
+            deployments: std::mem::take(&mut task_queues.deployments).into(),
+            task_queues: task_queue::from_message(task_queues),
             workflow_rules: row.workflow_rules,
             nexus_endpoints: row.nexus_endpoints,
             shadowed_endpoints: ShadowedEndpoints {
@@ -302,6 +300,7 @@ mod tests {
             failover_history: vec![(Timestamp::from_millis(1_234), FailoverVersion::new(102))],
             task_queues: [(("q".to_owned(), 2), Default::default())].into(),
             worker_versioning: [("q".to_owned(), Default::default())].into(),
+            deployments: BTreeMap::from([("shop".to_owned(), Default::default())]).into(),
             workflow_rules: vec![WorkflowRule::default()],
             nexus_endpoints: [("e".to_owned(), KeptEndpoint::default())].into(),
             shadowed_endpoints: ShadowedEndpoints {

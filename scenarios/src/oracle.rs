@@ -121,6 +121,8 @@ pub enum SettingKind {
     WorkflowRule,
     /// The rate limit of an activity task queue.
     TaskQueueLimit,
+    /// A Worker Deployment. Its value is the build ID of its current version.
+    CurrentVersion,
     /// A schedule. Its value is its note.
     Schedule,
 }

@@ -23,6 +23,7 @@ pub mod start;
 pub mod time_skipping;
 pub mod timer;
 pub mod update;
+pub mod versioning;
 pub mod workflow_task;
 
 mod definition;

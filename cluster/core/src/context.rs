@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use cluster_deployments::Deployments;
 use proto_ids::{FailoverVersion, Timestamp};
 use proto_messages::attributes::Aliases;
 
@@ -153,6 +154,8 @@ pub struct Limits {
     pub callback_key_id: Option<String>,
     /// The namespace's workflow rules.
     pub workflow_rules: Vec<Rule>,
+    /// The namespace's Worker Deployments. Applying an event never depends on them.
+    pub deployments: Deployments,
     /// Whether the namespace replicates to other clusters: replication tasks are derived only then.
     pub replicated: bool,
     /// Whether runs store the request ids of pauses and unpauses. False below format level 3, whose
@@ -258,6 +261,7 @@ impl Default for Limits {
             nexus_endpoints: BTreeMap::new(),
             callback_key_id: None,
             workflow_rules: Vec::new(),
+            deployments: Deployments::default(),
             replicated: false,
             stores_pause_request_ids: true,
         }

@@ -53,7 +53,7 @@ impl MutableState {
         };
         paused.extend(activity::paused_types(self));
         let problems = self.execution_info.workflow_task_problems.told.clone();
-        let build_ids = self.execution_info.build_ids.clone();
+        let build_ids = self.listed_build_ids();
         for (name, told) in [
             (BUILD_IDS, build_ids),
             (PAUSE_INFO, paused),
@@ -65,6 +65,7 @@ impl MutableState {
             }
         }
         all.indexed_fields.extend(self.schedule_paused());
+        self.add_versioning_attributes(&mut all);
         all
     }
 
@@ -131,6 +132,8 @@ fn info(ms: &MutableState) -> view::WorkflowExecutionInfo {
         external_payload_count: ms.execution_info.external_payloads.count,
         external_payload_size_bytes: ms.execution_info.external_payloads.bytes,
         most_recent_worker_version_stamp: stamp(ms),
+        versioning_info: ms.versioning_info(),
+        worker_deployment_name: ms.deployment_name().to_owned(),
         execution_duration: closed
             .then(|| duration_to_proto(ms.execution_info.close_time.since(begun))),
         root_execution: root,
@@ -142,7 +145,7 @@ fn info(ms: &MutableState) -> view::WorkflowExecutionInfo {
 
 fn stamp(ms: &MutableState) -> Option<WorkerVersionStamp> {
     let build_id = &ms.execution_info.most_recent_build_id;
-    (!build_id.is_empty()).then(|| WorkerVersionStamp {
+    (!build_id.is_empty() && ms.worker_version().is_none()).then(|| WorkerVersionStamp {
         build_id: build_id.clone(),
         ..Default::default()
     })

@@ -4,6 +4,7 @@
 use std::{collections::BTreeSet, ops::Deref};
 
 use proto_ids::{EventId, FailoverVersion, RunId, RunKey, Timestamp};
+use proto_messages::meridian::record::v1::{RunVersioning, TaskVersioning};
 use proto_messages::temporal::api::{
     common::v1::{Memo, SearchAttributes},
     enums::v1::WorkflowExecutionStatus,
@@ -150,6 +151,10 @@ pub struct ExecutionInfo {
     pub has_foreign_state: bool,
     /// It was terminated because another cluster's run of its workflow id took its place.
     pub ended_by_conflict: bool,
+    /// Worker Versioning state that is derived from events; `None` for an unversioned run.
+    pub versioning: Option<Box<RunVersioning>>,
+    /// Worker Versioning state of the workflow task. Like the sticky queue, it is not replicated.
+    pub task_versioning: Option<Box<TaskVersioning>>,
 }
 
 impl MutableState {

@@ -6,7 +6,7 @@ use cluster_archive::Archives;
 use cluster_audit::{AuditLog, Copies};
 use cluster_membership::Membership;
 use cluster_rpc::{HistoryClient, MatchingClient, ReplicationClient};
-use cluster_runtime::{Overload, Random, Settings};
+use cluster_runtime::{Overload, Random, Settings, clock::SharedClock};
 use namespaces::{Clusters, Manager, Outbox, Registry};
 use proto_ids::Release;
 use schema_store::visibility::VisibilityStore;
@@ -53,6 +53,7 @@ pub(crate) struct Host {
     pub(crate) metrics: FrontendMetrics,
     pub(crate) quota: Quota,
     pub(crate) ids: Ids,
+    pub(crate) clock: SharedClock,
 }
 
 /// Makes ids for requests that bring none, and for polls.

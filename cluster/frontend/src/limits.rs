@@ -190,6 +190,26 @@ pub(crate) static HOSTS_DECLINED: Key<f64> = Key::new(
     0.05,
     "Fraction of history hosts that may be missing shards before DeepHealthCheck reports the cluster as declining. Two such hosts are always tolerated.",
 );
+pub(crate) static DEPLOYMENTS: Key<usize> = Key::new(
+    "matching.maxDeployments",
+    100,
+    "Maximum number of Worker Deployments per namespace.",
+);
+pub(crate) static DEPLOYMENT_VERSIONS: Key<usize> = Key::new(
+    "matching.maxVersionsInDeployment",
+    100,
+    "Maximum number of versions per Worker Deployment. A new version replaces the oldest one that can be deleted.",
+);
+pub(crate) static VERSION_TASK_QUEUES: Key<usize> = Key::new(
+    "matching.maxTaskQueuesInDeploymentVersion",
+    100,
+    "Maximum number of task queues per Worker Deployment Version.",
+);
+pub(crate) static DRAINAGE_GRACE: Key<Duration> = Key::new(
+    "matching.wv.VersionDrainageStatusVisibilityGracePeriod",
+    Duration::from_secs(180),
+    "Minimum time that a Worker Deployment Version is draining, so that visibility can list its last pinned workflows.",
+);
 /// All that are declared here.
 pub(crate) static KEYS: &[&dyn AnyKey] = &[
     &SUMMARY_SIZE,
@@ -222,6 +242,10 @@ pub(crate) static KEYS: &[&dyn AnyKey] = &[
     &BATCHES,
     &ADMIN_BATCHES,
     &FAIRNESS_WEIGHTS,
+    &DEPLOYMENTS,
+    &DEPLOYMENT_VERSIONS,
+    &VERSION_TASK_QUEUES,
+    &DRAINAGE_GRACE,
     &ENDPOINT_NAME,
     &ENDPOINT_URL,
     &ENDPOINT_DESCRIPTION,

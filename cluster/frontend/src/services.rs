@@ -117,6 +117,7 @@ impl Frontend {
             release: deps.env.release,
             overload: deps.overload,
             metrics: FrontendMetrics::new(&deps.metrics),
+            clock: deps.env.clock.clone(),
             quota: Quota::new(deps.settings.clone(), deps.env.clock.clone()),
             settings: deps.settings,
             ids: Ids(deps.env.random),

@@ -33,7 +33,9 @@ pub(crate) use schedule::{schedule, schedule_id, schedule_patch};
 pub(crate) use standalone::{standalone_enabled, standalone_end, standalone_run, standalone_start};
 pub(crate) use start::{NewWorkflow, listed_with, start};
 pub(crate) use time_skipping::{fast_forward_id, time_skipping, time_skipping_is_on};
-pub(crate) use versioning::{unversioned_worker, workflow_options};
+pub(crate) use versioning::{
+    deployment_name, deployment_version, poller_version, requested_version, workflow_options,
+};
 pub(crate) use well_formed::timestamp;
 
 #[cfg(test)]

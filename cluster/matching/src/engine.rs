@@ -5,10 +5,12 @@ mod acquisitions;
 mod owners;
 mod rounds;
 mod sticky;
+mod versions;
 
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
+use cluster_deployments::Version;
 use cluster_membership::{Membership, Role};
 use cluster_rpc::{HistoryClient, MatchingClient, matching::task_queue_key, status};
 use cluster_runtime::{
@@ -89,6 +91,8 @@ pub(crate) struct Engine {
     backlog: Backlog,
     acquisitions: Acquisitions,
     queues: Mutex<HashMap<TaskQueueKey, Arc<OnceCell<Arc<Queue>>>>>,
+    /// The keys of the loaded queues of versions, by the key of their unversioned queue.
+    version_keys: Mutex<HashMap<TaskQueueKey, Vec<TaskQueueKey>>>,
     /// Callers that wait for a worker's answer to a query, by query id.
     pub(crate) queries: Answers<RespondQueryTaskCompletedRequest>,
     /// The same of Nexus tasks.
@@ -123,6 +127,7 @@ impl Engine {
             backlog,
             acquisitions: Acquisitions::start(store.clone(), &tasks),
             queues: Mutex::default(),
+            version_keys: Mutex::default(),
             queries: Answers::new(),
             nexus_tasks: Answers::new(),
             metrics,
@@ -185,12 +190,15 @@ impl Engine {
     /// schedule-to-start timeout, which history always arms.
     pub(crate) async fn queue(
         &self,
-        key: TaskQueueKey,
+        base: &TaskQueueKey,
+        version: Option<&Version>,
         part: Part,
         begins_as: &str,
     ) -> Result<Arc<Queue>, Status> {
-        let cell = self.queues.lock().entry(key.clone()).or_default().clone();
+        let key = || versions::stored_key(base, version);
+        let cell = self.queues.lock().entry(key()).or_default().clone();
         let load = || async {
+            let key = key();
             let (range, ack) = if part != Part::Root {
                 Default::default()
             } else {
@@ -206,8 +214,9 @@ impl Engine {
                 begins_as,
                 (range, ack),
             );
-            let queue = Arc::new(queue);
-            if self.setting(&turns::ENABLED, &key) {
+            let queue = Arc::new(queue.of_version(base, version));
+            self.join_family(&queue);
+            if self.setting(&turns::ENABLED, base) {
                 queue.take_turns();
             }
             self.configure(&queue);
@@ -240,7 +249,7 @@ impl Engine {
     /// What operators configured for the queue, as far as this host knows.
     pub(crate) fn config_of(&self, queue: &Queue) -> Option<TaskQueueConfig> {
         let namespace = self.registry.by_id(&queue.key.namespace_id)?;
-        let config = namespace.task_queue_config(&queue.key.name, queue.key.kind);
+        let config = namespace.task_queue_config(&queue.base().name, queue.key.kind);
         config.cloned()
     }
 
@@ -264,6 +273,7 @@ impl Engine {
                 .is_some_and(|q| Arc::ptr_eq(q, queue));
             if same {
                 queues.remove(&queue.key);
+                self.leave_family(queue);
             }
         }
         tracing::debug!(namespace_id = %queue.key.namespace_id, task_queue = %queue.key.name, reason, "task queue unloaded");
@@ -301,8 +311,7 @@ impl Engine {
         // From another partition the caller forwards it to the root.
         if queue.part == Part::Root {
             self.metrics.spilled(queue);
-            self.backlog.append(queue.clone(), request).await?;
-            self.read_backlog(queue);
+            Box::pin(self.append(queue, request)).await?;
         }
         Ok(AddTaskResponse {
             sync_matched: false,
@@ -354,6 +363,7 @@ impl Engine {
         };
         let counted = self.store.task_queue_count(&queue.key, after).await;
         counted
+            .map(|rows| (rows - queue.moved_count()).max(0))
             .map_err(|e| status::unavailable(format!("cannot count the task queue's backlog: {e}")))
     }
 
@@ -383,7 +393,7 @@ impl Engine {
         });
     }
 
-    async fn sweep(&self, round: Round) {
+    async fn sweep(self: &Arc<Self>, round: Round) {
         self.workers.sweep();
         let ring = self.membership.ring(Role::Matching);
         let mut all = self.all();
@@ -409,7 +419,7 @@ impl Engine {
             }
             let key = task_queue_key(
                 queue.key.namespace_id.as_str(),
-                &queue.key.name,
+                &queue.base().name,
                 queue.key.kind,
             );
             let mine = ring.owner(&key).is_none_or(|m| self.membership.is_me(m));
@@ -417,6 +427,8 @@ impl Engine {
                 self.unload(&queue, "it moved to another host");
             } else if queue.is_idle(IDLE) {
                 self.unload(&queue, "idle");
+            } else {
+                self.reroute(&queue);
             }
         }
     }

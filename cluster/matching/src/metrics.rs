@@ -136,7 +136,7 @@ impl MatchingMetrics {
         let namespace = namespace.as_ref().map_or(UNKNOWN, |n| n.name.as_str());
         let name = match queue.part {
             Part::Sticky => STICKY,
-            Part::Root | Part::Child => self.labelled.label(&queue.key.name),
+            Part::Root | Part::Child => self.labelled.label(&queue.base().name),
         };
         let kind = match queue.key.kind {
             k if k == TaskQueueType::Workflow as i32 => "Workflow",

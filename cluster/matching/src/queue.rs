@@ -11,6 +11,7 @@ mod precedence;
 mod rates;
 mod state;
 mod traffic;
+mod versions;
 mod window;
 
 use std::{
@@ -36,6 +37,7 @@ use pollers::Pollers;
 use rates::SYSTEM_LIMIT;
 use traffic::Traffic;
 pub(crate) use traffic::total;
+use versions::Versioning;
 use window::Backlog;
 
 use crate::{
@@ -87,6 +89,7 @@ pub(crate) struct Queue {
     pub(crate) part: Part,
     clock: SharedClock,
     behind: Option<QueueBacklog>,
+    versioning: Versioning,
     state: Mutex<State>,
     reading: AtomicBool,
 }
@@ -144,6 +147,7 @@ impl Queue {
             part,
             clock,
             behind,
+            versioning: Versioning::default(),
             state: Mutex::new(State {
                 matcher: Matcher::default(),
                 held: 0,
@@ -156,6 +160,7 @@ impl Queue {
                     // What an earlier owner left is unknown: the reader finds out.
                     durable: TaskId::new(first.get() - 1),
                     open: BTreeSet::new(),
+                    moved: BTreeSet::new(),
                     opened: ack,
                     acked: ack,
                 },

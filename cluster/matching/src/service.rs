@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use cluster_deployments::Version;
 use cluster_rpc::{deadline, matching::partition_name, status};
 use futures::future::BoxFuture;
 use proto_ids::TaskId;
@@ -64,6 +65,7 @@ impl MatchingService {
         queue: Option<&TaskQueue>,
         kind: i32,
         partition: i32,
+        version: Option<Version>,
     ) -> Result<Arc<Queue>, Status> {
         self.quota.admit(namespace_id)?;
         let queue = queue.filter(|q| !q.name.is_empty()).ok_or_else(no_queue)?;
@@ -73,7 +75,11 @@ impl MatchingService {
             _ => (Part::Child, ""),
         };
         let key = key_of(namespace_id, Some(queue), kind, partition);
-        self.engine.queue(key, part, begins_as).await
+        // A sticky queue has one worker, whose version history checks.
+        let version = version.filter(|_| part != Part::Sticky);
+        self.engine
+            .queue(&key, version.as_ref(), part, begins_as)
+            .await
     }
 
     async fn add(
@@ -88,6 +94,7 @@ impl MatchingService {
                 request.task_queue.as_ref(),
                 kind,
                 request.partition,
+                self.engine.destination_of(&request, kind),
             )
             .await?;
         let added = self.engine.add(&queue, request).await?;
@@ -177,12 +184,24 @@ impl matching_service_server::MatchingService for MatchingService {
             deadline::timeout_of(request.metadata()).map_or(LONG_POLL, |t| t.min(LONG_POLL));
         let until = Instant::now() + until;
         let request = request.into_inner();
+        let run = request
+            .request
+            .as_ref()
+            .and_then(|query| query.execution.as_ref());
+        let version = self.engine.destination(
+            &request.namespace_id,
+            request.task_queue.as_ref(),
+            WORKFLOW,
+            run.map_or("", |run| &run.workflow_id),
+            request.directive.as_ref(),
+        );
         let queue = self
             .queue(
                 &request.namespace_id,
                 request.task_queue.as_ref(),
                 WORKFLOW,
                 0,
+                version,
             )
             .await?;
         if queue.part == Part::Sticky && !queue.has_worker() {
@@ -275,7 +294,7 @@ impl matching_service_server::MatchingService for MatchingService {
             request.task_queue_type,
             0,
         );
-        if let Some(queue) = self.engine.loaded(&key) {
+        for queue in self.engine.family(&key) {
             queue.cancel(|p| p.poller_id == request.poller_id);
         }
         Ok(Response::new(Empty {}))
@@ -287,9 +306,14 @@ impl matching_service_server::MatchingService for MatchingService {
     ) -> Result<Response<api::DescribeTaskQueueResponse>, Status> {
         let request = request.into_inner();
         let public = request.request.unwrap_or_default();
-        self.describe(&request.namespace_id, public, request.partition)
-            .await
-            .map(Response::new)
+        self.describe(
+            &request.namespace_id,
+            public,
+            request.partition,
+            request.version,
+        )
+        .await
+        .map(Response::new)
     }
 
     async fn list_task_queue_partitions(
@@ -311,17 +335,17 @@ impl matching_service_server::MatchingService for MatchingService {
     ) -> Result<Response<UnloadPartitionResponse>, Status> {
         let request = request.into_inner();
         let (queue, kind) = (request.task_queue.as_ref(), request.task_queue_type);
-        let loaded = self.engine.loaded(&key_of(
+        let loaded = self.engine.family(&key_of(
             &request.namespace_id,
             queue,
             kind,
             request.partition,
         ));
-        if let Some(queue) = &loaded {
+        for queue in &loaded {
             self.engine.unload(queue, "an operator requested it");
         }
         Ok(Response::new(UnloadPartitionResponse {
-            was_loaded: loaded.is_some(),
+            was_loaded: !loaded.is_empty(),
         }))
     }
 
@@ -358,7 +382,7 @@ impl matching_service_server::MatchingService for MatchingService {
         }
         let kinds = &public.task_queue_types;
         for queue in self.engine.all() {
-            let (name, kind) = (&queue.key.name, queue.key.kind);
+            let (name, kind) = (&queue.base().name, queue.key.kind);
             if queue.key.namespace_id.as_str() != request.namespace_id {
                 continue;
             }

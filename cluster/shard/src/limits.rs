@@ -170,6 +170,7 @@ impl NamespaceLimits {
             eager_activities: s.get_for_namespace(&EAGER, name),
             search_attribute_aliases: namespace.custom_search_attribute_aliases.clone(),
             workflow_rules: workflow_rules::of(namespace),
+            deployments: namespace.deployments.clone(),
             replicated: namespace.is_replicated(),
             stores_pause_request_ids: self.is_level_3(),
             ..Limits::default()

@@ -85,7 +85,10 @@ impl Manager {
         else {
             return Ok(Write::Nothing(Changed::Ignored));
         };
-        let change = rules::merge_task_queue(&before, source, told, stamp)?;
+        let mut change = rules::merge_task_queue(&before, source, told, stamp)?;
+        if let Some(change) = &mut change {
+            self.import_deployments(&mut change.namespace, Some(&told.task_queue_name));
+        }
         Ok(Write::update(before, change))
     }
 
@@ -124,6 +127,13 @@ impl Manager {
             && !namespace.nexus_endpoints.is_empty()
         {
             self.endpoints().await?.shadow(namespace);
+        }
+        // A failover from Temporal imports the data that arrived below format level 4.
+        if let (Merge::Update(namespace), Some(known), Some(source)) = (&mut merged, known, source)
+            && task.task_queues.is_none()
+            && known.is_active_in(source)
+        {
+            self.import_deployments(namespace, None);
         }
         // The database may have lost the registration, and the runs with it. Only a Meridian peer,
         // whose messages have task queues, sends the runs back and clears the mark.

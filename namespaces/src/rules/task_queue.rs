@@ -1,7 +1,7 @@
 //! The configuration of task queues. It is part of their namespace, and goes with it to other clusters.
 //!
 //! So does what a Temporal Server keeps beside it, the versions of workers. That server replaces all of a queue's data at once, and
-//! takes the one with the later clock; so does a Meridian, without reading it.
+//! takes the one with the later clock; so does a Meridian.
 
 use std::collections::BTreeMap;
 
@@ -120,6 +120,9 @@ pub(crate) fn merge_versioning(namespace: &mut Namespace, told: Option<&Configur
     for (name, data) in told.iter().flat_map(|all| &all.versioning) {
         keep_versioning(namespace, name, data);
     }
+    if let Some(remote) = told {
+        namespace.deployments = namespace.deployments.merged(&remote.deployments);
+    }
 }
 
 /// Keeps a queue's data, but for its configuration, unless later data is here. Where there is no room the queue is forgotten: a Temporal
@@ -202,7 +205,7 @@ pub(crate) fn to_message(namespace: &Namespace) -> ConfiguredTaskQueues {
     ConfiguredTaskQueues {
         queues: namespace.task_queues.iter().map(queue).collect(),
         versioning: namespace.worker_versioning.clone(),
-        deployments: BTreeMap::new(),
+        deployments: namespace.deployments.records().clone(),
     }
 }
 

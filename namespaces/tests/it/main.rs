@@ -1,6 +1,7 @@
 //! Two clusters on memory stores: what one writes and tells, the other reads and merges.
 
 mod deletion;
+mod deployments;
 mod dying;
 mod nexus;
 mod partial;

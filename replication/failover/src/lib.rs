@@ -28,7 +28,9 @@ pub mod webhook;
 pub use context::{FailoverDeps, TargetCheck};
 pub use extension::{Extension, ExtensionDeps};
 pub use operation::log::OperationLog;
-pub use preflight::{finding::Finding, polled_queues::PolledQueues};
+pub use preflight::{
+    finding::Finding, polled_queues::PolledQueues, worker_versions::worker_versions_check,
+};
 pub use service::Failovers;
 pub use settings::SETTINGS;
 pub use switchover::Switchovers;

@@ -10,3 +10,4 @@ pub(crate) mod finding;
 pub(crate) mod gather;
 pub(crate) mod loss;
 pub(crate) mod polled_queues;
+pub(crate) mod worker_versions;

@@ -58,6 +58,10 @@ fn value_in<'a>(state: &'a ClusterState, kind: SettingKind, name: &str) -> Optio
             let schedule = state.schedules.get(name)?.schedule.as_ref()?;
             return Some(&schedule.state.as_ref()?.notes);
         }
+        SettingKind::CurrentVersion => {
+            let routing = state.deployments.get(name)?.routing_config.as_ref()?;
+            return Some(&routing.current_deployment_version.as_ref()?.build_id);
+        }
         SettingKind::NamespaceData => {
             let info = state.namespace.namespace_info.as_ref()?;
             return info.data.get(name).map(String::as_str);

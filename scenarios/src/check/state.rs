@@ -17,6 +17,7 @@ use proto_messages::temporal::api::{
     workflowservice::v1::{
         DescribeActivityExecutionResponse, DescribeBatchOperationResponse,
         DescribeNamespaceResponse, DescribeScheduleResponse, DescribeWorkflowExecutionResponse,
+        list_worker_deployments_response::WorkerDeploymentSummary,
     },
 };
 
@@ -34,6 +35,7 @@ pub(crate) struct ClusterState {
     pub(crate) rules: BTreeMap<String, WorkflowRule>,
     pub(crate) endpoints: BTreeMap<String, Endpoint>,
     pub(crate) task_queues: BTreeMap<String, TaskQueueConfig>,
+    pub(crate) deployments: BTreeMap<String, WorkerDeploymentSummary>,
     pub(crate) workflows: BTreeMap<RunKey, DescribeWorkflowExecutionResponse>,
     /// Standalone activities.
     pub(crate) activities: BTreeMap<RunKey, DescribeActivityExecutionResponse>,
@@ -54,6 +56,13 @@ impl ClusterState {
                 info.state_transition_count = 0;
                 // The stored size includes local task ids and losing branches.
                 info.history_size_bytes = 0;
+                if let Some(versioning) = &mut info.versioning_info {
+                    // Only the cluster that dispatched the workflow task knows how it was routed.
+                    versioning.version_transition = None;
+                    versioning.revision_number = 0;
+                }
+                info.versioning_info
+                    .take_if(|versioning| *versioning == Default::default());
             }
             // Replication has no field for the worker of an attempt that is still running.
             let activities = workflow.pending_activities.iter_mut();
@@ -78,7 +87,7 @@ impl ClusterState {
     fn objects(&self) -> usize {
         let executions = self.workflows.len() + self.activities.len() + self.batches.len();
         let settings = self.rules.len() + self.endpoints.len() + self.task_queues.len();
-        1 + executions + settings + self.schedules.len()
+        1 + executions + settings + self.schedules.len() + self.deployments.len()
     }
 }
 
@@ -114,6 +123,7 @@ fn differences(a: &ClusterState, b: &ClusterState) -> Vec<String> {
     diff.map("Nexus endpoint", &a.endpoints, &b.endpoints);
     diff.map("task queue", &a.task_queues, &b.task_queues);
     diff.map("standalone activity", &a.activities, &b.activities);
+    diff.map("deployment", &a.deployments, &b.deployments);
     diff.map("schedule", &a.schedules, &b.schedules);
     diff.map("batch operation", &a.batches, &b.batches);
     // The history checker reports missing runs. Retention may have deleted a copy since it ran.

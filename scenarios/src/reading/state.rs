@@ -19,7 +19,8 @@ use proto_messages::temporal::api::{
         DescribeBatchOperationRequest, DescribeBatchOperationResponse, DescribeScheduleRequest,
         DescribeScheduleResponse, DescribeTaskQueueRequest, DescribeWorkflowExecutionRequest,
         DescribeWorkflowExecutionResponse, ListActivityExecutionsRequest,
-        ListBatchOperationsRequest, ListSchedulesRequest, ListWorkflowRulesRequest,
+        ListBatchOperationsRequest, ListSchedulesRequest, ListWorkerDeploymentsRequest,
+        ListWorkflowRulesRequest, list_worker_deployments_response::WorkerDeploymentSummary,
     },
 };
 use scenarios_load::{client::execution, connect::local};
@@ -53,6 +54,7 @@ pub(crate) async fn cluster_state(
         namespace: world::describe(side.client.connections()).await?,
         search_attributes: attributes.await?,
         rules: rules(side).await?,
+        deployments: deployments(side).await?,
         endpoints: endpoints(side).await?,
         task_queues: describe_all(task_queues, |name| task_queue(side, name)).await?,
         workflows: describe_all(runs, |run| workflow(side, run)).await?,
@@ -237,6 +239,27 @@ async fn rules(side: &Side) -> Result<BTreeMap<String, WorkflowRule>, Status> {
     };
     let by_id = |rule: WorkflowRule| (rule.spec.clone().unwrap_or_default().id, rule);
     Ok(rules.into_iter().map(by_id).collect())
+}
+
+async fn deployments(side: &Side) -> Result<BTreeMap<String, WorkerDeploymentSummary>, Status> {
+    let listed = all_pages(async |next_page_token| {
+        let request = ListWorkerDeploymentsRequest {
+            namespace: NAMESPACE.to_owned(),
+            next_page_token,
+            ..Default::default()
+        };
+        let page = read(request, async |r| {
+            side.api().list_worker_deployments(r).await
+        })
+        .await?;
+        Ok((page.worker_deployments, page.next_page_token))
+    });
+    let listed = match listed.await {
+        // Releases before 0.4.0 have no deployments.
+        Err(status) if status.code() == Code::Unimplemented => Vec::new(),
+        outcome => outcome?,
+    };
+    Ok(listed.into_iter().map(|d| (d.name.clone(), d)).collect())
 }
 
 async fn endpoints(side: &Side) -> Result<BTreeMap<String, Endpoint>, Status> {

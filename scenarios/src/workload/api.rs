@@ -14,6 +14,7 @@ macro_rules! rpc {
 }
 
 mod activities;
+mod deployments;
 mod namespace;
 mod schedules;
 mod standalone;
@@ -98,6 +99,9 @@ pub(super) async fn run(traffic: Arc<Traffic>, client: usize, home: usize) {
                 Box::pin(workflows::replace_shared(&caller)),
                 Box::pin(schedules::replace_shared(&caller)),
                 Box::pin(namespace::change(&caller)),
+                Box::pin(deployments::pin_workflow(&caller)),
+                Box::pin(deployments::roll_out_shared(&caller)),
+                Box::pin(deployments::create_and_delete(&caller)),
             );
         }
     };

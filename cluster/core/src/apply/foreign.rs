@@ -1,6 +1,5 @@
 //! Events from which a Temporal Server derives state that it would lose if it took over ours, so that their runs go to other
-//! clusters as events. Versions of workers are not built here: those events are kept and passed on, and change no state. Skipped
-//! time is state here too, but is not put into Temporal's message of a run.
+//! clusters as events. Worker Versioning and skipped time are state here too, but are not put into Temporal's message of a run.
 
 use proto_messages::temporal::api::{
     common::v1::WorkerVersionStamp, enums::v1::VersioningBehavior, history::v1::HistoryEvent,

@@ -60,8 +60,8 @@ pub(super) fn encode(w: &MutableState) -> Vec<u8> {
         pause: h.pause.as_ref().map(pause),
         failed_workflow_tasks: h.workflow_task_problems.attempts as u64,
         reported_problems: h.workflow_task_problems.told.clone(),
-        versioning: None,
-        task_versioning: None,
+        versioning: h.versioning.clone(),
+        task_versioning: h.task_versioning.clone(),
         versions: Some(versions(&w.versions)),
         transitions: w.transitions.to_record(),
     };
@@ -112,6 +112,8 @@ pub(super) fn decode(
         ended_by_conflict: h.ended_by_conflict,
         last_running_clock: h.last_running_clock,
         pause: h.pause.map(read_pause),
+        versioning: h.versioning,
+        task_versioning: h.task_versioning,
         workflow_task_problems: Problems {
             attempts: h.failed_workflow_tasks as usize,
             told: h.reported_problems,

@@ -19,3 +19,4 @@ mod standalone;
 mod standby;
 mod time_skipping;
 mod updates;
+mod versioning;

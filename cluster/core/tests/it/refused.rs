@@ -235,10 +235,10 @@ fn search_attributes_are_known_and_not_the_servers_own() {
 }
 
 #[test]
-fn a_child_cannot_be_pinned_to_a_version() {
+fn a_malformed_child_override_fails_the_workflow_task() {
     let pinned = child(|a| a.versioning_override = Some(VersioningOverride::default()));
     let (cause, _) = refusal(pinned).expect("refused");
-    assert_eq!(cause, Cause::FeatureDisabled);
+    assert_eq!(cause, Cause::BadStartChildExecutionAttributes);
 }
 
 #[test]

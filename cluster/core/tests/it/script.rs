@@ -559,6 +559,7 @@ fn durable(mut ms: MutableState, live: &MutableState) -> MutableState {
     ms.transitions = TransitionHistory::default();
     info.last_update_time = Timestamp::ZERO;
     info.sticky = None;
+    info.task_versioning = None;
     info.cancel_request = info.cancel_request.map(|_| String::new());
     info.close_attempted = false;
     info.reapplied.clear();

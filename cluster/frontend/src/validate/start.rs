@@ -81,7 +81,7 @@ pub(crate) fn start(new: NewWorkflow<'_>, limits: Limits<'_>) -> Checked {
     blob(new.input, limits)?;
     blob(new.header, limits)?;
     user_metadata(new.user_metadata, limits)?;
-    versioning::no_override(new.versioning_override)?;
+    versioning::versioning_override(new.versioning_override)?;
     super::time_skipping(new.time_skipping, limits)?;
     links(new.links, limits)
 }

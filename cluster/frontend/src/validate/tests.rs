@@ -145,7 +145,7 @@ fn search_attributes_are_known_and_not_the_servers_own() {
 #[test]
 fn what_cannot_be_honoured_is_refused_by_name() {
     assert!(
-        text(|r| r.versioning_override = Some(Default::default())).contains("versioning_override")
+        text(|r| r.versioning_override = Some(Default::default())).contains("behavior is required")
     );
     assert!(text(|r| r.time_skipping_config = Some(Default::default())).contains("Time-Skipping"));
     assert_eq!(
@@ -170,11 +170,13 @@ fn what_cannot_be_honoured_is_refused_by_name() {
         use_versioning,
         ..Default::default()
     };
-    assert!(unversioned_worker(None, None).is_ok());
-    assert!(unversioned_worker(Some(&by_build(false)), Some(&unversioned)).is_ok());
+    let settings = Settings::new();
+    let limits = Limits::new(&settings, "orders");
+    assert!(poller_version(None, None, limits).is_ok());
+    assert!(poller_version(Some(&by_build(false)), Some(&unversioned), limits).is_ok());
     for refused in [
-        unversioned_worker(Some(&by_build(true)), None),
-        unversioned_worker(None, Some(&versioned)),
+        poller_version(Some(&by_build(true)), None, limits),
+        poller_version(None, Some(&versioned), limits),
     ] {
         assert_eq!(refused.unwrap_err().code(), tonic::Code::InvalidArgument);
     }

@@ -1,46 +1,16 @@
-//! The Worker Versioning RPCs, which are not implemented yet.
+//! The Worker Deployment RPCs. `cluster-deployments` has the rules; these modules add the checks
+//! that need matching or visibility, and store the result with the namespace.
 
-use cluster_rpc::status;
-use proto_messages::temporal::api::workflowservice::v1 as api;
-use tonic::Status;
+mod describe;
+mod disabled;
+mod drainage;
+mod lifecycle;
+mod registration;
+mod routing;
+mod store;
+mod task_queues;
 
-use crate::{
-    edge::{Call, Serve},
-    frontend::Host,
+pub(super) use self::{
+    registration::{Registration, after_registration},
+    store::check_available,
 };
-
-macro_rules! unimplemented_rpcs {
-    ($($request:ident)*) => {$(
-        impl Serve for api::$request {
-            async fn serve(self, _: &Host, _: &Call) -> Result<Self::Answer, Status> {
-                Err(status::unimplemented("Worker Versioning is not implemented"))
-            }
-        }
-    )*};
-}
-
-unimplemented_rpcs! {
-    ListWorkerDeploymentsRequest
-    DescribeWorkerDeploymentRequest
-    DescribeWorkerDeploymentVersionRequest
-    SetWorkerDeploymentCurrentVersionRequest
-    SetWorkerDeploymentRampingVersionRequest
-    SetWorkerDeploymentManagerRequest
-    UpdateWorkerDeploymentVersionMetadataRequest
-    DeleteWorkerDeploymentRequest
-    DeleteWorkerDeploymentVersionRequest
-    CreateWorkerDeploymentRequest
-    CreateWorkerDeploymentVersionRequest
-    UpdateWorkerDeploymentVersionComputeConfigRequest
-    ValidateWorkerDeploymentVersionComputeConfigRequest
-    UpdateWorkerBuildIdCompatibilityRequest
-    GetWorkerBuildIdCompatibilityRequest
-    UpdateWorkerVersioningRulesRequest
-    GetWorkerVersioningRulesRequest
-    GetWorkerTaskReachabilityRequest
-    DescribeDeploymentRequest
-    ListDeploymentsRequest
-    GetDeploymentReachabilityRequest
-    GetCurrentDeploymentRequest
-    SetCurrentDeploymentRequest
-}

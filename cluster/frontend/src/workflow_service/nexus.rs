@@ -22,7 +22,7 @@ use proto_messages::{
 };
 use tonic::Status;
 
-use super::{poll_activity, workers};
+use super::{deployments::Registration, poll_activity, workers};
 use crate::{
     edge::{Call, Serve},
     frontend::Host,
@@ -48,10 +48,17 @@ impl Serve for PollNexusTaskQueueRequest {
                 "Nexus tasks have no sticky task queue.",
             ));
         }
-        validate::unversioned_worker(
+        let version = validate::poller_version(
             self.worker_version_capabilities.as_ref(),
             self.deployment_options.as_ref(),
+            limits,
         )?;
+        let queue = self.task_queue.as_ref();
+        if let Some(registration) =
+            Registration::needed(call, version, queue, TaskQueueType::Nexus)?
+        {
+            Box::pin(registration.store(host, call)).await?;
+        }
         let worker_heartbeat = std::mem::take(&mut self.worker_heartbeat);
         if !worker_heartbeat.is_empty() {
             let told = RecordWorkerHeartbeatRequest {

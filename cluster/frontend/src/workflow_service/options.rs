@@ -33,6 +33,9 @@ impl Serve for UpdateWorkflowExecutionOptionsRequest {
             return Err(status::invalid_argument(text));
         };
         validate::workflow_options(options, limits)?;
+        if options.versioning_override.is_some() {
+            super::deployments::check_available(host, call)?;
+        }
         let request = history::UpdateWorkflowExecutionOptionsRequest {
             namespace_id: call.namespace_id(),
             request: Some(self),

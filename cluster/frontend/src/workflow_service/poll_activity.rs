@@ -10,6 +10,7 @@ use proto_messages::{
 };
 use tonic::Status;
 
+use super::deployments::{Registration, after_registration};
 use crate::{
     edge::{Call, Serve},
     frontend::Host,
@@ -23,8 +24,11 @@ impl Serve for PollActivityTaskQueueRequest {
         host: &Host,
         call: &Call,
     ) -> impl Future<Output = Result<PollActivityTaskQueueResponse, Status>> + Send {
-        let polled = ready(checked(self, host, call))
-            .and_then(|request| host.matching.poll_activity_task_queue(call.onward(request)));
+        let polled = ready(checked(self, host, call)).and_then(|(request, registration)| {
+            after_registration(registration, host, call, || {
+                host.matching.poll_activity_task_queue(call.onward(request))
+            })
+        });
         polled.map_ok(|answer| match answer.task_token.is_empty() {
             true => PollActivityTaskQueueResponse::default(),
             false => answer,
@@ -47,20 +51,34 @@ fn checked(
     mut poll: PollActivityTaskQueueRequest,
     host: &Host,
     call: &Call,
-) -> Result<matching::PollActivityTaskQueueRequest, Status> {
+) -> Result<
+    (
+        matching::PollActivityTaskQueueRequest,
+        Option<Box<Registration>>,
+    ),
+    Status,
+> {
     let limits = host.limits(call.namespace.name.as_str());
     validate::length("Identity", &poll.identity, limits)?;
     validate::task_queue(poll.task_queue.as_mut(), limits)?;
-    validate::unversioned_worker(
+    let version = validate::poller_version(
         poll.worker_version_capabilities.as_ref(),
         poll.deployment_options.as_ref(),
+        limits,
     )?;
-    Ok(matching::PollActivityTaskQueueRequest {
+    let registration = Registration::needed(
+        call,
+        version,
+        poll.task_queue.as_ref(),
+        TaskQueueType::Activity,
+    )?;
+    let request = matching::PollActivityTaskQueueRequest {
         namespace_id: call.namespace_id(),
         request: Some(poll),
         poller_id: call.poller_id.clone(),
         ..Default::default()
-    })
+    };
+    Ok((request, registration))
 }
 
 /// Asks matching to end a poll; when it cannot, the poll ends at its deadline.

@@ -10,6 +10,7 @@ use proto_messages::{
 };
 use tonic::Status;
 
+use super::deployments::{Registration, after_registration};
 use crate::{
     attributes,
     edge::{Call, Serve},
@@ -24,8 +25,11 @@ impl Serve for PollWorkflowTaskQueueRequest {
         host: &Host,
         call: &Call,
     ) -> impl Future<Output = Result<PollWorkflowTaskQueueResponse, Status>> + Send {
-        let polled = ready(checked(self, host, call))
-            .and_then(|request| host.matching.poll_workflow_task_queue(call.onward(request)));
+        let polled = ready(checked(self, host, call)).and_then(|(request, registration)| {
+            after_registration(registration, host, call, || {
+                host.matching.poll_workflow_task_queue(call.onward(request))
+            })
+        });
         polled.map_ok(|mut answer| {
             let aliases = &call.namespace.custom_search_attribute_aliases;
             attributes::name_in_history(aliases, answer.history.as_mut());
@@ -52,13 +56,26 @@ fn checked(
     mut poll: PollWorkflowTaskQueueRequest,
     host: &Host,
     call: &Call,
-) -> Result<matching::PollWorkflowTaskQueueRequest, Status> {
+) -> Result<
+    (
+        matching::PollWorkflowTaskQueueRequest,
+        Option<Box<Registration>>,
+    ),
+    Status,
+> {
     let limits = host.limits(call.namespace.name.as_str());
     validate::length("Identity", &poll.identity, limits)?;
     validate::task_queue(poll.task_queue.as_mut(), limits)?;
-    validate::unversioned_worker(
+    let version = validate::poller_version(
         poll.worker_version_capabilities.as_ref(),
         poll.deployment_options.as_ref(),
+        limits,
+    )?;
+    let registration = Registration::needed(
+        call,
+        version,
+        poll.task_queue.as_ref(),
+        TaskQueueType::Workflow,
     )?;
     let bad_binaries = &call.namespace.bad_binaries;
     if bad_binaries.contains_key(&poll.binary_checksum) {
@@ -67,10 +84,11 @@ fn checked(
             poll.binary_checksum
         )));
     }
-    Ok(matching::PollWorkflowTaskQueueRequest {
+    let request = matching::PollWorkflowTaskQueueRequest {
         namespace_id: call.namespace_id(),
         request: Some(poll),
         poller_id: call.poller_id.clone(),
         ..Default::default()
-    })
+    };
+    Ok((request, registration))
 }

@@ -32,6 +32,10 @@ impl Serve for RespondWorkflowTaskCompletedRequest {
             let queue = sticky.worker_task_queue.as_ref();
             validate::length("TaskQueue", queue.map_or("", |q| &q.name), limits)?;
         }
+        // An eager start gives a task to a worker that has not polled.
+        if validate::poller_version(None, self.deployment_options.as_ref(), limits)?.is_some() {
+            super::deployments::check_available(host, call)?;
+        }
         validate::commands(&mut self.commands);
         authorize_elsewhere(call, &self.commands).await?;
         for result in self.query_results.values_mut() {

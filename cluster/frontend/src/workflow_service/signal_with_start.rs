@@ -76,6 +76,9 @@ impl Serve for SignalWithStartWorkflowExecutionRequest {
         if self.request_id.is_empty() {
             self.request_id = host.ids.make();
         }
+        if self.versioning_override.is_some() {
+            super::deployments::check_available(host, call)?;
+        }
         let request = history::SignalWithStartWorkflowExecutionRequest {
             namespace_id: call.namespace_id(),
             request: Some(self),

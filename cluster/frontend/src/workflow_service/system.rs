@@ -32,14 +32,15 @@ impl ServeHere for GetSystemInfoRequest {
             activity_failure_include_heartbeat: true,
             supports_schedules: const { capability("supports_schedules") },
             encoded_failure_attributes: true,
-            // Until it is served, workers may say which build they are, but tasks are not routed by it.
+            // SDKs then report their build ID. Temporal sets it too while the deprecated RPCs are off.
             build_id_based_versioning: const { capability("build_id_based_versioning") },
             upsert_memo: true,
             eager_workflow_start: true,
             sdk_metadata: true,
             count_group_by_execution_status: true,
             nexus: const { capability("nexus") },
-            server_scaled_deployments: const { capability("server_scaled_deployments") },
+            // There are no compute providers.
+            server_scaled_deployments: false,
             ..Default::default()
         };
         Ok(GetSystemInfoResponse {

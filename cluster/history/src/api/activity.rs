@@ -14,7 +14,9 @@ use cluster_core::{
     component::activity::{
         ActivityRef, CancelActivity, CompleteActivity, FailActivity, Heartbeat, StartActivity,
     },
+    component::versioning::Dispatched,
 };
+use cluster_deployments::version;
 use cluster_rpc::status;
 
 use crate::{
@@ -34,12 +36,19 @@ pub async fn started(
     let shard = engine.shard_since(&key, request.range_id).await?;
     let scheduled = EventId::new(request.scheduled_event_id);
     let durable = request.durable;
-    let core_request = StartActivity {
+    let poll = request.poll_request.unwrap_or_default();
+    let start = StartActivity {
         scheduled_event_id: scheduled,
         attempt: request.attempt,
         stamp: request.stamp,
         request_id: request.request_id,
-        identity: request.poll_request.map(|p| p.identity).unwrap_or_default(),
+        identity: poll.identity,
+    };
+    let core_request = Dispatched {
+        start,
+        worker: version::of_worker(poll.deployment_options.as_ref()),
+        directive: request.directive,
+        sticky: false,
     };
     let updated = engine.update(&shard, &key, |ms, ctx| {
         let mut transition = ms.handle(core_request, ctx)?;
@@ -52,7 +61,9 @@ pub async fn started(
         Ok((transition, activity.is_started().then(task)))
     });
     let task = updated.await?.value;
-    task.ok_or_else(|| status::not_found("a workflow rule has paused the activity"))
+    task.ok_or_else(|| {
+        status::not_found("the activity is paused, or waits for a version transition")
+    })
 }
 
 /// RecordActivityTaskHeartbeat, by token or id.

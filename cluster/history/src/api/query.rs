@@ -224,12 +224,12 @@ async fn direct(
     api_request: public::QueryWorkflowRequest,
     until: Instant,
 ) -> Result<public::QueryWorkflowResponse, Status> {
+    let namespace = engine.namespace(&key.namespace_id).await?;
     let look = |ms: &MutableState| {
-        let sticky = ms
-            .execution_info
-            .sticky
-            .clone()
-            .filter(|s| !s.task_queue.is_empty());
+        let sticky =
+            ms.execution_info.sticky.clone().filter(|s| {
+                !s.task_queue.is_empty() && ms.stays_on_version(&namespace.deployments)
+            });
         let partial = sticky
             .is_some()
             .then(|| TaskView::query(ms, Extent::SinceLastCompleted));
@@ -237,13 +237,14 @@ async fn direct(
             sticky.zip(partial),
             TaskView::query(ms, Extent::Full),
             ms.start.task_queue.clone(),
+            ms.version_directive(),
         )
     };
     let looked = shard
         .read(key, look)
         .await
         .map_err(|e| error::status(e.into(), key))?;
-    let (sticky, full, normal) = looked;
+    let (sticky, full, normal, directive) = looked;
     if let Some((sticky, view)) = sticky {
         let call = matching::QueryWorkflowRequest {
             directive: None,
@@ -263,7 +264,7 @@ async fn direct(
         forget_sticky(shard, key).await;
     }
     let call = matching::QueryWorkflowRequest {
-        directive: None,
+        directive,
         namespace_id: key.namespace_id.as_str().to_owned(),
         task_queue: Some(poll::normal_queue(&normal)),
         request: Some(api_request),

@@ -99,7 +99,8 @@ pub async fn start(
         backoff,
         WorkflowIdConflictPolicy::Fail,
     );
-    if let Some(parent_execution) = request.parent {
+    if let Some(mut parent_execution) = request.parent {
+        params.start.versioning = parent_execution.versioning.take();
         params.parent_branch = branch(&parent_execution);
         params.start.time_skipping = parent_execution.time_skipping;
         params.start.parent = Some(parent(parent_execution));

@@ -109,7 +109,11 @@ impl Queue {
     /// The pollers, for describe.
     pub(crate) fn pollers(&self) -> Vec<PollerInfo> {
         let now = self.now();
-        self.state.lock().seen.infos(now)
+        let mut pollers = self.state.lock().seen.infos(now);
+        for poller in &mut pollers {
+            poller.deployment_options = self.deployment_options();
+        }
+        pollers
     }
 }
 

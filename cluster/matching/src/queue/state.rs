@@ -25,6 +25,10 @@ impl State {
         if matches!(task.origin, Origin::Held(_)) {
             return self.complete(task, Fate::Again(why.to_owned()));
         }
+        // It was moved to another version while the poll had it.
+        if matches!(task.origin, Origin::Backlog(id) if !self.backlog.open.contains(&id)) {
+            return;
+        }
         self.matcher.return_task(task.priority(), task);
     }
 

@@ -16,6 +16,8 @@ pub(super) struct Backlog {
     pub(super) durable: TaskId,
     /// Read and not settled.
     pub(super) open: BTreeSet<TaskId>,
+    /// Unread tasks that were moved to the backlog of another version.
+    pub(super) moved: BTreeSet<TaskId>,
     /// The highest id of a task that was in memory. Above it there is nothing to trim.
     pub(super) opened: TaskId,
     /// The level that was stored last.
@@ -23,10 +25,10 @@ pub(super) struct Backlog {
 }
 
 impl Backlog {
-    /// The next task is in memory; false if it was there before.
+    /// The next task is in memory; false if it was there before, or was moved.
     pub(super) fn open(&mut self, id: TaskId) -> bool {
         (self.read, self.opened) = (id, id);
-        self.open.insert(id)
+        !self.moved.remove(&id) && self.open.insert(id)
     }
 
     /// The level to store, when that deletes any task.

@@ -1,5 +1,5 @@
 //! DescribeTaskQueue in both of its modes: one kind of queue with what is asked about it, or, in the older
-//! enhanced mode, several kinds by version. Queues here have no versions but the unversioned one.
+//! enhanced mode, several kinds by version. That mode reports all Worker Deployment Versions as one unversioned queue.
 
 use proto_messages::temporal::api::{
     enums::v1::{BuildIdTaskReachability, DescribeTaskQueueMode, TaskQueueKind},
@@ -8,6 +8,7 @@ use proto_messages::temporal::api::{
 };
 use tonic::Status;
 
+use cluster_deployments::Version;
 use cluster_rpc::status;
 
 use super::{ACTIVITY, DescribeTaskQueueRequest, MatchingService, WORKFLOW};
@@ -26,6 +27,7 @@ impl MatchingService {
         namespace_id: &str,
         api_request: api::DescribeTaskQueueRequest,
         partition: Option<i32>,
+        version: Option<Version>,
     ) -> Result<api::DescribeTaskQueueResponse, Status> {
         if api_request.api_mode() == DescribeTaskQueueMode::Enhanced {
             return self.describe_versions(namespace_id, api_request).await;
@@ -37,26 +39,46 @@ impl MatchingService {
                 api_request.task_queue.as_ref(),
                 kind,
                 partition.unwrap_or(0),
+                version.clone(),
             )
             .await?;
-        let mut by_priority = match api_request.report_stats {
-            true => queue.stats_by_priority(self.engine.unread(&queue).await?),
-            false => Default::default(),
+        if api_request.report_stats && version.is_none() {
+            self.engine.load_backlogs(queue.base()).await?;
+        }
+        let members = match version {
+            Some(_) => vec![queue.clone()],
+            None => self.engine.family(queue.base()),
         };
-        if api_request.report_stats && partition.is_none() && self.may_have_children(&queue) {
-            let children = 1..self.partition_count(&partition::READ, &queue.key);
-            let children = children
-                .map(|nth| self.described_by_owner(namespace_id, api_request.clone(), Some(nth)));
-            for child in futures::future::try_join_all(children).await? {
-                for (priority, stats) in child.stats_by_priority_key {
-                    let sum = by_priority.entry(priority).or_default();
-                    *sum = total([&*sum, &stats]);
-                }
+        let mut parts = Vec::new();
+        if api_request.report_stats {
+            for member in &members {
+                parts.extend(member.stats_by_priority(self.engine.unread(member).await?));
             }
         }
-        let (limit, source) = queue.effective_limit();
+        if api_request.report_stats && partition.is_none() && self.may_have_children(&queue) {
+            let children = 1..self.partition_count(&partition::READ, queue.base());
+            let children = children.map(|nth| {
+                self.described_by_owner(
+                    namespace_id,
+                    api_request.clone(),
+                    Some(nth),
+                    version.clone(),
+                )
+            });
+            for child in futures::future::try_join_all(children).await? {
+                parts.extend(child.stats_by_priority_key);
+            }
+        }
+        let mut by_priority = std::collections::HashMap::default();
+        for (priority, stats) in parts {
+            let sum = by_priority.entry(priority).or_default();
+            *sum = total([&*sum, &stats]);
+        }
+        let polled = members.iter().find(|member| member.has_worker());
+        let (limit, source) = polled.unwrap_or(&queue).effective_limit();
         Ok(api::DescribeTaskQueueResponse {
-            pollers: queue.pollers(),
+            pollers: members.iter().flat_map(|member| member.pollers()).collect(),
+            versioning_info: self.engine.route(queue.base()).map(|route| route.info()),
             config: match api_request.report_config {
                 true => self.engine.config_of(&queue),
                 false => None,
@@ -82,9 +104,10 @@ impl MatchingService {
         namespace_id: &str,
         request: api::DescribeTaskQueueRequest,
         partition: Option<i32>,
+        version: Option<Version>,
     ) -> Result<api::DescribeTaskQueueResponse, Status> {
         let request = DescribeTaskQueueRequest {
-            version: None,
+            version,
             namespace_id: namespace_id.to_owned(),
             request: Some(request),
             partition,
@@ -134,7 +157,9 @@ impl MatchingService {
                 report_stats: api_request.report_stats,
                 ..Default::default()
             };
-            let described = self.described_by_owner(namespace_id, of_kind, None).await?;
+            let described = self
+                .described_by_owner(namespace_id, of_kind, None, None)
+                .await?;
             let info = TaskQueueTypeInfo {
                 pollers: match api_request.report_pollers {
                     true => described.pollers,

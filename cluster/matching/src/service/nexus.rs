@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use cluster_deployments::version;
 use cluster_nexus::{REQUEST_TIMEOUT, refusal};
 use cluster_rpc::status;
 use prost::Message;
@@ -49,10 +50,24 @@ impl MatchingService {
             timeout.map_or(LONG_POLL, |timeout| timeout.min(LONG_POLL)),
         );
         let until = asked + wait - RETURN_BUDGET.min(wait / 10);
-        let queue = self
-            .queue(&call.namespace_id, call.task_queue.as_ref(), NEXUS, 0)
-            .await?;
         let id = self.engine.env.random.uuid().to_string();
+        // The task has no workflow ID, so its random ID decides whether it is ramped.
+        let version = self.engine.destination(
+            &call.namespace_id,
+            call.task_queue.as_ref(),
+            NEXUS,
+            &id,
+            None,
+        );
+        let queue = self
+            .queue(
+                &call.namespace_id,
+                call.task_queue.as_ref(),
+                NEXUS,
+                0,
+                version,
+            )
+            .await?;
         let (_expected, answer) = self.engine.nexus_tasks.expect(&id);
         let mut request = call.request.unwrap_or_default();
         let now = Timestamp::from_nanos(self.engine.env.clock.now_nanos());
@@ -90,7 +105,13 @@ impl MatchingService {
     ) -> Result<PollNexusTaskQueueResponse, Status> {
         let public = request.request.ok_or_else(no_queue)?;
         let queue = self
-            .queue(&request.namespace_id, public.task_queue.as_ref(), NEXUS, 0)
+            .queue(
+                &request.namespace_id,
+                public.task_queue.as_ref(),
+                NEXUS,
+                0,
+                version::of_worker(public.deployment_options.as_ref()),
+            )
             .await?;
         let poll = Poll {
             engine: &self.engine,
@@ -128,7 +149,7 @@ impl MatchingService {
                 *told = cluster_nexus::duration(whole.saturating_sub(asked.elapsed()));
             }
             let token = TaskToken {
-                namespace_id: queue.key.namespace_id.to_string(),
+                namespace_id: queue.base().namespace_id.to_string(),
                 task_queue: queue.key.name.clone(),
                 task_id: id,
             };

@@ -23,9 +23,9 @@ impl MatchingService {
     ) -> Response<T> {
         let mut response = Response::new(answer);
         if self.may_have_children(queue)
-            && queue.flows_freely(self.engine.setting(&BUSY, &queue.key))
+            && queue.flows_freely(self.engine.setting(&BUSY, queue.base()))
         {
-            let count = self.partition_count(count, &queue.key);
+            let count = self.partition_count(count, queue.base());
             response
                 .metadata_mut()
                 .insert(PARTITIONS_HEADER, count.into());

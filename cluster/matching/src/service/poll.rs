@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use cluster_deployments::version;
 use proto_messages::{
     meridian::matching::v1::{PollActivityTaskQueueRequest, PollWorkflowTaskQueueRequest},
     temporal::api::workflowservice::v1 as api,
@@ -33,6 +34,7 @@ impl MatchingService {
                 public.task_queue.as_ref(),
                 WORKFLOW,
                 request.partition,
+                version::of_worker(public.deployment_options.as_ref()),
             )
             .await?;
         if let Some(own) = queue.may_yield()
@@ -78,6 +80,7 @@ impl MatchingService {
                 public.task_queue.as_ref(),
                 ACTIVITY,
                 request.partition,
+                version::of_worker(public.deployment_options.as_ref()),
             )
             .await?;
         let limit = public
@@ -175,6 +178,12 @@ impl Poll<'_> {
             }
             code => {
                 tracing::debug!(%task_queue, ?code, reason = refusal.message(), "task cannot be started now");
+                if assigned
+                    .task()
+                    .is_some_and(|task| self.engine.is_misplaced(self.queue, &task.request))
+                {
+                    self.queue.request_scan();
+                }
                 assigned.failed(refusal.message());
                 let pause = Instant::now() + START_FAILED_PAUSE;
                 tokio::time::sleep_until(pause.min(self.until)).await;

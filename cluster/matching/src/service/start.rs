@@ -39,7 +39,7 @@ impl Poll<'_> {
             self.query_response(*query)
         } else {
             let start = RecordWorkflowTaskStartedRequest {
-                namespace_id: self.queue.key.namespace_id.to_string(),
+                namespace_id: self.queue.base().namespace_id.to_string(),
                 execution: task.request.execution.clone(),
                 scheduled_event_id: task.request.scheduled_event_id,
                 attempt: task.request.attempt,

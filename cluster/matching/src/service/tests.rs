@@ -1,6 +1,7 @@
 //! The service over the memory store, with a history that starts whatever it is asked to.
 
 mod precedence;
+mod versions;
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -68,6 +69,10 @@ struct World {
 }
 
 fn world(store: &MemoryStore) -> World {
+    world_with(store, namespaces::Registry::fixed(Vec::new()))
+}
+
+fn world_with(store: &MemoryStore, registry: namespaces::Registry) -> World {
     let history = Arc::new(History::default());
     let client = HistoryClient::local(4);
     client.set_local(history.clone());
@@ -86,7 +91,7 @@ fn world(store: &MemoryStore) -> World {
         }),
         overload: Default::default(),
         env: Env::system(),
-        registry: namespaces::Registry::fixed(Vec::new()),
+        registry,
         settings: Settings::new(),
         metrics: Metrics::new(),
         tasks: tasks.clone(),

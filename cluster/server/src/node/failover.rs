@@ -18,6 +18,7 @@ use replication_failover::{
     Extension, ExtensionDeps, FailoverDeps, Failovers, OperationLog, PolledQueues, Switchovers,
     watermark::{WatermarkPoller, WatermarkStore},
     webhook::Webhook,
+    worker_versions_check,
 };
 use replication_peer::{dlq::ReplicationDlq, replaced::ReplacedCopies};
 use replication_verify::results::VerificationStore;
@@ -103,7 +104,10 @@ impl FailoverState {
             watermarks: WatermarkStore::new(context.store.record.clone()),
             polled_queues: self.polled_queues.clone(),
             certificates: Box::new(move || certificates.expiries()),
-            target_checks: vec![context.archive_check()],
+            target_checks: vec![
+                context.archive_check(),
+                worker_versions_check(self.polled_queues.clone(), context.store.visibility.clone()),
+            ],
         })
     }
 }

@@ -347,13 +347,24 @@ async fn what_is_only_refused_says_why() {
             let path = format!("/{}/{}", service.name, rpc.name);
             let request: &[u8] = if is_public { in_orders } else { &[] };
             let answer = call(&west.channel, &path, None, request).await;
-            assert_eq!(answer.code(), Code::Unimplemented, "{path}");
+            // The deprecated versioning RPCs and compute configuration have Temporal's codes.
+            let code = match answer.message() {
+                text if text.starts_with("Worker versioning v0.") => Code::PermissionDenied,
+                text if text.starts_with("compute configuration") => Code::InvalidArgument,
+                _ => Code::Unimplemented,
+            };
+            assert_eq!(answer.code(), code, "{path}");
             told.push(answer.message().to_owned());
         }
     }
+    told.dedup();
     let reasons = [
         "FetchWorkerConfig command is not enabled.",
         "UpdateWorkerConfig command is not enabled.",
+        "compute configuration is not supported",
+        "Version Set-based",
+        "Rules-based",
+        "use Worker Deployments instead",
         "method TriggerWorkflowRule not supported",
         "history.enableReplicationStream",
         "MergeDLQTasks",

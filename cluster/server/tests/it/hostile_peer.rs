@@ -233,7 +233,10 @@ async fn every_rpc_knows_the_certificates_and_tokens_of_clusters() {
                     _ => is_for_clusters(&path, rpc, who == "east", is_authorized),
                 };
                 let answer = call(&to, &path, token.as_deref(), &request).await;
-                if (answer.code() == Code::PermissionDenied) == is_allowed {
+                // The deprecated versioning RPCs return this code to callers that were admitted.
+                let is_denied = answer.code() == Code::PermissionDenied
+                    && !answer.message().starts_with("Worker versioning v0.");
+                if is_denied == is_allowed {
                     wrong.push(format!(
                         "{who} as {holder}, {path}, authorized {is_authorized}: {answer:?}"
                     ));

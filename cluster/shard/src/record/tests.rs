@@ -216,6 +216,8 @@ fn execution_info(v: &mut Values) -> ExecutionInfo {
         build_ids: Vec::new(),
         close_attempted: false,
         has_foreign_state: false,
+        versioning: None,
+        task_versioning: None,
         ended_by_conflict: false,
         last_running_clock: 0,
     }
@@ -525,6 +527,8 @@ fn what_is_written_is_read() {
     later.execution_info = ExecutionInfo {
         last_running_clock: 8,
         has_foreign_state: true,
+        versioning: Some(Box::default()),
+        task_versioning: Some(Box::default()),
         ended_by_conflict: true,
         ..(*later.execution_info).clone()
     }

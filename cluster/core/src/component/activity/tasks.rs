@@ -154,7 +154,7 @@ impl ActivityInfo {
     }
 
     /// The task that gives the current attempt to a worker, and its time.
-    pub(super) fn dispatch(&self) -> Option<(Option<Timestamp>, TaskKind)> {
+    pub(crate) fn dispatch(&self) -> Option<(Option<Timestamp>, TaskKind)> {
         if !self.waits_for_worker() {
             return None;
         }

@@ -71,11 +71,9 @@ pub(super) fn check<'a>(
         "StartChildWorkflowExecutionCommandAttributes. Input",
         size(&a.input),
     )?;
-    if a.versioning_override.is_some() {
-        return Err(CommandError::new(
-            Cause::FeatureDisabled,
-            "versioning_override is not supported by this server.",
-        ));
+    if let Some(given) = &a.versioning_override {
+        cluster_deployments::overrides::normalize(given)
+            .map_err(|text| CommandError::new(BAD, text))?;
     }
     let command = "StartChildWorkflowExecutionCommandAttributes";
     cx.memo(BAD, command, a.memo.as_ref())?;

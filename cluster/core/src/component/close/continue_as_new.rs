@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use proto_messages::{
+    meridian::record::v1::InheritedVersioning,
     temporal::api::{
         command::v1::ContinueAsNewWorkflowExecutionCommandAttributes,
         common::v1::Payloads,
@@ -17,6 +18,7 @@ use super::next_run::{self, NextRun};
 use crate::{
     Refusal,
     command::{Check, CommandError, Write, check_durations, size},
+    component::versioning::is_inherited_on,
     decision::Decision,
     event::Attributes,
     retry,
@@ -75,6 +77,7 @@ pub(super) fn write(
     ] {
         cap_duration(duration.as_mut());
     }
+    let versioning = inherited_versioning(cx.decision, &a);
     let requested = a.backoff_start_interval;
     let backoff = next_run::paced(cx.decision, duration_from_proto(requested.as_ref()));
     let search_attributes = cx.fields(a.search_attributes);
@@ -101,14 +104,31 @@ pub(super) fn write(
     request.search_attributes = search_attributes;
     next.start.last_completion_result = a.last_completion_result;
     next.start.continued_failure = a.failure;
+    next.start.versioning = versioning;
     let mut attributes = continued(&next, requested, cx.completed);
     attributes.inherit_build_id = a.inherit_build_id;
     attributes.initiator = a.initiator;
+    attributes.initial_versioning_behavior = a.initial_versioning_behavior;
     cx.decision.ms.pass_on_scheduled_by(&mut next.start.request);
     cx.write(Attributes::WorkflowExecutionContinuedAsNewEventAttributes(
         attributes,
     ))?;
     next_run::start(cx.decision, Some(next))
+}
+
+fn inherited_versioning(
+    decision: &Decision<'_>,
+    a: &ContinueAsNewWorkflowExecutionCommandAttributes,
+) -> Option<Box<InheritedVersioning>> {
+    let ms = &decision.ms;
+    let inherited = ms.versioning_for_next_run(
+        ContinueAsNewInitiator::Workflow,
+        a.initial_versioning_behavior(),
+    )?;
+    let queue = a.task_queue.as_ref().map_or("", |queue| &queue.name);
+    let is_same = queue.is_empty() || queue == ms.start.task_queue;
+    (is_same || is_inherited_on(queue, &inherited, &decision.ctx.limits.deployments))
+        .then_some(inherited)
 }
 
 /// Continues a run that no worker drives, with another input.

@@ -88,6 +88,7 @@ impl NextRun {
             execution_expiration: ms.start.execution_expiration,
             reset_points: ms.execution_info.reset_points.clone(),
             time_skipping,
+            versioning: ms.versioning_for_next_run(initiator, Default::default()),
             signal: None,
             eager: false,
             activity: None,

@@ -126,6 +126,7 @@ fn request(
         last_completion_result: schedule.last_completion_result.clone().filter(|_| follows),
         user_metadata: workflow.user_metadata,
         priority: workflow.priority,
+        versioning_override: workflow.versioning_override,
         ..Default::default()
     }
 }

@@ -38,6 +38,7 @@ pub(super) fn place(ms: &mut MutableState, event: &mut HistoryEvent, placing: &m
     else {
         return;
     };
+    ms.apply_override(event, a, &mut placing.applied.tasks);
     let id = attached_key(&a.attached_request_id);
     if let Some(known) = ms.signal_request_ids.0.get_mut(&id) {
         *known = EventId::new(event.event_id);
@@ -73,6 +74,7 @@ impl MutableState {
             self.add_update_callbacks(event, to, scope);
             self.call_updates_back(event, scope);
         }
+        self.apply_override(event, a, &mut scope.applied.tasks);
         if a.time_skipping_config_updated {
             self.configure_clock(event, a.time_skipping_config.as_ref(), scope);
         }

@@ -1,9 +1,9 @@
-//! Changes of a run's options. Those are the priority and time skipping; others are refused before they come here.
+//! Changes of a run's options: the priority, time skipping and the versioning override.
 
 use proto_messages::temporal::api::{
     common::v1::{Link, Priority},
     history::v1::WorkflowExecutionOptionsUpdatedEventAttributes,
-    workflow::v1::WorkflowExecutionOptions,
+    workflow::v1::{VersioningOverride, WorkflowExecutionOptions},
 };
 
 use super::attach::{Attach, record_attached, record_updated};
@@ -12,10 +12,13 @@ use crate::{
     component::{
         activity::{check_priority, snake_case},
         callback,
+        versioning::requested_override,
     },
     decision::Decision,
     request::Decide,
 };
+
+const OVERRIDE: &str = "versioning_override";
 
 const NOT_IN_PART: &str =
     "error applying update_options: time_skipping_config doesn't support partial update";
@@ -31,6 +34,33 @@ pub struct UpdateWorkflowOptions {
     pub identity: String,
 }
 
+impl UpdateWorkflowOptions {
+    /// Returns the run's override after this request.
+    fn versioning_override(
+        &self,
+        decision: &Decision<'_>,
+    ) -> Result<Option<VersioningOverride>, Refusal> {
+        let paths: Vec<_> = self.paths.iter().map(|path| snake_case(path)).collect();
+        let mut parts: Vec<_> = paths
+            .iter()
+            .filter_map(|path| path.strip_prefix(OVERRIDE))
+            .collect();
+        parts.sort_unstable();
+        parts.dedup();
+        match parts[..] {
+            [] => Ok(decision.ms.versioning_override().cloned()),
+            // Older clients name the two fields that an override used to have.
+            [""] | [".behavior", ".deployment"] => {
+                let given = self.options.versioning_override.as_ref();
+                requested_override(decision.ms, given, &decision.ctx.limits.deployments)
+            }
+            _ => Err(Refusal::Invalid(format!(
+                "error applying update_options: {OVERRIDE} doesn't support partial updates"
+            ))),
+        }
+    }
+}
+
 impl Decide for UpdateWorkflowOptions {
     fn decide(self, decision: &mut Decision<'_>) -> Result<(), Refusal> {
         let before = decision.ms.start.priority.clone();
@@ -38,6 +68,8 @@ impl Decide for UpdateWorkflowOptions {
         let given = self.options.priority.clone().unwrap_or_default();
         let mut skipping = decision.ms.time_skipping.config().cloned();
         let mut is_skipping_set = false;
+        let versioning_override = self.versioning_override(decision)?;
+        let is_override_set = versioning_override.as_ref() != decision.ms.versioning_override();
         for path in &self.paths {
             let own = &mut priority;
             match snake_case(path).as_str() {
@@ -61,8 +93,7 @@ impl Decide for UpdateWorkflowOptions {
                 part if part.starts_with("time_skipping_config.") => {
                     return Err(Refusal::Invalid(NOT_IN_PART.into()));
                 }
-                // Nothing is there that could be unset.
-                "versioning_override" => {}
+                part if part.split('.').next() == Some(OVERRIDE) => {}
                 _ => {
                     let text = format!("error parsing UpdateMask: invalid path {path:?}");
                     return Err(Refusal::Invalid(text));
@@ -71,12 +102,12 @@ impl Decide for UpdateWorkflowOptions {
         }
         check_priority(priority.as_ref())?;
         let is_priority_set = priority.clone().unwrap_or_default() != before.unwrap_or_default();
-        let is_changed = is_priority_set || is_skipping_set;
+        let is_changed = is_priority_set || is_skipping_set || is_override_set;
         decision.reply = Reply::WorkflowOptions {
             options: Box::new(WorkflowExecutionOptions {
                 priority: priority.clone(),
                 time_skipping_config: skipping.clone(),
-                ..Default::default()
+                versioning_override: versioning_override.clone(),
             }),
             updated: is_changed.then(|| decision.now()),
         };
@@ -92,6 +123,8 @@ impl Decide for UpdateWorkflowOptions {
                 priority: is_priority_set.then(|| priority.unwrap_or_default()),
                 time_skipping_config: skipping,
                 time_skipping_config_updated: is_skipping_set,
+                unset_versioning_override: is_override_set && versioning_override.is_none(),
+                versioning_override: versioning_override.filter(|_| is_override_set),
                 ..Default::default()
             },
             Vec::new(),
@@ -114,7 +147,8 @@ pub(crate) fn repeat(
     callback::repeat_for_updates(decision, &a.workflow_update_options)?;
     let is_new = |priority: &Priority| decision.ms.start.priority.as_ref() != Some(priority);
     let priority = a.priority.clone().filter(is_new);
-    if priority.is_none() && !a.time_skipping_config_updated {
+    let sets_override = a.versioning_override.is_some() || a.unset_versioning_override;
+    if priority.is_none() && !sets_override && !a.time_skipping_config_updated {
         return Ok(());
     }
     record_updated(
@@ -124,6 +158,8 @@ pub(crate) fn repeat(
             priority,
             time_skipping_config: a.time_skipping_config.clone(),
             time_skipping_config_updated: a.time_skipping_config_updated,
+            versioning_override: a.versioning_override.clone(),
+            unset_versioning_override: a.unset_versioning_override,
             ..Default::default()
         },
         Vec::new(),

@@ -111,6 +111,7 @@ impl MutableState {
         if let Some(at) = self.orphan_check(scope.limits) {
             scope.at(event, at, TaskKind::WorkflowBackoff);
         }
+        self.begin_versioning(a);
         self.add_callbacks(event, "", &a.completion_callbacks, scope);
         self.schedule_started(event, a, scope);
         self.batch_started(event, a, scope);

@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use cluster_deployments::{overrides, version};
 use proto_ids::{RunId, RunKey, Timestamp};
 use proto_messages::{
+    meridian::record::v1::InheritedVersioning,
     temporal::api::{
         command::v1::ScheduleActivityTaskCommandAttributes,
         common::v1::{Payloads, TimeSkippingStatePropagation, WorkflowExecution},
@@ -24,6 +26,7 @@ use crate::{
         properties::is_null,
         signal::{Signal, signaled},
         time_skipping::skipped_before,
+        versioning::check_override,
     },
     cron,
     decision::Decision,
@@ -65,6 +68,8 @@ pub struct Start {
     pub reset_points: Option<ResetPoints>,
     /// The clock of the parent, or of the run that this one continues, if that has skipped time or may.
     pub time_skipping: Option<TimeSkippingStatePropagation>,
+    /// The versioning inherited from the parent or from the continued run.
+    pub versioning: Option<Box<InheritedVersioning>>,
     /// Signal delivered with the start.
     pub signal: Option<Signal>,
     /// Start the first workflow task at once for the caller (eager start was asked for and is allowed).
@@ -105,6 +110,7 @@ fn first_events(
         if let Some(policy) = &start.request.retry_policy {
             retry::validate(policy).map_err(Refusal::Invalid)?;
         }
+        admit_override(&mut start, ctx.limits)?;
     }
     let backoff = first_backoff(&start, ctx)?;
     let (signal, activity) = (start.signal.take(), start.activity.take());
@@ -148,6 +154,19 @@ fn first_events(
     decision.skip_time()?;
     decision.reply = Reply::Started { eager };
     Ok(decision.finish())
+}
+
+/// Validates the versioning override. A worker of another version gets no eager task.
+fn admit_override(start: &mut Start, limits: &Limits) -> Result<(), Refusal> {
+    let request = &mut *start.request;
+    let Some(given) = &mut request.versioning_override else {
+        return Ok(());
+    };
+    let task_queue = request.task_queue.as_ref().map_or("", |queue| &queue.name);
+    *given = check_override(given, task_queue, &limits.deployments)?;
+    let worker = version::of_worker(request.eager_worker_deployment_options.as_ref());
+    start.eager &= overrides::target(given).is_none_or(|target| Some(target) == worker.as_ref());
+    Ok(())
 }
 
 /// How long the first workflow task waits: as requested, else by the start delay or the cron schedule.
@@ -246,10 +265,23 @@ fn started(
     };
     attributes.prev_auto_reset_points =
         earlier_reset_points(&attributes, ctx.now, ctx.limits.retention);
+    if let Some(inherited) = start.versioning {
+        inherit_versioning(&mut attributes, *inherited);
+    }
     if let Some(parent) = parent {
         name_parent(&mut attributes, parent);
     }
     attributes
+}
+
+fn inherit_versioning(
+    attributes: &mut WorkflowExecutionStartedEventAttributes,
+    inherited: InheritedVersioning,
+) {
+    attributes.versioning_override = inherited.versioning_override;
+    attributes.inherited_pinned_version = inherited.pinned;
+    attributes.inherited_auto_upgrade_info = inherited.auto_upgrade;
+    attributes.declined_target_version_upgrade = inherited.declined;
 }
 
 fn name_parent(attributes: &mut WorkflowExecutionStartedEventAttributes, parent: Parent) {

@@ -164,6 +164,7 @@ impl MutableState {
                 self.execution_info.0.sdk_version = sdk.sdk_version.clone();
             }
         }
+        self.adopt_worker_version(event, a, &mut scope.applied.tasks);
         let build_id = build_id_of(a);
         if !build_id.is_empty() && self.execution_info.most_recent_build_id != build_id {
             self.execution_info.0.most_recent_build_id = build_id.to_owned();

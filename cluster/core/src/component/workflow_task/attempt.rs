@@ -67,6 +67,9 @@ fn start_outside_history(decision: &mut Decision<'_>, request_id: &str, identity
         .ms
         .suggests_continue_as_new(decision.ctx.limits)
         .is_empty();
+    decision
+        .ms
+        .announce_target_version(&decision.ctx.limits.deployments);
     let execution_info = &mut decision.ms.execution_info.0;
     let Some(task) = execution_info.workflow_task.as_mut() else {
         return;

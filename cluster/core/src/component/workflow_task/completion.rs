@@ -1,8 +1,10 @@
 //! A worker completes a workflow task. All commands are checked before the first event is written, so a
 //! bad one costs nothing but the workflow task.
 
+use cluster_deployments::version;
 use proto_ids::EventId;
 use proto_messages::temporal::api::{
+    command::v1::command::Attributes as Command,
     common::v1::WorkerVersionStamp,
     deployment::v1::{WorkerDeploymentOptions, WorkerDeploymentVersion},
     enums::v1::{TimeoutType, VersioningBehavior, WorkerVersioningMode, WorkflowTaskFailedCause},
@@ -93,6 +95,7 @@ fn complete(
         return Err(Refusal::Precondition(text.into()));
     }
     let dropped = is_discardable(decision.ms, &request);
+    withhold_from_other_version(decision.ms, &mut request, dropped);
     let commands = Commands::take(&mut request)?;
     if let Err(bad) = commands.check(decision.ms, decision.ctx) {
         return refuse(decision, bad, &request);
@@ -151,6 +154,27 @@ fn complete(
     Ok(())
 }
 
+/// A worker whose version the run does not continue on gets no task that bypasses the routing.
+fn withhold_from_other_version(
+    ms: &MutableState,
+    request: &mut RespondWorkflowTaskCompletedRequest,
+    dropped: bool,
+) {
+    let worker = version::of_worker(request.deployment_options.as_ref());
+    // A dropped task does not move the run to its worker's version.
+    let is_visitor = dropped && ms.worker_version() != worker.as_ref();
+    if !is_visitor && !ms.leaves_version(worker.as_ref()) {
+        return;
+    }
+    request.sticky_attributes = None;
+    request.return_new_workflow_task = false;
+    for command in &mut request.commands {
+        if let Some(Command::ScheduleActivityTaskCommandAttributes(a)) = &mut command.attributes {
+            a.request_eager_execution = false;
+        }
+    }
+}
+
 /// Schedules the next workflow task: because something happened that the worker has to see, or because messages wait,
 /// which leaves no trace when the worker gets it with this answer.
 fn schedule_next(decision: &mut Decision<'_>, needed: bool, returned: bool) -> Result<(), Refusal> {
@@ -178,7 +202,7 @@ fn write_transient(decision: &mut Decision<'_>) -> Result<(), Refusal> {
     let mut scheduled = task.scheduled_event(decision.ms.workflow_task_queue());
     scheduled.version = decision.version().get();
     let id = decision.write_event(scheduled)?;
-    let mut started = task.started_event(id);
+    let mut started = task.started_event(decision.ms, id);
     started.version = decision.version().get();
     decision.write_event(started)?;
     Ok(())

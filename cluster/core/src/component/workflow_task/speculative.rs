@@ -71,7 +71,7 @@ impl Decision<'_> {
         scheduled.version = self.version().get();
         let id = self.write_event(scheduled)?;
         if task.started_event_id != EventId::default() {
-            let mut started = task.started_event(id);
+            let mut started = task.started_event(self.ms, id);
             started.version = self.version().get();
             self.write_event(started)?;
         }

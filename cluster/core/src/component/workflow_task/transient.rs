@@ -65,14 +65,18 @@ impl Decision<'_> {
         let Some(task) = &self.ms.execution_info.workflow_task else {
             return Err(Refusal::WorkflowTaskNotFound);
         };
+        let scheduled_event_id = task.scheduled_event_id.get();
+        self.ms
+            .announce_target_version(&self.ctx.limits.deployments);
         let suggest = self.ms.suggests_continue_as_new(self.ctx.limits);
         let attributes = WorkflowTaskStartedEventAttributes {
-            scheduled_event_id: task.scheduled_event_id.get(),
+            scheduled_event_id,
             identity: identity.to_owned(),
             request_id: request_id.to_owned(),
             suggest_continue_as_new: !suggest.is_empty(),
             suggest_continue_as_new_reasons: suggest.into_vec(),
             history_size_bytes: self.ms.execution_info.history_size,
+            target_worker_deployment_version_changed: self.ms.announced_target().is_some(),
             ..Default::default()
         };
         self.end_batch();
@@ -140,7 +144,7 @@ impl MutableState {
         };
         let mut events = vec![task.scheduled_event(self.workflow_task_queue())];
         if task.started_event_id != EventId::default() {
-            events.push(task.started_event(task.scheduled_event_id));
+            events.push(task.started_event(self, task.scheduled_event_id));
         }
         events
     }
@@ -170,13 +174,18 @@ impl WorkflowTask {
     }
 
     /// The started event of this attempt.
-    pub(super) fn started_event(&self, scheduled_event_id: EventId) -> HistoryEvent {
+    pub(super) fn started_event(
+        &self,
+        ms: &MutableState,
+        scheduled_event_id: EventId,
+    ) -> HistoryEvent {
         let attributes = WorkflowTaskStartedEventAttributes {
             scheduled_event_id: scheduled_event_id.get(),
             identity: self.identity.clone(),
             request_id: self.request_id.clone(),
             suggest_continue_as_new: self.suggest_continue_as_new,
             history_size_bytes: self.history_size,
+            target_worker_deployment_version_changed: ms.announced_target().is_some(),
             ..Default::default()
         };
         HistoryEvent {

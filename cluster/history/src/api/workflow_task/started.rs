@@ -15,8 +15,10 @@ use tonic::Status;
 
 use cluster_core::{
     Durability, MutableState, Refusal, Reply, Transition,
-    component::workflow_task::StartWorkflowTask,
+    component::{versioning::Dispatched, workflow_task::StartWorkflowTask},
 };
+use cluster_deployments::version;
+use cluster_rpc::status;
 
 use crate::{
     api,
@@ -34,22 +36,33 @@ pub async fn started(
     let poll = request.poll_request.unwrap_or_default();
     let queue = poll.task_queue.clone().unwrap_or_default();
     let durable = request.durable;
-    let core_request = StartWorkflowTask {
+    let start = StartWorkflowTask {
         scheduled_event_id: EventId::new(request.scheduled_event_id),
         attempt: request.attempt,
         request_id: request.request_id,
         identity: poll.identity,
         priority: request.priority,
     };
+    let core_request = Dispatched {
+        start,
+        worker: version::of_worker(poll.deployment_options.as_ref()),
+        directive: request.directive,
+        sticky: queue.kind() == TaskQueueKind::Sticky,
+    };
     let updated = engine.update(&shard, &key, |ms, ctx| {
         let extent = extent(ms, &queue);
         let mut transition = ms.handle(core_request, ctx)?;
+        if !ms.has_started_workflow_task() {
+            return Ok((transition, None));
+        }
         let queries = buffered_queries(engine, ms, &transition);
         api::promote(&mut transition, durable);
         let (view, fresh) = view(ms, &transition, extent)?;
-        Ok((transition, (view.carrying(queries), fresh)))
+        Ok((transition, Some((view.carrying(queries), fresh))))
     });
-    let (view, fresh) = updated.await?.value;
+    let started = updated.await?.value;
+    let (view, fresh) =
+        started.ok_or_else(|| status::not_found("the task has left the sticky queue"))?;
     view.answer(&shard, fresh).await
 }
 

@@ -55,6 +55,7 @@ fn request(ms: &MutableState, scheduled: EventId) -> Option<AddTaskRequest> {
         scheduled_event_id: scheduled.get(),
         attempt: activity.attempt,
         stamp: activity.stamp,
+        directive: ms.version_directive().map(Box::new),
         schedule_to_start_timeout: (!timeout.is_zero()).then(|| duration_to_proto(timeout)),
         created_time: Some(to_proto(ms.wall_time(activity.attempt_scheduled_time))),
         priority: poll::priority(ms.start.priority.as_ref(), activity.priority.as_ref()),

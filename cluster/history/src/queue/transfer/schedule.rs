@@ -117,7 +117,7 @@ impl Acting<'_> {
         };
         let run_id = match self.deps.history.start_workflow_execution(call).await {
             Ok(started) => started.run_id,
-            Err(error) if is_final(&error) => {
+            Err(error) if is_final(&error) || is_unknown_version(request, &error) => {
                 tracing::info!(
                     schedule = %self.run, workflow_id = request.workflow_id,
                     error = error.message(), "a schedule failed to start a workflow"
@@ -234,4 +234,11 @@ fn is_final(error: &Status) -> bool {
         error.code(),
         Code::AlreadyExists | Code::InvalidArgument | Code::NotFound | Code::PermissionDenied
     )
+}
+
+/// Whether the start's override names an unknown version. Namespace errors have details.
+fn is_unknown_version(request: &public::StartWorkflowExecutionRequest, error: &Status) -> bool {
+    request.versioning_override.is_some()
+        && error.code() == Code::FailedPrecondition
+        && error.details().is_empty()
 }

@@ -3,6 +3,7 @@
 //! whether it was done before.
 
 mod replaced;
+mod versioning;
 
 use proto_ids::{EventId, RunId, RunKey};
 use proto_messages::{
@@ -49,6 +50,7 @@ struct Wanted {
     items: Vec<VersionItem>,
     root: WorkflowExecution,
     priority: Option<Priority>,
+    versioning: versioning::Parent,
     is_open: bool,
     is_reset: bool,
 }
@@ -79,11 +81,14 @@ pub async fn start(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask, id: Ev
         Ok(event) => event,
         Err(outcome) => return outcome,
     };
-    let (namespace_id, call) = match call(deps, &wanted, event).await {
+    let (namespace_id, mut call) = match call(deps, &wanted, event).await {
         Ok(Some(call)) => call,
         Ok(None) => return refused(shard, task, id, Cause::NamespaceNotFound).await,
         Err(outcome) => return outcome,
     };
+    if let Err(cause) = wanted.versioning.pass_on(&deps.registry, &mut call).await {
+        return refused(shard, task, id, cause).await;
+    }
     let header = call.request.as_ref().and_then(|r| r.header.clone());
     let again = wanted.is_reset.then(|| call.clone());
     let mut started = deps.history.start_workflow_execution(call).await;
@@ -132,6 +137,7 @@ fn look(ms: &MutableState, id: EventId) -> Option<Wanted> {
             .clone()
             .unwrap_or_else(|| poll::execution(&ms.key)),
         priority: ms.start.priority.clone(),
+        versioning: versioning::Parent::of(ms),
         is_open: ms.is_running(),
         is_reset: ms.is_reset_run(),
     })
@@ -211,6 +217,7 @@ fn request(
         search_attributes: attributes.search_attributes,
         header: attributes.header,
         priority: attributes.priority,
+        versioning_override: attributes.versioning_override,
         time_skipping_config: attributes.time_skipping_config,
         ..Default::default()
     }

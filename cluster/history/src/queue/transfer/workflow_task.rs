@@ -1,6 +1,7 @@
 //! Hands a scheduled workflow task to matching: to the worker that has the run in its cache, if there is
 //! one and it lives.
 
+use namespaces::Namespace;
 use proto_ids::EventId;
 use proto_messages::{
     meridian::matching::v1::AddTaskRequest,
@@ -33,7 +34,8 @@ struct Wanted {
 
 /// Dispatches the task.
 pub async fn dispatch(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask) -> Outcome {
-    let look = |ms: &MutableState| wanted(ms, &task.task.kind);
+    let namespace = deps.registry.by_id(&task.run.namespace_id);
+    let look = |ms: &MutableState| wanted(ms, &task.task.kind, namespace.as_deref());
     let wanted = match shard.read(&task.run, look).await {
         Ok(Some(wanted)) => wanted,
         Ok(None) => return Outcome::Done,
@@ -61,13 +63,18 @@ pub async fn dispatch(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask) -> 
     }
 }
 
-fn wanted(ms: &MutableState, kind: &TaskKind) -> Option<Wanted> {
+fn wanted(ms: &MutableState, kind: &TaskKind, namespace: Option<&Namespace>) -> Option<Wanted> {
     let task = ms
         .execution_info
         .workflow_task
         .as_ref()
         .filter(|_| ms.is_pending(kind) && !ms.execution_info.zombie)?;
-    let sticky = ms.execution_info.sticky.as_ref().filter(|_| task.sticky);
+    let stays = namespace.is_none_or(|namespace| ms.stays_on_version(&namespace.deployments));
+    let sticky = ms
+        .execution_info
+        .sticky
+        .as_ref()
+        .filter(|_| task.sticky && stays);
     let normal = ms.start.task_queue.clone();
     let queue = match sticky {
         Some(sticky) => poll::sticky_queue(&sticky.task_queue, &normal),
@@ -94,6 +101,7 @@ fn request(ms: &MutableState, task: &WorkflowTask) -> AddTaskRequest {
         execution: Some(poll::execution(&ms.key)),
         scheduled_event_id: task.scheduled_event_id.get(),
         attempt: task.attempt,
+        directive: ms.version_directive().map(Box::new),
         created_time: Some(to_proto(ms.wall_time(task.scheduled_time))),
         // Said even when there is none, so that a change of it is noticed.
         priority: Some(ms.start.priority.clone().unwrap_or_default()),

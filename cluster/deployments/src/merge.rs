@@ -1,0 +1,104 @@
+//! Merges another cluster's deployments into this cluster's, in any order with the same result.
+//!
+//! The state of each deployment and of each version is a last-writer-wins register, ordered by
+//! failover version first. A version's task queues are a grow-only set within a generation.
+
+use std::{
+    cmp::{Ordering, Reverse},
+    collections::BTreeMap,
+};
+
+use prost::Message;
+use proto_messages::meridian::record::v1::{Deployment, DeploymentStamp, DeploymentVersion};
+
+use crate::{
+    deployments::{Deployments, Records},
+    view::DeploymentView,
+};
+
+/// Tombstones kept for the versions of a deployment, and for the deployments of a namespace. A
+/// cluster that has missed more deletions than this can bring the oldest deleted entries back.
+pub(crate) const TOMBSTONES_MAX: usize = 20;
+
+impl Deployments {
+    /// Returns the merge with another cluster's records.
+    pub fn merged(&self, remote: &BTreeMap<String, Deployment>) -> Self {
+        let mut records = self.records().clone();
+        for (name, remote) in remote {
+            let local = records.entry(name.clone()).or_default();
+            // NaN differs from itself, so every later merge would count as a change.
+            let state = remote
+                .state
+                .as_ref()
+                .filter(|state| !state.ramp_percentage.is_nan());
+            keep_later(&mut local.state, state, |state| state.stamp);
+            for (build_id, remote) in &remote.versions {
+                merge_version(local.versions.entry(build_id.clone()).or_default(), remote);
+            }
+        }
+        prune(&mut records);
+        records.into()
+    }
+}
+
+fn merge_version(local: &mut DeploymentVersion, remote: &DeploymentVersion) {
+    match local.generation.cmp(&remote.generation) {
+        Ordering::Less => *local = remote.clone(),
+        Ordering::Greater => {}
+        Ordering::Equal => {
+            keep_later(&mut local.state, remote.state.as_ref(), |state| state.stamp);
+            for (name, bits) in &remote.task_queues {
+                *local.task_queues.entry(name.clone()).or_default() |= bits;
+            }
+        }
+    }
+}
+
+/// The encoded value breaks a tie, which a restored database can cause.
+fn keep_later<T: Message + Clone>(
+    local: &mut Option<T>,
+    remote: Option<&T>,
+    stamp: fn(&T) -> Option<DeploymentStamp>,
+) {
+    let key = |state: &T| (order(stamp(state)), state.encode_to_vec());
+    if local.as_ref().map(key) < remote.map(key) {
+        *local = remote.cloned();
+    }
+}
+
+fn order(stamp: Option<DeploymentStamp>) -> Option<(i64, i64)> {
+    stamp.map(|stamp| (stamp.failover_version, stamp.time))
+}
+
+/// Raises a stamp to at least `now`, and in any case above its old value.
+pub(crate) fn advance(stamp: &mut Option<DeploymentStamp>, now: DeploymentStamp) {
+    let stamp = stamp.get_or_insert_default();
+    stamp.failover_version = now.failover_version.max(stamp.failover_version);
+    stamp.time = now.time.max(stamp.time.saturating_add(1));
+}
+
+/// Drops the oldest tombstones.
+pub(crate) fn prune(records: &mut Records) {
+    for (name, record) in records.iter_mut() {
+        let deployment = DeploymentView::new((name, record)).into_iter();
+        let versions = deployment.flat_map(DeploymentView::versions_and_tombstones);
+        let tombstones = versions.filter(|version| !version.exists());
+        for build_id in surplus(tombstones.map(|v| (v.build_id, v.state.stamp))) {
+            record.versions.remove(&build_id);
+        }
+    }
+    let deployments = records.iter().filter_map(DeploymentView::new);
+    let tombstones = deployments.filter(|deployment| !deployment.exists());
+    for name in surplus(tombstones.map(|d| (d.name, d.state.stamp))) {
+        records.remove(&name);
+    }
+}
+
+fn surplus<'a>(
+    tombstones: impl Iterator<Item = (&'a str, Option<DeploymentStamp>)>,
+) -> Vec<String> {
+    let mut tombstones: Vec<_> = tombstones.collect();
+    tombstones.sort_by_key(|(_, stamp)| Reverse(order(*stamp)));
+    let oldest = tombstones.into_iter().skip(TOMBSTONES_MAX);
+    oldest.map(|(key, _)| key.to_owned()).collect()
+}

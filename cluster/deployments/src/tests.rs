@@ -1,0 +1,170 @@
+//! Tests of routing, limits and the merge rule.
+
+use proptest::prelude::*;
+use proto_ids::{FailoverVersion, Timestamp};
+use proto_messages::{
+    meridian::record::v1::VersionDirective,
+    temporal::api::enums::v1::TaskQueueType::{Activity, Workflow},
+};
+
+use crate::{merge::TOMBSTONES_MAX, *};
+
+const LIMITS: Limits = Limits {
+    deployments: 1,
+    versions: 3,
+    task_queues: 2,
+};
+
+fn build(id: &str) -> Version {
+    version::new("shop", id)
+}
+
+/// The clock runs backwards with each failover, which must not matter.
+fn edit(
+    before: &Deployments,
+    failover_version: i64,
+    change: impl FnOnce(&mut Editor) -> Result<(), Error>,
+) -> Result<Deployments, Error> {
+    let now = Timestamp::from_millis(1_000 - failover_version);
+    let mut editor = Editor::new(before, FailoverVersion::new(failover_version), now, LIMITS);
+    change(&mut editor)?;
+    Ok(editor.finish())
+}
+
+/// Versions `a` and `b` poll the task queue `q`, and `a` is current.
+fn shop() -> Deployments {
+    let created = edit(&Deployments::default(), 1, |e| {
+        e.register(&build("a"), "q", Workflow)?;
+        e.register(&build("b"), "q", Workflow)?;
+        e.set_current("shop", "a", Caller::default())
+    });
+    created.unwrap()
+}
+
+fn target(deployments: &Deployments, workflow_id: &str) -> Option<Version> {
+    deployments
+        .destination("q", Workflow, workflow_id, None)
+        .cloned()
+}
+
+#[test]
+fn raising_the_ramp_only_adds_workflows() {
+    let ramped = |percentage| -> Vec<u32> {
+        let all = edit(&shop(), 1, |e| {
+            e.set_ramp("shop", "b", percentage, Caller::default())
+        })
+        .unwrap();
+        (0..1_000)
+            .filter(|n| target(&all, &format!("order-{n}")) == Some(build("b")))
+            .collect()
+    };
+    assert_eq!((ramped(0.0).len(), ramped(100.0).len()), (0, 1_000));
+    let (tenth, half) = (ramped(10.0), ramped(50.0));
+    assert!((70..130).contains(&tenth.len()) && (450..550).contains(&half.len()));
+    assert!(tenth.iter().all(|n| half.contains(n)));
+}
+
+#[test]
+fn activities_are_pinned_only_on_task_queues_of_the_version() {
+    let all = edit(&shop(), 1, |e| e.register(&build("b"), "q", Activity)).unwrap();
+    let directive = VersionDirective {
+        pinned: Some(build("b")),
+        use_ramping: false,
+    };
+    let destination = |queue, kind| all.destination(queue, kind, "w", Some(&directive)).cloned();
+    assert_eq!(destination("q", Activity), Some(build("b")));
+    assert_eq!(destination("other", Activity), None);
+    assert_eq!(destination("other", Workflow), Some(build("b")));
+}
+
+#[test]
+fn limits_admit_the_maximum_and_reject_more() {
+    let full = edit(&shop(), 1, |e| {
+        e.register(&build("c"), "q", Workflow)?;
+        e.register(&build("c"), "r", Workflow)?;
+        e.register(&build("c"), "r", Activity)
+    });
+    let (full, huge) = (full.unwrap(), "q".repeat(1 << 20));
+    for (version, queue) in [
+        (build("c"), "s"),
+        (build("d"), "q"),
+        (version::new("other", "a"), "q"),
+        (build("a"), &huge),
+    ] {
+        let result = edit(&full, 1, |e| e.register(&version, queue, Workflow));
+        assert!(matches!(result, Err(Error::Limit(_))), "{version:?}");
+    }
+}
+
+#[test]
+fn a_poller_after_a_forced_failover_does_not_erase_unreplicated_routing() {
+    let east = edit(&Deployments::default(), 2, |e| {
+        e.register(&build("a"), "q", Workflow)
+    })
+    .unwrap();
+    assert_eq!(
+        target(&east.merged(shop().records()), "w"),
+        Some(build("a"))
+    );
+}
+
+#[test]
+fn the_later_failover_decides_the_routing() {
+    let west = edit(&shop(), 1, |e| e.set_current("shop", "", Caller::default())).unwrap();
+    let east = edit(&shop(), 2, |e| {
+        e.set_current("shop", "b", Caller::default())
+    })
+    .unwrap();
+    assert_eq!(target(&west.merged(east.records()), "w"), Some(build("b")));
+}
+
+#[test]
+fn a_deletion_holds_unless_the_version_became_current() {
+    let east = edit(&shop(), 2, |e| e.delete_version(&build("b"), None, false)).unwrap();
+    assert!(east.merged(shop().records()).version(&build("b")).is_err());
+    let west = edit(&shop(), 1, |e| {
+        e.set_current("shop", "b", Caller::default())
+    })
+    .unwrap();
+    assert_eq!(target(&east.merged(west.records()), "w"), Some(build("b")));
+}
+
+#[test]
+fn tombstones_are_bounded_on_both_clusters() {
+    let (mut active, mut standby) = (shop(), shop());
+    for n in 1..50 {
+        let version = build(&n.to_string());
+        active = edit(&active, n, |e| e.ensure_version(&version)).unwrap();
+        standby = standby.merged(active.records());
+        active = edit(&active, n, |e| e.delete_version(&version, None, false)).unwrap();
+        standby = standby.merged(active.records());
+    }
+    assert_eq!(active, standby);
+    assert_eq!(active.records()["shop"].versions.len(), 2 + TOMBSTONES_MAX);
+}
+
+proptest! {
+    #[test]
+    fn clusters_converge_in_any_order(steps in prop::collection::vec((0..3usize, 0..7, 0..3usize), 0..40)) {
+        let mut clusters = [shop(), shop(), Deployments::default()];
+        for (at, action, n) in steps {
+            let id = ["a", "b", "c"][n];
+            let changed = edit(&clusters[at], at as i64 + 1, |e| match action {
+                0 => e.register(&build(id), ["q", "r", "s"][at], Workflow),
+                1 => e.set_current("shop", ["a", "b", ""][n], Caller::default()),
+                2 => e.set_ramp("shop", id, 10.0, Caller::default()),
+                3 | 4 => e.delete_version(&build(id), None, true),
+                _ => e.delete("shop"),
+            });
+            clusters[at] = changed.unwrap_or_else(|_| clusters[at].merged(clusters[n].records()));
+        }
+        let [x, y, z] = &clusters;
+        let merged = x.merged(y.records()).merged(z.records());
+        prop_assert_eq!(&merged, &z.merged(y.merged(x.records()).records()));
+        prop_assert_eq!(&merged, &y.merged(z.records()).merged(x.records()));
+        prop_assert_eq!(&merged, &merged.merged(x.records()));
+        for current in merged.iter().filter_map(DeploymentView::current) {
+            prop_assert!(merged.version(&current).is_ok());
+        }
+    }
+}

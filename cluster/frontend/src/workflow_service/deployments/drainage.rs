@@ -1,0 +1,95 @@
+//! Determines whether versions are drained, by counting their open pinned workflows.
+//!
+//! The count runs when a caller needs the status. So a drained version is draining again once an
+//! override, a reset or late replication gives it a workflow.
+
+use cluster_deployments::{Deployments, Editor, VersionView, version};
+use proto_ids::Timestamp;
+use proto_messages::temporal::api::{
+    enums::v1::WorkerDeploymentVersionStatus::{Drained, Draining},
+    workflowservice::v1::CountWorkflowExecutionsRequest,
+};
+use tonic::Status;
+
+use super::store;
+use crate::{
+    edge::{Call, Serve},
+    frontend::Host,
+    limits,
+};
+
+/// Returns the stored deployments, with the drainage of the named one up to date.
+pub(super) async fn refresh(host: &Host, call: &Call, name: &str) -> Result<Deployments, Status> {
+    let stored = store::read(host, call).await?;
+    // A standby reports the active cluster's status, because its own runs may lag.
+    let (Ok(deployment), Ok(())) = (
+        stored.get(name),
+        store::check_writable(host, &call.namespace),
+    ) else {
+        return Ok(stored);
+    };
+    let (draining, idle): (Vec<_>, Vec<_>) = deployment
+        .versions()
+        .filter(|version| !version.is_active())
+        .partition(|version| version.status() == Draining);
+    let grace = host
+        .settings
+        .get_for_namespace(&limits::DRAINAGE_GRACE, call.namespace.name.as_str());
+    let settled = Timestamp::from_nanos(host.clock.now_nanos()).minus(grace);
+    let mut changes = Vec::new();
+    for version in draining {
+        // A partial replica may be missing the pinned workflows.
+        let can_know =
+            version.state.drainage_changed_time <= settled.nanos() && !call.namespace.is_partial();
+        if can_know && !has_workflows(host, call, &[version]).await? {
+            changes.push((version, Drained));
+        }
+    }
+    // One count usually covers all the old versions.
+    if !idle.is_empty() && has_workflows(host, call, &idle).await? {
+        for version in idle {
+            if has_workflows(host, call, &[version]).await? {
+                changes.push((version, Draining));
+            }
+        }
+    }
+    if changes.is_empty() {
+        return Ok(stored);
+    }
+    let apply = |editor: &mut Editor| {
+        for (version, status) in &changes {
+            editor.set_drainage(*version, *status);
+        }
+        Ok(())
+    };
+    store::edit(host, call, apply).await?;
+    store::read(host, call).await
+}
+
+/// [`refresh`] for descriptions. A rollback needs their conflict token while visibility is down too.
+pub(super) async fn refresh_or_read(
+    host: &Host,
+    call: &Call,
+    name: &str,
+) -> Result<Deployments, Status> {
+    match refresh(host, call, name).await {
+        Ok(deployments) => Ok(deployments),
+        Err(error) => {
+            tracing::info!(deployment = name, %error, "cannot refresh the drainage status");
+            store::read(host, call).await
+        }
+    }
+}
+
+async fn has_workflows(
+    host: &Host,
+    call: &Call,
+    versions: &[VersionView<'_>],
+) -> Result<bool, Status> {
+    let versions: Vec<_> = versions.iter().map(|view| view.version()).collect();
+    let request = CountWorkflowExecutionsRequest {
+        query: version::pinned_workflows_query(&versions),
+        ..Default::default()
+    };
+    Ok(0 < request.serve(host, call).await?.count)
+}

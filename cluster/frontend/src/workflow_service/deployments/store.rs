@@ -1,0 +1,82 @@
+//! Reads and changes the stored deployments of a call's namespace.
+
+use cluster_deployments::{Deployments, Editor, Error, Limits};
+use cluster_rpc::status;
+use namespaces::Namespace;
+use proto_messages::temporal::api::enums::v1::{ResourceExhaustedCause, ResourceExhaustedScope};
+use tonic::Status;
+
+use crate::{edge::Call, frontend::Host, limits, refusal};
+
+/// Fails while a cluster of the namespace runs a release without Worker Versioning.
+pub(crate) fn check_available(host: &Host, call: &Call) -> Result<(), Status> {
+    host.manager
+        .check_versioning(&call.namespace)
+        .map_err(refusal::of_change)
+}
+
+/// Reads from the store, because the registry may not have another frontend's change yet.
+pub(super) async fn read(host: &Host, call: &Call) -> Result<Deployments, Status> {
+    let stored = host.manager.get_by_id(&call.namespace.id).await;
+    Ok(stored.map_err(refusal::of_change)?.deployments.clone())
+}
+
+/// Applies a change atomically. `change` runs again after a concurrent write.
+pub(super) async fn edit<T: Send>(
+    host: &Host,
+    call: &Call,
+    change: impl Fn(&mut Editor) -> Result<T, Error> + Sync,
+) -> Result<T, Status> {
+    let edited = host
+        .manager
+        .edit_deployments(&call.namespace.id, |namespace, now| {
+            check_writable(host, namespace)?;
+            let mut editor = Editor::new(
+                &namespace.deployments,
+                namespace.failover_version,
+                now,
+                limits(host, call),
+            );
+            let value = change(&mut editor).map_err(to_status)?;
+            Ok((editor.finish(), value))
+        });
+    edited.await.map_err(refusal::of_change)?
+}
+
+/// Only the active cluster writes. A write during a handover would roll the switchover back.
+pub(super) fn check_writable(host: &Host, namespace: &Namespace) -> Result<(), Status> {
+    let (name, here) = (namespace.name.as_str(), host.clusters.current_name());
+    if !namespace.is_active_in(&here) {
+        return Err(status::namespace_not_active(
+            name,
+            here.as_str(),
+            namespace.active_cluster.as_str(),
+        ));
+    }
+    match namespace.handover {
+        true => Err(status::namespace_unavailable(name)),
+        false => Ok(()),
+    }
+}
+
+pub(super) fn limits(host: &Host, call: &Call) -> Limits {
+    let settings = host.limits(call.namespace.name.as_str());
+    Limits {
+        deployments: settings.get(&limits::DEPLOYMENTS),
+        versions: settings.get(&limits::DEPLOYMENT_VERSIONS),
+        task_queues: settings.get(&limits::VERSION_TASK_QUEUES),
+    }
+}
+
+pub(super) fn to_status(error: Error) -> Status {
+    match error {
+        Error::NotFound(text) => status::not_found(text),
+        Error::AlreadyExists(text) => Status::already_exists(text),
+        Error::Precondition(text) => status::failed_precondition(text),
+        Error::Limit(text) => status::resource_exhausted(
+            ResourceExhaustedCause::WorkerDeploymentLimits,
+            ResourceExhaustedScope::Namespace,
+            text,
+        ),
+    }
+}

@@ -1,0 +1,106 @@
+//! The worker version that a queue serves, and the removal of tasks that moved to another version.
+
+use cluster_deployments::{Route, Version};
+use parking_lot::Mutex;
+use proto_ids::TaskId;
+use proto_messages::temporal::api::{
+    deployment::v1::WorkerDeploymentOptions, enums::v1::WorkerVersioningMode,
+};
+use schema_store::task_queue::TaskQueueKey;
+
+use super::Queue;
+use crate::task::{Origin, Waiting};
+
+/// Boxed, so that unversioned queues stay small.
+#[derive(Debug, Default)]
+pub(super) struct Versioning {
+    /// The key of the unversioned queue, and the version.
+    identity: Option<Box<(TaskQueueKey, Version)>>,
+    scan: Mutex<Scan>,
+}
+
+#[derive(Debug, Default)]
+struct Scan {
+    /// The routing that the backlog was last checked against.
+    route: Option<Box<Route>>,
+    is_running: bool,
+}
+
+impl Queue {
+    /// Makes this the queue of a version of the task queue `base`.
+    pub(crate) fn of_version(mut self, base: &TaskQueueKey, version: Option<&Version>) -> Self {
+        self.versioning.identity = version.map(|version| Box::new((base.clone(), version.clone())));
+        self
+    }
+
+    /// The key without the version. It decides the owner, and has the name that clients know.
+    pub(crate) fn base(&self) -> &TaskQueueKey {
+        self.versioning
+            .identity
+            .as_deref()
+            .map_or(&self.key, |(base, _)| base)
+    }
+
+    pub(crate) fn version(&self) -> Option<&Version> {
+        self.versioning
+            .identity
+            .as_deref()
+            .map(|(_, version)| version)
+    }
+
+    pub(super) fn deployment_options(&self) -> Option<WorkerDeploymentOptions> {
+        self.version().map(|version| WorkerDeploymentOptions {
+            deployment_name: version.deployment_name.clone(),
+            build_id: version.build_id.clone(),
+            worker_versioning_mode: WorkerVersioningMode::Versioned.into(),
+        })
+    }
+
+    /// Whether the caller must check the backlog against `route` and then call [`Self::end_scan`].
+    pub(crate) fn begin_scan(&self, route: &Route) -> bool {
+        let mut scan = self.versioning.scan.lock();
+        let is_due = !scan.is_running && scan.route.as_deref() != Some(route);
+        if is_due {
+            *scan = Scan {
+                route: Some(Box::new(route.clone())),
+                is_running: true,
+            };
+        }
+        is_due
+    }
+
+    pub(crate) fn end_scan(&self) {
+        self.versioning.scan.lock().is_running = false;
+    }
+
+    /// Makes another scan due, also if one is running.
+    pub(crate) fn request_scan(&self) {
+        self.versioning.scan.lock().route = None;
+    }
+
+    /// Whether a stored task still waits in this queue.
+    pub(crate) fn holds(&self, id: TaskId) -> bool {
+        let state = self.state.lock();
+        let backlog = &state.backlog;
+        let is_unread = backlog.read < id && id <= backlog.durable && !backlog.moved.contains(&id);
+        !state.closed && (is_unread || backlog.open.contains(&id))
+    }
+
+    /// Settles stored tasks that are now durable in other queues. `ids` is sorted.
+    pub(crate) fn remove_moved(&self, ids: &[TaskId]) {
+        let mut state = self.state.lock();
+        let is_moved = |task: &Waiting| matches!(task.origin, Origin::Backlog(id) if ids.binary_search(&id).is_ok());
+        state.matcher.remove_tasks(is_moved);
+        for id in ids {
+            state.backlog.open.remove(id);
+            if state.backlog.read < *id {
+                state.backlog.moved.insert(*id);
+            }
+        }
+    }
+
+    /// The number of unread rows whose tasks were moved.
+    pub(crate) fn moved_count(&self) -> i64 {
+        self.state.lock().backlog.moved.len() as i64
+    }
+}

@@ -1,0 +1,99 @@
+//! Checks that the target cluster has workers for every version that has open pinned workflows.
+//!
+//! The target counts its own replicas of the workflows, so the check works with the active cluster down.
+
+use std::{sync::Arc, time::Duration};
+
+use cluster_deployments::{DeploymentView, Version, VersionView, version};
+use namespaces::Namespace;
+use proto_messages::{meridian::failover::v1::Severity, temporal::api::enums::v1::TaskQueueType};
+use schema_store::{
+    StoreError,
+    visibility::{VisibilityStore, query::Query},
+};
+
+use super::{finding::Finding, polled_queues::PolledQueues};
+use crate::context::TargetCheck;
+
+const TIMEOUT: Duration = Duration::from_secs(1);
+/// Versions per count. Most are drained, so one count clears a whole group.
+const GROUP: usize = 32;
+
+/// Returns the `worker-versions` check. It applies to namespaces with Worker Deployments.
+pub fn worker_versions_check(
+    polled: PolledQueues,
+    visibility: Arc<dyn VisibilityStore>,
+) -> TargetCheck {
+    Box::new(move |namespace| {
+        let (polled, visibility) = (polled.clone(), visibility.clone());
+        Box::pin(async move {
+            namespace.deployments.iter().next()?;
+            let checked = tokio::time::timeout(TIMEOUT, check(&namespace, &polled, &*visibility));
+            let remedy = "check the target's database and visibility store";
+            let finding = match checked.await {
+                Ok(Ok(finding)) => finding,
+                Ok(Err(error)) => {
+                    Finding::unknown(format!("cannot count pinned workflows: {error}"), remedy)
+                }
+                Err(_) => Finding::unknown("counting pinned workflows timed out", remedy),
+            };
+            Some(finding.into_result("worker-versions", Severity::Warning))
+        })
+    })
+}
+
+async fn check(
+    namespace: &Namespace,
+    polled: &PolledQueues,
+    visibility: &dyn VisibilityStore,
+) -> Result<Finding, StoreError> {
+    let mut polled = polled.list(&namespace.id).await?;
+    polled.retain(|queue| queue.r#type() == TaskQueueType::Workflow);
+    let served: Vec<_> = polled
+        .iter()
+        .map(|queue| version::new(&queue.deployment_name, &queue.build_id))
+        .collect();
+    let unserved: Vec<_> = (namespace.deployments.iter())
+        .flat_map(DeploymentView::versions)
+        .map(VersionView::version)
+        .filter(|version| !served.contains(version))
+        .collect();
+    let (mut stranded, mut total) = (Vec::new(), 0);
+    for group in unserved.chunks(GROUP) {
+        if count_pinned(namespace, visibility, group).await? == 0 {
+            continue;
+        }
+        for one in group {
+            let count = count_pinned(namespace, visibility, std::slice::from_ref(one)).await?;
+            if 0 < count {
+                stranded.push(format!("{} ({count})", version::id(one)));
+                total += count;
+            }
+        }
+    }
+    let finding = match stranded.is_empty() {
+        true => Finding::pass("every version with pinned workflows has a worker on the target"),
+        false => Finding::fail(
+            format!(
+                "pinned workflows have no worker on the target: {}",
+                stranded.join(", ")
+            ),
+            "start workers of these versions against the target",
+        ),
+    };
+    Ok(finding.with("workflows_without_worker", total))
+}
+
+async fn count_pinned(
+    namespace: &Namespace,
+    visibility: &dyn VisibilityStore,
+    versions: &[Version],
+) -> Result<i64, StoreError> {
+    let text = version::pinned_workflows_query(versions);
+    let query = Query::parse(&text, &namespace.custom_search_attribute_aliases)
+        .map_err(|error| StoreError::Invalid(error.to_string()))?;
+    Ok(visibility
+        .visibility_count(&namespace.id, &query)
+        .await?
+        .total)
+}
