@@ -23,7 +23,7 @@ async def record(address: str, only: str) -> dict:
     import uuid
 
     import steps
-    from cases import batches, filters, finding, nexus, pausing  # noqa: F401
+    from cases import batches, filters, finding, nexus, pausing, versioning  # noqa: F401
     from cases import activities, cli, ending, families, looking, schedules, sdk, starting, tasks  # noqa: F401
     from cases import attempts, chains, edges, resetting, standalone, updating  # noqa: F401
 

@@ -240,7 +240,7 @@ class Steps:
     def _equal(self, value, key: str = ""):
         """What is recorded of a value: the same for two servers that behave alike."""
         if isinstance(value, dict):
-            if "metadata" in value and set(value) <= {"metadata", "data", "externalPayloads"}:
+            if "metadata" in value and set(value) <= {"metadata", "data", "externalPayloads"} and "entries" not in value["metadata"]:
                 return self._payload(value)
             return {
                 self._text(name): "<varies>" if name in VARIES else self._equal(item, name)

@@ -17,6 +17,7 @@ from program import run_and_exit
 servers.in_environment()
 
 import errands
+import versioned
 import workflows as basic
 from clusters import MERIDIAN, Cluster, Pairing, accepted, has_moved
 from guide import Guide
@@ -82,6 +83,7 @@ class Migration:
             await client.execute_workflow(basic.Hello.run, "before", id="closed", task_queue=QUEUE)
             self.parked = await errands.take(client, "parked")
         await client.start_workflow(basic.Basket.run, id=REUSED, task_queue=QUEUE)
+        await start_versioned(client)
         self.travellers = [Traveller(name, [client], PATIENCE) for name in TRAVELLERS]
         await asyncio.gather(*(each.start() for each in self.travellers))
         return client
@@ -141,6 +143,7 @@ class Migration:
         await client.get_workflow_handle("closed").result()
         # Both search attributes: the one that came with the namespace, and the one that the guide creates.
         await client.count_workflows("Stage > 0 OR CustomerId = 'somebody'")
+        await finish_versioned(client)
         wrong = []
         for each in self.travellers:
             wrong += [f"{each.name}: {what}" for what in each.lost(await each.finish()) + each.refused]
@@ -148,6 +151,27 @@ class Migration:
             print(f"{each.name}: {len(each.acknowledged)} writes were acknowledged; the longest waits were {waits}")
         if wrong:
             raise RuntimeError("\n".join(wrong))
+
+
+async def start_versioned(client: Client) -> None:
+    """Starts a pinned and an auto-upgrade workflow on v1, and makes v2 current."""
+    controller = versioned.Controller(client)
+    async with versioned.worker(client, "v1"), versioned.worker(client, "v2"):
+        await controller.wait_for("v1")
+        await controller.wait_for("v2")
+        await controller.set_current("v1")
+        for kind in ["Pinned", "Upgrading"]:
+            await versioned.start(client, kind, kind)
+            await versioned.build_of(client, kind)
+        await controller.set_current("v2")
+
+
+async def finish_versioned(client: Client) -> None:
+    async with asyncio.timeout(PATIENCE), versioned.worker(client, "v1"), versioned.worker(client, "v2"):
+        await versioned.start(client, "Pinned", "new")
+        builds = [await versioned.finish(client, name) for name in ["Pinned", "Upgrading", "new"]]
+    if builds != ["v1", "v2", "v2"]:
+        raise RuntimeError(f"the pinned, the auto-upgrade and a new workflow ran on {builds}")
 
 
 async def migrate(release: str, programs: dict[str, str], port: int, folder: Path) -> None:

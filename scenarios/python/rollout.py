@@ -1,0 +1,129 @@
+"""A progressive rollout as the Worker Controller makes it, with a switchover in the middle and then a forced failover.
+
+Usage: rollout.py MERIDIAN [PORT]. Workers of the official SDK poll both clusters.
+"""
+
+import asyncio
+import contextlib
+import json
+import subprocess
+import sys
+import tempfile
+from collections.abc import Awaitable, Callable
+from pathlib import Path
+from typing import Any
+
+from program import run_and_exit
+from temporalio.api.enums.v1 import WorkerDeploymentVersionStatus
+from temporalio.client import Client
+from temporalio.common import PinnedVersioningOverride, WorkerDeploymentVersion
+from temporalio.service import RPCError, RPCStatusCode
+from versioned import DEPLOYMENT, Controller, build_of, finish, start, until, worker
+
+SETTINGS = {"matching.wv.VersionDrainageStatusVisibilityGracePeriod": "1s", "matching.maxVersionsInDeployment": 2}
+
+
+async def rejected(call: Awaitable[Any], code: RPCStatusCode, text: str) -> None:
+    try:
+        await call
+    except RPCError as error:
+        assert error.status == code and text in error.message, error
+    else:
+        raise AssertionError(f"expected an error with {text!r}")
+
+
+async def reaches(controller: Controller, build: str, status: str) -> None:
+    async def has_status() -> bool:
+        info = (await controller.describe_version(build)).worker_deployment_version_info
+        return WorkerDeploymentVersionStatus.Name(info.status).endswith("_" + status)
+
+    await until(has_status, f"version {build} to be {status}")
+
+
+async def first_version(west: Client) -> None:
+    controller = Controller(west)
+    await start(west, "Pinned", "pinned")  # waits in the unversioned backlog
+    await controller.wait_for("v1")
+    await controller.claim()
+    await controller.set_current("v1")
+    await start(west, "Upgrading", "upgrading")
+    assert [await build_of(west, name) for name in ["pinned", "upgrading"]] == ["v1", "v1"]
+
+
+async def roll_out(west: Client, east: Client, move: Callable[[str, str], Awaitable[None]]) -> None:
+    controller = Controller(west)
+    await controller.wait_for("v2")
+    await start(west, "Pinned", "gate", PinnedVersioningOverride(WorkerDeploymentVersion(DEPLOYMENT, "v2")))
+    assert await finish(west, "gate") == "v2"
+    stale = await controller.token()
+    await controller.set_ramp("v2", 50)
+    orders = [f"order-{number}" for number in range(12)]
+    await asyncio.gather(*(start(west, "Upgrading", name) for name in orders))
+    split = [await build_of(west, name) for name in orders]
+    assert set(split) == {"v1", "v2"}, split
+    token = await controller.token()
+
+    await move("switchover", "east")
+    controller = Controller(east)
+    assert [await finish(east, name) for name in orders] == split
+    await rejected(controller.set_current("v2", stale), RPCStatusCode.FAILED_PRECONDITION, "conflict token")
+    await controller.set_current("v2", token)
+    assert [await build_of(east, name) for name in ["pinned", "upgrading"]] == ["v1", "v2"]
+    await reaches(Controller(west), "v2", "CURRENT")
+
+    await move("failover", "west")
+    controller = Controller(west)
+    await rejected(controller.delete("v1"), RPCStatusCode.FAILED_PRECONDITION, "draining")
+    assert [await finish(west, name) for name in ["pinned", "upgrading"]] == ["v1", "v2"]
+    await reaches(controller, "v1", "DRAINED")
+
+    await start(west, "Pinned", "late", PinnedVersioningOverride(WorkerDeploymentVersion(DEPLOYMENT, "v1")))
+    await reaches(controller, "v1", "DRAINING")
+    assert await finish(west, "late") == "v1"
+    await reaches(controller, "v1", "DRAINED")
+    await rejected(controller.delete("v1"), RPCStatusCode.FAILED_PRECONDITION, "active pollers")
+
+
+async def run(binary: str, port: int) -> None:
+    addresses = {"west": f"127.0.0.1:{port}", "east": f"127.0.0.1:{port + 100}"}
+    west, east = [await Client.connect(address) for address in addresses.values()]
+
+    async def move(how: str, to: str) -> None:
+        command = [binary, "namespace", how, "--namespace", "default", "--to", to, "--address", addresses[to]]
+        await asyncio.to_thread(subprocess.run, command, check=True)
+
+    async def preflight_reports(text: str) -> bool:
+        command = [binary, "preflight", "--namespace", "default", "--to", "east", "--address", addresses["west"], "--output", "json"]
+        return text.encode() in (await asyncio.to_thread(subprocess.run, command, check=False, stdout=subprocess.PIPE)).stdout
+
+    async with contextlib.AsyncExitStack() as workers:
+        for client, build in [(west, "v1"), (west, "v2"), (east, "v2")]:
+            await workers.enter_async_context(worker(client, build))
+        await first_version(west)
+        await until(lambda: preflight_reports("no worker on the target: shop:v1 (1)"), "the preflight's warning")
+        await workers.enter_async_context(worker(east, "v1"))
+        await until(lambda: preflight_reports("every version with pinned workflows has a worker"), "the preflight to pass")
+        await roll_out(west, east, move)
+    # The deployment is full, so a new version replaces the drained one.
+    await Controller(west).create("v3")
+    await reaches(Controller(east), "v3", "CREATED")
+    await rejected(Controller(east).describe_version("v1"), RPCStatusCode.NOT_FOUND, "not found")
+
+
+def main() -> None:
+    binary, port = sys.argv[1], int(sys.argv[2]) if len(sys.argv) > 2 else 17233
+    with tempfile.TemporaryDirectory() as folder:
+        settings = Path(folder) / "settings.yaml"
+        settings.write_text(json.dumps({key: [{"value": value}] for key, value in SETTINGS.items()}))
+        command = [binary, "up", "--data", f"{folder}/data", "--settings", str(settings), "--port-base", str(port)]
+        with subprocess.Popen(command, stdout=subprocess.PIPE) as server:
+            try:
+                assert server.stdout and any(b"Ctrl-C drains" in line for line in server.stdout), "the clusters did not start"
+                asyncio.run(asyncio.wait_for(run(binary, port), 180))
+            finally:
+                server.terminate()
+    print("the rollout kept its routing")
+
+
+if __name__ == "__main__":
+    run_and_exit(main)
