@@ -32,8 +32,8 @@ impl ServeHere for GetSystemInfoRequest {
             activity_failure_include_heartbeat: true,
             supports_schedules: const { capability("supports_schedules") },
             encoded_failure_attributes: true,
-            // SDKs then report their build ID. Temporal sets it too while the deprecated RPCs are off.
-            build_id_based_versioning: const { capability("build_id_based_versioning") },
+            // Its deprecated RPCs always fail. Worker Deployments do not depend on this flag.
+            build_id_based_versioning: false,
             upsert_memo: true,
             eager_workflow_start: true,
             sdk_metadata: true,
