@@ -51,7 +51,7 @@ use absorb::Work;
 use activity::Taken;
 use admission::{Admission, Claim};
 use backfill::Pulled;
-use context::{ApplyTarget, LocalCluster, Mismatch, Progress, Resolution};
+use context::{ApplyTarget, LocalCluster, Progress, Resolution};
 use error::{ApplyError, gap_to_wire};
 
 /// Transactions one task may need: each pull of a gap, each branch that wins in the middle, and each write
@@ -217,11 +217,18 @@ impl Applier {
                 Round::More => {}
                 Round::Gap(missing) => {
                     let base = work.non_history.base.as_ref();
-                    if !base::share(at, key, base, &work.items).await?
-                        && Box::pin(self.fill_gap(at, &mut work, missing, progress)).await?
-                            == Pulled::Gone
-                    {
-                        return Ok(Outcome::Skipped);
+                    if base::share(at, key, base, &work.items).await? {
+                        continue;
+                    }
+                    match Box::pin(self.fill_gap(at, &mut work, missing, progress)).await {
+                        Ok(Pulled::All) => {}
+                        Ok(Pulled::Gone) => return Ok(Outcome::Skipped),
+                        Err(error) => {
+                            if at.source_lost_branch(&error) {
+                                progress.note_mismatch(at, &mut work, missing.before.event_id);
+                            }
+                            return Err(error);
+                        }
                     }
                 }
             }
@@ -292,12 +299,7 @@ impl Applier {
             }
             Err(error) => {
                 if let cluster_shard::TxnError::Decided(ApplyError::Mismatch(event_id)) = &error {
-                    progress.mismatch = Some(Box::new(Mismatch {
-                        source: at.source.clone(),
-                        key: work.key.clone(),
-                        event_id: *event_id,
-                        batches: std::mem::take(&mut work.batches),
-                    }));
+                    progress.note_mismatch(at, work, *event_id);
                 }
                 return Err(status::txn(error, &work.key));
             }
@@ -396,9 +398,10 @@ impl Applier {
                         .map(|h| items_from_wire(&h.items))
                         .unwrap_or_default();
                     missing.before = self.end_of_own_branch(at, &items).unwrap_or(missing.before);
-                    match self.close(at, key, missing, progress).await? {
-                        Pulled::All => continue,
-                        Pulled::Gone => Ok(Outcome::Skipped),
+                    match self.close(at, key, missing, progress).await {
+                        Ok(Pulled::All) => continue,
+                        Err(error) if !at.source_lost_branch(&error) => Err(error),
+                        Ok(Pulled::Gone) | Err(_) => Ok(Outcome::Skipped),
                     }
                 }
                 Err(error) => Err(status::txn(error, key)),

@@ -10,8 +10,9 @@ use namespaces::{Clusters, Namespace, Registry};
 use proto_ids::{ClusterName, EventId, FailoverVersion, FormatLevel, RunKey};
 use replication_ndc::Missing;
 use replication_peer::{remotes::Remotes, replaced::ReplacedCopies};
+use tonic::{Code, Status};
 
-use super::repair::RepairLimiter;
+use super::{absorb::Work, repair::RepairLimiter};
 use crate::namespaces::Refresher;
 
 /// The dependencies of the applying side.
@@ -54,6 +55,18 @@ pub(crate) struct Progress {
     pub(super) ignores_digests: bool,
 }
 
+impl Progress {
+    /// Takes the events of `work`, so that they are compared with both copies of their run.
+    pub(super) fn note_mismatch(&mut self, at: &ApplyTarget, work: &mut Work, event_id: EventId) {
+        self.mismatch = Some(Box::new(Mismatch {
+            source: at.source.clone(),
+            key: work.key.clone(),
+            event_id,
+            batches: std::mem::take(&mut work.batches),
+        }));
+    }
+}
+
 /// Replicated events that contradict the local copy of their run, or their own digest.
 #[derive(Debug)]
 pub(super) struct Mismatch {
@@ -69,6 +82,15 @@ pub(crate) struct ApplyTarget {
     pub(super) source: ClusterName,
     pub(super) namespace: Arc<Namespace>,
     pub(super) shard: Shard,
+}
+
+impl ApplyTarget {
+    /// Whether a fetch failed because the source no longer has the task's branch: after it sent the
+    /// task, its database went back in time, or it replaced the copy that it wrote afterwards.
+    pub(super) fn source_lost_branch(&self, error: &Status) -> bool {
+        error.code() == Code::InvalidArgument
+            && self.namespace.suspect_versions.includes(&self.source)
+    }
 }
 
 /// The local cluster, as the rules see it.

@@ -222,6 +222,22 @@ async fn unsent_events_of_a_replaced_copy_are_skipped() {
 }
 
 #[tokio::test]
+async fn a_task_in_flight_during_a_replacement_is_no_dead_letter() {
+    let world = split().await;
+    let (west, east) = (&world.west, &world.east);
+    signal_all(east, &["first"]).await;
+    signal_all(west, &["a", "b", "c"]).await;
+    west.forget_backlog("wf", "east/1").await;
+    signal_all(west, &["d"]).await;
+    let in_flight = Stream::all(west, east).await.pop().unwrap();
+    recover(&world, "west", 11);
+    deliver(east, west).await;
+    assert_eq!(apply(&world, &in_flight).await.unwrap(), Outcome::Skipped);
+    deliver(west, east).await;
+    converge(&world, &["shared", "first", "a", "b", "c", "d"]).await;
+}
+
+#[tokio::test]
 async fn an_open_copy_is_not_restored_beside_a_newer_run() {
     let world = diverged().await;
     let west = &world.west;
