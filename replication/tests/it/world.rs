@@ -55,7 +55,7 @@ use replication::{
     puller::{PullerDeps, Pullers},
     service::{HostDeps, ReplicationHost},
 };
-use replication_failover::{Extension, ExtensionDeps, Switchovers};
+use replication_failover::{Extension, ExtensionDeps, OperationLog, Switchovers};
 use replication_peer::{dlq::ReplicationDlq, remotes::Remotes, replaced::ReplacedCopies};
 use replication_verify::{
     completeness::Check,
@@ -237,6 +237,12 @@ async fn cluster(
     client.set_local(host.clone(), host.clone());
     let verifications = VerificationStore::new(store.queue.clone());
     let extension = Extension::new(ExtensionDeps {
+        operations: OperationLog::new(
+            store.record.clone(),
+            remotes.clone(),
+            env.clone(),
+            tasks.child("operations"),
+        ),
         replaced: replaced.clone(),
         roster: Roster::new(membership.clone(), env.release.clone(), None),
         switchovers: Switchovers {
