@@ -8,7 +8,7 @@
 use std::sync::Arc;
 
 use cluster_shard::Txn;
-use proto_ids::{ClusterName, RunKey};
+use proto_ids::{ClusterName, EventId, RunKey};
 use proto_messages::{
     meridian::replication::v1::{ApplyRequest, ApplyResponse, Outcome},
     temporal::server::api::replication::v1::SyncActivityTaskAttributes,
@@ -51,7 +51,7 @@ use absorb::Work;
 use activity::Taken;
 use admission::{Admission, Claim};
 use backfill::Pulled;
-use context::{ApplyTarget, LocalCluster, Progress, Resolution};
+use context::{ApplyTarget, LocalCluster, Mismatch, Progress, Resolution};
 use error::{ApplyError, gap_to_wire};
 
 /// Transactions one task may need: each pull of a gap, each branch that wins in the middle, and each write
@@ -60,6 +60,18 @@ const ROUNDS_MAX: usize = 64;
 
 /// Mismatches that one task may resolve before the puller has to retry it.
 const MISMATCHES_MAX: usize = 4;
+
+impl Progress {
+    /// Takes the events of `work`, so that they are compared with both copies of their run.
+    fn note_mismatch(&mut self, at: &ApplyTarget, work: &mut Work, event_id: EventId) {
+        self.mismatch = Some(Box::new(Mismatch {
+            source: at.source.clone(),
+            key: work.key.clone(),
+            event_id,
+            batches: std::mem::take(&mut work.batches),
+        }));
+    }
+}
 
 impl Applier {
     /// Over the shards of this process.

@@ -12,7 +12,7 @@ use replication_ndc::Missing;
 use replication_peer::{remotes::Remotes, replaced::ReplacedCopies};
 use tonic::{Code, Status};
 
-use super::{absorb::Work, repair::RepairLimiter};
+use super::repair::RepairLimiter;
 use crate::namespaces::Refresher;
 
 /// The dependencies of the applying side.
@@ -53,18 +53,6 @@ pub(crate) struct Progress {
     pub(super) mismatch: Option<Box<Mismatch>>,
     /// Whether a comparison of both copies has shown that the task's digests are outdated.
     pub(super) ignores_digests: bool,
-}
-
-impl Progress {
-    /// Takes the events of `work`, so that they are compared with both copies of their run.
-    pub(super) fn note_mismatch(&mut self, at: &ApplyTarget, work: &mut Work, event_id: EventId) {
-        self.mismatch = Some(Box::new(Mismatch {
-            source: at.source.clone(),
-            key: work.key.clone(),
-            event_id,
-            batches: std::mem::take(&mut work.batches),
-        }));
-    }
 }
 
 /// Replicated events that contradict the local copy of their run, or their own digest.
