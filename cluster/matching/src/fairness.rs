@@ -57,12 +57,24 @@ impl KeyRates {
 
     /// A task of the key goes.
     pub fn take(&mut self, key: &str, weight: f32, now: Timestamp) {
-        let Some(rate) = self.per_second else { return };
-        let pause = (1e9 / (rate * self.weight(key, weight))) as i64;
+        let Some(pause) = self.pause_nanos(key, weight) else {
+            return;
+        };
         if self.next.len() >= REMEMBERED {
             self.next.retain(|_, at| *at > now);
         }
         let next = Timestamp::from_nanos(now.nanos().saturating_add(pause));
         self.next.insert(key.to_owned(), next);
+    }
+
+    /// Undoes one [`Self::take`].
+    pub fn refund(&mut self, key: &str, weight: f32) {
+        if let (Some(pause), Some(next)) = (self.pause_nanos(key, weight), self.next.get_mut(key)) {
+            *next = Timestamp::from_nanos(next.nanos().saturating_sub(pause));
+        }
+    }
+
+    fn pause_nanos(&self, key: &str, weight: f32) -> Option<i64> {
+        Some((1e9 / (self.per_second? * self.weight(key, weight))) as i64)
     }
 }

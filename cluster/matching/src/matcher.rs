@@ -38,7 +38,8 @@ pub struct Matcher<P, T> {
     front_slot: Slot,
     /// Nanoseconds between tasks; `None` for no limit.
     interval: Option<i64>,
-    next_allowed: Timestamp,
+    /// When a task last counted against the rate. The next one is due an interval later.
+    counted_at: Option<Timestamp>,
     /// When a rate last kept a task from a waiting poller.
     held_back_at: Option<Timestamp>,
     /// The rates of fairness keys.
@@ -61,7 +62,7 @@ impl<P, T> Default for Matcher<P, T> {
             next_slot: FIRST_SLOT,
             front_slot: FIRST_SLOT,
             interval: None,
-            next_allowed: Timestamp::ZERO,
+            counted_at: None,
             held_back_at: None,
             keys: KeyRates::default(),
             turns: None,
@@ -149,7 +150,23 @@ impl<P, T> Matcher<P, T> {
 
     /// Forgets how fast tasks went: what was paced before does not hold up what comes now.
     pub fn forget_pace(&mut self) {
-        self.next_allowed = Timestamp::ZERO;
+        self.counted_at = None;
+    }
+
+    /// Returns the share of the rates that a paired task took, because the task was obsolete.
+    pub fn refund(&mut self, terms: Terms<'_>) {
+        let Terms::Limited { key, weight } = terms else {
+            return;
+        };
+        if let (Some(at), Some(interval)) = (&mut self.counted_at, self.interval) {
+            *at = Timestamp::from_nanos(at.nanos().saturating_sub(interval));
+        }
+        self.keys.refund(key, weight);
+    }
+
+    fn next_allowed(&self) -> Option<Timestamp> {
+        let at = self.counted_at?.nanos().saturating_add(self.interval?);
+        Some(Timestamp::from_nanos(at))
     }
 
     /// The next pair, when there is one and the rates allow it. `terms` tells what a task has to wait for: queries neither
@@ -163,10 +180,10 @@ impl<P, T> Matcher<P, T> {
         }
         let mut place = *place;
         if let Terms::Limited { .. } = terms(first) {
-            let is_stopped = self.is_stopped();
-            if self.interval.is_some() && (is_stopped || self.next_allowed > now) {
+            let allowed = self.next_allowed().unwrap_or(now);
+            if self.is_stopped() || allowed > now {
                 self.held_back_at = Some(now);
-                return Step::Wait(self.next_allowed.max(now));
+                return Step::Wait(allowed.max(now));
             }
             if self.keys.are_limited() {
                 place = match self.first_of_keys(now, &terms) {
@@ -186,8 +203,8 @@ impl<P, T> Matcher<P, T> {
             turns.reached(place.0, place.1);
         }
         if let Terms::Limited { key, weight } = terms(&task) {
-            if let Some(interval) = self.interval {
-                self.next_allowed = Timestamp::from_nanos(now.nanos().saturating_add(interval));
+            if self.interval.is_some() {
+                self.counted_at = Some(now);
             }
             self.keys.take(key, weight, now);
         }

@@ -308,6 +308,7 @@ impl Queue {
                         state.held -= 1;
                     }
                     if task.is_dead(now) {
+                        state.matcher.refund(task.terms());
                         // The poller stays first in line for the next one.
                         state.complete(task, Fate::Done);
                         state.matcher.add_poller(poller);

@@ -220,9 +220,11 @@ impl matching_service_server::MatchingService for MatchingService {
             AddTaskRequest::default(),
             Origin::Query(Box::new(task)),
         ));
-        let answered = tokio::time::timeout_at(until, answer).await;
+        let answered = self
+            .unless_stopping(tokio::time::timeout_at(until, answer))
+            .await;
         queue.withdraw(slot);
-        match answered {
+        match answered? {
             Ok(Ok(answer)) => Ok(Response::new(QueryWorkflowResponse {
                 answer: Some(answer),
             })),

@@ -26,7 +26,18 @@ impl Assigned {
         self.task.take().map(|task| task.origin)
     }
 
-    /// The task was started or is obsolete.
+    /// Drops the task. It does not count against rate limits.
+    pub(crate) fn obsolete(mut self) {
+        if let (Some(task), Some(queue)) = (self.task.take(), self.queue.upgrade()) {
+            let now = queue.now();
+            let mut state = queue.state.lock();
+            state.matcher.refund(task.terms());
+            state.complete(*task, Fate::Done);
+            queue.pump(&mut state, now);
+        }
+    }
+
+    /// The task was started.
     pub(crate) fn done(mut self) {
         if let (Some(task), Some(queue)) = (self.task.take(), self.queue.upgrade()) {
             queue.state.lock().complete(*task, Fate::Done);

@@ -174,3 +174,17 @@ async fn a_backlog_is_trimmed_only_when_it_had_tasks() {
     queue.ack_written(id);
     assert!(queue.is_at_rest());
 }
+
+#[tokio::test]
+async fn a_new_worker_rate_replaces_the_wait_of_the_old_one() {
+    let clock = ManualClock::new(1_000_000_000);
+    let queue = queue_at(clock.clone(), false);
+    let _first = queue.poll("", "", "slow", Some(0.01));
+    queue.offer_volatile(volatile());
+    queue.offer_volatile(volatile());
+    let (_, mut task) = queue.poll("", "", "fast", Some(100.0));
+    assert!(task.try_recv().is_err(), "the new rate applies");
+    clock.advance(Duration::from_millis(10));
+    queue.offer_volatile(volatile());
+    assert!(task.try_recv().is_ok());
+}

@@ -82,7 +82,15 @@ impl Queue {
         self.state.lock().backlog_count()
     }
 
-    /// The same when this was last asked, and now.
+    /// The backlog that workers are told. SDKs use it to move polls to their sticky queue.
+    pub(crate) fn backlog_hint(&self) -> i64 {
+        match self.part {
+            super::Part::Sticky => self.state.lock().matcher.tasks() as i64,
+            _ => self.backlog_count(),
+        }
+    }
+
+    /// The backlog count when this was last asked, and now.
     pub(crate) fn count_anew(&self) -> (i64, i64) {
         let mut state = self.state.lock();
         let now = state.backlog_count();

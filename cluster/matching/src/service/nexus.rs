@@ -88,7 +88,10 @@ impl MatchingService {
             is_taken.await?;
             answer.await
         };
-        match tokio::time::timeout_at(until, answered).await {
+        match self
+            .unless_stopping(tokio::time::timeout_at(until, answered))
+            .await?
+        {
             Ok(Ok(answer)) => Ok(answer),
             Ok(Err(_)) => Err(status::unavailable("the task queue was unloaded")),
             Err(_) => Ok(refusal::answer(refusal::handler_error(

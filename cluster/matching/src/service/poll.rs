@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use cluster_deployments::version;
+use cluster_rpc::status;
 use proto_messages::{
     meridian::matching::v1::{PollActivityTaskQueueRequest, PollWorkflowTaskQueueRequest},
     temporal::api::workflowservice::v1 as api,
@@ -22,6 +23,19 @@ use crate::{
 const START_FAILED_PAUSE: Duration = Duration::from_millis(250);
 
 impl MatchingService {
+    /// Waits for a worker's response. None can arrive once the process accepts no more calls.
+    pub(super) async fn unless_stopping<T>(
+        &self,
+        response: impl Future<Output = T>,
+    ) -> Result<T, Status> {
+        let response = self
+            .engine
+            .stopping()
+            .run_until_cancelled_owned(response)
+            .await;
+        response.ok_or_else(|| status::unavailable("the matching host is stopping"))
+    }
+
     pub(super) async fn poll_for_workflow_task(
         &self,
         request: &PollWorkflowTaskQueueRequest,
@@ -174,7 +188,7 @@ impl Poll<'_> {
         match refusal.code() {
             Code::NotFound | Code::AlreadyExists | Code::InvalidArgument => {
                 tracing::debug!(%task_queue, reason = refusal.message(), "task is obsolete");
-                assigned.done();
+                assigned.obsolete();
             }
             code => {
                 tracing::debug!(%task_queue, ?code, reason = refusal.message(), "task cannot be started now");

@@ -56,7 +56,7 @@ impl Poll<'_> {
                 .record_workflow_task_started(start)
                 .await;
             let mut response = self.settle(assigned, started).await?;
-            response.backlog_count_hint = self.queue.backlog_count();
+            response.backlog_count_hint = self.queue.backlog_hint();
             response
         };
         response.poller_scaling_decision = advice;

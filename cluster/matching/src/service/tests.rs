@@ -1,6 +1,7 @@
 //! The service over the memory store, with a history that starts whatever it is asked to.
 
 mod precedence;
+mod rates;
 mod versions;
 
 use std::sync::atomic::{AtomicUsize, Ordering};
