@@ -52,6 +52,8 @@ const REACH_EVERY: Duration = Duration::from_secs(1);
 /// How long a poll of another cluster's worker is kept when the namespace is active there again, which that cluster's
 /// frontend has not heard yet. Temporal Server keeps it for a minute, and no worker takes the namespace's tasks meanwhile.
 const STRAY_FOR: Duration = Duration::from_secs(1);
+/// How long a stopping process keeps a call that waits for a worker.
+const STOP_GRACE: Duration = Duration::from_secs(3);
 
 /// How one attempt ended.
 enum Ended {
@@ -70,7 +72,7 @@ enum RetryAt {
     Later,
 }
 
-/// The end of a long poll in a process that stops: nothing has happened, and others serve.
+/// The end of a waiting call in a process that stops. The client retries on another host.
 fn stopping() -> Ended {
     Ended::Answered(Err(status::unavailable("Frontend is stopping")))
 }
@@ -221,7 +223,11 @@ impl Host {
             Err(refused) => return Ended::Answered(Err(refused)),
         };
         if long_poll == LongPoll::No {
-            return Ended::Answered(rpc.serve(self, call, is_last).await);
+            return tokio::select! {
+                biased;
+                answered = rpc.serve(self, call, is_last) => Ended::Answered(answered),
+                ended = self.abandon_at_stop(row) => ended,
+            };
         }
         // The message is needed once more to end the poll.
         let mut serve = rpc.serve(self, call, false);
@@ -309,6 +315,7 @@ impl Host {
                 biased;
                 answered = forward => Ended::Answered(answered),
                 ended = self.abandon_after_failover(cluster, call, rpc.row()) => ended,
+                ended = self.abandon_at_stop(rpc.row()) => ended,
             };
         }
         tokio::select! {
@@ -324,6 +331,16 @@ impl Host {
             Ok(Ok(answer)) if !answer.is_empty() => Ended::Answered(Ok(answer)),
             Ok(_) | Err(_) => Ended::Moved,
         }
+    }
+
+    /// Ends a query, update or Nexus call that would delay a stop. Other calls run to their end.
+    async fn abandon_at_stop(&self, row: &Rpc) -> Ended {
+        if !matches!(row.quota, QuotaClass::Long) {
+            return std::future::pending().await;
+        }
+        self.readiness.lost().await;
+        tokio::time::sleep(STOP_GRACE).await;
+        stopping()
     }
 
     /// Ends a call that `cluster` has not answered soon after it stopped being active.

@@ -61,9 +61,12 @@ pub async fn query(
     let until = engine::deadline(timeout, engine.deps.settings.get(&settings::QUERY_TIMEOUT));
     let shard = engine.shard_of(&key).await?;
     let inner = serve(engine, &shard, &mut key, api_request, until);
-    match tokio::time::timeout_at(until, inner).await {
-        Ok(answer) => answer,
-        Err(_) => Err(timed_out()),
+    tokio::select! {
+        biased;
+        answer = tokio::time::timeout_at(until, inner) => answer.map_err(|_| timed_out())?,
+        () = engine.deps.tasks.stopping().cancelled_owned() => {
+            Err(status::unavailable("the history host is stopping"))
+        }
     }
 }
 
