@@ -191,7 +191,15 @@ fn a_callback_is_tried_until_it_is_taken_and_other_clusters_learn_of_it() {
     };
     assert!(copy.sync_non_history(settled.clone()).is_some());
     assert_eq!(copy.callbacks, ms.callbacks);
+    assert!(copy.sync_non_history(settled.clone()).is_none());
+
+    // Another cluster delivered both callbacks too, with the opposite results.
+    let mut opposite = settled.clone();
+    opposite.callbacks.callbacks[0].last_failure = "already completed".into();
+    opposite.callbacks.callbacks[1].last_failure.clear();
+    assert!(copy.sync_non_history(opposite).is_some());
     assert!(copy.sync_non_history(settled).is_none());
+    assert_eq!(states(&copy, now), [State::Succeeded; 2]);
 }
 
 #[test]

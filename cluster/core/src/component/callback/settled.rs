@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use proto_ids::Timestamp;
 use proto_messages::temporal::api::enums::v1::CallbackState;
 
-use super::record::item_key;
+use super::{CallbackInfo, record::item_key};
 use crate::{MutableState, item::ItemKey, version::VersionItem};
 
 /// The settled callbacks of a run.
@@ -32,18 +32,41 @@ pub struct SettledCallback {
     pub last_failure: String,
 }
 
+impl SettledCallback {
+    fn of(callback: &CallbackInfo) -> Option<Self> {
+        let is_settled = matches!(
+            callback.state,
+            CallbackState::Succeeded | CallbackState::Failed
+        );
+        is_settled.then(|| Self {
+            id: callback.id.clone(),
+            attempt: callback.attempt,
+            last_attempt: callback.last_attempt,
+            last_failure: callback.last_failure.clone(),
+        })
+    }
+
+    /// The merge rule for a callback that two clusters settled: success wins, then the later attempt.
+    fn rank(&self) -> (bool, Timestamp, i32, &str) {
+        let failure = self.last_failure.as_str();
+        (failure.is_empty(), self.last_attempt, self.attempt, failure)
+    }
+
+    fn replaces(&self, known: &CallbackInfo) -> bool {
+        match Self::of(known) {
+            Some(known) => known.rank() < self.rank(),
+            None => known.state == CallbackState::Scheduled,
+        }
+    }
+}
+
 impl MutableState {
     /// The callbacks that need no more attempts.
     pub fn settled_callbacks(&self) -> SettledCallbacks {
-        let is_settled = |state| [CallbackState::Succeeded, CallbackState::Failed].contains(&state);
-        let settled = self.callbacks.values().filter(|c| is_settled(c.state));
-        let callbacks: Vec<_> = settled
-            .map(|callback| SettledCallback {
-                id: callback.id.clone(),
-                attempt: callback.attempt,
-                last_attempt: callback.last_attempt,
-                last_failure: callback.last_failure.clone(),
-            })
+        let callbacks: Vec<_> = self
+            .callbacks
+            .values()
+            .filter_map(SettledCallback::of)
             .collect();
         match callbacks.is_empty() {
             true => SettledCallbacks::default(),
@@ -61,9 +84,9 @@ impl MutableState {
             return changed;
         }
         for told in settled.callbacks {
-            let id = self.own_id(told.id);
+            let id = self.own_id(told.id.clone());
             let known = self.callbacks.0.get_mut(&id);
-            let Some(callback) = known.filter(|c| c.state == CallbackState::Scheduled) else {
+            let Some(callback) = known.filter(|known| told.replaces(known)) else {
                 continue;
             };
             callback.state = match told.last_failure.is_empty() {
