@@ -50,10 +50,16 @@ pub fn run_key(
             "WorkflowId is not set on request.",
         ));
     }
+    // Callers may spell a UUID in any way; stored run ids are hyphenated and in lower case.
+    let mut buffer = uuid::Uuid::encode_buffer();
+    let run_id = match uuid::Uuid::try_parse(&execution.run_id) {
+        Ok(id) => id.hyphenated().encode_lower(&mut buffer),
+        Err(_) => execution.run_id.as_str(),
+    };
     Ok(RunKey::new(
         namespace_id,
         execution.workflow_id.as_str(),
-        execution.run_id.as_str(),
+        run_id,
     ))
 }
 

@@ -54,6 +54,20 @@ async def starts_attach_what_they_are_asked_to(t):
 
 
 @case
+async def execution_timeout_includes_the_start_delay(t):
+    await t.start(workflowStartDelay="60s", workflowExecutionTimeout="1s")
+    await t.closed()
+
+
+@case
+async def retried_start_finds_the_reset_run(t):
+    first = await t.start(requestId="first")
+    await t.turn()
+    await t.reset(4, first)
+    await t.start(requestId="first")
+
+
+@case
 async def starts_are_told_the_first_run(t):
     async def ask():
         await t.start()

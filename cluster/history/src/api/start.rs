@@ -5,6 +5,7 @@
 mod answer;
 mod orphan;
 mod policy;
+mod retried;
 mod with_update;
 
 use std::time::Duration;
@@ -182,11 +183,8 @@ async fn decide(txn: &mut Txn, mut params: StartParams) -> Result<Started, Histo
     let Some(current) = txn.current().await? else {
         return make(txn, params);
     };
-    if let Some(request_id) = params.attached_id(&current) {
-        let run = txn.peek(&current.run_id).await?;
-        if run.is_some_and(|ms| ms.has_attached(request_id)) {
-            return Ok(Started::attached(&current, request_id));
-        }
+    if let Some(started) = retried::find(txn, &params, &current).await? {
+        return Ok(started);
     }
     let mut action = policy::start_action(&params.policies, &current, &params.key);
     if params.is_paced {
@@ -332,19 +330,6 @@ async fn end_existing(
 }
 
 impl StartParams {
-    /// The request id, if an earlier start with it may have attached itself to the current run.
-    fn attached_id(&self, current: &CurrentRecord) -> Option<&str> {
-        let request = &self.start.request;
-        let options = request.on_conflict_options.as_ref();
-        let attaches = options.is_some_and(|o| o.attach_request_id);
-        let is_open = matches!(
-            WorkflowExecutionStatus::try_from(current.status),
-            Ok(WorkflowExecutionStatus::Running | WorkflowExecutionStatus::Paused)
-        );
-        let may_be = attaches || is_open && self.signal.is_none();
-        (may_be && !request.request_id.is_empty()).then_some(request.request_id.as_str())
-    }
-
     fn new(
         engine: &Engine,
         key: RunKey,

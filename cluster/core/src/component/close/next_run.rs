@@ -172,9 +172,8 @@ fn cron_backoff(decision: &Decision<'_>) -> Option<Duration> {
     if start.cron_schedule.is_empty() {
         return None;
     }
-    let backoff = cron::backoff(&start.cron_schedule, start.execution_time, decision.now())?;
-    let chain_ends = start.execution_expiration;
-    (chain_ends.is_zero() || decision.now().plus(backoff) < chain_ends).then_some(backoff)
+    // A run that is due after the execution timeout is created too: it ends the chain as timed out.
+    cron::backoff(&start.cron_schedule, start.execution_time, decision.now())
 }
 
 /// Makes the next run, to be stored with the close of this one.

@@ -206,7 +206,7 @@ fn started(
     let expiration = match (start.execution_expiration, timeouts.execution) {
         (at, _) if !at.is_zero() => Some(at.minus(skipped_before(start.time_skipping.as_ref()))),
         (_, Duration::ZERO) => None,
-        (_, length) => Some(ctx.now.plus(backoff).plus(length)),
+        (_, length) => Some(ctx.now.plus(length)),
     };
     drop_nulls(&mut request);
     if let Some(policy) = &mut request.retry_policy {

@@ -1,0 +1,44 @@
+//! Recognises a retried start whose request id is not the one that created the current run.
+
+use cluster_shard::{CurrentRecord, Txn};
+use proto_messages::temporal::api::enums::v1::WorkflowExecutionStatus::{Paused, Running};
+
+use super::{StartParams, Started};
+use crate::error::HistoryError;
+
+/// Returns the response if the request was attached to the current run, signalled it, or started
+/// the run that it was reset from.
+pub(super) async fn find(
+    txn: &mut Txn,
+    params: &StartParams,
+    current: &CurrentRecord,
+) -> Result<Option<Started>, HistoryError> {
+    let request = &params.start.request;
+    let id = request.request_id.as_str();
+    let signals = params.signal.is_some();
+    let is_open = [Running as i32, Paused as i32].contains(&current.status);
+    let attaches = (request.on_conflict_options.as_ref()).is_some_and(|o| o.attach_request_id);
+    let may_be_attached = attaches || is_open && !signals;
+    // An open run deduplicates signals itself.
+    let may_have_signalled = signals && !is_open && id != current.request_id;
+    let may_be_reset = current.first_run_id != current.run_id;
+    if id.is_empty() || !(may_be_attached || may_have_signalled || may_be_reset) {
+        return Ok(None);
+    }
+    let Some(run) = txn.peek(&current.run_id).await? else {
+        return Ok(None);
+    };
+    if may_be_attached && run.has_attached(id) {
+        return Ok(Some(Started::attached(current, id)));
+    }
+    if may_have_signalled && run.signal_request_ids.contains(id) {
+        return Ok(Some(Started::existing(current, false)));
+    }
+    if !run.is_reset_run() {
+        return Ok(None);
+    }
+    let original = run.start.original_run_id.clone();
+    let original = txn.peek(&original).await?;
+    let is_retried = original.is_some_and(|run| run.start.request_id == id);
+    Ok(is_retried.then(|| Started::existing(current, true)))
+}
