@@ -19,6 +19,6 @@ pub use backlog::{Backlog, BacklogEntry, Trigger};
 pub use error::ArchiveError;
 pub use history::{ArchivedHistory, HistoryPage, HistoryWriter, Order, is_page_token};
 pub use location::{Location, Provider, Providers};
-pub use policy::{Archives, Kind, Policy};
+pub use policy::{Archives, Kind, Policy, is_requested, until_in_use};
 pub use storage::{FileModes, Gcs, Listing, ObjectStore, S3};
 pub use visibility::{ArchivedRuns, VisibilityArchive};

@@ -122,6 +122,9 @@ impl Location {
     /// Writes a small object and reads it back. It is left in place for concurrent probes.
     pub(crate) async fn probe(&self) -> Result<()> {
         const TEXT: &[u8] = b"Meridian writes this object to check its access.\n";
+        if let Some(directory) = self.directory() {
+            directory.create_root().await?;
+        }
         self.put(PROBE, TEXT.to_vec()).await?;
         // Listing is a permission of its own in a bucket, and slow in a large directory.
         if self.directory().is_none() {
@@ -191,5 +194,28 @@ impl Location {
             .filter_map(|key| key.strip_prefix(&bucket.prefix));
         listing.names = names.map(str::to_owned).collect();
         Ok(listing)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn only_a_probe_creates_a_missing_directory() {
+        let mount = tempfile::tempdir().unwrap();
+        let providers = Providers {
+            file: Some(Ok(FileModes {
+                file: 0o600,
+                directory: 0o700,
+            })),
+            ..Providers::default()
+        };
+        let location = providers
+            .open(&format!("file://{}/runs", mount.path().display()))
+            .unwrap();
+        location.put("run", vec![1]).await.unwrap_err();
+        location.probe().await.unwrap();
+        location.put("run", vec![1]).await.unwrap();
     }
 }

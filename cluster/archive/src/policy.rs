@@ -1,9 +1,9 @@
 //! Combines the cluster's configuration with a namespace's settings. A namespace is archived only
-//! if both enable it.
+//! if both enable it. If only the namespace does, archiving fails, which keeps its runs.
 
 use std::{fmt, time::Duration};
 
-use namespaces::Archival;
+use namespaces::{Archival, Registry};
 use proto_messages::temporal::api::enums::v1::ArchivalState;
 
 use crate::{
@@ -74,6 +74,23 @@ impl Kind {
     }
 }
 
+/// Whether the namespace enables either archive.
+pub fn is_requested(settings: &Archival) -> bool {
+    Kind::ALL.iter().any(|kind| kind.is_requested(settings))
+}
+
+/// Returns once a namespace uses archival or has used it. Until then the backlog is empty.
+pub async fn until_in_use(registry: &Registry) {
+    let is_used = |settings: &Archival| {
+        is_requested(settings)
+            || Kind::ALL
+                .iter()
+                .any(|kind| !kind.setting(settings).1.is_empty())
+    };
+    let mut changes = registry.watch();
+    while !registry.all().iter().any(|n| is_used(&n.archival)) && changes.changed().await.is_ok() {}
+}
+
 impl fmt::Display for Kind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
@@ -84,22 +101,10 @@ impl fmt::Display for Kind {
 }
 
 impl Archives {
-    /// Whether this cluster can archive anything.
-    pub fn is_enabled(&self) -> bool {
-        self.history.is_enabled || self.visibility.is_enabled
-    }
-
-    /// Whether this cluster archives a namespace with these settings.
-    pub fn applies_to(&self, settings: &Archival) -> bool {
-        Kind::ALL
-            .into_iter()
-            .any(|kind| self.writes(kind, settings))
-    }
-
-    /// The archive to which this cluster writes the namespace's runs.
+    /// The archive to which the namespace's runs must be written.
     pub fn for_writing(&self, kind: Kind, settings: &Archival) -> Result<Option<Location>> {
-        let open = || self.policy(kind).providers.open(kind.setting(settings).1);
-        self.writes(kind, settings).then(open).transpose()
+        let open = || self.enabled(kind)?.providers.open(kind.setting(settings).1);
+        kind.is_requested(settings).then(open).transpose()
     }
 
     /// The archive that the API reads. It stays readable after the namespace disables archival.
@@ -158,13 +163,18 @@ impl Archives {
         Ok(())
     }
 
-    async fn probe(&self, kind: Kind, uri: &str) -> Result<()> {
+    fn enabled(&self, kind: Kind) -> Result<&Policy> {
         let policy = self.policy(kind);
         if !policy.is_enabled {
             return Err(ArchiveError::Invalid(format!(
-                "the cluster is not configured for {kind} archival; set archival.{kind}.state to enabled in its configuration file"
+                "the cluster is not configured for {kind} archival; set archival.{kind}.state to enabled in its configuration file, or disable it for the namespace"
             )));
         }
+        Ok(policy)
+    }
+
+    async fn probe(&self, kind: Kind, uri: &str) -> Result<()> {
+        let policy = self.enabled(kind)?;
         let probe = async { policy.providers.open(uri)?.probe().await };
         let cause = match tokio::time::timeout(PROBE_TIMEOUT, probe).await {
             Ok(Ok(())) => return Ok(()),
@@ -176,10 +186,6 @@ impl Archives {
         Err(ArchiveError::Invalid(format!(
             "cannot use the {kind} archival URI {uri:?}: {cause}"
         )))
-    }
-
-    fn writes(&self, kind: Kind, settings: &Archival) -> bool {
-        self.policy(kind).is_enabled && kind.is_requested(settings)
     }
 
     fn policy(&self, kind: Kind) -> &Policy {

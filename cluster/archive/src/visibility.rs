@@ -110,9 +110,13 @@ impl VisibilityArchive<'_> {
                 .buffered(CONCURRENT_READS);
             while let Some((data, name)) = objects.next().await {
                 let Some(data) = data? else { continue };
-                let record = record::decode(&data, aliases).ok_or_else(|| {
-                    ArchiveError::Damaged(format!("{name} is not a visibility record"))
-                })?;
+                let Some(record) = record::decode(&data, aliases) else {
+                    tracing::warn!(
+                        object = name,
+                        "skipping a damaged archived visibility record"
+                    );
+                    continue;
+                };
                 if filter.matches(&record) {
                     bytes += data.len();
                     page.records.push(record);

@@ -50,8 +50,8 @@ pub struct ExecutorDeps {
     pub batches: Batches,
     /// How Nexus handlers and the targets of callbacks are called.
     pub outbound: Outbound,
-    /// Set if the cluster archives closed runs.
-    pub archiver: Option<Archiver>,
+    /// Archives closed runs.
+    pub archiver: Archiver,
     /// Where metrics are registered.
     pub metrics: Metrics,
 }

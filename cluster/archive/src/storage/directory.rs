@@ -40,20 +40,22 @@ pub(crate) struct Directory {
 pub(crate) struct PartialFile(NamedTempFile);
 
 impl Directory {
-    /// Appends to `file`, or to a new file.
+    pub(crate) async fn create_root(&self) -> Result<()> {
+        let modes = self.modes;
+        self.blocking("", move |root| create_directory(root, modes))
+            .await
+    }
+
+    /// Appends to `file`, or to a new file. A missing root is an error: its volume may be unmounted.
     pub(crate) async fn append(
         &self,
         file: Option<PartialFile>,
         data: Vec<u8>,
     ) -> Result<PartialFile> {
-        let modes = self.modes;
         self.blocking("", move |root| {
             let mut file = match file {
                 Some(PartialFile(file)) => file,
-                None => {
-                    create_directory(root, modes)?;
-                    NamedTempFile::with_prefix_in(".partial-", root)?
-                }
+                None => NamedTempFile::with_prefix_in(".partial-", root)?,
             };
             file.write_all(&data)?;
             Ok(PartialFile(file))

@@ -28,7 +28,7 @@ pub struct Archiver {
 }
 
 impl Archiver {
-    /// Starts draining the backlog of `shards`. Returns `None` if the cluster archives nothing.
+    /// Starts draining the backlog of `shards`.
     pub fn start(
         archives: Arc<Archives>,
         backlog: Backlog,
@@ -36,22 +36,18 @@ impl Archiver {
         shards: Shards,
         metrics: &Metrics,
         tasks: &Tasks,
-    ) -> Option<Self> {
-        let meters = ArchivalMeters::new(metrics);
-        if !archives.is_enabled() {
-            return None;
-        }
+    ) -> Self {
         let archiver = Self {
             archives,
             backlog,
             registry,
-            meters,
+            meters: ArchivalMeters::new(metrics),
         };
         let draining = archiver.clone();
         tasks.spawn_restarting(TaskKind::Background, "archiver", move || {
             draining.clone().drain(shards.clone())
         });
-        Some(archiver)
+        archiver
     }
 
     /// Adds the run to the backlog and returns the outcome of the calling task. Returns `None` if
@@ -63,9 +59,13 @@ impl Archiver {
         trigger: Trigger,
     ) -> Option<Outcome> {
         let namespace = self.registry.by_id(&key.namespace_id)?;
-        if !self.archives.applies_to(&namespace.archival) {
+        if !cluster_archive::is_requested(&namespace.archival) {
             return None;
         }
+        Box::pin(self.add(shard, key, trigger)).await
+    }
+
+    async fn add(&self, shard: &Shard, key: &RunKey, trigger: Trigger) -> Option<Outcome> {
         let version = match shard
             .read(key, |ms| run::is_archivable(ms).then(|| ms.last_version()))
             .await

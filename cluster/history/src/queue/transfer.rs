@@ -50,10 +50,11 @@ impl Executor for Transfer {
             (_, ExecutionMode::Standby) => verify(shard, task).await,
             (_, ExecutionMode::Active) => self.act(shard, task).await,
         };
-        if let (Some(archiver), TaskKind::Close, Outcome::Done) =
-            (&self.0.archiver, &task.task.kind, &outcome)
-        {
-            return Box::pin(archiver.enqueue(shard, &task.run, Trigger::Closed))
+        if let (TaskKind::Close, Outcome::Done) = (&task.task.kind, &outcome) {
+            return self
+                .0
+                .archiver
+                .enqueue(shard, &task.run, Trigger::Closed)
                 .await
                 .unwrap_or(outcome);
         }

@@ -260,7 +260,7 @@ async fn a_standby_keeps_a_run_whose_archive_cannot_be_read_back() {
 async fn disabling_archival_releases_expired_runs() {
     let case = Case::new(URIS[0], 1, Some((Fault::Refused, 0))).await;
     sleep(2 * RETENTION).await;
-    case.world.stop_archiving();
+    case.world.set_archival(Default::default());
     sleep(RETENTION).await;
     assert!(!case.is_in_database().await);
     assert!(case.backlog().namespaces().await.unwrap().is_empty());
@@ -273,5 +273,40 @@ async fn an_archived_run_is_deleted_without_reading_its_events() {
     sleep(RETENTION / 2).await;
     case.world = case.world.crash().await;
     case.world.reads.hold(true);
+    case.expect_moved().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unconfigured_cluster_keeps_runs_that_need_archiving() {
+    let configured = Case::new(URIS[0], 1, None).await;
+    let world = World::in_paused_time().await;
+    world.set_archival(configured.world.namespace().archival);
+    world.retain_for(RETENTION);
+    world.start("w").await;
+    world
+        .complete(&world.poll().await, complete_workflow(""))
+        .await
+        .unwrap();
+    sleep(2 * RETENTION).await;
+    world.describe("w").await.unwrap();
+    let backlog = Backlog::new(world.store.store().record);
+    let (_, cause) = backlog.first_failure(&NS.into()).await.unwrap().unwrap();
+    assert!(cause.contains("not configured"), "{cause}");
+
+    world.set_archival(Default::default());
+    sleep(RETENTION).await;
+    world.describe("w").await.unwrap_err();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_damaged_record_does_not_hide_the_others() {
+    let case = Case::new(URIS[0], 1, None).await;
+    case.expect_moved().await;
+    let objects = case.bucket.objects.lock().clone();
+    let other_run = |name: String| name.replace(case.run.run_id.as_str(), NS);
+    let damaged = objects
+        .into_keys()
+        .map(|name| (other_run(name), "{".into()));
+    case.bucket.objects.lock().extend(damaged);
     case.expect_moved().await;
 }

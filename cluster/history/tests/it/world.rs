@@ -320,9 +320,9 @@ impl World {
         }]);
     }
 
-    pub fn stop_archiving(&self) {
+    pub fn set_archival(&self, archival: Archival) {
         self.registry.set(vec![Namespace {
-            archival: Archival::default(),
+            archival,
             ..self.namespace()
         }]);
     }
@@ -339,7 +339,10 @@ impl World {
     /// Ends the process in the midst of whatever it does, and starts another one over what is stored.
     pub async fn crash(self) -> Self {
         self.tasks.shutdown(Duration::ZERO).await;
-        Self::within(self.env, self.store, Vec::new(), self.archives).await
+        let retention = self.namespace().retention;
+        let next = Self::within(self.env, self.store, Vec::new(), self.archives).await;
+        next.retain_for(retention);
+        next
     }
 
     /// Stops everything and starts anew over what is stored.

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use cluster_archive::{
-    ArchiveError, Archives, Backlog, FileModes, Gcs, Kind, ObjectStore, Policy, Providers, S3,
+    ArchiveError, Archives, Backlog, FileModes, Gcs, ObjectStore, Policy, Providers, S3,
 };
 use cluster_history::Archiver;
 use cluster_runtime::{Env, TaskKind, Tasks};
@@ -82,7 +82,7 @@ fn mode(text: &str) -> Result<u32, ArchiveError> {
 }
 
 impl NodeContext {
-    pub(super) fn start_archiver(&self, shards: &Shards, tasks: &Tasks) -> Option<Archiver> {
+    pub(super) fn start_archiver(&self, shards: &Shards, tasks: &Tasks) -> Archiver {
         let backlog = Backlog::new(self.store.record.clone());
         Archiver::start(
             self.archives.clone(),
@@ -103,7 +103,7 @@ impl NodeContext {
             let archives = archives.clone();
             Box::pin(async move {
                 let settings = &namespace.archival;
-                if !Kind::ALL.iter().any(|kind| kind.is_requested(settings)) {
+                if !cluster_archive::is_requested(settings) {
                     return None;
                 }
                 let finding =
@@ -120,20 +120,19 @@ impl NodeContext {
     /// Returns a status line for each namespace whose archive fails, kept up to date.
     pub(super) fn watch_archival(&self, tasks: &Tasks) -> watch::Receiver<Vec<String>> {
         let (sender, receiver) = watch::channel(Vec::new());
-        if self.archives.is_enabled() {
-            let (backlog, registry) = (
-                Backlog::new(self.store.record.clone()),
-                self.registry.clone(),
-            );
-            tasks.spawn(TaskKind::Background, "archival-status", async move {
-                loop {
-                    if let Ok(lines) = failures(&backlog, &registry).await {
-                        sender.send_replace(lines);
-                    }
-                    tokio::time::sleep(STATUS_INTERVAL).await;
+        let (backlog, registry) = (
+            Backlog::new(self.store.record.clone()),
+            self.registry.clone(),
+        );
+        tasks.spawn(TaskKind::Background, "archival-status", async move {
+            cluster_archive::until_in_use(&registry).await;
+            loop {
+                if let Ok(lines) = failures(&backlog, &registry).await {
+                    sender.send_replace(lines);
                 }
-            });
-        }
+                tokio::time::sleep(STATUS_INTERVAL).await;
+            }
+        });
         receiver
     }
 }

@@ -23,6 +23,7 @@ const CONCURRENT_RUNS: usize = 16;
 
 impl Archiver {
     pub(super) async fn drain(self, shards: Shards) {
+        cluster_archive::until_in_use(&self.registry).await;
         let poll = || async {
             tokio::time::sleep(POLL_INTERVAL).await;
             self.backlog.namespaces().await

@@ -78,12 +78,42 @@ pub async fn expired(
             return told;
         }
     }
-    if let Some(archiver) = &deps.archiver
-        && let Some(outcome) = archiver.enqueue(shard, &task.run, Trigger::Expired).await
+    let extend = async |txn: &mut Txn| extend_retention(txn, task).await;
+    match shard
+        .replicate(&task.run.namespace_id, &task.run.workflow_id, extend)
+        .await
+    {
+        Ok(true) => return Outcome::Done,
+        Ok(false) | Err(TxnError::NamespaceNotFound(_)) => {}
+        Err(_) => return Outcome::Retry(SOON),
+    }
+    if let Some(outcome) = deps
+        .archiver
+        .enqueue(shard, &task.run, Trigger::Expired)
+        .await
     {
         return outcome;
     }
     remove(shard, &task.run, Cause::Retention).await
+}
+
+/// Sets a later timer and returns true if the retention has grown since this timer was set.
+async fn extend_retention(txn: &mut Txn, timer: &QueuedTask) -> Result<bool, ShardError> {
+    let (retention, now) = (txn.namespace().retention, txn.decision_context().now());
+    let run_id = &timer.run.run_id;
+    let Some(run) = txn.peek(run_id).await?.filter(|run| !run.is_running()) else {
+        return Ok(false);
+    };
+    let due = run.wall_time(run.execution_info.close_time).plus(retention);
+    if due <= now || Some(due) <= timer.task.fire_at {
+        return Ok(false);
+    }
+    let later = Task {
+        fire_at: Some(due),
+        ..timer.task.clone()
+    };
+    txn.add_tasks(run_id, vec![later])?;
+    Ok(true)
 }
 
 async fn is_awaited(deps: &ExecutorDeps, shard: &Shard, run: &RunKey) -> Result<bool, Outcome> {
