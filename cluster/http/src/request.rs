@@ -13,6 +13,10 @@ pub(crate) const PRETTY: &str = "pretty";
 /// See [`PRETTY`].
 pub(crate) const NOT_SHORT: &str = "noPayloadShorthand";
 
+/// Temporal's routes ignore the query of a request with a body. For these messages, an ignored
+/// `?dryRun=true` would start a real failover.
+const FAILOVER_PACKAGE: &str = "meridian.failover.v1";
+
 /// Makes the request: the body first, then what the query says, then what the path says.
 pub(crate) fn read(
     descriptor: &MessageDescriptor,
@@ -27,11 +31,14 @@ pub(crate) fn read(
         }
         _ => DynamicMessage::new(descriptor.clone()),
     };
-    if body.is_none() {
-        for (name, value) in form_urlencoded::parse(query.as_bytes()) {
-            if name != PRETTY && name != NOT_SHORT {
-                set(&mut message, &name, &value)?;
-            }
+    let parameters = form_urlencoded::parse(query.as_bytes());
+    for (name, value) in parameters.filter(|(name, _)| name != PRETTY && name != NOT_SHORT) {
+        if body.is_none() {
+            set(&mut message, &name, &value)?;
+        } else if descriptor.package_name() == FAILOVER_PACKAGE {
+            return Err(Status::invalid_argument(format!(
+                "pass {name} in the request body, not in the query"
+            )));
         }
     }
     for (name, value) in fields {

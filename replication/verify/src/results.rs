@@ -238,6 +238,16 @@ impl Results {
         }
     }
 
+    /// Whether the remote cluster has every write that this one had at the last failover.
+    pub fn is_complete_since_failover(&self, namespace: &Namespace) -> bool {
+        self.namespace(&namespace.id).is_some_and(|stored| {
+            stored.verified_time != 0
+                && !predates_failover(stored, namespace)
+                && stored.omitted_runs + stored.backfill_runs == 0
+                && stored.pending.iter().all(|run| run.kind == 0)
+        })
+    }
+
     /// Returns how many runs of a namespace must be compared again: they differ, are in flight, or
     /// have buffered events.
     pub fn pending_runs(&self, id: &NamespaceId) -> usize {

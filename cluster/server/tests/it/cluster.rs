@@ -101,6 +101,12 @@ pub async fn start_with_worker(
     serve(name, MemoryStore::new().store(), config, roles).await
 }
 
+/// The same on a store of the caller's.
+pub async fn start_with_worker_on(name: &'static str, store: Store) -> Cluster {
+    let roles = [Role::Frontend, Role::History, Role::Matching, Role::Worker];
+    serve(name, store, configuration(name), roles).await
+}
+
 /// Stops the cluster and starts it on the same store with the worker role, at a new address.
 pub async fn restart_with_worker(
     cluster: Cluster,

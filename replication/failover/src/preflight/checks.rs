@@ -15,7 +15,7 @@ mod deployment;
 mod replication;
 
 pub(super) use deployment::{TASK_DLQ, WORKERS};
-pub(super) use replication::REPLICATION_DLQ;
+pub(super) use replication::{REPLICATION_DLQ, TARGET_DATABASE};
 
 const RUNS: &str = "runs";
 
@@ -25,7 +25,7 @@ type Check = fn(&Evidence) -> Result<Finding, Finding>;
 const CHECKS: &[(&str, Severity, Check)] = &[
     ("active-cluster", Loss, replication::source_responds),
     ("target-cluster", Blocker, replication::target_responds),
-    ("target-database", Blocker, replication::target_database),
+    (TARGET_DATABASE, Blocker, replication::target_database),
     ("backfill", Blocker, replication::backfill),
     ("write-pause", Loss, replication::write_pause),
     ("streams", Loss, replication::streams),

@@ -8,7 +8,7 @@ use proto_messages::{meridian::failover::v1::ClusterFacts, time};
 use replication_peer::dlq::NAMESPACE_DEAD_LETTERS;
 use schema_store::StoreError;
 
-use super::checks::{REPLICATION_DLQ, TASK_DLQ, WORKERS};
+use super::checks::{REPLICATION_DLQ, TARGET_DATABASE, TASK_DLQ, WORKERS};
 use crate::{context::FailoverDeps, records::fingerprint};
 
 /// The dead-letter queues of namespace messages, and of transfer, timer and visibility tasks.
@@ -56,6 +56,11 @@ pub(crate) async fn collect(
             Ok(window) => facts.window = window,
             Err(error) => tracing::warn!(%error, "cannot read the replication watermarks"),
         }
+    }
+    if let (Err(_), Err(error)) = (&replication, &tasks) {
+        facts
+            .errors
+            .insert(TARGET_DATABASE.to_owned(), error.to_string());
     }
     facts.task_queues = or_note(&mut facts, WORKERS, queues);
     facts.replication_dead_letters = or_note(&mut facts, REPLICATION_DLQ, replication);

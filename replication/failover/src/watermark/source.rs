@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use namespaces::Registry;
+use namespaces::{Namespace, Registry};
 use proto_ids::{ClusterName, Timestamp};
 use proto_messages::{
     meridian::{
@@ -11,6 +11,7 @@ use proto_messages::{
     },
     time,
 };
+use replication_peer::dlq::unavailable;
 use tonic::Status;
 
 use crate::switchover::Switchovers;
@@ -28,6 +29,13 @@ pub(crate) async fn progress(
     let now = Timestamp::from_nanos(cluster.env.clock.now_nanos());
     let mut namespaces = registry.all();
     namespaces.retain(|n| n.is_active_in(&own.name) && n.lives_in(standby));
+    // With a third cluster, a failover can leave writes here that are in none of these queues.
+    let may_inherit = |n: &Namespace| !n.failover_history.is_empty();
+    if cluster.clusters.remotes().len() > 1 && namespaces.iter().any(|n| may_inherit(n)) {
+        let results = cluster.verifications.load(&cluster.clusters, standby).await;
+        let results = results.map_err(unavailable)?;
+        namespaces.retain(|n| !may_inherit(n) || results.is_complete_since_failover(n));
+    }
     let status = cluster
         .shards
         .get_shard_replication_status(GetShardReplicationStatusRequest {

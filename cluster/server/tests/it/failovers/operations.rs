@@ -107,7 +107,14 @@ async fn a_disabled_connection_does_not_block_a_forced_failover_over_http() {
     let path = "/api/v1/namespaces/orders/failovers";
     let post = async |body: &str| json_of(&east, &format!("POST {path}"), body).await;
     assert_eq!(post(r#"{"targetCluster": "east"}"#).await.0, 400);
-    let (_, started) = post(r#"{"targetCluster": "east", "kind": "OPERATION_KIND_FORCED"}"#).await;
+    let forced = r#"{"targetCluster": "east", "kind": "OPERATION_KIND_FORCED"}"#;
+    assert_eq!(
+        json_of(&east, &format!("POST {path}?dryRun=true"), forced)
+            .await
+            .0,
+        400
+    );
+    let (_, started) = post(forced).await;
     let get = format!(
         "GET {path}/{}",
         started["operation"]["id"].as_str().unwrap()

@@ -16,7 +16,7 @@ use serde_json::json;
 
 use super::*;
 use crate::{
-    cluster::{poll_request, start_request, stop, within},
+    cluster::{poll_request, start_request, start_with_worker, start_with_worker_on, stop, within},
     http::json_of,
 };
 
@@ -200,4 +200,37 @@ async fn a_restarted_standby_forecasts_alone_and_enforces_the_window() {
         start
     );
     stop([east]).await;
+}
+
+#[tokio::test]
+async fn the_window_waits_for_writes_that_the_active_cluster_inherited() {
+    let (west, east, _folders) = replicating_pair(&[]).await;
+    let north = start_with_worker("north", |_| {}).await;
+    for other in [&west, &east] {
+        other.connect(&north).await;
+        north.connect(other).await;
+    }
+    expect(&west, 0, "namespace update --clusters west,east,north").await;
+    until("north is ready", async || {
+        cli(&west, "preflight --to north").await.0 == 0
+    })
+    .await;
+
+    // East misses west's last write.
+    let store = east.store.clone();
+    stop([east]).await;
+    west.first_task("inherited").await;
+    until("north has the run", async || north.runs().await.len() == 1).await;
+    stop([west]).await;
+    north.fail_over_to("north").await;
+    let east = start_with_worker_on("east", store).await;
+    north.connect(&east).await;
+
+    until("east has a window under north", async || {
+        let report = cli(&east, "preflight --to east").await.1;
+        report["from"] == "north" && report["loss_window"].is_object()
+    })
+    .await;
+    assert_eq!(east.runs().await.len(), 1);
+    stop([east, north]).await;
 }

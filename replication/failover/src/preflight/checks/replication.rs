@@ -12,6 +12,7 @@ use crate::{
 };
 
 pub(crate) const REPLICATION_DLQ: &str = "replication-dlq";
+pub(crate) const TARGET_DATABASE: &str = "target-database";
 
 const RESTORE_RUNBOOK: &str = "Follow docs/runbooks/restored-database.md";
 
@@ -37,8 +38,15 @@ pub(super) fn target_database(evidence: &Evidence) -> Result<Finding, Finding> {
     if let Some(stale) = evidence.forecast.comparison.as_ref().filter(|c| c.old_copy) {
         return Ok(Finding::fail(&stale.unknown, RESTORE_RUNBOOK));
     }
+    let facts = evidence.target.facts.as_ref().ok();
+    if let Some(error) = facts.and_then(|facts| facts.errors.get(TARGET_DATABASE)) {
+        return Ok(Finding::fail(
+            error,
+            "Restore the target's access to its database",
+        ));
+    }
     Ok(
-        match &evidence.target.facts_for("target-database")?.recovery {
+        match &evidence.target.facts_for(TARGET_DATABASE)?.recovery {
             Some(recovery) => Finding::fail(&recovery.description, RESTORE_RUNBOOK),
             None => Finding::pass("no rollback detected"),
         },

@@ -74,6 +74,7 @@ const FAULTS: &[Fault] = &[
     ("target-cluster", Verdict::NoGo, |e| stop(&mut e.target)),
     ("target-database", Verdict::NoGo, |e| e.forecast.comparison.as_mut().unwrap().old_copy = true),
     ("target-database", Verdict::NoGo, |e| facts(&mut e.target).recovery = Some(Default::default())),
+    ("target-database", Verdict::NoGo, |e| facts(&mut e.target).errors = [(TARGET_DATABASE.into(), "down".into())].into()),
     ("backfill", Verdict::NoGo, |e| e.forecast.target_is_partial = Some(true)),
     ("write-pause", Verdict::GoWithLoss, |e| facts(&mut e.source).is_in_handover = true),
     ("write-pause", Verdict::GoWithLoss, |e| facts(&mut e.source).recovery = Some(Default::default())),
