@@ -1,6 +1,7 @@
 //! Reads what clusters hold, by the public API: which runs there are, and each run's history from each
 //! cluster's own data. The same reading serves convergence (are both sides equal yet?) and the judges.
 
+mod replaced;
 mod state;
 
 use std::{
@@ -195,6 +196,10 @@ pub(crate) async fn losing_branches(
                 unread.push(format!("{} {} on {}: {status}", run.0, run.1, side.cluster))
             }
         }
+    }
+    match replaced::branches(side, runs).await {
+        Ok(branches) => read.extend(branches),
+        Err(status) => unread.push(format!("replaced copies on {}: {status}", side.cluster)),
     }
     (read, unread)
 }
