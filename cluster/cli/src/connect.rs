@@ -73,10 +73,13 @@ impl ConnectArgs {
                 .unwrap_or(&profile.address)
                 .to_owned(),
         };
-        let metadata = self.with_caller(profile.metadata.clone())?;
-        let channel = match inside::channel(&address) {
-            Some(channel) => channel,
-            None => profile.connect(&address).await?.channel,
+        profile.metadata = self.with_caller(profile.metadata)?;
+        let (channel, metadata) = match inside::channel(&address) {
+            Some(channel) => (channel, profile.metadata),
+            None => {
+                let connection = profile.connect(&address).await?;
+                (connection.channel, connection.metadata)
+            }
         };
         Ok(Server {
             channel,
@@ -95,7 +98,7 @@ impl ConnectArgs {
 
     /// Takes the namespace from the variables or the profile, unless it is on the command line.
     pub(crate) fn resolve_namespace(&self, namespace: &mut Flag) -> anyhow::Result<()> {
-        namespace.fall_back_to(&self.profile()?.namespace);
+        self.profile()?.resolve_namespace(namespace);
         Ok(())
     }
 

@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// The budget of every request, whatever its size.
-const BUDGET_BYTES_BASE: usize = 8 << 20;
+const BUDGET_BYTES_BASE: usize = 32 << 20;
 
 /// The budget for each byte of the body. Copies of the text itself take about six more.
 const BUDGET_BYTES_PER_BYTE: usize = 3;
@@ -234,12 +234,12 @@ mod tests {
 
     #[test]
     fn too_many_small_values_are_rejected_before_the_rest_is_read() {
-        let entries = repeated(|n| format!(r#""k{n}":"""#), 200_000);
+        let entries = repeated(|n| format!(r#""k{n}":"""#), 400_000);
         // The unfinished bodies show that the reader stops early.
         for body in [
-            format!(r#"{{"input":[{}"#, repeated(|_| "1".into(), 200_000)),
-            format!(r#"{{"links":[{}"#, repeated(|_| "{}".into(), 200_000)),
-            format!(r#"{{"unknown":[{}"#, repeated(|_| "[]".into(), 200_000)),
+            format!(r#"{{"input":[{}"#, repeated(|_| "1".into(), 400_000)),
+            format!(r#"{{"links":[{}"#, repeated(|_| "{}".into(), 400_000)),
+            format!(r#"{{"unknown":[{}"#, repeated(|_| "[]".into(), 400_000)),
             format!(r#"{{"memo":{{"fields":{{{entries}"#),
             format!(r#"{{"input":[{{"metadata":{{"encoding":"",{entries}}}}}"#),
         ] {
@@ -254,9 +254,18 @@ mod tests {
         let request = read_start(&format!(r#"{{"input":[[{objects}]]}}"#)).unwrap();
         assert_eq!(request["input"][0][99_999], json!({ "n": 99_999 }));
 
-        let arguments = repeated(|n| n.to_string(), 2_500);
+        let arguments = repeated(|n| n.to_string(), 10_000);
         let request = read_start(&format!(r#"{{"input":[{arguments}]}}"#)).unwrap();
-        assert_eq!(request["input"][2_499], 2_499);
+        assert_eq!(request["input"][9_999], 9_999);
+
+        let files = repeated(|_| r#"{"encoding":"utf-8"}"#.into(), 50_000);
+        let request = read_start(&format!(
+            r#"{{"input":[{{"metadata":{{"files":[{files}]}}}}]}}"#
+        ));
+        assert_eq!(
+            request.unwrap()["input"][0]["metadata"]["files"][49_999]["encoding"],
+            "utf-8"
+        );
     }
 
     #[test]

@@ -88,11 +88,13 @@ pub(crate) fn expand(content: &CompactJson) -> Json {
 
 /// Returns false if the text alone shows that [`is_complete`] would be false.
 pub(crate) fn may_be_full_form(content: &CompactJson) -> bool {
-    const ENCODING: &[u8] = br#""encoding":""#;
-    let has_encoding = |value: &[u8]| value.windows(ENCODING.len()).any(|part| part == ENCODING);
+    let has = |value: &[u8], text: &[u8]| value.windows(text.len()).any(|part| part == text);
+    let is_flat = |value: &[u8]| !has(value, b"\":[") && !has(value, b"\":{");
     content.entries().any(|(key, _)| key == b"metadata")
         && content.entries().all(|(key, value)| match key {
-            b"metadata" => value.starts_with(b"{") && has_encoding(value),
+            b"metadata" => {
+                value.starts_with(b"{") && has(value, br#""encoding":""#) && is_flat(value)
+            }
             b"data" => value.starts_with(b"\""),
             _ => false,
         })

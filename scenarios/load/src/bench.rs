@@ -36,7 +36,7 @@ pub fn run(args: BenchArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>>
 async fn run_bench(mut args: BenchArgs) -> anyhow::Result<ExitCode> {
     args.check()?;
     let profile = Profile::load(&args.client, &Environment::of_process())?;
-    args.namespace.fall_back_to(&profile.namespace);
+    profile.resolve_namespace(&mut args.namespace);
     for address in &mut args.address {
         address.fall_back_to(&profile.address);
     }
@@ -67,7 +67,7 @@ async fn connect(
     let first = profile.connect(first).await?;
     let endpoints = addresses.iter().map(|at| profile.endpoint_like(&first, at));
     let endpoints = endpoints.collect::<anyhow::Result<_>>()?;
-    Connections::open_endpoints(endpoints, args.connections, profile.metadata.clone())
+    Connections::open_endpoints(endpoints, args.connections, first.metadata)
 }
 
 /// One workload: warm up, measure, drain.

@@ -5,7 +5,10 @@ use std::{error::Error, time::Duration};
 use anyhow::{Context, ensure};
 use proto_messages::temporal::api::workflowservice::v1::GetSystemInfoRequest;
 use proto_services::temporal::api::workflowservice::v1::workflow_service_client::WorkflowServiceClient;
-use tonic::transport::{Channel, Endpoint};
+use tonic::{
+    metadata::MetadataMap,
+    transport::{Channel, Endpoint},
+};
 
 use crate::{Profile, Unreachable, profile::Transport, warn};
 
@@ -20,6 +23,8 @@ const PING_INTERVAL: Duration = Duration::from_secs(15);
 pub struct Connection {
     /// Reconnects with the same transport if the connection breaks.
     pub channel: Channel,
+    /// The headers to send with every call.
+    pub metadata: MetadataMap,
     uses_tls: bool,
 }
 
@@ -31,7 +36,7 @@ impl Profile {
     /// Returns [`Unreachable`] if the server does not respond, and other errors for invalid options.
     pub async fn connect(&self, address: &str) -> anyhow::Result<Connection> {
         if self.transport == Transport::Plaintext {
-            return Ok(self.open(plaintext_endpoint(address)?, address).await?);
+            return self.open_plaintext(address).await;
         }
         let failure = match self.open(self.tls_endpoint(address)?, address).await {
             Ok(connection) => return Ok(connection),
@@ -40,11 +45,23 @@ impl Profile {
         if self.transport == Transport::Tls || !failure.suggests_plaintext() {
             return Err(failure.into());
         }
-        let connection = self.open(plaintext_endpoint(address)?, address).await?;
-        warn(&format!(
-            "{address} does not use TLS, so the API key is sent in plaintext. Pass --tls to \
-             require TLS, or --tls=false to accept plaintext"
-        ));
+        self.open_plaintext(address).await
+    }
+
+    async fn open_plaintext(&self, address: &str) -> anyhow::Result<Connection> {
+        let mut connection = self.open(plaintext_endpoint(address)?, address).await?;
+        if let Some(metadata) = self.without_foreign_key(address) {
+            connection.metadata = metadata;
+            warn(&format!(
+                "the profile's API key is not sent, because {address} is not the profile's address \
+                 and does not use TLS. Pass --tls=false to send it in plaintext"
+            ));
+        } else if self.transport == Transport::TlsFirst {
+            warn(&format!(
+                "{address} does not use TLS, so the API key is sent in plaintext. Pass --tls to \
+                 require TLS, or --tls=false to accept plaintext"
+            ));
+        }
         Ok(connection)
     }
 
@@ -77,7 +94,11 @@ impl Profile {
             let mut client = WorkflowServiceClient::new(channel.clone());
             match client.get_system_info(GetSystemInfoRequest {}).await {
                 Err(status) if Unreachable::is_transport(&status) => Err(unreachable(&status)),
-                _ => Ok(Connection { channel, uses_tls }),
+                _ => Ok(Connection {
+                    channel,
+                    metadata: self.metadata.clone(),
+                    uses_tls,
+                }),
             }
         };
         let opened = tokio::time::timeout(RESPONSE_TIMEOUT, open).await;
@@ -90,6 +111,10 @@ fn plaintext_endpoint(address: &str) -> anyhow::Result<Endpoint> {
 }
 
 fn endpoint(scheme: &str, address: &str) -> anyhow::Result<Endpoint> {
+    // gRPC's names for resolvers, which the `temporal` CLI accepts.
+    let address = address
+        .trim_start_matches("dns:///")
+        .trim_start_matches("passthrough:///");
     let port = address.rsplit_once(':').map(|(_, port)| port);
     ensure!(
         !port.is_some_and(|p| p.parse::<u64>().is_ok_and(|p| p > u16::MAX.into())),

@@ -21,10 +21,14 @@ pub use flags::{ClientFlags, DEFAULT_ADDRESS, DEFAULT_NAMESPACE, Flag};
 pub use profile::Profile;
 pub use reach::Unreachable;
 
-/// Prints a warning once per process, because a command may open several connections.
 fn warn(message: &str) {
+    print_once(&format!("warning: {message}"));
+}
+
+/// Prints a line once per process, because a command may open several connections.
+fn print_once(message: &str) {
     static PRINTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
     if PRINTED.lock().insert(message.to_owned()) {
-        eprintln!("warning: {}", terminal::escape(message));
+        eprintln!("{}", terminal::escape(message));
     }
 }

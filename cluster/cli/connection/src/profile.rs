@@ -10,8 +10,9 @@ use anyhow::{Context, bail};
 use tonic::metadata::{AsciiMetadataKey, AsciiMetadataValue, MetadataMap};
 
 use crate::{
-    ClientFlags, DEFAULT_ADDRESS, DEFAULT_NAMESPACE, Environment,
+    ClientFlags, DEFAULT_ADDRESS, DEFAULT_NAMESPACE, Environment, Flag,
     flags::explicit,
+    print_once,
     tls::{Pem, TlsOptions},
 };
 
@@ -23,8 +24,18 @@ pub struct Profile {
     pub namespace: String,
     /// The API key and the other headers to send with every call.
     pub metadata: MetadataMap,
+    /// The name of the profile that set the namespace, if one did.
+    namespace_from: Option<String>,
+    /// Set if the API key comes from the file, and no flag or variable accepts plaintext.
+    key_scope: Option<KeyScope>,
     pub(crate) transport: Transport,
     pub(crate) tls: TlsOptions,
+}
+
+/// The only address that may receive a profile's API key in plaintext.
+struct KeyScope {
+    address: String,
+    header: String,
 }
 
 /// Whether connections use TLS.
@@ -39,6 +50,7 @@ pub(crate) enum Transport {
 /// The options from one source.
 #[derive(Default)]
 struct Layer {
+    profile_name: Option<String>,
     address: Option<String>,
     namespace: Option<String>,
     api_key: Option<String>,
@@ -55,13 +67,29 @@ impl Profile {
     ///
     /// Fails if the file or a value is invalid, or if the selected profile does not exist.
     pub fn load(flags: &ClientFlags, environment: &Environment) -> anyhow::Result<Self> {
-        let mut merged = Layer::default();
-        merged.apply(file::load(flags, environment)?);
+        let file = file::load(flags, environment)?;
+        let mut overrides = Layer::default();
         if !flags.disable_config_env {
-            merged.apply(Layer::of_variables(environment)?);
+            overrides.apply(Layer::of_variables(environment)?);
         }
-        merged.apply(Layer::of_flags(flags));
+        overrides.apply(Layer::of_flags(flags));
+        let uses_file_namespace = file.namespace.is_some() && overrides.namespace.is_none();
+        let namespace_from = file.profile_name.clone().filter(|_| uses_file_namespace);
+        let uses_file_key = file.api_key.is_some() && overrides.api_key.is_none();
+        let key_scope = (uses_file_key && overrides.use_tls.is_none()).then(|| KeyScope {
+            address: file
+                .address
+                .as_deref()
+                .unwrap_or(DEFAULT_ADDRESS)
+                .to_owned(),
+            header: flags.api_key_header.to_ascii_lowercase(),
+        });
+        let mut merged = Layer::default();
+        merged.apply(file);
+        merged.apply(overrides);
         Ok(Self {
+            namespace_from,
+            key_scope,
             metadata: merged.metadata(&flags.api_key_header)?,
             transport: match (merged.use_tls, &merged.api_key) {
                 (Some(true), _) => Transport::Tls,
@@ -72,6 +100,28 @@ impl Profile {
             namespace: merged.namespace.unwrap_or_else(|| DEFAULT_NAMESPACE.into()),
             tls: merged.tls,
         })
+    }
+
+    /// Sets the namespace unless it is on the command line, and says so if a profile chose it.
+    pub fn resolve_namespace(&self, flag: &mut Flag) {
+        if let (None, Some(profile)) = (flag.explicit(), &self.namespace_from) {
+            print_once(&format!(
+                "using namespace {} from profile {profile}",
+                self.namespace
+            ));
+        }
+        flag.fall_back_to(&self.namespace);
+    }
+
+    /// Returns the headers without the API key, if this address must not receive it in plaintext.
+    pub(crate) fn without_foreign_key(&self, address: &str) -> Option<MetadataMap> {
+        let scope = self
+            .key_scope
+            .as_ref()
+            .filter(|scope| scope.address != address)?;
+        let mut metadata = self.metadata.clone();
+        metadata.remove(&scope.header);
+        Some(metadata)
     }
 
     /// Drops the expected server name, which applies only to the first cluster. TLS stays enabled.
@@ -93,6 +143,7 @@ impl Layer {
             }
         };
         Ok(Self {
+            profile_name: None,
             address: environment.get("TEMPORAL_ADDRESS"),
             namespace: environment.get("TEMPORAL_NAMESPACE"),
             api_key: environment.get("TEMPORAL_API_KEY"),

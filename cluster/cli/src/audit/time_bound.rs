@@ -33,6 +33,9 @@ impl FromStr for TimeBound {
         if text.is_empty() {
             return Ok(Self::Unbounded);
         }
+        if text == "0" {
+            return Ok(Self::At(Timestamp::UNIX_EPOCH));
+        }
         let has_unit = text.ends_with(char::is_alphabetic);
         if let Some(duration) = proto_ids::parse_duration(text).filter(|_| has_unit) {
             return Ok(Self::Ago(duration));
@@ -50,6 +53,10 @@ fn utc(text: &str) -> Option<Timestamp> {
     // The parser would accept and ignore a time zone such as `[Europe/Paris]`.
     if text.contains('[') {
         return None;
+    }
+    let end_of_day = ["T24", "T24:00", "T24:00:00", "T24:00:00Z"];
+    if let Some(day) = end_of_day.iter().find_map(|end| text.strip_suffix(end)) {
+        return utc(day)?.checked_add(Duration::from_secs(24 * 3_600)).ok();
     }
     let rest = match text.len() {
         4 => "-01-01",
@@ -71,6 +78,8 @@ mod tests {
         for (text, expected) in [
             ("24h", "2026-12-25T18:00:00Z"),
             ("1d30m", "2026-12-25T17:30:00Z"),
+            ("0", "1970-01-01T00:00:00Z"),
+            ("2026-12-21T24:00", "2026-12-22T00:00:00Z"),
             ("2026", "2026-01-01T00:00:00Z"),
             ("2026-12", "2026-12-01T00:00:00Z"),
             ("2026-12-21", "2026-12-21T00:00:00Z"),
@@ -91,7 +100,6 @@ mod tests {
             "2026-2-1",
             "2026-02-30",
             "24",
-            "0",
             "-1h",
             "08:00",
             "2026-12-21T08:00[Europe/Paris]",

@@ -73,7 +73,7 @@ pub(super) fn load(flags: &ClientFlags, environment: &Environment) -> anyhow::Re
     let (path, selected) = (path.display(), name.as_deref().unwrap_or(DEFAULT_PROFILE));
     match profiles.remove(selected) {
         Some(profile) => profile
-            .into_layer()
+            .into_layer(selected)
             .with_context(|| format!("invalid profile {selected} in {path}")),
         None if name.is_none() => Ok(Layer::default()),
         None => bail!(
@@ -128,7 +128,7 @@ fn parse(path: &Path, text: &str) -> anyhow::Result<ConfigFile> {
 }
 
 impl ProfileTable {
-    fn into_layer(self) -> anyhow::Result<Layer> {
+    fn into_layer(self, name: &str) -> anyhow::Result<Layer> {
         if self.oauth.is_some() {
             warn("the profile's oauth settings are not supported; pass a token with --api-key");
         }
@@ -141,6 +141,7 @@ impl ProfileTable {
             )
         };
         Ok(Layer {
+            profile_name: Some(name.to_owned()),
             address: non_empty(self.address),
             namespace: non_empty(self.namespace),
             api_key: non_empty(self.api_key),

@@ -146,3 +146,26 @@ fn invalid_options_are_named_without_secrets() {
         );
     }
 }
+
+#[test]
+fn a_profiles_key_goes_in_plaintext_only_to_its_own_address() {
+    let file = "[profile.default]\naddress = 'own:1'\napi_key = 'k'\ngrpc_meta = { team = 'a' }";
+    for (variables, flags, address, is_sent) in [
+        ("", "", "own:1", true),
+        ("", "", "other:1", false),
+        ("ADDRESS=other:1", "", "other:1", false),
+        ("", "--tls=false", "other:1", true),
+        ("API_KEY=given", "", "other:1", true),
+    ] {
+        let profile = load(file, variables, flags).unwrap();
+        let sent = profile
+            .without_foreign_key(address)
+            .unwrap_or(profile.metadata);
+        assert_eq!(
+            sent.contains_key("authorization"),
+            is_sent,
+            "{variables} {flags} {address}"
+        );
+        assert!(sent.contains_key("team"));
+    }
+}
