@@ -127,3 +127,31 @@ need_omes() { PYTHONPATH=scenarios/compat python3 -c 'import omes; omes.built()'
 # scenarios/upgrade/run.py builds the released binaries itself; only the cost is declared here.
 cost releases 0 11
 need_releases() { :; }
+
+cost iproute 0 0
+need_iproute() { command -v ip >/dev/null || apt_install iproute2; }
+
+# check_deployment SCRIPT BINARY [ARGUMENT...]: runs a script of scenarios/deploy, with loopback only.
+check_deployment() {
+  WORK=$WORK MERIDIAN_BIN=$2 PYTHONPATH=scenarios/python:scenarios/frozen no_proxy='*' \
+    unshare --net --mount "$PYTHON" "scenarios/deploy/$1.py" "${@:3}"
+}
+
+cost kubernetes 0 1
+need_kubernetes() {
+  conda_install kubernetes-helm 3.19.0 helm
+  conda_install kubernetes-server 1.34.3 kube-apiserver
+  conda_install etcd 3.4.16 etcd
+}
+
+# The package is only unpacked, because installing it starts a service.
+cost prometheus 0 0
+need_prometheus() {
+  local prefix="$CACHE/tools/prometheus"
+  if [ ! -x "$prefix/usr/bin/promtool" ]; then
+    mkdir -p "$prefix"
+    apt-get -o DPkg::Lock::Timeout=300 update -qq
+    (cd "$WORK" && apt-get download -qq prometheus && dpkg -x prometheus_*.deb "$prefix")
+  fi
+  PATH="$prefix/usr/bin:$PATH"
+}

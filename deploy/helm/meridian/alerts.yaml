@@ -1,0 +1,122 @@
+# Prometheus alert rules. Set the 30-second threshold to your recovery point objective.
+groups:
+  - name: meridian
+    rules:
+      - alert: MeridianProcessDown
+        expr: up{job="meridian"} == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: Prometheus cannot reach {{ $labels.instance }}.
+          runbook_url: docs/guides/monitoring.md#health
+
+      - alert: MeridianPeerDown
+        expr: sum by (cluster, remote_cluster) (meridian_replication_streams_open) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Cluster {{ $labels.cluster }} has no replication stream from {{ $labels.remote_cluster }}.
+          runbook_url: docs/runbooks/replication-lag.md
+
+      - alert: MeridianReplicationLag
+        expr: max by (cluster, remote_cluster) (meridian_replication_lag_seconds) > 30
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: Cluster {{ $labels.remote_cluster }} is {{ $value | humanizeDuration }} behind {{ $labels.cluster }}.
+          runbook_url: docs/runbooks/replication-lag.md
+
+      - alert: MeridianReplicationBacklog
+        expr: max by (cluster) (meridian_replication_kept_ratio) > 0.5
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: Cluster {{ $labels.cluster }} is approaching the limit at which it drops replication tasks.
+          runbook_url: docs/runbooks/replication-lag.md
+
+      - alert: MeridianReplicaIncomplete
+        expr: max by (cluster, remote_cluster) (meridian_resync_incomplete_namespaces > 0 or meridian_replication_streams_needing_resync > 0)
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: Cluster {{ $labels.remote_cluster }} is missing runs of {{ $labels.cluster }}.
+          runbook_url: docs/guides/add-replica.md
+
+      - alert: MeridianDeadLetters
+        expr: max by (cluster, queue) (meridian_dead_letters) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: Cluster {{ $labels.cluster }} has tasks in the dead-letter queue {{ $labels.queue }}.
+          runbook_url: docs/runbooks/dead-letters.md
+
+      - alert: MeridianReplicasDiffer
+        expr: sum by (cluster, remote_cluster) (meridian_verification_differing_runs) > 0
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: Runs differ between {{ $labels.cluster }} and {{ $labels.remote_cluster }}.
+          runbook_url: docs/guides/verify.md
+
+      - alert: MeridianDamagedRuns
+        expr: sum by (cluster) (increase(meridian_scrub_damaged_runs_total[1h]) or increase(meridian_replication_history_mismatches_total[1h])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: Cluster {{ $labels.cluster }} found damaged or diverged runs.
+          runbook_url: docs/guides/verify.md
+
+      - alert: MeridianVerificationStale
+        expr: max by (cluster, remote_cluster) (meridian_verification_age_seconds) > 120
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: Cluster {{ $labels.cluster }} has not verified {{ $labels.remote_cluster }} recently.
+          runbook_url: docs/guides/verify.md
+
+      - alert: MeridianTwoActiveClusters
+        expr: sum by (namespace) (max by (cluster, namespace) (meridian_namespace_active and meridian_namespace_failover_version > 0)) > 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Namespace {{ $labels.namespace }} is active in several clusters.
+          runbook_url: docs/runbooks/rejoin.md
+
+      - alert: MeridianWritesPaused
+        expr: max by (cluster, namespace) (meridian_namespace_handover) == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Writes to {{ $labels.namespace }} are paused in {{ $labels.cluster }}.
+          runbook_url: docs/runbooks/switchover.md
+
+      - alert: MeridianDatabaseRollback
+        expr: max by (cluster) (meridian_database_rollback_pending) == 1
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: Cluster {{ $labels.cluster }} has not recovered from a database rollback.
+          runbook_url: docs/runbooks/restored-database.md
+
+      - alert: MeridianDatabaseErrors
+        expr: sum by (cluster) (rate(persistence_errors[2m])) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: Database calls fail in {{ $labels.cluster }}.
+          runbook_url: docs/guides/deploy.md#database-failover
+
+      - alert: MeridianOverloaded
+        expr: min by (cluster) (meridian_admitted_share) < 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Cluster {{ $labels.cluster }} is shedding load.
+          runbook_url: docs/runbooks/overload.md
+
+      - alert: MeridianCertificateExpiring
+        expr: min by (cluster, file) (meridian_certificate_seconds_left) < 14 * 86400
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Certificate {{ $labels.file }} in {{ $labels.cluster }} expires within two weeks.
+          runbook_url: docs/guides/security.md#certificates

@@ -1,0 +1,1 @@
+../helm/meridian/alerts.yaml

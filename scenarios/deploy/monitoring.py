@@ -1,0 +1,119 @@
+"""A real Prometheus scrapes a pair: faults fire their alerts, and every dashboard query has data."""
+
+import json
+import re
+import sqlite3
+import time
+from contextlib import closing
+from functools import partial
+from typing import Any
+from urllib.parse import urlencode
+
+import pair
+from harness import (
+    DEPLOY,
+    ROOT,
+    Sandbox,
+    get,
+    meridian,
+    run,
+    run_workflows,
+    sandbox,
+    stop,
+    switch_over,
+    wait_for,
+)
+
+ALERTS = DEPLOY / "monitoring/alerts.yaml"
+
+
+def query(expression: str, endpoint: str = "query", **options: float) -> Any:
+    return json.loads(get(f"http://127.0.0.1:9999/api/v1/{endpoint}?{urlencode({'query': expression, **options})}"))["data"][
+        "result"
+    ]
+
+
+def expect(expression: str) -> None:
+    wait_for(expression, partial(query, expression))
+
+
+def firing(alerts: str) -> str:
+    return f'ALERTS{{alertstate="firing", alertname=~"Meridian({alerts})"}}'
+
+
+def start_prometheus(box: Sandbox) -> None:
+    run("promtool", "check", "rules", "--lint-fatal", ALERTS)
+    rules = ALERTS.read_text()
+    pages = re.findall(r"runbook_url: ([^#\s]+)", rules)
+    assert len(pages) == rules.count("- alert:") and all((ROOT / page).is_file() for page in pages)
+    reference = (ROOT / "docs/reference/metrics.md").read_text()
+    for metric in re.findall(r"\b(?:meridian|persistence)_\w+", rules):
+        assert f"\n| `{metric}` |" in reference, f"an alert uses the unknown metric {metric}"
+    # Only the waiting times are shortened, from minutes to seconds.
+    box.write("alerts.yaml", re.sub(r"(for: \d+)m", r"\1s", rules))
+    job = {"job_name": "meridian", "static_configs": [{"targets": [f"{host}:9090" for host in pair.HOSTS.values()]}]}
+    intervals = {"scrape_interval": "2s", "evaluation_interval": "2s"}
+    box.write("prometheus.yml", {"global": intervals, "rule_files": ["alerts.yaml"], "scrape_configs": [job]})
+    box.start(
+        "prometheus",
+        "prometheus",
+        "--config.file=prometheus.yml",
+        "--storage.tsdb.path=tsdb",
+        "--web.listen-address=127.0.0.1:9999",
+    )
+
+
+def check_dashboards(since: float) -> bool:
+    empty = []
+    for file in (DEPLOY / "monitoring/dashboards").glob("*.json"):
+        for panel in json.loads(file.read_text())["panels"]:
+            for target in panel["targets"]:
+                expression = (
+                    target["expr"]
+                    .replace("$cluster", "west|east")
+                    .replace("$namespace", "default")
+                    .replace("$__rate_interval", "1m")
+                )
+                series = query(expression, "query_range", start=since, end=time.time(), step=2)
+                if all(value == "NaN" for one in series for _, value in one["values"]):
+                    empty.append(expression)
+    assert not empty, empty
+    return True
+
+
+def main() -> None:
+    with sandbox() as box:
+        since = time.time()
+        start_prometheus(box)
+        west, east = pair.start(box, "west"), pair.start(box, "east")
+        pair.connect()
+        expect("sum(up) == 2")
+        run_workflows("127.0.0.2:7233")
+        switch_over(meridian)
+        run_workflows("127.0.0.1:7233")
+        expect("absent(ALERTS)")
+
+        print("killing the standby")
+        west.kill()
+        run_workflows("127.0.0.2:7233")
+        for alert in ("ProcessDown", "PeerDown", "ReplicationLag"):
+            expect(firing(alert))
+
+        print("stopping the active cluster, and restarting the standby")
+        stop(east)
+        pair.start(box, "west")
+
+        print("corrupting a history that the standby is missing")
+        with closing(sqlite3.connect(box.folder / "east.db")) as database, database:
+            database.execute("ATTACH ? AS west", [str(box.folder / "west.db")])
+            database.execute(
+                "UPDATE main.history_node SET data = x'ff' WHERE tree_id = (SELECT tree_id FROM main.history_node EXCEPT SELECT tree_id FROM west.history_node)"
+            )
+        pair.start(box, "east")
+        expect(firing("DeadLetters"))
+        expect(f"absent({firing('ProcessDown|PeerDown')})")
+        wait_for("data for every dashboard query", partial(check_dashboards, since))
+
+
+if __name__ == "__main__":
+    main()
