@@ -1,0 +1,33 @@
+# Cluster west of an active/passive pair. See docs/guides/kubernetes.md for the prerequisites.
+server:
+  replicaCount: 2
+  frontend:
+    peerService: { type: LoadBalancer }
+  config:
+    persistence:
+      datastores:
+        default:
+          sql:
+            pluginName: postgres12
+            connectAddr: db.west.example.com:5432
+            databaseName: west
+            user: meridian
+            existingSecret: meridian-database
+    clusterMetadata:
+      enableGlobalNamespace: true
+      failoverVersionIncrement: 100
+      masterClusterName: west   # registers namespaces; it need not be their active cluster
+      currentClusterName: west
+      clusterInformation:
+        west: { initialFailoverVersion: 1, rpcAddress: "meridian.west.example.com:7237" }
+  tls:
+    internode:
+      issuerRef: { name: meridian-internode }
+    peer:
+      issuerRef: { name: meridian-peers }
+      dnsNames: [meridian.west.example.com]
+    operator:
+      issuerRef: { name: meridian-peers }
+  metrics:
+    serviceMonitor: { enabled: true }
+    prometheusRule: { enabled: true }

@@ -1,0 +1,81 @@
+{{- define "meridian.clusterName" -}}
+{{ .Values.server.config.clusterMetadata.currentClusterName | default "active" }}
+{{- end }}
+
+{{- define "meridian.passwordVariable" -}}
+PASSWORD_{{ regexReplaceAll "[^A-Z0-9]" (upper .) "_" }}
+{{- end }}
+
+{{/* The persistence section, without the keys that only the chart reads. */}}
+{{- define "meridian.persistence" -}}
+{{- $persistence := deepCopy .Values.server.config.persistence }}
+{{- if not (hasKey $persistence.datastores $persistence.defaultStore) }}
+{{- fail (printf "set server.config.persistence.datastores.%s; the chart installs no database" $persistence.defaultStore) }}
+{{- end }}
+{{- range $name, $store := $persistence.datastores }}
+{{- range $kind, $options := $store }}
+{{- if $options.existingSecret }}
+{{- $_ := set $options "password" (printf "${%s}" (include "meridian.passwordVariable" $name)) }}
+{{- else if $options.password }}
+{{- $_ := set $options "password" (replace "$" "$$" $options.password) }}
+{{- end }}
+{{- $_ := set $store $kind (omit $options "existingSecret" "secretKey" "createDatabase" "manageSchema") }}
+{{- end }}
+{{- end -}}
+persistence: {{- toYaml $persistence | nindent 2 }}
+{{- end }}
+
+{{- define "meridian.keyPair" -}}
+certFile: /etc/meridian/{{ . }}/tls.crt, keyFile: /etc/meridian/{{ . }}/tls.key
+{{- end }}
+
+{{- define "meridian.mutualTls" -}}
+{ {{ include "meridian.keyPair" . }}, requireClientAuth: true, clientCaFiles: [/etc/meridian/{{ . }}/ca.crt] }
+{{- end }}
+
+{{- define "meridian.config" -}}
+{{- $server := .Values.server -}}
+log: { level: {{ quote $server.config.logLevel }}, format: json }
+{{ include "meridian.persistence" . }}
+global:
+  membership: { broadcastAddress: "${POD_IP}" }
+  authorization: {{ toJson $server.config.authorization }}
+  metrics:
+    prometheus: { listenAddress: "${BIND_ON_IP:-0.0.0.0}:9090" }
+  tls:
+    {{- if $server.tls.internode }}
+    internode:
+      server: {{ include "meridian.mutualTls" "internode" }}
+      client: { serverName: internode, rootCaFiles: [/etc/meridian/internode/ca.crt] }
+    {{- end }}
+    {{- if $server.tls.frontend.requireClientAuth }}
+    frontend:
+      server: {{ include "meridian.mutualTls" "frontend" }}
+    {{- else if $server.tls.frontend }}
+    frontend:
+      server: { {{ include "meridian.keyPair" "frontend" }} }
+    {{- end }}
+    {{- if $server.tls.peer }}
+    peer:
+      server: {{ include "meridian.mutualTls" "peer" }}
+    remoteClusters:
+      "*":
+        client: { {{ include "meridian.keyPair" "peer" }}, rootCaFiles: [/etc/meridian/peer/ca.crt] }
+    {{- end }}
+services:
+  frontend:
+    rpc:
+      bindOnIP: ${BIND_ON_IP:-0.0.0.0}
+      httpPort: 7243
+      {{- if $server.tls.peer }}
+      peerPort: 7237
+      {{- end }}
+  {{- range list "history" "matching" "worker" }}
+  {{ . }}: { rpc: { bindOnIP: "${POD_IP}" } }
+  {{- end }}
+clusterMetadata: {{ toJson $server.config.clusterMetadata }}
+dcRedirectionPolicy: {{ toJson $server.config.dcRedirectionPolicy }}
+archival: {{ toJson $server.archival }}
+namespaceDefaults: {{ toJson $server.namespaceDefaults }}
+dynamicConfigClient: { filepath: /etc/meridian/settings/settings.yaml }
+{{- end }}

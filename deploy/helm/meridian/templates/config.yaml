@@ -1,0 +1,12 @@
+# A secret, because the configuration may contain passwords.
+apiVersion: v1
+kind: Secret
+metadata: {{- include "meridian.metadata" (list . "config") | nindent 2 }}
+stringData:
+  meridian.yaml: | {{- include "meridian.config" . | nindent 4 }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata: {{- include "meridian.metadata" (list . "settings") | nindent 2 }}
+data:
+  settings.yaml: | {{- toYaml .Values.server.dynamicConfig | nindent 4 }}

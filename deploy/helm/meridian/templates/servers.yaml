@@ -1,0 +1,90 @@
+{{- $server := .Values.server }}
+{{- $all := list "frontend" "history" "matching" "worker" }}
+{{- range $service := $server.singleProcess | ternary (list "frontend") $all }}
+{{- $values := deepCopy $server }}
+{{- range $key, $value := get $server $service }}
+{{- $_ := set $values $key $value }}
+{{- end }}
+{{- $labels := include "meridian.labels" (list $ $service) }}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {{- include "meridian.metadata" (list $ $service) | nindent 2 }}
+spec:
+  replicas: {{ $values.replicaCount }}
+  minReadySeconds: {{ $values.minReadySeconds }}
+  strategy:
+    rollingUpdate: { maxSurge: 1, maxUnavailable: 0 }
+  selector:
+    matchLabels: {{- $labels | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- merge (fromYaml $labels) (dict "meridian/server" "true") $values.podLabels | toYaml | nindent 8 }}
+      annotations: {{- merge (dict "checksum/config" (include "meridian.config" $ | sha256sum)) $values.podAnnotations | toYaml | nindent 8 }}
+    spec:
+      {{- include "meridian.pod" $ | nindent 6 }}
+      {{- pick $values "nodeSelector" "tolerations" "affinity" "topologySpreadConstraints" | toYaml | nindent 6 }}
+      serviceAccountName: {{ include "meridian.serviceAccount" $ }}
+      # 5 s to leave the load balancers, 20 s to drain, and a margin.
+      terminationGracePeriodSeconds: 35
+      containers:
+        - name: meridian
+          {{- include "meridian.container" $ | nindent 10 }}
+          args:
+            - server
+            - --config=/etc/meridian/config/meridian.yaml
+            - --services={{ $server.singleProcess | ternary (join "," $all) $service }}
+          env: {{- include "meridian.env" $ | nindent 12 }}
+          resources: {{ toJson $values.resources }}
+          ports:
+            - { name: metrics, containerPort: 9090 }
+          {{- if eq $service "frontend" }}
+            - { name: grpc, containerPort: 7233 }
+            - { name: peer, containerPort: 7237 }
+            - { name: http, containerPort: 7243 }
+          lifecycle:
+            preStop: { sleep: { seconds: 5 } }
+          {{- end }}
+          startupProbe:
+            httpGet: { path: /health/live, port: metrics }
+            periodSeconds: 2
+            failureThreshold: 150
+          livenessProbe:
+            httpGet: { path: /health/live, port: metrics }
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: { path: /health/ready, port: metrics }
+            periodSeconds: 5
+            timeoutSeconds: 3
+          volumeMounts:
+            - { name: config, mountPath: /etc/meridian/config }
+            - { name: settings, mountPath: /etc/meridian/settings }
+            {{- range $group, $tls := omit $server.tls "operator" }}
+            {{- if $tls }}
+            - { name: {{ $group }}, mountPath: /etc/meridian/{{ $group }} }
+            {{- end }}
+            {{- end }}
+            {{- range $server.additionalVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
+      volumes:
+        - { name: config, secret: { secretName: {{ include "meridian.name" $ }}-config } }
+        - { name: settings, configMap: { name: {{ include "meridian.name" $ }}-settings } }
+        {{- range $group, $tls := omit $server.tls "operator" }}
+        {{- if $tls }}
+        - { name: {{ $group }}, secret: { secretName: {{ include "meridian.tlsSecret" (list $ $group) }} } }
+        {{- end }}
+        {{- end }}
+        {{- range $server.additionalVolumes }}
+        - {{ toJson . }}
+        {{- end }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {{- include "meridian.metadata" (list $ $service) | nindent 2 }}
+spec:
+  {{- $values.podDisruptionBudget | default (dict "maxUnavailable" 1) | toYaml | nindent 2 }}
+  selector:
+    matchLabels: {{- $labels | nindent 6 }}
+{{- end }}

@@ -1,0 +1,35 @@
+{{- $frontend := .Values.server.frontend }}
+apiVersion: v1
+kind: Service
+metadata: {{- include "meridian.metadata" (list . "frontend") | nindent 2 }}
+  annotations: {{ toJson $frontend.service.annotations }}
+spec:
+  type: {{ $frontend.service.type }}
+  selector: {{- include "meridian.labels" (list . "frontend") | nindent 4 }}
+  ports:
+    - { name: grpc, port: {{ $frontend.service.port }}, targetPort: grpc }
+    - { name: http, port: {{ $frontend.service.httpPort }}, targetPort: http }
+{{- if .Values.server.tls.peer }}
+---
+apiVersion: v1
+kind: Service
+metadata: {{- include "meridian.metadata" (list . "peer") | nindent 2 }}
+  annotations: {{ toJson $frontend.peerService.annotations }}
+spec:
+  type: {{ $frontend.peerService.type }}
+  selector: {{- include "meridian.labels" (list . "frontend") | nindent 4 }}
+  ports:
+    - { name: peer, port: {{ $frontend.peerService.port }}, targetPort: peer }
+{{- end }}
+---
+apiVersion: v1
+kind: Service
+metadata: {{- include "meridian.metadata" (list . "metrics") | nindent 2 }}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/instance: {{ quote .Release.Name }}
+    meridian/server: "true"
+  ports:
+    - { name: metrics, port: 9090, targetPort: metrics }

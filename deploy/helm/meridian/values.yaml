@@ -1,0 +1,96 @@
+# One release is one cluster. No value selects the active cluster of a namespace.
+fullnameOverride: ""
+imagePullSecrets: []
+serviceAccount:
+  create: false
+  name: ""
+  extraAnnotations: {}
+
+server:
+  image:
+    # Required. Build it from docs/samples/container/Dockerfile.
+    repository: ""
+    # Defaults to the chart's appVersion.
+    tag: ""
+    pullPolicy: IfNotPresent
+  # Run all four services in each pod, with the settings of `frontend`.
+  singleProcess: false
+
+  # Each service can override the keys in this group.
+  replicaCount: 1
+  minReadySeconds: 5
+  resources:
+    requests: { cpu: 100m, memory: 256Mi }
+    limits: { memory: 1Gi }
+  podAnnotations: {}
+  podLabels: {}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+  topologySpreadConstraints: []
+  # Without minAvailable or maxUnavailable, one pod may be unavailable.
+  podDisruptionBudget: {}
+
+  frontend:
+    service: { type: ClusterIP, port: 7233, httpPort: 7243, annotations: {} }
+    # For other clusters and operators. It exists if tls.peer is set.
+    peerService: { type: ClusterIP, port: 7237, annotations: {} }
+  history: {}
+  matching: {}
+  worker: {}
+
+  # These also apply to the schema job.
+  securityContext: { runAsUser: 1000, fsGroup: 1000 }
+  additionalEnv: []
+  additionalVolumes: []
+  additionalVolumeMounts: []
+
+  # The keys are those of docs/reference/configuration.md.
+  config:
+    logLevel: info
+    persistence:
+      # Cannot be changed later.
+      numHistoryShards: 16
+      defaultStore: default
+      # Required. `existingSecret` and `secretKey` (default: password) can replace `password`.
+      datastores: {}
+    clusterMetadata: {}
+    dcRedirectionPolicy: {}
+    authorization: {}
+  archival: {}
+  namespaceDefaults: {}
+  # Live settings. A change restarts no pod.
+  dynamicConfig: {}
+
+  # Each entry takes `secretName`, an existing secret with tls.crt, tls.key and ca.crt, or a
+  # cert-manager `issuerRef` with optional `dnsNames` and `ipAddresses`.
+  tls:
+    # Between the pods, with the DNS name `internode`. Give it its own CA: it grants full access.
+    internode: {}
+    # For clients. Set requireClientAuth for mutual TLS.
+    frontend: {}
+    # Between clusters, with the cluster's name as a DNS name.
+    peer: {}
+    # A client certificate for operators, from the same CA as `peer`.
+    operator: {}
+
+  metrics:
+    serviceMonitor: { enabled: false, interval: 15s, additionalLabels: {} }
+    # docsUrl is where your copy of the docs folder is served.
+    prometheusRule: { enabled: false, docsUrl: docs, additionalLabels: {} }
+
+schema:
+  enabled: true
+  # Without hooks, new pods restart until the job has finished.
+  useHelmHooks: true
+  jobAnnotations: {}
+
+# Temporal's Web UI. With tls.frontend, set its TEMPORAL_TLS_* variables in additionalEnv.
+web:
+  enabled: false
+  replicaCount: 1
+  image: { repository: temporalio/ui, tag: latest, pullPolicy: IfNotPresent }
+  resources: {}
+  additionalEnv: []
+
+extraObjects: []

@@ -1,0 +1,120 @@
+"""Installs the chart's example pair, and checks that no Helm operation undoes an operator's action."""
+
+import json
+import subprocess
+from functools import partial
+from pathlib import Path
+
+from harness import (
+    DEPLOY,
+    LOGS,
+    get,
+    meridian,
+    run,
+    run_workflows,
+    sandbox,
+    stop,
+    switch_over,
+    wait_for,
+)
+from kube import Kubernetes
+from stores import postgres_server
+
+CHART = DEPLOY / "helm/meridian"
+
+
+class Release:
+    def __init__(self, kube: Kubernetes, name: str, subnet: str, values: str) -> None:
+        self.kube, self.name, self.subnet = kube, name, subnet
+        self.values = [
+            "-f",
+            str(CHART / f"examples/{name}.yaml"),
+            f"--set=server.image.repository=meridian,server.config.persistence.numHistoryShards=2,{values}",
+        ]
+        self.pods: list[subprocess.Popen[bytes]] = []
+        self.hosts = f"{subnet}.1 meridian.{name}.example.com {name}-meridian-peer\n127.0.0.1 db.{name}.example.com\n"
+        run("helm", "lint", "--strict", CHART, *self.values)
+        kube.call("api/v1/namespaces", "POST", {"metadata": {"name": name}})
+        kube.create_secret(name, "meridian-database", {"password": "a: \"#'${"})
+
+    def apply(self, verb: str, *flags: str) -> None:
+        helm = self.kube.box.start(
+            "helm", "helm", verb, self.name, CHART, "-n", self.name, *self.kube.helm_flags, *self.values, *flags
+        )
+        wait_for(f"the schema job of helm {verb} {self.name}", lambda: self.kube.run_jobs(self.name, "schema"))
+        assert helm.wait(120) == 0
+        assert "unknown field" not in (LOGS / "helm.log").read_text()
+
+    def restart_pods(self) -> None:
+        for pod in self.pods:
+            stop(pod)
+        deployments = [
+            d for d in self.kube.resource(self.name, "deployments")["items"] if not d["metadata"]["name"].endswith("-web")
+        ]
+        addresses = {f"{self.subnet}.{number}": deployment for number, deployment in enumerate(deployments, 1)}
+        self.pods = [self.kube.start_pod(deployment, address) for address, deployment in addresses.items()]
+        for address, deployment in addresses.items():
+            (container,) = deployment["spec"]["template"]["spec"]["containers"]
+            ports = {port["name"]: port["containerPort"] for port in container["ports"]}
+            for kind in ("startupProbe", "livenessProbe", "readinessProbe"):
+                probe = container[kind]["httpGet"]
+                wait_for(f"{kind} of {address}", partial(get, f"http://{address}:{ports[probe['port']]}{probe['path']}"))
+
+    def operator(self, arguments: str) -> str:
+        folder = self.kube.box.folder
+        identity = folder / f"{self.name}-meridian-operator-tls"
+        tls = f"--tls-ca-path {folder}/meridian-peers.crt --tls-cert-path {identity}.crt --tls-key-path {identity}.key"
+        return meridian(f"{arguments} --address meridian.{self.name}.example.com:7237 {tls}")
+
+    def state(self) -> object:
+        return [json.loads(self.operator(f"{command} -o json")) for command in ("namespace describe -n orders", "cluster list")]
+
+
+def check_rejected_values(release: Release) -> None:
+    for value, message in [
+        ("server.config.clusterMetadata.activeCluster=west", "activeCluster"),
+        ("server.config.namespaces.create=true", "namespaces"),
+        ("server.config.persistence.datastores.default.sql.pluginName=sqlite", "pluginName"),
+        ("server.config.persistence.defaultStore=other", "datastores.other"),
+    ]:
+        result = subprocess.run(
+            ["helm", "template", str(CHART), *release.values, f"--set={value}"], capture_output=True, text=True, check=False
+        )
+        assert result.returncode != 0 and message in result.stderr, (value, result.stderr)
+
+
+def main() -> None:
+    with sandbox() as box:
+        database = box.stack.enter_context(postgres_server(box.folder, 5432))
+        kube = Kubernetes(box)
+        west = Release(kube, "west", "127.0.1", "web.enabled=true,serviceAccount.create=true")
+        east = Release(kube, "east", "127.0.2", "server.singleProcess=true,schema.useHelmHooks=false")
+        check_rejected_values(west)
+        box.mount(box.write("hosts", f"127.0.0.1 localhost\n{west.hosts}{east.hosts}"), Path("/etc/hosts"))
+        for release in (west, east):
+            database.create(release.name)
+            release.apply("install")
+            kube.issue_certificates(release.name)
+            release.restart_pods()
+        assert (len(west.pods), len(east.pods)) == (4, 1)
+        west.operator("cluster upsert --frontend-address meridian.east.example.com:7237")
+        east.operator("cluster upsert --frontend-address meridian.west.example.com:7237")
+        west.operator("namespace register -n orders --clusters west,east")
+        run_workflows("127.0.1.1:7233", "orders")
+        switch_over(west.operator, "orders")
+
+        east.operator("cluster upsert --frontend-address meridian.west.example.com:7237 --disable-replication")
+        expected = west.state(), east.state()
+        for release in (west, east):
+            release.apply("upgrade", "--set=server.image.tag=next")
+            release.restart_pods()
+        assert (west.state(), east.state()) == expected
+        run("helm", "uninstall", "west", "-n", "west", *kube.helm_flags)
+        west.apply("install")
+        west.restart_pods()
+        assert (west.state(), east.state()) == expected
+        run_workflows("127.0.2.1:7233", "orders")
+
+
+if __name__ == "__main__":
+    main()
