@@ -44,12 +44,12 @@ def cargo(*arguments: str, within: Path) -> str:
 
 
 def built() -> Path:
-    """The program of the tests, built once, from the package that this workspace depends on."""
+    """The program of the tests, built once, from the package that scenarios/sdk depends on."""
     program = SOURCE / "integ_tests"
     if program.exists():
         return program
     print(f"building the tests of {NAME}, which takes minutes", file=sys.stderr)
-    packages = json.loads(cargo("metadata", "--format-version", "1", "--locked", within=ROOT))["packages"]
+    packages = json.loads(cargo("metadata", "--format-version", "1", "--locked", within=ROOT / "scenarios/sdk"))["packages"]
     [manifest] = [Path(p["manifest_path"]) for p in packages if (p["name"], p["version"]) == ("temporalio-sdk-core", VERSION)]
     shutil.copytree(manifest.parent, SOURCE, dirs_exist_ok=True)
     (SOURCE / "Cargo.toml").write_text(manifest.read_text() + ADDED)
