@@ -25,6 +25,7 @@ def missing(what: str):
 
 
 try:
+    import deployments
     import dialogs
     import views
     from browser import Browser
@@ -100,7 +101,7 @@ def built(folder: Path) -> str:
 def run(pages: Pages, only: str) -> int:
     failed = passed = 0
     pages.load("/")
-    for case in [*views.ALL, *dialogs.ALL, views.standby]:
+    for case in [*views.ALL, *dialogs.ALL, deployments.deployments, views.standby]:
         if not re.search(only, case.__name__):
             continue
         began = time.monotonic()
