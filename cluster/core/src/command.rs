@@ -8,7 +8,7 @@ mod fields;
 use proto_ids::EventId;
 use proto_messages::temporal::api::{
     command::v1::{Command, command::Attributes as C},
-    common::v1::{Payloads, SearchAttributes},
+    common::v1::{Link, Payloads, SearchAttributes},
     enums::v1::{CommandType, WorkflowTaskFailedCause},
     protocol::v1::Message,
     sdk::v1::{EventGroupMarker, UserMetadata},
@@ -342,7 +342,17 @@ impl Write<'_, '_> {
 
     /// Writes the command's event, with what the worker attached to the command.
     pub(crate) fn write(&mut self, attributes: Attributes) -> Result<EventId, Refusal> {
+        self.write_linked(attributes, Vec::new())
+    }
+
+    /// [`Self::write`] with links on the event.
+    pub(crate) fn write_linked(
+        &mut self,
+        attributes: Attributes,
+        links: Vec<Link>,
+    ) -> Result<EventId, Refusal> {
         let mut event = self.decision.event(attributes);
+        event.links = links;
         event.user_metadata = self.user_metadata.take();
         event.event_group_markers = std::mem::take(&mut self.markers);
         self.decision.write_event(event)

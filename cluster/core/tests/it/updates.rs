@@ -10,6 +10,7 @@ use prost::Name;
 use proto_ids::Timestamp;
 use proto_messages::temporal::api::{
     command::v1::{Command, ProtocolMessageCommandAttributes, command::Attributes as C},
+    common::v1::{Link, link},
     enums::v1::{CallbackState, CommandType, WorkflowTaskFailedCause as Cause},
     history::v1::history_event::Attributes as A,
     protocol::v1::Message,
@@ -569,6 +570,18 @@ fn each_request_attaches_its_callbacks_once_until_the_update_has_ended() {
     assert_eq!(run.due(), ["a", "b"]);
     run.must(Terminate::default()).check_stored();
     assert_eq!(run.due(), ["a", "b", "c"]);
+}
+
+#[test]
+fn the_accepted_event_has_the_links_of_the_callbacks() {
+    let links = vec![Link {
+        variant: Some(link::Variant::WorkflowEvent(Default::default())),
+    }];
+    let mut request = calling_back("u", "a");
+    request.completion_callbacks[0].links = links.clone();
+    let mut run = idle();
+    run.must(request).poll().answer(vec![accept("u")]);
+    assert_eq!(run.last().links, links);
 }
 
 #[test]

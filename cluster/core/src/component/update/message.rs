@@ -228,15 +228,23 @@ fn accept(
             ..request
         }),
     };
+    // The links of the callbacks lead back to the Nexus operation that sent the update.
+    let callbacks = request
+        .iter()
+        .flat_map(|request| &request.completion_callbacks);
+    let links = callbacks
+        .flat_map(|callback| callback.links.clone())
+        .collect();
     let attributes = WorkflowExecutionUpdateAcceptedEventAttributes {
         accepted_request_message_id: request_message_id(&update_id),
         protocol_instance_id: update_id,
         accepted_request_sequencing_event_id: acceptance.accepted_request_sequencing_event_id,
         accepted_request: request,
     };
-    cx.write(Attributes::WorkflowExecutionUpdateAcceptedEventAttributes(
-        attributes,
-    ))
+    cx.write_linked(
+        Attributes::WorkflowExecutionUpdateAcceptedEventAttributes(attributes),
+        links,
+    )
     .map(|_| ())
 }
 
