@@ -13,8 +13,11 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any
 
+import temporalio.api.workflowservice.v1 as api
 from program import run_and_exit
-from temporalio.api.enums.v1 import WorkerDeploymentVersionStatus
+from temporalio.api.deployment.v1 import WorkerDeploymentOptions
+from temporalio.api.enums.v1 import WorkerDeploymentVersionStatus, WorkerVersioningMode
+from temporalio.api.taskqueue.v1 import TaskQueue
 from temporalio.client import Client
 from temporalio.common import PinnedVersioningOverride, WorkerDeploymentVersion
 from temporalio.service import RPCError, RPCStatusCode
@@ -84,6 +87,28 @@ async def roll_out(west: Client, east: Client, move: Callable[[str, str], Awaita
     await rejected(controller.delete("v1"), RPCStatusCode.FAILED_PRECONDITION, "active pollers")
 
 
+async def start_fleet(client: Client) -> None:
+    """Hundreds of first polls arrive together. None may fail, although each changes the namespace."""
+    service, names = client.workflow_service, [f"fleet-{number}" for number in range(6)]
+    polls = [
+        asyncio.create_task(service.poll_workflow_task_queue(api.PollWorkflowTaskQueueRequest(
+            namespace=client.namespace, task_queue=TaskQueue(name=f"{name}-{number}"),
+            deployment_options=WorkerDeploymentOptions(
+                deployment_name=name, build_id="v1", worker_versioning_mode=WorkerVersioningMode.WORKER_VERSIONING_MODE_VERSIONED))))
+        for name in names for number in range(50)]
+
+    async def registered() -> bool:
+        errors = [poll.exception() for poll in polls if poll.done() and poll.exception()]
+        assert not errors, errors[0]
+        requests = [api.DescribeWorkerDeploymentVersionRequest(namespace=client.namespace, version=f"{name}.v1") for name in names]
+        versions = [await service.describe_worker_deployment_version(request, retry=True) for request in requests]
+        return sum(len(version.version_task_queues) for version in versions) == len(polls)
+
+    await until(registered, "the fleet's task queues")
+    for poll in polls:
+        poll.cancel()
+
+
 async def run(binary: str, port: int) -> None:
     addresses = {"west": f"127.0.0.1:{port}", "east": f"127.0.0.1:{port + 100}"}
     west, east = [await Client.connect(address) for address in addresses.values()]
@@ -108,6 +133,7 @@ async def run(binary: str, port: int) -> None:
     await Controller(west).create("v3")
     await reaches(Controller(east), "v3", "CREATED")
     await rejected(Controller(east).describe_version("v1"), RPCStatusCode.NOT_FOUND, "not found")
+    await start_fleet(west)
 
 
 def main() -> None:

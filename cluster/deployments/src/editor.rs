@@ -40,7 +40,7 @@ pub struct Limits {
 }
 
 /// A change in progress.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Editor {
     records: Records,
     now: DeploymentStamp,

@@ -13,7 +13,8 @@ use schema_store::visibility::VisibilityStore;
 
 use crate::{
     failover_hooks::FailoverHooks, health::Readiness, limits::Limits, metrics::FrontendMetrics,
-    quota::Quota, redirect::ForwardingPolicy, remotes::RemoteFrontends,
+    quota::Quota, redirect::ForwardingPolicy, registrations::Registrations,
+    remotes::RemoteFrontends,
 };
 
 /// Information about the installation.
@@ -52,6 +53,7 @@ pub(crate) struct Host {
     pub(crate) settings: Settings,
     pub(crate) metrics: FrontendMetrics,
     pub(crate) quota: Quota,
+    pub(crate) registrations: Registrations,
     pub(crate) ids: Ids,
     pub(crate) clock: SharedClock,
 }

@@ -25,6 +25,7 @@ mod peers;
 mod quota;
 mod redirect;
 mod refusal;
+mod registrations;
 mod remotes;
 mod services;
 mod token;

@@ -118,6 +118,7 @@ impl Frontend {
             overload: deps.overload,
             metrics: FrontendMetrics::new(&deps.metrics),
             clock: deps.env.clock.clone(),
+            registrations: Default::default(),
             quota: Quota::new(deps.settings.clone(), deps.env.clock.clone()),
             settings: deps.settings,
             ids: Ids(deps.env.random),

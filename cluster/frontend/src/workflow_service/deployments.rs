@@ -10,7 +10,5 @@ mod routing;
 mod store;
 mod task_queues;
 
-pub(super) use self::{
-    registration::{Registration, after_registration},
-    store::check_available,
-};
+pub(super) use self::{registration::after_registration, store::check_available};
+pub(super) use crate::registrations::Registration;

@@ -1,5 +1,7 @@
 //! PollActivityTaskQueue. An empty answer is the default message: SDKs compare.
 
+use std::sync::Arc;
+
 use futures::{TryFutureExt, future::ready};
 use proto_messages::{
     meridian::matching::v1 as matching,
@@ -54,7 +56,7 @@ fn checked(
 ) -> Result<
     (
         matching::PollActivityTaskQueueRequest,
-        Option<Box<Registration>>,
+        Option<Arc<Registration>>,
     ),
     Status,
 > {

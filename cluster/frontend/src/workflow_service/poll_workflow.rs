@@ -1,5 +1,7 @@
 //! PollWorkflowTaskQueue. An empty answer is the default message: SDKs compare.
 
+use std::sync::Arc;
+
 use futures::{TryFutureExt, future::ready};
 use proto_messages::{
     meridian::matching::v1 as matching,
@@ -59,7 +61,7 @@ fn checked(
 ) -> Result<
     (
         matching::PollWorkflowTaskQueueRequest,
-        Option<Box<Registration>>,
+        Option<Arc<Registration>>,
     ),
     Status,
 > {

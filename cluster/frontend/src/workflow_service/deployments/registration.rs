@@ -1,5 +1,7 @@
 //! Registers a task queue with a version when a worker of that version first polls it.
 
+use std::sync::Arc;
+
 use cluster_deployments::Version;
 use cluster_rpc::status;
 use futures::FutureExt;
@@ -10,14 +12,7 @@ use proto_messages::temporal::api::{
 use tonic::Status;
 
 use super::{lifecycle, store};
-use crate::{edge::Call, frontend::Host};
-
-/// A task queue that is missing from its poller's version.
-pub(crate) struct Registration {
-    version: Version,
-    task_queue: String,
-    kind: TaskQueueType,
-}
+use crate::{edge::Call, frontend::Host, registrations::Registration};
 
 impl Registration {
     /// Returns the registration that a poll needs, if any.
@@ -26,7 +21,7 @@ impl Registration {
         version: Option<Version>,
         queue: Option<&TaskQueue>,
         kind: TaskQueueType,
-    ) -> Result<Option<Box<Self>>, Status> {
+    ) -> Result<Option<Arc<Self>>, Status> {
         let (Some(version), Some(queue)) = (version, queue) else {
             return Ok(None);
         };
@@ -42,7 +37,8 @@ impl Registration {
         }
         let is_known = call.namespace.deployments.serves(&version, name, kind);
         Ok((!is_known).then(|| {
-            Box::new(Self {
+            Arc::new(Self {
+                namespace_id: call.namespace.id.clone(),
                 version,
                 task_queue: name.clone(),
                 kind,
@@ -51,15 +47,35 @@ impl Registration {
     }
 
     /// Stores it. A poll that waits on a standby registers nothing; the first poll after a failover does.
-    pub(crate) async fn store(&self, host: &Host, call: &Call) -> Result<(), Status> {
+    pub(crate) async fn store(self: Arc<Self>, host: &Host, call: &Call) -> Result<(), Status> {
         store::check_available(host, call)?;
         if !call.namespace.is_active_in(&host.clusters.current_name()) {
             return Ok(());
         }
         let surplus = lifecycle::Surplus::find(host, call, &self.version).await?;
+        let _writer = host.registrations.wait(&self).await;
+        if let Some(namespace) = host.registry.by_id(&self.namespace_id)
+            && namespace
+                .deployments
+                .serves(&self.version, &self.task_queue, self.kind)
+        {
+            return Ok(());
+        }
+        let others = host.registrations.take(&self.namespace_id);
         store::edit(host, call, |editor| {
             surplus.delete(editor)?;
-            editor.register(&self.version, &self.task_queue, self.kind)
+            editor.register(&self.version, &self.task_queue, self.kind)?;
+            for other in &others {
+                // A registration that fails here is retried, and reported, by its own poll.
+                let mut attempt = editor.clone();
+                if attempt
+                    .register(&other.version, &other.task_queue, other.kind)
+                    .is_ok()
+                {
+                    *editor = attempt;
+                }
+            }
+            Ok(())
         })
         .await
     }
@@ -67,7 +83,7 @@ impl Registration {
 
 /// Polls after the registration. That rare path is boxed, so waiting polls have no room for it.
 pub(crate) fn after_registration<T, F>(
-    registration: Option<Box<Registration>>,
+    registration: Option<Arc<Registration>>,
     host: &Host,
     call: &Call,
     poll: impl FnOnce() -> F + Send,
