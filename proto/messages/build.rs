@@ -20,6 +20,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .boxed(".meridian.record.v1.ExecutionInfo.task_versioning")
         .boxed(".meridian.matching.v1.AddTaskRequest.directive")
         .boxed(".meridian.history.v1.ParentExecution.versioning")
+        .boxed(".meridian.history.v1.StartWorkflowExecutionRequest.operation")
         .service_generator(Box::new(Wires::default()))
         .include_file("api.rs")
         .compile_fds(prost_types::FileDescriptorSet::decode(

@@ -14,7 +14,9 @@ from servers import CACHE
 
 ATTRIBUTES = {"Word": "KEYWORD", "Number": "INT", "Tags": "KEYWORD_LIST"}
 # What is off by default on both servers, and has cases.
-SWITCHES = ["frontend.workflowRulesAPIsEnabled", "history.enableWorkflowTaskCompletionPagination", "frontend.WorkflowPauseEnabled"]
+SWITCHES = [
+    "frontend.workflowRulesAPIsEnabled", "history.enableWorkflowTaskCompletionPagination", "frontend.WorkflowPauseEnabled",
+    "nexusoperation.enableStandalone", "history.enableSignalWithStartFromWorkflow"]
 
 
 async def record(address: str, only: str) -> dict:
@@ -23,7 +25,7 @@ async def record(address: str, only: str) -> dict:
     import uuid
 
     import steps
-    from cases import batches, filters, finding, nexus, pausing, versioning  # noqa: F401
+    from cases import batches, filters, finding, nexus, operations, pausing, versioning  # noqa: F401
     from cases import activities, cli, ending, families, looking, schedules, sdk, starting, tasks  # noqa: F401
     from cases import attempts, chains, edges, resetting, standalone, updating  # noqa: F401
 

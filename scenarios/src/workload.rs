@@ -20,7 +20,7 @@ use proto_services::temporal::{
     api::operatorservice::v1::operator_service_client::OperatorServiceClient,
     server::api::adminservice::v1::admin_service_client::AdminServiceClient,
 };
-use scenarios_load::{client::Client, connect::Api};
+use scenarios_load::{client::Client, connect::Api, script::ENDPOINT};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -100,7 +100,15 @@ impl Workload {
     ) -> anyhow::Result<Self> {
         let sides = Side::all(world);
         if drill.workload.mix.contains(&Kind::Caller) {
-            add_endpoint(sides[0].client.connections(), QUEUE).await?;
+            add_endpoint(sides[0].client.connections(), ENDPOINT, QUEUE).await?;
+        }
+        if drill.workload.all_rpcs {
+            add_endpoint(
+                sides[0].client.connections(),
+                api::OPERATIONS,
+                api::OPERATIONS,
+            )
+            .await?;
         }
         let workers = Workers::start(drill, world, oracle)?;
         let traffic = Arc::new(Traffic::new(drill, sides.clone(), oracle.clone()));

@@ -153,6 +153,14 @@ impl<'a> Decision<'a> {
         Ok(())
     }
 
+    /// Returns the events that the decision has written so far.
+    pub(crate) fn written_events(&self) -> impl Iterator<Item = &HistoryEvent> {
+        self.batches
+            .iter()
+            .flat_map(|batch| &batch.events)
+            .chain(&self.events)
+    }
+
     /// Ends the current batch; the next event opens another one.
     pub(crate) fn end_batch(&mut self) {
         if !self.events.is_empty() {

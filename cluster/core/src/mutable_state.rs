@@ -164,9 +164,12 @@ impl MutableState {
             && self.execution_info.next_event_id > EventId::new(1)
     }
 
-    /// Whether workers drive the run. Schedules, batch jobs and standalone activities have no workflow tasks.
-    pub(crate) fn has_worker(&self) -> bool {
-        self.schedule.is_none() && self.batch.is_none() && self.standalone.is_none()
+    /// Whether workers drive the run. Schedules, batch jobs and standalone activities and operations have no workflow tasks.
+    pub fn has_worker(&self) -> bool {
+        self.schedule.is_none()
+            && self.batch.is_none()
+            && self.standalone.is_none()
+            && !self.is_standalone_operation()
     }
 
     /// Whether an event id is one that history holds, or that is unset.

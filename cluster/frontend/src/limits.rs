@@ -80,6 +80,11 @@ pub(crate) static STANDALONE: Key<bool> = Key::new(
     true,
     "Whether clients may start and query activities that have no workflow.",
 );
+pub(crate) static STANDALONE_NEXUS: Key<bool> = Key::new(
+    "nexusoperation.enableStandalone",
+    false,
+    "Whether clients can run Nexus operations without a workflow.",
+);
 pub(crate) static STANDALONE_OPERATED: Key<bool> = Key::new(
     "history.enableStandaloneActivityOperatorCommands",
     false,
@@ -229,6 +234,7 @@ pub(crate) static KEYS: &[&dyn AnyKey] = &[
     &CONTEXT_METADATA,
     &WORKFLOW_PAUSE,
     &STANDALONE,
+    &STANDALONE_NEXUS,
     &STANDALONE_OPERATED,
     &TIME_SKIPPING,
     &TIME_SKIPS,

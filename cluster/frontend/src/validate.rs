@@ -14,6 +14,7 @@ mod policy;
 mod queue;
 mod schedule;
 mod standalone;
+pub(crate) mod standalone_operation;
 mod start;
 mod time_skipping;
 mod versioning;

@@ -42,6 +42,8 @@ mod signal;
 mod signal_with_start;
 mod standalone;
 mod standalone_list;
+mod standalone_operation;
+mod standalone_operation_list;
 mod start;
 mod sticky;
 mod system;

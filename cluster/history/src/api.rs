@@ -20,6 +20,7 @@ pub mod reset;
 pub mod schedule;
 pub mod signal;
 pub mod standalone;
+pub mod standalone_operation;
 pub mod start;
 pub mod terminate;
 pub mod time_skipping;

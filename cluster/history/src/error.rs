@@ -67,6 +67,9 @@ pub fn status(error: HistoryError, key: &RunKey) -> Status {
         }
         _ => {}
     }
+    if let (HistoryError::NoRun, Some(id)) = (&error, key.workflow_id.operation_id()) {
+        return statuses::not_found(format!("operation not found for ID: {id}"));
+    }
     match error {
         HistoryError::Refused(refusal) => refused(refusal),
         HistoryError::NoRun if key.run_id.is_empty() => {

@@ -160,5 +160,8 @@ serve! {
     describe_activity_execution(DescribeActivityExecutionRequest, timeout) -> public::DescribeActivityExecutionResponse,
         api::standalone::describe;
     end_activity_execution(EndActivityExecutionRequest) -> Empty, api::standalone::end;
+    describe_standalone_operation(DescribeStandaloneOperationRequest, timeout) -> public::DescribeNexusOperationExecutionResponse,
+        api::standalone_operation::describe;
+    end_standalone_operation(EndStandaloneOperationRequest) -> Empty, api::standalone_operation::end;
     rebuild_tasks(RebuildTasksRequest) -> Empty, api::admin::rebuild_tasks;
 }

@@ -84,6 +84,13 @@ pub static CALLBACK_RETRY_MAX: Key<Duration> = Key::new(
 )
 .if_zero(FOREVER);
 
+/// Enables the system Nexus endpoint.
+pub static SIGNAL_WITH_START_FROM_WORKFLOW: Key<bool> = Key::new(
+    "history.enableSignalWithStartFromWorkflow",
+    false,
+    "Whether workflows can call signal-with-start through the system Nexus endpoint.",
+);
+
 /// The time for one call to a Nexus handler.
 pub static NEXUS_TIMEOUT: Key<Duration> = Key::new(
     "component.nexusoperations.request.timeout",
@@ -173,6 +180,7 @@ pub static SETTINGS: &[&dyn AnyKey] = &[
     &CALLBACK_TIMEOUT,
     &CALLBACK_RETRY_FIRST,
     &CALLBACK_RETRY_MAX,
+    &SIGNAL_WITH_START_FROM_WORKFLOW,
     &NEXUS_TIMEOUT,
     &NEXUS_RETRY_FIRST,
     &NEXUS_RETRY_MAX,

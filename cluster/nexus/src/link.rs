@@ -19,6 +19,7 @@ use crate::header::{escaped, parameter, segments};
 const HEADER: &str = "nexus-link";
 const TO_EVENT: &str = "temporal.api.common.v1.Link.WorkflowEvent";
 const TO_ACTIVITY: &str = "temporal.api.common.v1.Link.Activity";
+const TO_OPERATION: &str = "temporal.api.common.v1.Link.NexusOperation";
 
 /// Links that an event takes from a handler, and the bytes of each: what a client's request may have.
 const KEPT_MAX: usize = 10;
@@ -41,6 +42,24 @@ pub fn to_request(namespace: &str, run: &RunKey, kind: EventType, request_id: &s
         run,
         &format!("eventType={kind:?}&referenceType=RequestIdReference&requestID={id}"),
     )
+}
+
+/// Returns the link to a run's Nexus operation: to the standalone operation, or else to the event
+/// that scheduled it.
+pub fn to_operation(namespace: &str, run: &RunKey, scheduled_event_id: i64) -> Link {
+    let Some(id) = run.workflow_id.operation_id() else {
+        return to_event(
+            namespace,
+            run,
+            EventType::NexusOperationScheduled,
+            scheduled_event_id,
+        );
+    };
+    let [namespace, id, run] = [namespace, id, run.run_id.as_str()].map(escaped);
+    Link {
+        url: format!("temporal:///namespaces/{namespace}/nexus-operations/{id}/{run}/details"),
+        r#type: TO_OPERATION.to_owned(),
+    }
 }
 
 fn to_history(namespace: &str, run: &RunKey, query: &str) -> Link {

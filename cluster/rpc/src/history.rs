@@ -194,6 +194,9 @@ by_workflow! {
     describe_activity_execution(DescribeActivityExecutionRequest) -> api::DescribeActivityExecutionResponse,
         |r| of(&r.execution);
     end_activity_execution(EndActivityExecutionRequest) -> Empty, |r| of(&r.execution);
+    describe_standalone_operation(DescribeStandaloneOperationRequest) -> api::DescribeNexusOperationExecutionResponse,
+        |r| of(&r.execution);
+    end_standalone_operation(EndStandaloneOperationRequest) -> Empty, |r| of(&r.execution);
     update_schedule(UpdateScheduleRequest) -> Empty,
         |r| of(&r.execution);
     patch_schedule(PatchScheduleRequest) -> Empty,

@@ -47,6 +47,12 @@ impl Clusters {
             .min()
     }
 
+    /// Whether this cluster and the namespace's Meridian peers have reached `level`.
+    pub fn all_reached(&self, namespace: &Namespace, level: FormatLevel) -> bool {
+        let peers = self.lowest_peer_level(namespace);
+        level <= self.format_level() && peers.is_none_or(|lowest| level <= lowest)
+    }
+
     /// Stores the release that a remote cluster announced, if it differs from the known one.
     ///
     /// A write that conflicts with another host's is dropped; the caller polls again.

@@ -187,6 +187,25 @@ impl WorkflowId {
     /// What the workflow id of a standalone activity's run has before the activity's id. No workflow may begin so.
     pub const ACTIVITY_PREFIX: &str = "temporal-sys-activity:";
 
+    /// The prefix of the workflow id of a standalone Nexus operation's runs.
+    pub const OPERATION_PREFIX: &str = "temporal-sys-nexus-operation:";
+
+    /// Returns the prefix of `id` if it is reserved for standalone activities or operations.
+    pub fn reserved_prefix(id: &str) -> Option<&'static str> {
+        let reserved = [Self::ACTIVITY_PREFIX, Self::OPERATION_PREFIX];
+        reserved.into_iter().find(|prefix| id.starts_with(prefix))
+    }
+
+    /// Returns the workflow id of a standalone Nexus operation's runs.
+    pub fn of_operation(operation_id: &str) -> Self {
+        Self::new(format!("{}{operation_id}", Self::OPERATION_PREFIX))
+    }
+
+    /// The inverse of [`Self::of_operation`].
+    pub fn operation_id(&self) -> Option<&str> {
+        self.as_str().strip_prefix(Self::OPERATION_PREFIX)
+    }
+
     /// That of a standalone activity's runs.
     pub fn of_activity(activity_id: &str) -> Self {
         Self::new(format!("{}{activity_id}", Self::ACTIVITY_PREFIX))

@@ -13,6 +13,7 @@ mod names;
 pub mod nexus;
 pub mod schedule;
 pub mod standalone;
+pub mod standalone_operation;
 pub mod time;
 mod token;
 

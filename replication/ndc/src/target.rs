@@ -20,7 +20,7 @@ pub enum Relation {
     SameChain,
     /// It is a workflow that was started separately under the same id.
     OtherWorkflow,
-    /// It is a schedule or a standalone activity that was created separately under the same id.
+    /// It is a schedule or a standalone activity or operation that was created separately under the same id.
     OtherResource,
 }
 
@@ -39,7 +39,7 @@ impl Relation {
     /// Relates two runs of a workflow id by the first runs of their chains.
     pub fn of(workflow_id: &str, source_first_run_id: &str, target_first_run_id: &str) -> Self {
         let is_resource = workflow_id.starts_with(schedule::ID_PREFIX)
-            || workflow_id.starts_with(WorkflowId::ACTIVITY_PREFIX);
+            || WorkflowId::reserved_prefix(workflow_id).is_some();
         if source_first_run_id == target_first_run_id || mutant::is(Mutant::UnrelatedRunTerminated)
         {
             Self::SameChain

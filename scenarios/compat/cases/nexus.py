@@ -4,17 +4,25 @@ import asyncio
 import base64
 import json
 
-from steps import application_failure, case, command, complete, payload, payloads
+from steps import Steps, application_failure, case, command, complete, payload, payloads
+
+
+def endpoint_of(t: Steps) -> str:
+    return f"{t.namespace}-{t.name}".replace("_", "-")
+
+
+async def create_endpoint(t: Steps) -> None:
+    """Creates the endpoint that leads to the case's queue."""
+    await t.call("CreateNexusEndpoint", quiet=True, spec={"name": endpoint_of(t), "target": {"worker": {"namespace": t.namespace, "taskQueue": t.name}}})
+    # Until every service of a Temporal Server has heard of it.
+    await asyncio.sleep(2)
 
 
 async def scheduled(t, **more) -> None:
     """Starts a workflow that schedules an operation, whose handler is on the case's queue."""
-    endpoint = f"{t.namespace}-{t.name}".replace("_", "-")
-    await t.call("CreateNexusEndpoint", quiet=True, spec={"name": endpoint, "target": {"worker": {"namespace": t.namespace, "taskQueue": t.name}}})
-    # Until every service of a Temporal Server has heard of it.
-    await asyncio.sleep(2)
+    await create_endpoint(t)
     await t.start(workflowRunTimeout="80s")
-    await t.turn(command("ScheduleNexusOperation", endpoint=endpoint, service="bank", operation="pay", **more))
+    await t.turn(command("ScheduleNexusOperation", endpoint=endpoint_of(t), service="bank", operation="pay", **more))
 
 
 async def asked(t) -> tuple[str, dict]:

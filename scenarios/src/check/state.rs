@@ -16,7 +16,8 @@ use proto_messages::temporal::api::{
     taskqueue::v1::TaskQueueConfig,
     workflowservice::v1::{
         DescribeActivityExecutionResponse, DescribeBatchOperationResponse,
-        DescribeNamespaceResponse, DescribeScheduleResponse, DescribeWorkflowExecutionResponse,
+        DescribeNamespaceResponse, DescribeNexusOperationExecutionResponse,
+        DescribeScheduleResponse, DescribeWorkflowExecutionResponse,
         list_worker_deployments_response::WorkerDeploymentSummary,
     },
 };
@@ -39,6 +40,8 @@ pub(crate) struct ClusterState {
     pub(crate) workflows: BTreeMap<RunKey, DescribeWorkflowExecutionResponse>,
     /// Standalone activities.
     pub(crate) activities: BTreeMap<RunKey, DescribeActivityExecutionResponse>,
+    /// Standalone Nexus operations.
+    pub(crate) operations: BTreeMap<RunKey, DescribeNexusOperationExecutionResponse>,
     pub(crate) schedules: BTreeMap<String, DescribeScheduleResponse>,
     pub(crate) batches: BTreeMap<String, DescribeBatchOperationResponse>,
 }
@@ -70,6 +73,12 @@ impl ClusterState {
                 started.last_worker_identity.clear();
             }
         }
+        for operation in self.operations.values_mut() {
+            operation.long_poll_token.clear();
+            if let Some(info) = &mut operation.info {
+                (info.state_transition_count, info.state_size_bytes) = (0, 0);
+            }
+        }
         for activity in self.activities.values_mut() {
             // The token encodes the transition count.
             activity.long_poll_token.clear();
@@ -85,7 +94,10 @@ impl ClusterState {
     }
 
     fn objects(&self) -> usize {
-        let executions = self.workflows.len() + self.activities.len() + self.batches.len();
+        let executions = self.workflows.len()
+            + self.activities.len()
+            + self.operations.len()
+            + self.batches.len();
         let settings = self.rules.len() + self.endpoints.len() + self.task_queues.len();
         1 + executions + settings + self.schedules.len() + self.deployments.len()
     }
@@ -123,6 +135,7 @@ fn differences(a: &ClusterState, b: &ClusterState) -> Vec<String> {
     diff.map("Nexus endpoint", &a.endpoints, &b.endpoints);
     diff.map("task queue", &a.task_queues, &b.task_queues);
     diff.map("standalone activity", &a.activities, &b.activities);
+    diff.map("standalone operation", &a.operations, &b.operations);
     diff.map("deployment", &a.deployments, &b.deployments);
     diff.map("schedule", &a.schedules, &b.schedules);
     diff.map("batch operation", &a.batches, &b.batches);

@@ -16,11 +16,14 @@ use proto_messages::temporal::api::{
     taskqueue::v1::{TaskQueue, TaskQueueConfig},
     workflowservice::v1::{
         DescribeActivityExecutionRequest, DescribeActivityExecutionResponse,
-        DescribeBatchOperationRequest, DescribeBatchOperationResponse, DescribeScheduleRequest,
-        DescribeScheduleResponse, DescribeTaskQueueRequest, DescribeWorkflowExecutionRequest,
-        DescribeWorkflowExecutionResponse, ListActivityExecutionsRequest,
-        ListBatchOperationsRequest, ListSchedulesRequest, ListWorkerDeploymentsRequest,
-        ListWorkflowRulesRequest, list_worker_deployments_response::WorkerDeploymentSummary,
+        DescribeBatchOperationRequest, DescribeBatchOperationResponse,
+        DescribeNexusOperationExecutionRequest, DescribeNexusOperationExecutionResponse,
+        DescribeScheduleRequest, DescribeScheduleResponse, DescribeTaskQueueRequest,
+        DescribeWorkflowExecutionRequest, DescribeWorkflowExecutionResponse,
+        ListActivityExecutionsRequest, ListBatchOperationsRequest,
+        ListNexusOperationExecutionsRequest, ListSchedulesRequest, ListWorkerDeploymentsRequest,
+        ListWorkflowRulesRequest, PollNexusOperationExecutionRequest,
+        list_worker_deployments_response::WorkerDeploymentSummary,
     },
 };
 use scenarios_load::{client::execution, connect::local};
@@ -51,6 +54,11 @@ pub(crate) async fn cluster_state(
     });
     Ok(ClusterState {
         cluster: side.cluster.clone(),
+        // First, because it waits.
+        operations: describe_all(&operation_ids(side).await?, |run| {
+            closed_operation(side, run)
+        })
+        .await?,
         namespace: world::describe(side.client.connections()).await?,
         search_attributes: attributes.await?,
         rules: rules(side).await?,
@@ -161,6 +169,52 @@ async fn activity(
         side.api().describe_activity_execution(r).await
     })
     .await
+}
+
+async fn operation_ids(side: &Side) -> Result<BTreeSet<RunKey>, Status> {
+    let listed = all_pages(async |next_page_token| {
+        let request = ListNexusOperationExecutionsRequest {
+            namespace: NAMESPACE.to_owned(),
+            next_page_token,
+            ..Default::default()
+        };
+        let rpc = async |r| side.api().list_nexus_operation_executions(r).await;
+        let page = read(request, rpc).await?;
+        Ok((page.operations, page.next_page_token))
+    });
+    let listed = match listed.await {
+        // The feature is off by default.
+        Err(status) if status.code() == Code::Unimplemented => Vec::new(),
+        outcome => outcome?,
+    };
+    Ok(listed
+        .into_iter()
+        .map(|o| (o.operation_id, o.run_id))
+        .collect())
+}
+
+/// Waits for the operation to close, because the description of an open one keeps changing.
+async fn closed_operation(
+    side: &Side,
+    (operation_id, run_id): RunKey,
+) -> Result<DescribeNexusOperationExecutionResponse, Status> {
+    let request = PollNexusOperationExecutionRequest {
+        namespace: NAMESPACE.to_owned(),
+        operation_id: operation_id.clone(),
+        run_id: run_id.clone(),
+        ..Default::default()
+    };
+    let rpc = async |r| side.api().poll_nexus_operation_execution(r).await;
+    read(request, rpc).await?;
+    let request = DescribeNexusOperationExecutionRequest {
+        namespace: NAMESPACE.to_owned(),
+        operation_id,
+        run_id,
+        include_outcome: true,
+        ..Default::default()
+    };
+    let rpc = async |r| side.api().describe_nexus_operation_execution(r).await;
+    read(request, rpc).await
 }
 
 async fn schedule_ids(side: &Side) -> Result<BTreeSet<String>, Status> {

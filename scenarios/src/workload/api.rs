@@ -16,6 +16,7 @@ macro_rules! rpc {
 mod activities;
 mod deployments;
 mod namespace;
+mod operations;
 mod schedules;
 mod standalone;
 mod workflows;
@@ -55,11 +56,15 @@ use crate::{
 pub(crate) const PARKED: &str = "parked-";
 
 /// The live settings that enable the optional RPCs.
-pub(crate) const FEATURE_SETTINGS: [&str; 3] = [
+pub(crate) const FEATURE_SETTINGS: [&str; 4] = [
     "frontend.WorkflowPauseEnabled",
     "frontend.workflowRulesAPIsEnabled",
     "history.enableStandaloneActivityOperatorCommands",
+    "nexusoperation.enableStandalone",
 ];
+
+/// The endpoint of standalone Nexus operations, and its task queue.
+pub(super) const OPERATIONS: &str = "operations";
 
 /// The interval between rounds.
 const ROUND: Duration = Duration::from_secs(2);
@@ -94,6 +99,8 @@ pub(super) async fn run(traffic: Arc<Traffic>, client: usize, home: usize) {
                 Box::pin(activities::change_shared(&caller)),
                 Box::pin(standalone::operate(&caller)),
                 Box::pin(standalone::change_shared(&caller)),
+                Box::pin(operations::operate(&caller)),
+                Box::pin(operations::change_shared(&caller)),
                 Box::pin(workflows::operate(&caller)),
                 Box::pin(workflows::start_shared_child(&caller)),
                 Box::pin(workflows::replace_shared(&caller)),

@@ -25,7 +25,7 @@ use proto_services::meridian::replication::v1::replication_extension_service_cli
 use proto_services::temporal::api::operatorservice::v1::operator_service_client::OperatorServiceClient;
 use scenarios_load::{
     connect::{Connections, local, timed},
-    script::{ENDPOINT, SEARCH_ATTRIBUTE},
+    script::SEARCH_ATTRIBUTE,
 };
 use tokio::time::Instant;
 use tonic::{Code, Status};
@@ -164,9 +164,10 @@ pub(crate) async fn add_keyword(connections: &Connections, name: &str) -> anyhow
     .context("cannot add the search attribute")
 }
 
-/// Makes the Nexus endpoint of scripts, which leads to a task queue of the namespace.
+/// Creates a Nexus endpoint that leads to a task queue of the namespace.
 pub(crate) async fn add_endpoint(
     connections: &Connections,
+    name: &str,
     task_queue: &str,
 ) -> anyhow::Result<()> {
     let worker = Worker {
@@ -178,7 +179,7 @@ pub(crate) async fn add_endpoint(
     });
     let request = CreateNexusEndpointRequest {
         spec: Some(EndpointSpec {
-            name: ENDPOINT.to_owned(),
+            name: name.to_owned(),
             description: None,
             target,
         }),

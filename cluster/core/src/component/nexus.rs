@@ -9,7 +9,10 @@ mod describe;
 mod record;
 mod replica;
 mod schedule;
+pub(crate) mod standalone;
+mod standalone_view;
 mod state;
+pub mod system;
 mod tasks;
 
 use proto_ids::EventId;

@@ -5,7 +5,7 @@ use proto_messages::temporal::api::enums::v1::WorkflowTaskFailedCause;
 use super::Request;
 use crate::{
     DecisionContext, Durability, MutableState, Refusal, Transition,
-    component::{standalone, workflow_task},
+    component::{nexus, standalone, workflow_task},
     decision::Decision,
 };
 
@@ -85,8 +85,10 @@ impl MutableState {
 
 fn decide(mut decision: Decision<'_>, request: Request) -> Result<Transition, Refusal> {
     let attempt = decision.ms.standalone_attempt();
+    let operation = nexus::standalone::pending(&decision);
     (request.0)(&mut decision)?;
     standalone::settle(&mut decision, attempt)?;
+    nexus::standalone::settle(&mut decision, operation)?;
     workflow_task::limit_buffer(&mut decision)?;
     decision.convert_speculative_if_changed()?;
     decision.skip_time()?;

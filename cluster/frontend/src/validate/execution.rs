@@ -29,12 +29,11 @@ pub(crate) fn workflow_id(id: &str, limits: Limits<'_>) -> Checked {
 /// The workflow id of a run that is to be started.
 pub(super) fn new_id(field: &str, id: &str, limits: Limits<'_>) -> Checked {
     identifier(field, id, limits)?;
-    let prefix = WorkflowId::ACTIVITY_PREFIX;
-    match id.starts_with(prefix) {
-        true => refuse(format!(
+    match WorkflowId::reserved_prefix(id) {
+        Some(prefix) => refuse(format!(
             "{field} cannot start with reserved prefix {prefix}"
         )),
-        false => Ok(()),
+        None => Ok(()),
     }
 }
 

@@ -145,7 +145,7 @@ fn timeouts(request: &mut StartActivityExecutionRequest) -> Checked {
     Ok(())
 }
 
-fn length(what: &str, id: &str, limits: Limits<'_>) -> Checked {
+pub(super) fn length(what: &str, id: &str, limits: Limits<'_>) -> Checked {
     let (length, most) = (id.len(), limits.get(&limits::ID_LENGTH));
     if length > most {
         return refuse(format!(

@@ -237,7 +237,8 @@ pub(crate) fn described(host: &Host, namespace: &Namespace) -> DescribeNamespace
         reported_problems_search_attribute: limits.get(&limits::PROBLEMS_TO_REPORT) > 0,
         standalone_activities: has_standalone,
         standalone_activity_start_delay: has_standalone,
-        standalone_nexus_operation: const { capability("standalone_nexus_operation") },
+        standalone_nexus_operation: const { capability("standalone_nexus_operation") }
+            && limits.is_on(&limits::STANDALONE_NEXUS),
         standalone_activity_operator_commands: has_standalone
             && limits.is_on(&limits::STANDALONE_OPERATED),
         ..Default::default()

@@ -34,6 +34,8 @@ macro_rules! identified {
     };
 }
 
+pub(super) use identified;
+
 impl Serve for StartActivityExecutionRequest {
     identified!();
 

@@ -27,35 +27,49 @@ pub async fn describe(
 ) -> Result<DescribeActivityExecutionResponse, Status> {
     let key = api::run_key(&request.namespace_id, request.execution.as_ref())?;
     let wanted = api::required(request.request)?;
-    check_token(&wanted.long_poll_token, &key)?;
-    let until = engine.long_poll_until(timeout);
-    let shard = engine.shard_of(&key).await?;
-    let found = shard.read(&key, |ms| ms.key.clone()).await;
-    let run = found.map_err(|e| error::status(e.into(), &key))?;
-    let look = |ms: &MutableState| {
+    let describe = |ms: &MutableState| {
         let mut told = ms.describe_activity(&wanted, engine.now())?;
         told.long_poll_token = token(ms);
         let is_early = request.waits_for_end && ms.is_running();
-        Some((!is_early && told.long_poll_token != wanted.long_poll_token).then_some(told))
+        Some((!is_early).then_some(told))
     };
+    let found = long_poll(engine, &key, &wanted.long_poll_token, timeout, describe).await?;
+    Ok(found.unwrap_or_default())
+}
+
+/// Waits until the run's [`token`] differs from `seen` and `read` returns a value. Returns `None`
+/// when the poll expires. `read` returns `None` for a run of another kind, and `Some(None)` to wait.
+pub(super) async fn long_poll<T: Send>(
+    engine: &Engine,
+    key: &RunKey,
+    seen: &[u8],
+    timeout: Option<Duration>,
+    read: impl Fn(&MutableState) -> Option<Option<T>> + Sync,
+) -> Result<Option<T>, Status> {
+    check_token(seen, key)?;
+    let until = engine.long_poll_until(timeout);
+    let shard = engine.shard_of(key).await?;
+    let found = shard.read(key, |ms| ms.key.clone()).await;
+    let run = found.map_err(|e| error::status(e.into(), key))?;
+    let read = |ms: &MutableState| Some(read(ms)?.filter(|_| token(ms) != seen));
     let mut progress = shard.watch_run(&run);
     loop {
         progress.mark_unchanged();
-        let found = shard.read(&run, look).await.map_err(HistoryError::from);
+        let found = shard.read(&run, read).await.map_err(HistoryError::from);
         let found = found.and_then(|found| found.ok_or(HistoryError::NoRun));
-        if let Some(told) = found.map_err(|e| error::status(e, &key))? {
-            return Ok(told);
+        if let Some(value) = found.map_err(|e| error::status(e, key))? {
+            return Ok(Some(value));
         }
         match tokio::time::timeout_at(until, progress.changed()).await {
             Ok(Ok(())) => {}
-            Ok(Err(_)) => return Err(status::unavailable("the activity moved to another host")),
-            Err(_) => return Ok(Default::default()),
+            Ok(Err(_)) => return Err(status::unavailable("the run moved to another host")),
+            Err(_) => return Ok(None),
         }
     }
 }
 
 /// Stands for the state that the run has now.
-fn token(ms: &MutableState) -> Bytes {
+pub(super) fn token(ms: &MutableState) -> Bytes {
     let count = ms.execution_info.state_transition_count;
     format!("{}/{count}", ms.key.run_id).into()
 }

@@ -108,7 +108,8 @@ pub async fn start(
     }
     params.start.eager &= wants_eager;
     params.start.activity = request.activity.map(Box::new);
-    params.is_paced &= params.start.activity.is_none();
+    params.start.operation = request.operation;
+    params.is_paced &= params.start.activity.is_none() && params.start.operation.is_none();
     let params_key = params.key.clone();
     let shard = engine.shard_of(&params_key).await?;
     let mut started = run(engine, &shard, params).await?;

@@ -1,6 +1,8 @@
 //! Calls the handler of a Nexus operation, to start it or to cancel it, and tells the run how that went. The task is done when the run
 //! knows, so a call is repeated after a crash or a failover, with the same request id.
 
+mod system;
+
 use std::time::Duration;
 
 use cluster_core::{
@@ -20,8 +22,8 @@ use proto_messages::{
         matching::v1 as matching,
         nexus::v1::{DispatchNexusTaskRequest, NexusAnswer},
     },
+    nexus::SYSTEM_ENDPOINT,
     temporal::api::{
-        enums::v1::EventType,
         history::v1::{NexusOperationScheduledEventAttributes, history_event::Attributes},
         nexus::v1::{
             Link, Request, StartOperationRequest,
@@ -147,6 +149,11 @@ impl Calling<'_> {
         if within.is_zero() {
             // Its timeout is about to end it.
             return Err(Outcome::Retry(LATER));
+        }
+        if operation.endpoint == SYSTEM_ENDPOINT {
+            let id = operation.scheduled_event_id;
+            let called = Box::pin(system::call(self.deps, self.run, id, scheduled, within)).await;
+            return Ok(called.unwrap_or_else(|status| refusal::answer(refusal::of_status(&status))));
         }
         let here = outbound.clusters.current_name();
         let endpoint = self
@@ -275,12 +282,7 @@ impl Calling<'_> {
                     // Handlers expect a payload, if only one that says there is nothing.
                     payload: scheduled.input.or_else(|| Some(cluster_nexus::nothing())),
                     callback_header: [(token::HEADER.to_owned(), token.write())].into(),
-                    links: vec![link::to_event(
-                        &self.namespace,
-                        self.run,
-                        EventType::NexusOperationScheduled,
-                        id.get(),
-                    )],
+                    links: vec![link::to_operation(&self.namespace, self.run, id.get())],
                 })
             }
         };

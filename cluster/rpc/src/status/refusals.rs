@@ -109,6 +109,18 @@ pub fn activity_already_started(
     with_detail(Code::AlreadyExists, text, &failure)
 }
 
+/// A standalone Nexus operation with this id exists.
+pub fn operation_already_started(start_request_id: &str, run_id: &str) -> Status {
+    let failure = detail::NexusOperationExecutionAlreadyStartedFailure {
+        start_request_id: start_request_id.to_owned(),
+        run_id: run_id.to_owned(),
+    };
+    let text = format!(
+        "nexus operation execution already started: request_id={start_request_id}, run_id={run_id}"
+    );
+    with_detail(Code::AlreadyExists, text, &failure)
+}
+
 /// Cancellation was asked for before, under another request id.
 pub fn cancellation_already_requested() -> Status {
     with_detail(

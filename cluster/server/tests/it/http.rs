@@ -113,7 +113,7 @@ async fn what_is_wrong_is_said_as_a_status() {
         ("GET /namespaces/none/workflows/w", "", 404, 5),
         ("POST /namespaces/none/workflows/w", "{", 400, 3),
         ("POST /cluster/namespaces", r#"{ "nam": 1 }"#, 400, 3),
-        ("GET /namespaces/none/nexus-operations", "", 501, 12),
+        ("GET /namespaces/none/nexus-operations", "", 404, 5),
     ] {
         let (found, answer) = json_of(&west, line, body).await;
         assert_eq!(

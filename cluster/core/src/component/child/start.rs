@@ -34,8 +34,7 @@ pub(super) fn check<'a>(
             "Required field WorkflowId is not set on StartChildWorkflowExecutionCommand.",
         ));
     }
-    if a.workflow_id.starts_with(WorkflowId::ACTIVITY_PREFIX) {
-        let prefix = WorkflowId::ACTIVITY_PREFIX;
+    if let Some(prefix) = WorkflowId::reserved_prefix(&a.workflow_id) {
         let text = format!("WorkflowId cannot start with reserved prefix {prefix}");
         return Err(CommandError::new(BAD, text));
     }

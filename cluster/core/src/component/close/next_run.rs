@@ -92,6 +92,7 @@ impl NextRun {
             signal: None,
             eager: false,
             activity: None,
+            operation: None,
         };
         Self { start }
     }

@@ -9,7 +9,7 @@ use proto_messages::temporal::api::{
 
 use crate::{
     Refusal,
-    component::{standalone, workflow_task},
+    component::{nexus, standalone, workflow_task},
     decision::Decision,
     event::Attributes,
     request::Decide,
@@ -76,6 +76,7 @@ pub(crate) fn terminate_linked(
     workflow_task::fail_in_flight(decision, WorkflowTaskFailedCause::ForceCloseCommand)?;
     decision.flush_buffered_events();
     standalone::record_last_attempt(decision)?;
+    nexus::standalone::record_last_state(decision)?;
     let mut event = decision.event(Attributes::WorkflowExecutionTerminatedEventAttributes(
         WorkflowExecutionTerminatedEventAttributes {
             reason,

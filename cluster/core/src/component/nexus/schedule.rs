@@ -2,7 +2,7 @@
 
 use prost::Message;
 use proto_messages::{
-    nexus::require_signature,
+    nexus::{self, NAME_MAX, SYSTEM_ENDPOINT},
     temporal::api::{
         command::v1::ScheduleNexusOperationCommandAttributes,
         enums::v1::WorkflowTaskFailedCause as Cause,
@@ -11,6 +11,7 @@ use proto_messages::{
     time::{cap_duration, duration_from_proto, duration_to_proto},
 };
 
+use super::system;
 use crate::{
     Refusal,
     command::{Check, CommandError, Write, check_durations},
@@ -20,24 +21,6 @@ use crate::{
 const BAD: Cause = Cause::BadScheduleNexusOperationAttributes;
 const COMMAND: &str = "ScheduleNexusOperationCommandAttributes";
 
-/// Bytes of the name of a service or an operation, and of all headers.
-const NAME_MAX: usize = 1_000;
-const HEADERS_MAX: usize = 8_192;
-
-/// Headers that servers say to one another.
-const RESERVED: [&str; 10] = [
-    "request-timeout",
-    "xdc-redirection",
-    "xdc-redirection-api",
-    "xdc-redirection-source-cell",
-    "caller-name",
-    "caller-type",
-    "call-initiation",
-    "temporal-principal-type",
-    "temporal-principal-name",
-    "temporal-nexus-failure-support",
-];
-
 pub(super) fn check<'a>(
     a: &'a ScheduleNexusOperationCommandAttributes,
     cx: &mut Check<'a>,
@@ -45,7 +28,9 @@ pub(super) fn check<'a>(
     let (limits, bad) = (cx.ctx.limits, |text: String| {
         Err(CommandError::new(BAD, text))
     });
-    if !limits.nexus_endpoints.contains_key(&a.endpoint) {
+    if a.endpoint == SYSTEM_ENDPOINT {
+        system::check(a, cx)?;
+    } else if !limits.nexus_endpoints.contains_key(&a.endpoint) {
         return bad(format!("endpoint {:?} not found", a.endpoint));
     }
     for (what, name) in [("Service", &a.service), ("Operation", &a.operation)] {
@@ -68,18 +53,12 @@ pub(super) fn check<'a>(
         &format!("{COMMAND}.Input"),
         a.input.as_ref().map_or(0, Message::encoded_len),
     )?;
-    let is_reserved = |name: &&String| RESERVED.iter().any(|own| name.eq_ignore_ascii_case(own));
-    if let Some(name) = a.nexus_header.keys().filter(is_reserved).min() {
+    if let Some(name) = nexus::reserved_header(&a.nexus_header) {
         return bad(format!(
             "{COMMAND}.NexusHeader contains a disallowed header key: {name:?}"
         ));
     }
-    if a.nexus_header
-        .iter()
-        .map(|(name, value)| name.len() + value.len())
-        .sum::<usize>()
-        > HEADERS_MAX
-    {
+    if !nexus::headers_fit(&a.nexus_header) {
         return bad(format!("{COMMAND}.NexusHeader exceeds size limit"));
     }
     let most = limits.pending_nexus_operations_limit;
@@ -102,48 +81,15 @@ pub(super) fn write(
 ) -> Result<(), Refusal> {
     let (run, limits) = (cx.decision.ms.start.run_timeout, cx.decision.ctx.limits);
     cap_duration(a.schedule_to_close_timeout.as_mut());
-    let mut whole = duration_from_proto(a.schedule_to_close_timeout.as_ref());
+    let whole = duration_from_proto(a.schedule_to_close_timeout.as_ref());
     if !run.is_zero() && (whole.is_zero() || run < whole) {
-        whole = run;
         a.schedule_to_close_timeout = Some(duration_to_proto(run));
     }
-    for part in [
-        &mut a.schedule_to_start_timeout,
-        &mut a.start_to_close_timeout,
-    ] {
-        cap_duration(part.as_mut());
-        if !whole.is_zero() && whole < duration_from_proto(part.as_ref()) {
-            *part = a.schedule_to_close_timeout;
-        }
-    }
-    // In order, so that of two names that differ in case the same one stays every time.
-    let mut headers: Vec<_> = a.nexus_header.into_iter().collect();
-    headers.sort_unstable();
+    let endpoint_id = limits.nexus_endpoints.get(&a.endpoint).cloned();
+    let request_id = nexus::request_id(cx.decision.uuid(), limits.callback_key_id.as_deref());
     let scheduled = NexusOperationScheduledEventAttributes {
-        endpoint_id: limits
-            .nexus_endpoints
-            .get(&a.endpoint)
-            .cloned()
-            .unwrap_or_default(),
-        endpoint: a.endpoint,
-        service: a.service,
-        operation: a.operation,
-        input: a.input,
-        schedule_to_close_timeout: a.schedule_to_close_timeout,
-        schedule_to_start_timeout: a.schedule_to_start_timeout,
-        start_to_close_timeout: a.start_to_close_timeout,
-        nexus_header: headers
-            .into_iter()
-            .map(|(name, value)| (name.to_lowercase(), value))
-            .collect(),
         workflow_task_completed_event_id: cx.completed,
-        request_id: match &limits.callback_key_id {
-            // The id starts with the key's, so that a cluster that has lost the key can detect it.
-            Some(key_id) => {
-                key_id.clone() + &require_signature(&cx.decision.uuid())[key_id.len()..]
-            }
-            None => cx.decision.uuid(),
-        },
+        ..nexus::scheduled_event(a, endpoint_id.unwrap_or_default(), request_id)
     };
     cx.write(Attributes::NexusOperationScheduledEventAttributes(
         scheduled,

@@ -11,7 +11,9 @@ use proto_messages::{
         common::v1::{Payloads, TimeSkippingStatePropagation, WorkflowExecution},
         enums::v1::ContinueAsNewInitiator,
         failure::v1::Failure,
-        history::v1::WorkflowExecutionStartedEventAttributes,
+        history::v1::{
+            NexusOperationScheduledEventAttributes, WorkflowExecutionStartedEventAttributes,
+        },
         workflow::v1::ResetPoints,
         workflowservice::v1::StartWorkflowExecutionRequest,
     },
@@ -76,6 +78,8 @@ pub struct Start {
     pub eager: bool,
     /// The standalone activity that the run is made for.
     pub activity: Option<Box<ScheduleActivityTaskCommandAttributes>>,
+    /// The standalone Nexus operation that the run is made for.
+    pub operation: Option<Box<NexusOperationScheduledEventAttributes>>,
 }
 
 impl MutableState {
@@ -114,6 +118,7 @@ fn first_events(
     }
     let backoff = first_backoff(&start, ctx)?;
     let (signal, activity) = (start.signal.take(), start.activity.take());
+    let operation = start.operation.take();
     // A child waits until its parent knows it; a run that continues another one is known already.
     let held = start.parent.is_some() && start.continued_run_id.is_empty();
     let eager = start.eager && backoff.is_zero() && !held;
@@ -141,6 +146,11 @@ fn first_events(
             Duration::ZERO,
             0,
             ctx.limits,
+        ))?;
+    }
+    if let Some(operation) = operation {
+        decision.write(Attributes::NexusOperationScheduledEventAttributes(
+            *operation,
         ))?;
     }
     decision.tick_schedule()?;

@@ -1,6 +1,6 @@
 //! Answers of starts.
 
-use proto_ids::{RunId, RunKey};
+use proto_ids::{RunId, RunKey, WorkflowId};
 use proto_messages::temporal::api::{
     common::v1::Link, enums::v1::EventType, workflowservice::v1 as public,
 };
@@ -22,9 +22,9 @@ pub async fn started(
     namespace: &str,
     started: Started,
 ) -> Result<public::StartWorkflowExecutionResponse, Status> {
-    // Of a standalone activity Temporal says so only once.
-    let is_started =
-        started.is_new || started.is_repeated && key.workflow_id.activity_id().is_none();
+    // Of a standalone activity or operation Temporal says so only once.
+    let is_started = started.is_new
+        || started.is_repeated && WorkflowId::reserved_prefix(key.workflow_id.as_str()).is_none();
     let link = link_of(key, namespace, &started);
     let eager_workflow_task = match started.task {
         Some(view) => Some(view.answer(shard, Vec::new()).await?),

@@ -133,6 +133,9 @@ fn refuse(current: &CurrentRecord, key: &RunKey, text: String) -> StartAction {
     let by = &current.request_id;
     StartAction::Reject(Box::new(match key.workflow_id.activity_id() {
         Some(_) => status::activity_already_started("activity execution already started", by, run),
+        None if key.workflow_id.operation_id().is_some() => {
+            status::operation_already_started(by, run)
+        }
         None => status::already_started(text, by, run, first),
     }))
 }

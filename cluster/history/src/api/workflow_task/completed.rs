@@ -4,9 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use namespaces::Namespace;
-use proto_ids::{EventId, RunKey};
+use proto_ids::{EventId, FormatLevel, RunKey};
 use proto_messages::{
     meridian::history::v1::RespondWorkflowTaskCompletedRequest,
+    nexus::SYSTEM_ENDPOINT,
     temporal::api::{
         command::v1::{Command, command::Attributes},
         enums::v1::WorkflowTaskFailedCause,
@@ -31,7 +32,7 @@ use crate::{
     completion_pages::Paged,
     engine::Engine,
     poll::{self, Extent, TaskView},
-    settings::CROSS_NAMESPACE,
+    settings::{CROSS_NAMESPACE, SIGNAL_WITH_START_FROM_WORKFLOW},
     token,
 };
 
@@ -75,7 +76,8 @@ pub async fn completed(
         Paged::Oversized => true,
     };
     let other_namespaces = other_namespaces(engine, &namespace, &core_request.request.commands)?;
-    let nexus_endpoints = nexus_endpoints(engine, &core_request.request.commands).await?;
+    let nexus_endpoints =
+        nexus_endpoints(engine, &namespace, &core_request.request.commands).await?;
     let updated = engine.update(&shard, &key, |ms, ctx| {
         let wider = (!other_namespaces.is_empty() || !nexus_endpoints.is_empty()).then(|| Limits {
             other_namespaces,
@@ -159,6 +161,7 @@ fn other_namespaces(
 /// The ids of the Nexus endpoints that commands name, up to the first that there is not.
 async fn nexus_endpoints(
     engine: &Engine,
+    namespace: &Namespace,
     commands: &[Command],
 ) -> Result<BTreeMap<String, String>, Status> {
     let mut found = BTreeMap::new();
@@ -170,6 +173,10 @@ async fn nexus_endpoints(
         if found.contains_key(&a.endpoint) {
             continue;
         }
+        if a.endpoint == SYSTEM_ENDPOINT && has_system_endpoint(engine, namespace) {
+            found.insert(a.endpoint.clone(), String::new());
+            continue;
+        }
         let here = engine.deps.clusters.current_name();
         let endpoint = Box::pin(engine.deps.registry.endpoint(&here, "", &a.endpoint)).await;
         match endpoint.map_err(|error| status::unavailable(error.to_string()))? {
@@ -178,6 +185,13 @@ async fn nexus_endpoints(
         };
     }
     Ok(found)
+}
+
+/// A host below level 4 would fail the operation, because it does not know the endpoint.
+fn has_system_endpoint(engine: &Engine, namespace: &Namespace) -> bool {
+    let (settings, clusters) = (&engine.deps.settings, &engine.deps.clusters);
+    settings.get_for_namespace(&SIGNAL_WITH_START_FROM_WORKFLOW, namespace.name.as_str())
+        && clusters.all_reached(namespace, FormatLevel::V4)
 }
 
 async fn respond(

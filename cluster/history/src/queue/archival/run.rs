@@ -31,7 +31,7 @@ pub(super) struct ClosedRun {
 
 /// An open zombie expires too, but it is a partial copy: the cluster that closed the run archives it.
 pub(super) fn is_archivable(ms: &MutableState) -> bool {
-    !ms.is_running() && ms.schedule.is_none() && ms.batch.is_none() && ms.standalone.is_none()
+    !ms.is_running() && ms.has_worker()
 }
 
 impl ClosedRun {

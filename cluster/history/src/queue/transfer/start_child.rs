@@ -189,6 +189,7 @@ async fn call(
     request.priority = poll::priority(wanted.priority.as_ref(), request.priority.as_ref());
     let call = StartWorkflowExecutionRequest {
         activity: None,
+        operation: None,
         namespace_id: namespace_id.clone(),
         request: Some(request),
         parent: Some(parent),

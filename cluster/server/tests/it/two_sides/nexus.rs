@@ -1,5 +1,7 @@
 //! Nexus operations whose callers, handlers and completions are in different clusters, or move meanwhile.
 
+mod standalone;
+
 use bytes::Bytes;
 use cluster_rpc::web::WebClient;
 use cluster_runtime::network::SystemNetwork;

@@ -3,7 +3,7 @@
 //! over the AST is recursive.
 
 use proto_ids::WorkflowId;
-use proto_messages::{attributes::Aliases, schedule, standalone};
+use proto_messages::{attributes::Aliases, schedule, standalone, standalone_operation};
 
 use super::{
     Column, Expr, Kind, Op, Query, QueryError, Sort, Value, column,
@@ -45,21 +45,30 @@ impl Query {
 
     /// A filter of standalone activities, which may name `ActivityId` and `ActivityType`. It matches the runs behind them alone.
     pub fn parse_activities(text: &str, aliases: &Aliases) -> Result<Self, QueryError> {
-        let query = Self::parse_with(text, aliases, Subject::Activities)?;
+        Ok(Self::parse_with(text, aliases, Subject::Activities)?.within(standalone::DIVISION))
+    }
+
+    /// Parses a filter of standalone Nexus operations. It matches only their runs.
+    pub fn parse_operations(text: &str, aliases: &Aliases) -> Result<Self, QueryError> {
+        let query = Self::parse_with(text, aliases, Subject::Operations)?;
+        Ok(query.within(standalone_operation::DIVISION))
+    }
+
+    fn within(self, division: &str) -> Self {
         let theirs = Expr::Compare {
             column: Column::DIVISION,
             op: Op::Eq,
-            value: Value::Text(standalone::DIVISION.to_owned()),
+            value: Value::Text(division.to_owned()),
         };
-        let filter = match query.filter {
+        let filter = match self.filter {
             Some(asked) => Expr::And(Box::new(theirs), Box::new(asked)),
             None => theirs,
         };
-        Ok(Self {
+        Self {
             filter: Some(filter),
             without_divisions: false,
-            ..query
-        })
+            ..self
+        }
     }
 
     fn parse_with(text: &str, aliases: &Aliases, subject: Subject) -> Result<Self, QueryError> {
@@ -110,6 +119,7 @@ enum Subject {
     Workflows,
     OrderedWorkflows,
     Activities,
+    Operations,
     Schedules,
 }
 
@@ -361,6 +371,10 @@ impl Parser<'_> {
             (custom, _) if self.aliases.field(custom).is_some() => (custom, ""),
             ("ActivityId", Subject::Activities) => ("WorkflowId", WorkflowId::ACTIVITY_PREFIX),
             ("ActivityType", Subject::Activities) => ("WorkflowType", ""),
+            ("OperationId", Subject::Operations) => ("WorkflowId", WorkflowId::OPERATION_PREFIX),
+            ("Endpoint", Subject::Operations) => ("TaskQueue", ""),
+            ("Service", Subject::Operations) => (standalone_operation::SERVICE_ATTRIBUTE, ""),
+            ("Operation", Subject::Operations) => ("WorkflowType", ""),
             (name, _) if column::is_schedule_id(name) => (name, schedule::ID_PREFIX),
             (name, _) => (name, ""),
         };
