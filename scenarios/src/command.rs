@@ -11,7 +11,7 @@ use cluster_runtime::terminal::{escape, escape_block};
 use futures::future::LocalBoxFuture;
 
 use crate::{
-    definition::{Drill, Store},
+    definition::{Drill, Store, built_in},
     report::{Report, Verdict},
     runner::{self, Options},
     simulate,
@@ -37,7 +37,7 @@ enum Verb {
     /// Run drills in order. Exits with 0 if all passed, 1 if one failed, and 2 if one could not
     /// run.
     Run {
-        /// Drill files.
+        /// Drill files, or names from `meridian drill list`.
         #[arg(required = true)]
         files: Vec<PathBuf>,
         /// Run the short form: the same steps and checks, with less time and less load.
@@ -59,7 +59,8 @@ enum Verb {
         /// With `--simulate`: number of consecutive seeds to run, starting at `--seed`.
         #[arg(long, requires = "simulate", default_value_t = 1)]
         seeds: u64,
-        /// With `--simulate`: seed to run. The same seed reproduces the same run.
+        /// With `--simulate`: seed to run. The same seed reproduces the same run, unless the command
+        /// warns that this build cannot.
         #[arg(long, requires = "simulate", default_value_t = 1)]
         seed: u64,
         /// With `--seed`: comma-separated numbers of injected faults to skip.
@@ -114,8 +115,8 @@ enum Verb {
     },
     /// List the drills in a directory.
     List {
-        /// Directory of drill files. The default exists only in the source tree.
-        #[arg(default_value = "scenarios/drills")]
+        /// Directory of drill files. Outside the source tree, the default lists the built-in drills.
+        #[arg(default_value = built_in::FOLDER)]
         folder: PathBuf,
         /// Output format.
         #[arg(long, value_enum, default_value = "table")]
@@ -177,6 +178,12 @@ async fn run_drills(args: DrillArgs) -> anyhow::Result<ExitCode> {
                 worker,
             };
             if simulate {
+                if !cfg!(tokio_unstable) {
+                    eprintln!(
+                        "warning: in this build, a seed repeats the faults but not the order of \
+                         tasks; for identical runs, install with RUSTFLAGS=\"--cfg tokio_unstable\""
+                    );
+                }
                 let seeds = seed..=seed.saturating_add(seeds.max(1) - 1);
                 let without = without.into_iter().collect();
                 let less = simulate::Reduction {
@@ -345,10 +352,12 @@ fn list(folder: &Path, output: Output) -> anyhow::Result<ExitCode> {
 }
 
 fn drill_files(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
+    if folder == Path::new(built_in::FOLDER) && !folder.exists() {
+        return Ok(built_in::names());
+    }
     let entries = std::fs::read_dir(folder).with_context(|| {
         format!(
-            "cannot list drills in {}; pass a directory of drill files, such as scenarios/drills \
-             in the source tree",
+            "cannot list drills in {}; pass a directory of drill files, or none for the built-in drills",
             folder.display()
         )
     })?;

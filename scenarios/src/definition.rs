@@ -2,6 +2,7 @@
 //! must keep. Unknown keys are errors that name the nearest known one, because a misspelt limit that is
 //! silently ignored would make every drill pass.
 
+pub(crate) mod built_in;
 mod span;
 mod step;
 mod store;
@@ -308,7 +309,7 @@ impl Default for Short {
 impl Drill {
     /// Reads and checks a file.
     pub fn read(path: &Path) -> anyhow::Result<Self> {
-        let text = std::fs::read_to_string(path)
+        let text = built_in::read(path)
             .with_context(|| format!("cannot read drill file {}", path.display()))?;
         Self::parse(&text).with_context(|| format!("invalid drill file {}", path.display()))
     }

@@ -2,6 +2,7 @@
 
 pub mod checklists;
 pub mod circles;
+pub mod dist;
 pub mod features;
 pub mod layers;
 pub mod soak;

@@ -13,6 +13,10 @@ fn main() -> anyhow::Result<ExitCode> {
             let arguments = clap::Parser::parse_from(std::env::args_os().skip(1));
             return Ok(xtask::soak::run(&root, &arguments));
         }
+        Some("dist") => {
+            let arguments = clap::Parser::parse_from(std::env::args_os().skip(1));
+            return xtask::dist::run(&root, &arguments).map(|()| ExitCode::SUCCESS);
+        }
         Some("compat") => {
             let ended = Command::new("python3")
                 .arg(root.join("scenarios/compat/suites.py"))
@@ -23,7 +27,7 @@ fn main() -> anyhow::Result<ExitCode> {
         }
         _ => {
             eprintln!(
-                "usage: cargo xtask layers|tidy|compat|soak\n  layers  compare the crate graph, and the files of crates, with .ci/layers.toml\n  tidy    module docs, file lengths, unfinished code, tests that checklists name\n  compat  run the suite of an SDK against Temporal Server and Meridian (--help)\n  soak    run new seeds over all drills that can be simulated (--help)"
+                "usage: cargo xtask layers|tidy|compat|soak|dist\n  layers  compare the crate graph, and the files of crates, with .ci/layers.toml\n  tidy    module docs, file lengths, unfinished code, tests that checklists name\n  compat  run the suite of an SDK against Temporal Server and Meridian (--help)\n  soak    run new seeds over all drills that can be simulated (--help)\n  dist    build a tarball and a Debian package (--help)"
             );
             return Ok(ExitCode::from(2));
         }

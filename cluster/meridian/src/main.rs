@@ -25,6 +25,9 @@ enum Command {
     /// Start connected development clusters on this machine.
     Up(cluster_server::UpArgs),
     /// Run one server node from a configuration file.
+    ///
+    /// If transparent huge pages are set to `always` on this host, set MIMALLOC_ALLOW_THP=0 to keep
+    /// idle memory low. Only a binary from `cargo install` needs this.
     Server(cluster_server::ServerArgs),
     /// Set up, upgrade and maintain a cluster's database.
     #[command(subcommand)]

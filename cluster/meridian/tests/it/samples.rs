@@ -96,7 +96,7 @@ async fn every_sample_is_good_as_it_is() {
         "several-processes.yaml",
         "two-clusters/west.yaml",
         "two-clusters/east.yaml",
-        "container/node.yaml",
+        "../../deploy/package/meridian.yaml",
     ] {
         copy(name, dir.path(), &[]);
         let file = name.rsplit('/').next().expect("a name");
@@ -232,7 +232,8 @@ async fn the_sample_of_two_clusters_serves_and_its_commands_move_a_namespace() {
 #[tokio::test]
 async fn the_unit_for_systemd_is_one() {
     let dir = tempfile::tempdir().expect("folder");
-    let unit = std::fs::read_to_string(samples().join("systemd/meridian.service")).expect("read");
+    let unit = std::fs::read_to_string(samples().join("../../deploy/package/meridian.service"))
+        .expect("read");
     let program = env!("CARGO_BIN_EXE_meridian");
     let installed = unit.replace("/usr/local/bin/meridian", program);
     assert!(installed != unit && !installed.contains("Type=notify"));
