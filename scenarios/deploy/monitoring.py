@@ -1,5 +1,6 @@
 """A real Prometheus scrapes a pair: faults fire their alerts, and every dashboard query has data."""
 
+import asyncio
 import json
 import re
 import sqlite3
@@ -23,6 +24,16 @@ from harness import (
     switch_over,
     wait_for,
 )
+from program import run_and_exit
+from temporalio.api.command.v1 import Command, FailWorkflowExecutionCommandAttributes
+from temporalio.api.enums.v1 import CommandType
+from temporalio.api.failure.v1 import Failure
+from temporalio.api.taskqueue.v1 import TaskQueue
+from temporalio.api.workflowservice.v1 import (
+    PollWorkflowTaskQueueRequest,
+    RespondWorkflowTaskCompletedRequest,
+)
+from temporalio.client import Client
 
 ALERTS = DEPLOY / "monitoring/alerts.yaml"
 
@@ -63,6 +74,23 @@ def start_prometheus(box: Sandbox) -> None:
     )
 
 
+async def fail_one_and_terminate_one() -> None:
+    client = await Client.connect("127.0.0.1:7233")
+    await client.start_workflow("any", id="fails", task_queue="fails")
+    service = client.workflow_service
+    task = await service.poll_workflow_task_queue(
+        PollWorkflowTaskQueueRequest(namespace="default", task_queue=TaskQueue(name="fails"))
+    )
+    attributes = FailWorkflowExecutionCommandAttributes(failure=Failure(message="on purpose"))
+    command = Command(
+        command_type=CommandType.COMMAND_TYPE_FAIL_WORKFLOW_EXECUTION, fail_workflow_execution_command_attributes=attributes
+    )
+    await service.respond_workflow_task_completed(
+        RespondWorkflowTaskCompletedRequest(namespace="default", task_token=task.task_token, commands=[command])
+    )
+    await (await client.start_workflow("any", id="terminated", task_queue="unpolled")).terminate()
+
+
 def check_dashboards(since: float) -> bool:
     empty = []
     for file in (DEPLOY / "monitoring/dashboards").glob("*.json"):
@@ -88,9 +116,13 @@ def main() -> None:
         west, east = pair.start(box, "west"), pair.start(box, "east")
         pair.connect()
         expect("sum(up) == 2")
+        asyncio.run(fail_one_and_terminate_one())
         run_workflows("127.0.0.2:7233")
+        expect("sum(workflow_failed) == 1 and sum(workflow_terminate) == 1")
         switch_over(meridian)
         run_workflows("127.0.0.1:7233")
+        expect('meridian_namespace_loss_window_seconds{cluster="west"} >= 0')
+        expect('absent(meridian_namespace_loss_window_seconds{cluster="east"})')
         expect("absent(ALERTS)")
 
         print("killing the standby")
@@ -102,6 +134,7 @@ def main() -> None:
         print("stopping the active cluster, and restarting the standby")
         stop(east)
         pair.start(box, "west")
+        expect(firing("DataAtRisk"))
 
         print("corrupting a history that the standby is missing")
         with closing(sqlite3.connect(box.folder / "east.db")) as database, database:
@@ -116,4 +149,4 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    main()
+    run_and_exit(main)

@@ -3,6 +3,7 @@
 use cluster_rpc::service_metrics::{ServiceMetrics, Serving};
 use cluster_runtime::Metrics;
 use prometheus::IntCounterVec;
+use proto_messages::temporal::api::enums::v1::WorkflowExecutionStatus;
 
 /// The service's meters.
 pub struct Meters {
@@ -20,6 +21,64 @@ impl Meters {
     /// A call begins.
     pub fn begin(&self, rpc: &'static str) -> Serving<'_> {
         self.service.begin(rpc)
+    }
+}
+
+/// Counters of closed workflow runs, with Temporal's names and labels.
+pub struct CompletionMeters([(WorkflowExecutionStatus, IntCounterVec); 6]);
+
+impl CompletionMeters {
+    /// Registers them.
+    pub fn new(metrics: &Metrics) -> Self {
+        use WorkflowExecutionStatus as Status;
+        const LABELS: &[&str] = &["service_name", "operation", "namespace"];
+        Self([
+            (
+                Status::Completed,
+                metrics.counters("workflow_success", "Workflow runs that completed.", LABELS),
+            ),
+            (
+                Status::Failed,
+                metrics.counters("workflow_failed", "Workflow runs that failed.", LABELS),
+            ),
+            (
+                Status::Canceled,
+                metrics.counters(
+                    "workflow_cancel",
+                    "Workflow runs that were canceled.",
+                    LABELS,
+                ),
+            ),
+            (
+                Status::Terminated,
+                metrics.counters(
+                    "workflow_terminate",
+                    "Workflow runs that were terminated.",
+                    LABELS,
+                ),
+            ),
+            (
+                Status::TimedOut,
+                metrics.counters("workflow_timeout", "Workflow runs that timed out.", LABELS),
+            ),
+            (
+                Status::ContinuedAsNew,
+                metrics.counters(
+                    "workflow_continued_as_new",
+                    "Workflow runs that continued as new.",
+                    LABELS,
+                ),
+            ),
+        ])
+    }
+
+    /// Counts a run that closed with `status`.
+    pub fn count(&self, namespace: &str, status: WorkflowExecutionStatus) {
+        if let Some((_, counter)) = self.0.iter().find(|(counted, _)| *counted == status) {
+            counter
+                .with_label_values(&["history", "CompletionStats", namespace])
+                .inc();
+        }
     }
 }
 

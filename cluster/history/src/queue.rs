@@ -26,7 +26,7 @@ use cluster_runtime::Metrics;
 use cluster_shard::Executors;
 use namespaces::Registry;
 
-use crate::attempts::AttemptMeters;
+use crate::{attempts::AttemptMeters, metrics::CompletionMeters};
 
 pub use self::{
     archival::Archiver,
@@ -60,7 +60,10 @@ pub struct ExecutorDeps {
 pub fn executors(deps: ExecutorDeps) -> Executors {
     let deps = Arc::new(deps);
     Executors {
-        transfer: Arc::new(transfer::Transfer(deps.clone())),
+        transfer: Arc::new(transfer::Transfer(
+            deps.clone(),
+            CompletionMeters::new(&deps.metrics),
+        )),
         timer: Arc::new(timer::Timer {
             attempts: AttemptMeters::new(&deps.metrics),
             deps,

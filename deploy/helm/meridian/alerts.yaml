@@ -1,4 +1,4 @@
-# Prometheus alert rules. Set the 30-second threshold to your recovery point objective.
+# Prometheus alert rules. Set the two 30-second thresholds to your recovery point objective.
 groups:
   - name: meridian
     rules:
@@ -25,6 +25,22 @@ groups:
         annotations:
           summary: Cluster {{ $labels.remote_cluster }} is {{ $value | humanizeDuration }} behind {{ $labels.cluster }}.
           runbook_url: docs/runbooks/replication-lag.md
+
+      - alert: MeridianDataAtRisk
+        expr: max by (cluster, namespace) (meridian_namespace_loss_window_seconds) > 30
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: A forced failover of {{ $labels.namespace }} to {{ $labels.cluster }} may lose {{ $value | humanizeDuration }} of writes.
+          runbook_url: docs/runbooks/forced-failover.md
+
+      - alert: MeridianDataAtRiskUnknown
+        expr: min by (cluster, namespace) (meridian_namespace_loss_window_seconds) < 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: Cluster {{ $labels.cluster }} has no loss window for {{ $labels.namespace }}.
+          runbook_url: docs/reference/failover.md#loss-window
 
       - alert: MeridianReplicationBacklog
         expr: max by (cluster) (meridian_replication_kept_ratio) > 0.5

@@ -7,6 +7,7 @@
 //! The times on the replication stream cannot serve as a watermark. A signal that arrives during a
 //! workflow task is acknowledged immediately, but gets its replication task only when that task ends.
 
+mod metrics;
 mod poller;
 pub(crate) mod source;
 mod store;

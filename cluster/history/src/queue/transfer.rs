@@ -27,10 +27,10 @@ use super::{
     outcome::{LATER, after_call},
     standby::{verify, verify_child, verify_close},
 };
-use crate::events;
+use crate::{events, metrics::CompletionMeters};
 
 /// Executes transfer tasks.
-pub struct Transfer(pub Arc<ExecutorDeps>);
+pub struct Transfer(pub Arc<ExecutorDeps>, pub CompletionMeters);
 
 #[async_trait]
 impl Executor for Transfer {
@@ -83,7 +83,7 @@ impl Transfer {
                 schedule::act(deps, shard, task, event_id).await
             }
             TaskKind::BatchStep { event_id } => batch::act(deps, shard, task, event_id).await,
-            TaskKind::Close => close::close(deps, shard, &task.run).await,
+            TaskKind::Close => close::execute(deps, &self.1, shard, &task.run).await,
             ref kind => Outcome::PermanentFailure(format!("not a transfer task: {kind:?}")),
         }
     }

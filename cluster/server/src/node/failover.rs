@@ -134,6 +134,10 @@ pub(super) fn start_jobs(context: &NodeContext, membership: &Membership, tasks: 
         membership: membership.clone(),
         clock: context.env.clock.clone(),
     };
+    // Nothing scrapes a simulated cluster.
+    if !context.env.is_simulated {
+        watermarks.clone().export_metrics(&context.metrics, tasks);
+    }
     watermarks.start(tasks);
     let webhook = Webhook {
         records: context.store.record.clone(),

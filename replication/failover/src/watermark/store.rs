@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use namespaces::{Clusters, Namespace};
-use proto_ids::Timestamp;
+use proto_ids::{ClusterName, Timestamp};
 use proto_messages::{
     meridian::failover::v1::{LossWindow, Watermarks},
     time,
@@ -32,18 +32,32 @@ impl WatermarkStore {
         namespace: &Namespace,
         now: Timestamp,
     ) -> Result<Option<LossWindow>, StoreError> {
-        let Some(source) = clusters.get(&namespace.active_cluster) else {
+        let stored = self.read(clusters, &namespace.active_cluster).await?;
+        Ok(stored.and_then(|stored| window(&stored, namespace, now)))
+    }
+
+    /// Returns the watermarks of `source`, unless either cluster has a new database since.
+    pub(super) async fn read(
+        &self,
+        clusters: &Clusters,
+        source: &ClusterName,
+    ) -> Result<Option<Watermarks>, StoreError> {
+        let Some(source) = clusters.get(source) else {
             return Ok(None);
         };
         let stored = self.0.get(source.name.as_str()).await?.filter(|stored| {
             stored.source_cluster_id == source.cluster_id
                 && stored.cluster_id == clusters.current().cluster_id
         });
-        Ok(stored.and_then(|stored| window(&stored, namespace, now)))
+        Ok(stored)
     }
 }
 
-fn window(stored: &Watermarks, namespace: &Namespace, now: Timestamp) -> Option<LossWindow> {
+pub(super) fn window(
+    stored: &Watermarks,
+    namespace: &Namespace,
+    now: Timestamp,
+) -> Option<LossWindow> {
     let watermark = stored.namespaces.iter().find(|watermark| {
         watermark.namespace_id == namespace.id.as_str()
             && watermark.failover_version == namespace.failover_version.get()

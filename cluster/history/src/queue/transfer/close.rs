@@ -1,7 +1,7 @@
 //! A run closed: its parent or the schedule that started it is notified, and the parent-close policies of its children are
 //! applied.
 
-use proto_ids::{RunId, RunKey};
+use proto_ids::{EventId, RunId, RunKey};
 use proto_messages::{
     meridian::{
         history::v1::{self as internal, RecordScheduledWorkflowClosedRequest},
@@ -27,7 +27,9 @@ use cluster_shard::{Outcome, ReadError, Shard};
 use super::namespace_name;
 use crate::{
     change::{IDENTITY, RESETTER},
-    events, poll,
+    events,
+    metrics::CompletionMeters,
+    poll,
     queue::{
         ExecutorDeps, displaced,
         outcome::{after_call, after_read},
@@ -50,6 +52,9 @@ pub struct Closed {
     is_displaced: bool,
     is_global: bool,
     may_have_lost: bool,
+    is_workflow: bool,
+    /// The first event of the closing batch, and the close event.
+    close_event_ids: (EventId, EventId),
     /// The event that closed it; set when another run has to be notified of it.
     event: Option<HistoryEvent>,
     /// Started children that must follow.
@@ -113,18 +118,26 @@ impl Closed {
 
 /// Looks at the run; `None` when it is open or gone, or when no other run has to be notified of its end.
 pub async fn look(shard: &Shard, run: &RunKey) -> Result<Option<Closed>, Outcome> {
-    let look = |ms: &MutableState| {
-        let at = (
-            ms.execution_info.close_batch_first_event_id,
-            ms.execution_info.close_event_id,
-        );
-        Closed::of(ms).map(|closed| (closed, at))
-    };
-    let (mut closed, (batch, id)) = match shard.read(run, look).await {
-        Ok(Some(found)) => found,
-        Ok(None) | Err(ReadError::NotFound) => return Ok(None),
-        Err(error) => return Err(after_read(error)),
-    };
+    match read(shard, run).await? {
+        Some(closed) => with_close_event(shard, run, closed).await,
+        None => Ok(None),
+    }
+}
+
+async fn read(shard: &Shard, run: &RunKey) -> Result<Option<Closed>, Outcome> {
+    match shard.read(run, Closed::of).await {
+        Err(ReadError::NotFound) => Ok(None),
+        result => result.map_err(after_read),
+    }
+}
+
+/// Loads the close event. Returns `None` if no other run has to be notified.
+async fn with_close_event(
+    shard: &Shard,
+    run: &RunKey,
+    mut closed: Closed,
+) -> Result<Option<Closed>, Outcome> {
+    let (batch, id) = closed.close_event_ids;
     if closed.parent.is_none() && closed.children.is_empty() && closed.scheduled_by.is_none() {
         return Ok(None);
     }
@@ -166,14 +179,49 @@ fn closed(ms: &MutableState) -> Closed {
         is_displaced: ms.is_displaced(),
         is_global: ms.last_version().get() != 0,
         may_have_lost: displaced::may_have_lost(ms),
+        is_workflow: ms.schedule.is_none() && ms.batch.is_none() && ms.standalone.is_none(),
+        close_event_ids: (
+            ms.execution_info.close_batch_first_event_id,
+            ms.execution_info.close_event_id,
+        ),
         event: None,
         children: children.collect(),
     }
 }
 
-/// Executes the task.
+/// Notifies the other runs without counting this one.
 pub async fn close(deps: &ExecutorDeps, shard: &Shard, run: &RunKey) -> Outcome {
-    let closed = match look(shard, run).await {
+    match read(shard, run).await {
+        Ok(Some(closed)) => notify_all(deps, shard, run, closed).await,
+        Ok(None) => Outcome::Done,
+        Err(outcome) => outcome,
+    }
+}
+
+/// Executes the task, and counts the run once the task is done.
+pub async fn execute(
+    deps: &ExecutorDeps,
+    meters: &CompletionMeters,
+    shard: &Shard,
+    run: &RunKey,
+) -> Outcome {
+    let closed = match read(shard, run).await {
+        Ok(Some(closed)) => closed,
+        Ok(None) => return Outcome::Done,
+        Err(outcome) => return outcome,
+    };
+    let status = closed.is_workflow.then_some(closed.status);
+    let outcome = notify_all(deps, shard, run, closed).await;
+    if let (Outcome::Done, Some(status)) = (&outcome, status)
+        && let Some(namespace) = deps.registry.by_id(&run.namespace_id)
+    {
+        meters.count(namespace.name.as_str(), status);
+    }
+    outcome
+}
+
+async fn notify_all(deps: &ExecutorDeps, shard: &Shard, run: &RunKey, closed: Closed) -> Outcome {
+    let closed = match with_close_event(shard, run, closed).await {
         Ok(Some(closed)) => closed,
         Ok(None) => return Outcome::Done,
         Err(outcome) => return outcome,
