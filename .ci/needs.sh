@@ -80,7 +80,7 @@ need_python() { pip_install -r scenarios/python/requirements.txt; }
 # The cold cost includes `cargo doc` checking the third-party crates.
 cost linters 0 3
 need_linters() {
-  pip_install -r scenarios/webui/requirements.txt ruff==0.17.5 mypy==2.4.1
+  pip_install -r scenarios/webui/requirements.txt -r scenarios/deploy/requirements.txt ruff==0.17.5 mypy==2.4.1
   conda_install cargo-deny 0.19.0 cargo-deny
   conda_install shellcheck 0.11.0 shellcheck
 }
@@ -137,6 +137,12 @@ check_deployment() {
     unshare --net --mount "$PYTHON" "scenarios/deploy/$1.py" "${@:3}"
 }
 
+cost image-tools 0 1
+need_image_tools() {
+  command -v buildah >/dev/null || apt_install --no-install-recommends buildah
+  conda_install docker-compose 5.5.1 docker-compose
+}
+
 cost kubernetes 0 1
 need_kubernetes() {
   conda_install kubernetes-helm 3.19.0 helm
@@ -154,4 +160,13 @@ need_prometheus() {
     (cd "$WORK" && apt-get download -qq prometheus && dpkg -x prometheus_*.deb "$prefix")
   fi
   PATH="$prefix/usr/bin:$PATH"
+}
+
+cost telemetry-receivers 0 0
+need_telemetry_receivers() {
+  local prefix="$CACHE/tools/statsd"
+  pip_install -r scenarios/deploy/requirements.txt
+  command -v npm >/dev/null || apt_install npm
+  [ -x "$prefix/node_modules/.bin/statsd" ] || npm install --silent --omit=optional --prefix "$prefix" statsd@0.9.0
+  PATH="$prefix/node_modules/.bin:$PATH"
 }

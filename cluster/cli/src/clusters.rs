@@ -57,6 +57,10 @@ pub struct UpsertArgs {
     /// Connect to the remote cluster, but do not replicate workflow histories from it.
     #[arg(long)]
     pub disable_replication: bool,
+    /// Change nothing if a cluster with this name is already registered. Use it in automation, which
+    /// must not reconnect a cluster that an operator has paused.
+    #[arg(long, value_name = "NAME")]
+    pub unless_registered: Option<String>,
     /// Where and how.
     #[command(flatten)]
     pub global: GlobalArgs,
@@ -97,6 +101,12 @@ pub(crate) async fn run(command: ClusterCommand) -> anyhow::Result<ExitCode> {
         }
         ClusterCommand::Upsert(args) => {
             let server = args.global.connect.connect().await?;
+            if let Some(name) = &args.unless_registered
+                && all(&server).await?.iter().any(|c| c.cluster_name == *name)
+            {
+                tell!("cluster {name} is already registered; nothing was changed");
+                return Ok(ExitCode::SUCCESS);
+            }
             let request = AddOrUpdateRemoteClusterRequest {
                 frontend_address: args.frontend_address.clone(),
                 enable_remote_cluster_connection: !args.disable_connection,

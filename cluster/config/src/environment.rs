@@ -4,7 +4,7 @@
 //! YAML therefore never interprets a value's characters, and a reference in a comment has no effect.
 
 use crate::{
-    template::{self, Rendered},
+    template::{self, Environment, Piece, Value},
     yaml::{Content, Node, Problem, child_key, is_within},
 };
 
@@ -14,9 +14,6 @@ const CLOSE: char = '\u{e001}';
 
 const UNRENDERED: &str = "`{{ ... }}` is a template action, but the file is not marked as a template; render the \
     file first, or start it with `# enable-template` and write `{{ env \"NAME\" }}`";
-
-/// Returns the value of an environment variable.
-pub(crate) type Environment<'a> = dyn Fn(&str) -> Option<String> + 'a;
 
 /// The parsed configuration with all references expanded.
 pub(crate) struct Expanded {
@@ -101,34 +98,45 @@ impl Expanded {
 
 impl Scanned {
     fn of(text: &str, environment: &Environment<'_>) -> Result<Self, Problem> {
-        let is_template = template::is_enabled(text);
-        let (mut scanned, mut rest) = (Self::default(), text);
+        let pieces = match template::is_enabled(text) {
+            true => template::render(text, environment)?,
+            false => vec![Piece::Text(text)],
+        };
+        let mut scanned = Self::default();
+        for piece in pieces {
+            match piece {
+                Piece::Text(text) => scanned.scan(text, environment),
+                Piece::Value(Value::Variable { name, value }) => {
+                    scanned.push_variable(&name, value)
+                }
+                Piece::Value(Value::Quoted(text)) => scanned.push(Reference::Literal(text)),
+                Piece::Value(other) => scanned.text += other.text(),
+            }
+        }
+        Ok(scanned)
+    }
+
+    fn scan(&mut self, mut rest: &str, environment: &Environment<'_>) {
         while let Some(next) = rest.chars().next() {
             if let Some(after) = rest.strip_prefix("$$") {
-                scanned.push(Reference::Dollar);
+                self.push(Reference::Dollar);
                 rest = after;
             } else if let Some(after) = rest.strip_prefix("${") {
-                rest = scanned.variable(after, environment);
-            } else if let Some(after) = rest.strip_prefix("{{").filter(|_| is_template) {
-                let before = &text[..text.len() - rest.len()];
-                rest = scanned.action(after, environment).map_err(|problem| {
-                    Problem::new(before.matches('\n').count() + 1, "", problem)
-                })?;
+                rest = self.variable(after, environment);
             } else {
                 if rest
                     .strip_prefix("{{")
                     .is_some_and(template::reads_environment)
                 {
-                    scanned.push(Reference::Unrendered);
+                    self.push(Reference::Unrendered);
                 }
                 match next {
-                    OPEN => scanned.push(Reference::Literal(OPEN.into())),
-                    _ => scanned.text.push(next),
+                    OPEN => self.push(Reference::Literal(OPEN.into())),
+                    _ => self.text.push(next),
                 }
                 rest = &rest[next.len_utf8()..];
             }
         }
-        Ok(scanned)
     }
 
     fn push(&mut self, reference: Reference) {
@@ -167,21 +175,6 @@ impl Scanned {
             ))),
         }
         &text[end + 1..]
-    }
-
-    /// Renders the action that follows `{{`, and returns the remaining text.
-    fn action<'a>(
-        &mut self,
-        text: &'a str,
-        environment: &Environment<'_>,
-    ) -> Result<&'a str, String> {
-        let (rendered, rest) = template::render(text, environment)?;
-        match rendered {
-            Rendered::Variable { name, value } => self.push_variable(&name, value),
-            Rendered::Quoted(text) => self.push(Reference::Literal(text)),
-            Rendered::Yaml(text) => self.text += &text,
-        }
-        Ok(rest)
     }
 }
 

@@ -10,11 +10,13 @@ use crate::secret::Secret;
 pub mod archival;
 mod authorization;
 pub mod elasticsearch;
+mod statsd;
 mod tls;
 
 pub use archival::{Archival, NamespaceDefaults};
 pub use authorization::{Authorization, ExternalAuthorizer};
 pub use elasticsearch::Elasticsearch;
+pub use statsd::Statsd;
 pub use tls::{ExpirationChecks, Tls, TlsClient, TlsGroup, TlsServer};
 
 /// A key of Temporal's without a meaning here: whatever it holds is not looked at.
@@ -255,7 +257,7 @@ pub struct Metrics {
     /// The Prometheus endpoint.
     pub prometheus: Option<Prometheus>,
     /// A StatsD endpoint.
-    pub statsd: Unused,
+    pub statsd: Option<Statsd>,
     /// Tags of every metric.
     pub tags: Unused,
     /// Tags that are left out.

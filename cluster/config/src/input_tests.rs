@@ -117,6 +117,56 @@ fn text_that_may_be_misread_is_reported() {
 }
 
 #[test]
+fn templates_have_conditions_variables_and_loops() {
+    for (actions, expected) in [
+        (
+            "{{ with 1 }}{{ . }}{{ end }}{{ with .Env.UNSET }}a{{ else }}b{{ end }}",
+            "1b",
+        ),
+        (
+            "{{ if env \"UNSET\" }}a{{ else if eq 1 2 1 }}b{{ else }}c{{ end }}",
+            "b",
+        ),
+        (
+            "{{ if false }}{{ if true }}{{ fail }}{{ else }}${UNSET}{{ end }}{{ end }}c",
+            "c",
+        ),
+        (
+            "{{ $a := 1 }}{{ if true }}{{ $a = 2 }}{{ $a := 3 }}{{ end }}{{ $a }}",
+            "2",
+        ),
+        (
+            "{{ range split \"a, b\" \",\" }}{{ trim . }};{{ end }}",
+            "a;b;",
+        ),
+        (
+            "{{ default .Env.WORD 1 }}{{ default .Env.UNSET 2 }}",
+            "postgres2",
+        ),
+        ("{{ print \"\" (env \"AWKWARD\") }}", AWKWARD),
+    ] {
+        let (value, _) = expand(&format!("# enable-template\nv: {actions}")).expect(actions);
+        assert_eq!(value, expected, "{actions}");
+    }
+    let message = expand("{{- if false }}\nv: 1\n{{- end }}\nv: ${UNSET}").expect_err("unset");
+    assert!(message.starts_with("line 4: "), "{message}");
+}
+
+#[test]
+fn malformed_statsd_section_still_loads() {
+    for section in [
+        "7",
+        "{ hostPort: a }",
+        "{ hostPort: 'a:1', flushInterval: x }",
+    ] {
+        let config =
+            with(&format!("global: {{ metrics: {{ statsd: {section} }} }}")).expect(section);
+        assert!(config.statsd.is_none());
+        assert!(config.notices.concat().contains("no metrics are sent"));
+    }
+}
+
+#[test]
 fn templates_read_the_environment() {
     for (action, expected) in [
         ("{{ env \"AWKWARD\" | quote }}", AWKWARD),
@@ -132,7 +182,7 @@ fn templates_read_the_environment() {
         let (value, _) = expand(&format!("\u{feff}# enable-template\nv: {action}")).expect(action);
         assert_eq!(value, expected, "{action}");
     }
-    for action in ["{{ if true }}", "{{ $a := 1 }}", "{{ .Env.A }}", "{{ env"] {
+    for action in ["{{ if true }}", "{{ $a }}", "{{ end }}", "{{ env"] {
         let message = expand(&format!("# enable-template\nv: {action}")).expect_err(action);
         assert!(
             message.starts_with("line 2: this template action"),

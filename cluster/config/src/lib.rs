@@ -18,6 +18,7 @@ mod password;
 mod pem;
 mod ports;
 mod secret;
+mod statsd;
 mod template;
 mod trust;
 mod unused_tls;
@@ -39,6 +40,7 @@ pub use node::{
     RedirectionPolicy, RoleAddress, TlsClient, TlsConfig, TlsGroup, TlsServer,
 };
 pub use proto_ids::parse_duration;
+pub use statsd::StatsdConfig;
 pub use trust::ANY;
 pub use visibility::VisibilityConfig;
 
@@ -102,9 +104,11 @@ pub fn parse(
     let mut expanded = environment::Expanded::parse(text, environment).map_err(wrong)?;
     let unreferenced = visibility::remove_unreferenced(&mut expanded.root);
     let (archival, unused_archival) = archival::take(&mut expanded);
+    let (statsd, unused_statsd) = statsd::take(&mut expanded);
     let (file, mut ignored) = yaml::read(&expanded.root).map_err(|p| wrong(expanded.redact(p)))?;
     ignored.extend(unreferenced);
     ignored.extend(unused_archival);
+    ignored.extend(unused_statsd);
     let mut config = NodeConfig::from_file(file, ignored).map_err(|error| match error {
         ConfigError::Value { key, problem } => {
             let line = expanded.root.line_of(&key).unwrap_or(0);
@@ -113,6 +117,7 @@ pub fn parse(
         other => other,
     })?;
     config.archival = archival;
+    config.statsd = statsd;
     config.notices.extend(expanded.notices);
     Ok(config)
 }

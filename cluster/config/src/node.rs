@@ -52,6 +52,8 @@ pub struct NodeConfig {
     pub tls: TlsConfig,
     /// Where `/metrics` is served; `None` for nowhere.
     pub metrics: Option<SocketAddr>,
+    /// The StatsD server, if any.
+    pub statsd: Option<crate::StatsdConfig>,
     /// Redirection of calls for namespaces that are active elsewhere.
     pub redirection: RedirectionPolicy,
     /// Live settings; `None` for defaults only.
@@ -256,6 +258,7 @@ impl NodeConfig {
             cluster,
             tls: tls(file.global.tls, &roles, metrics, authorization)?,
             metrics,
+            statsd: None,
             redirection: file.dc_redirection_policy.policy,
             dynamic: dynamic(file.dynamic_config_client)?,
             roles,

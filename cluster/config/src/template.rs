@@ -1,34 +1,59 @@
-//! The part of Temporal's configuration templates that reads the environment: pipelines of `env`,
-//! `default`, `quote`, `lower` and `upper`. Conditions, loops and variables are rejected.
+//! Renders Temporal's configuration templates: Go's `if`, `else`, `with`, `range` and variables.
+//!
+//! Line breaks are never removed, even in a skipped branch or by `{{-`, so that an error in the
+//! rendered YAML has the line number of the template.
 
-use crate::environment::Environment;
+mod expression;
+
+use expression::{Scope, Token};
+
+pub(crate) use expression::{Environment, Value};
+
+use crate::yaml::Problem;
 
 /// Temporal looks for the marker comment in this many bytes at the start of the file.
 const MARKER_WITHIN: usize = 1_024;
-/// Maximum nesting of parentheses.
-const DEPTH_MAX: usize = 16;
 
-/// The result of an action.
-pub(crate) enum Rendered {
-    /// A non-empty value from the environment.
-    Variable { name: String, value: String },
-    /// Text from the file that passed through `quote`.
-    Quoted(String),
-    /// Other text from the file.
-    Yaml(String),
+/// The action is not repeated: its default may be a password.
+const UNSUPPORTED: &str = "this template action is not supported, or uses an undefined variable; \
+    see the functions in docs/reference/configuration.md, or render the file first";
+
+/// A part of the rendered file.
+pub(crate) enum Piece<'a> {
+    Text(&'a str),
+    Value(Value),
 }
 
-/// Evaluates an action. Each method consumes the text that it has evaluated.
-struct Evaluator<'a, 'b> {
+/// An `if`, `with` or `range` whose `end` has not been reached.
+struct Block<'a> {
+    /// The text after the opening action.
+    body: &'a str,
+    is_rendering: bool,
+    /// Whether all later branches are skipped.
+    is_decided: bool,
+    /// The remaining items of a `range`.
+    items: std::vec::IntoIter<Value>,
+    /// The number of variables that outlive the block.
+    outer_variables: usize,
+}
+
+struct Renderer<'a, 'e> {
     rest: &'a str,
-    environment: &'b Environment<'b>,
+    scope: Scope<'a, 'e>,
+    blocks: Vec<Block<'a>>,
+    pieces: Vec<Piece<'a>>,
 }
 
-/// Whether the file has the comment `# enable-template` near its start.
+/// Whether the file has the comment `# enable-template` near its start, or a line that starts with
+/// a condition. The templates of Temporal's older images have no marker.
 pub(crate) fn is_enabled(text: &str) -> bool {
     let start = String::from_utf8_lossy(&text.as_bytes()[..text.len().min(MARKER_WITHIN)]);
     let mut comments = start.lines().filter(|l| l.trim_start().starts_with('#'));
+    let mut actions = text
+        .lines()
+        .filter_map(|l| l.trim_start().strip_prefix("{{"));
     comments.any(|line| line.contains("enable-template"))
+        || actions.any(|action| action.trim_start_matches(['-', ' ']).starts_with("if "))
 }
 
 /// Whether the text after `{{` looks like an action that reads an environment variable.
@@ -38,111 +63,141 @@ pub(crate) fn reads_environment(text: &str) -> bool {
     signs.any(|sign| action.contains(sign))
 }
 
-/// Evaluates the action that follows `{{`. Returns its result and the text after `}}`.
 pub(crate) fn render<'a>(
     text: &'a str,
     environment: &Environment<'_>,
-) -> Result<(Rendered, &'a str), String> {
-    let rest = text.strip_prefix('-').unwrap_or(text);
-    let mut evaluator = Evaluator { rest, environment };
-    let rendered = evaluator.comment().or_else(|| evaluator.pipeline(0));
-    match rendered {
-        Some(rendered) if evaluator.take("}}") || evaluator.take("-}}") => {
-            Ok((rendered, evaluator.rest))
+) -> Result<Vec<Piece<'a>>, Problem> {
+    let problem_before = |rest: &str, message: &str| {
+        let line = text[..text.len() - rest.len()].matches('\n').count() + 1;
+        Problem::new(line, "", message)
+    };
+    let mut renderer = Renderer {
+        rest: text,
+        scope: Scope {
+            environment,
+            variables: Vec::new(),
+        },
+        blocks: Vec::new(),
+        pieces: Vec::new(),
+    };
+    while let Some((before, action)) = renderer.rest.split_once("{{") {
+        match renderer.is_rendering() {
+            true => renderer.pieces.push(Piece::Text(before)),
+            false => renderer.keep_line_breaks(before),
         }
-        // The action is not repeated: its default may be a password.
-        _ => Err(
-            "this template action is not supported; use `env \"NAME\"` with `default`, \
-                  `quote`, `lower` or `upper`, or render the file first"
-                .to_owned(),
-        ),
+        renderer
+            .execute(action)
+            .ok_or_else(|| problem_before(action, UNSUPPORTED))?;
     }
+    if let Some(open) = renderer.blocks.last() {
+        return Err(problem_before(
+            open.body,
+            "this template action has no `{{ end }}`",
+        ));
+    }
+    renderer.pieces.push(Piece::Text(renderer.rest));
+    Ok(renderer.pieces)
 }
 
-impl Rendered {
-    fn text(&mut self) -> &mut String {
-        match self {
-            Self::Variable { value: text, .. } | Self::Quoted(text) | Self::Yaml(text) => text,
-        }
-    }
-}
-
-impl Evaluator<'_, '_> {
-    fn take(&mut self, token: &str) -> bool {
-        let rest = self.rest.trim_start().strip_prefix(token);
-        self.rest = rest.unwrap_or(self.rest);
-        rest.is_some()
+impl<'a> Renderer<'a, '_> {
+    fn is_rendering(&self) -> bool {
+        self.blocks.last().is_none_or(|block| block.is_rendering)
     }
 
-    fn comment(&mut self) -> Option<Rendered> {
-        let inside = self.rest.trim_start().strip_prefix("/*")?;
-        let (comment, rest) = inside.split_once("*/")?;
+    fn keep_line_breaks(&mut self, skipped: &'a str) {
+        self.pieces.extend(skipped.matches('\n').map(Piece::Text));
+    }
+
+    /// Executes the action that follows `{{`. Returns `None` if it is invalid.
+    fn execute(&mut self, action: &'a str) -> Option<()> {
+        use Token::Word;
+        let (tokens, rest) = expression::tokenize(action)?;
         self.rest = rest;
-        // Later lines keep their numbers.
-        Some(Rendered::Yaml(comment.matches('\n').collect()))
-    }
-
-    fn pipeline(&mut self, depth: usize) -> Option<Rendered> {
-        let mut value = self.operand(depth).or_else(|| self.call(None, depth))?;
-        while self.take("|") {
-            value = self.call(Some(value), depth)?;
-        }
-        Some(value)
-    }
-
-    /// Calls a function. The value from the pipe is its last argument.
-    fn call(&mut self, piped: Option<Rendered>, depth: usize) -> Option<Rendered> {
-        let functions = ["env", "default", "quote", "lower", "upper"];
-        let function = functions.into_iter().find(|name| self.take(name))?;
-        let operands = std::iter::from_fn(|| self.operand(depth));
-        let mut arguments: Vec<_> = operands.chain(piped).collect();
-        let mut last = arguments.pop()?;
-        Some(match (function, arguments.len()) {
-            ("env", 0) => match (self.environment)(last.text()).filter(|v| !v.is_empty()) {
-                Some(value) => {
-                    let name = last.text().clone();
-                    Rendered::Variable { name, value }
+        match tokens.as_slice() {
+            [] => self.keep_line_breaks(&action[..action.len() - rest.len()]),
+            [Word("if"), condition @ ..] => {
+                self.open_block();
+                self.enter_branch(condition)?;
+            }
+            [Word("else"), Word("if"), condition @ ..] => self.enter_branch(condition)?,
+            [Word("else")] => self.enter_branch(&[Word("true")])?,
+            [Word("range"), list @ ..] => self.enter_loop(list, |value| match value {
+                Value::List(items) => Some(items),
+                _ => None,
+            })?,
+            [Word("with"), value @ ..] => self.enter_loop(value, |value| {
+                Some(Vec::from_iter(value.is_true().then_some(value)))
+            })?,
+            [Word("end")] => {
+                if !self.next_item()? {
+                    self.blocks.pop();
                 }
-                None => Rendered::Yaml(String::new()),
-            },
-            ("default", 1) if last.text().is_empty() => arguments.pop()?,
-            ("default", 1) => last,
-            ("quote", 0) => match last {
-                Rendered::Yaml(text) => Rendered::Quoted(text),
-                other => other,
-            },
-            ("lower" | "upper", 0) => {
-                let text = last.text();
-                *text = match function {
-                    "lower" => text.to_lowercase(),
-                    _ => text.to_uppercase(),
-                };
-                last
             }
-            _ => return None,
-        })
+            // Skipping these would pair their `end` with another block.
+            [Word("define" | "block" | "else"), ..] => return None,
+            _ if !self.is_rendering() => {}
+            [Word(name), Word(":="), value @ ..] if name.starts_with('$') => {
+                let value = self.scope.evaluate(value)?;
+                self.scope.variables.push((*name, value));
+            }
+            [Word(name), Word("="), value @ ..] => {
+                let value = self.scope.evaluate(value)?;
+                self.scope
+                    .variables
+                    .iter_mut()
+                    .rfind(|(known, _)| known == name)?
+                    .1 = value;
+            }
+            pipeline => match self.scope.evaluate(pipeline)? {
+                Value::List(_) => return None,
+                value => self.pieces.push(Piece::Value(value)),
+            },
+        }
+        Some(())
     }
 
-    /// A string, a number or a pipeline in parentheses. Consumes nothing if there is none.
-    fn operand(&mut self, depth: usize) -> Option<Rendered> {
-        let start = self.rest.trim_start();
-        if depth < DEPTH_MAX && self.take("(") {
-            let value = self.pipeline(depth + 1).filter(|_| self.take(")"));
-            if value.is_none() {
-                self.rest = start;
-            }
-            return value;
+    fn open_block(&mut self) {
+        self.blocks.push(Block {
+            body: self.rest,
+            is_rendering: false,
+            is_decided: !self.is_rendering(),
+            items: Default::default(),
+            outer_variables: self.scope.variables.len(),
+        });
+    }
+
+    fn enter_branch(&mut self, condition: &[Token<'_>]) -> Option<()> {
+        let block = self.blocks.last_mut()?;
+        block.is_rendering = !block.is_decided && self.scope.evaluate(condition)?.is_true();
+        block.is_decided |= block.is_rendering;
+        Some(())
+    }
+
+    /// Opens a block that is rendered once for each item of the pipeline's value.
+    fn enter_loop(
+        &mut self,
+        pipeline: &[Token<'_>],
+        items: fn(Value) -> Option<Vec<Value>>,
+    ) -> Option<()> {
+        self.open_block();
+        let block = self.blocks.last_mut()?;
+        if !block.is_decided {
+            block.items = items(self.scope.evaluate(pipeline)?)?.into_iter();
+            self.next_item()?;
         }
-        let (text, length) = if start.starts_with('"') {
-            // Go's common escapes are those of JSON.
-            let mut strings = serde_json::Deserializer::from_str(start).into_iter::<String>();
-            (strings.next()?.ok()?, strings.byte_offset())
-        } else {
-            let digits = start.find(|c: char| !c.is_ascii_digit());
-            let digits = digits.filter(|digits| *digits > 0)?;
-            (start[..digits].to_owned(), digits)
+        Some(())
+    }
+
+    /// Drops the block's variables, and restarts its body if it has another item.
+    fn next_item(&mut self) -> Option<bool> {
+        let block = self.blocks.last_mut()?;
+        self.scope.variables.truncate(block.outer_variables);
+        let Some(item) = block.items.next() else {
+            return Some(false);
         };
-        self.rest = &start[length..];
-        Some(Rendered::Yaml(text))
+        self.scope.variables.push((".", item));
+        (block.is_rendering, block.is_decided) = (true, true);
+        self.rest = block.body;
+        Some(true)
     }
 }

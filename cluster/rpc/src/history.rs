@@ -17,7 +17,7 @@ use tonic::{IntoRequest, Response, Status, codec::CompressionEncoding, transport
 use crate::{
     channel::{Channels, INTERNAL_MESSAGE_BYTES_MAX},
     route::{Route, Target},
-    status,
+    status, trace,
 };
 
 /// Calls the history service, wherever the workflow's shard is. Cheap to clone.
@@ -112,10 +112,14 @@ macro_rules! by_workflow {
             #[doc = concat!("`", stringify!($method), "` at the owner of the workflow's shard.")]
             pub async fn $method(&self, request: impl IntoRequest<$request>) -> Result<$answer, Status> {
                 let key = |$r: &$request| self.key(&$r.namespace_id, $workflow);
-                let call = self.0.route.call(key, request.into_request(), |target, request| async move {
-                    match target {
-                        Target::Local(service) => service.$method(request).await,
-                        Target::Remote(channel) => client(channel).$method(request).await,
+                let call = self.0.route.call(key, request.into_request(), |target, request| {
+                    let $r: &$request = request.get_ref();
+                    trace::record_workflow(|| $workflow);
+                    async move {
+                        match target {
+                            Target::Local(service) => trace::local(Role::History, stringify!($method), service.$method(request)).await,
+                            Target::Remote(channel) => client(channel).$method(request).await,
+                        }
                     }
                 });
                 call.await.map(Response::into_inner)

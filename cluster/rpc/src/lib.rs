@@ -20,6 +20,7 @@ mod route;
 pub mod serve;
 pub mod service_metrics;
 pub mod status;
+pub mod trace;
 pub mod web;
 
 pub use channel::{ChannelOptions, Channels, INTERNAL_MESSAGE_BYTES_MAX, Security};

@@ -21,7 +21,7 @@ use tonic::{IntoRequest, Response, Status, codec::CompressionEncoding, transport
 use crate::{
     channel::{Channels, INTERNAL_MESSAGE_BYTES_MAX},
     route::{Route, Target},
-    status,
+    status, trace,
 };
 
 use partitions::{Attempt, Partitions};
@@ -118,7 +118,7 @@ macro_rules! by_key {
             pub async fn $method(&self, request: impl IntoRequest<$request>) -> Result<$answer, Status> {
                 let call = self.route.call(|$r: &$request| $key, request.into_request(), |target, request| async move {
                     match target {
-                        Target::Local(service) => service.$method(request).await,
+                        Target::Local(service) => trace::local(Role::Matching, stringify!($method), service.$method(request)).await,
                         Target::Remote(channel) => client(channel).$method(request).await,
                     }
                 });
@@ -147,7 +147,7 @@ macro_rules! by_partition {
                             let request = Box::new(request);
                             async move {
                                 let called = match &target {
-                                    Target::Local(service) => service.$method(*{ request }),
+                                    Target::Local(service) => trace::local(Role::Matching, stringify!($method), service.$method(*{ request })),
                                     Target::Remote(channel) => Box::pin(async { client(channel.clone()).$method(*request).await }),
                                 };
                                 called.await

@@ -14,7 +14,7 @@ use cluster_runtime::retry::{Policy, retry};
 use proto_messages::temporal::api::errordetails::v1::NamespaceUnavailableFailure;
 use tonic::{Code, Request, Response, Status, transport::Channel};
 
-use crate::{channel::Channels, deadline, status};
+use crate::{channel::Channels, deadline, status, trace};
 
 /// Covers the time in which a dead member is noticed and its keys find a new owner.
 const RETRY: Policy = Policy::exponential(Duration::from_millis(20), Duration::from_millis(400));
@@ -253,8 +253,10 @@ impl<S: ?Sized> Route<S> {
 
 /// The same request once more.
 fn again<T: Clone>(request: &Request<T>) -> Request<T> {
+    let mut metadata = request.metadata().clone();
+    trace::inject(&mut metadata);
     Request::from_parts(
-        request.metadata().clone(),
+        metadata,
         request.extensions().clone(),
         request.get_ref().clone(),
     )

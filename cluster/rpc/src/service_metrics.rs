@@ -178,7 +178,7 @@ impl Drop for Serving<'_> {
 }
 
 /// `start_workflow_execution` as the API spells it; a name without underscores is taken as it is.
-fn camel(name: &str) -> String {
+pub(crate) fn camel(name: &str) -> String {
     if name.starts_with(char::is_uppercase) {
         return name.to_owned();
     }

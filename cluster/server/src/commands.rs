@@ -1,13 +1,18 @@
 //! `meridian server` and `meridian schema`: one node for production, and its database.
 
-use std::{collections::BTreeSet, path::PathBuf, process::ExitCode, time::Duration};
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+    process::ExitCode,
+    time::Duration,
+};
 
 use anyhow::Context;
 use clap::{Args, Subcommand};
 use cluster_audit::{Action, Actor, AuditLog};
 use cluster_membership::Role;
 use cluster_runtime::{
-    Env, Random, SystemClock,
+    Env, Random, SystemClock, Tasks,
     telemetry::{LogFormat, init_logs},
     terminal::{escape, shell_option},
 };
@@ -22,19 +27,26 @@ use crate::{
     config::{self, NodeConfig},
     datastore::{self, SchemaAction},
     dynamic,
+    from_env::{self, AutoSetup},
     node::own_cluster,
-    tls,
+    otlp, statsd, tls,
 };
 
 /// A process that was seen within this may still run.
 const MEMBERS_LATELY: Duration = Duration::from_secs(60);
+/// The time for the last spans and metrics after the node has stopped.
+const FLUSH_WITHIN: Duration = Duration::from_secs(3);
 
 /// One node.
 #[derive(Clone, Debug, Args)]
 pub struct ServerArgs {
     /// Configuration file (YAML, with Temporal's keys).
-    #[arg(long, short)]
-    pub config: PathBuf,
+    #[arg(long, short, required_unless_present = "from_env")]
+    pub config: Option<PathBuf>,
+    /// Read the environment variables of Temporal's image, such as DB and POSTGRES_SEEDS, instead
+    /// of a file. Also sets up the database and the default namespace. See docs/guides/containers.md.
+    #[arg(long, conflicts_with = "config")]
+    pub from_env: bool,
     /// Comma-separated services to run: frontend, history, matching, worker. Defaults to all.
     #[arg(long, value_delimiter = ',')]
     pub services: Vec<Role>,
@@ -100,27 +112,54 @@ pub fn server(args: ServerArgs, env: Env) -> LocalBoxFuture<'static, anyhow::Res
 }
 
 async fn run_server(args: ServerArgs, env: Env) -> anyhow::Result<ExitCode> {
-    let config = config::load(&args.config)?;
-    let roles: BTreeSet<Role> = match args.services.is_empty() {
+    let (config, source) = match &args.config {
+        Some(path) => (config::load(path)?, path.as_path()),
+        None => (from_env::load().await?, Path::new(from_env::SOURCE)),
+    };
+    let setup = args.from_env.then(AutoSetup::read).transpose()?;
+    let services = match args.from_env && args.services.is_empty() {
+        true => from_env::services()?,
+        false => args.services,
+    };
+    let roles: BTreeSet<Role> = match services.is_empty() {
         true => Role::ALL.into_iter().collect(),
-        false => args.services.iter().copied().collect(),
+        false => services.into_iter().collect(),
     };
     config.check_ports(&roles)?;
     if args.check {
-        return check(&args, &config).await;
+        return check(source, &config).await;
     }
     logs(&config)?;
     for notice in &config.notices {
-        tracing::info!(file = %args.config.display(), "{notice}");
+        tracing::info!(file = %source.display(), "{notice}");
     }
-    let node = Node::start(env, NodeStore::Configured, config, &roles).await?;
+    if let Some(setup) = &setup {
+        setup.prepare_datastores(&config).await?;
+    }
+    let statsd = config.statsd.clone();
+    let node = Node::start(env.clone(), NodeStore::Configured, config, &roles).await?;
     let mut stop_signal = StopSignal::catch()?;
+    let exporters = Tasks::new("exporters");
+    otlp::start(&env, node.cluster(), node.metrics(), &exporters);
+    if let Some(statsd) = statsd {
+        statsd::start(statsd, node.metrics().clone(), &exporters);
+    }
+    let failed = async {
+        if let Some(setup) = setup
+            && let Err(error) = setup.register_namespace(node.manager()).await
+        {
+            return error;
+        }
+        node.failed().await
+    };
     let broken = tokio::select! {
         biased;
         () = stop_signal.came() => None,
-        failure = node.failed() => Some(failure),
+        failure = failed => Some(failure),
     };
-    node.stop().await.context("cannot stop the node cleanly")?;
+    let stopped = node.stop().await;
+    exporters.shutdown(FLUSH_WITHIN).await;
+    stopped.context("cannot stop the node cleanly")?;
     match broken {
         Some(failure) => Err(failure.context("the node stopped after a fatal error")),
         None => Ok(ExitCode::SUCCESS),
@@ -128,7 +167,7 @@ async fn run_server(args: ServerArgs, env: Env) -> anyhow::Result<ExitCode> {
 }
 
 /// Says what a start would say before it reaches for the database or opens a port.
-async fn check(args: &ServerArgs, config: &NodeConfig) -> anyhow::Result<ExitCode> {
+async fn check(source: &Path, config: &NodeConfig) -> anyhow::Result<ExitCode> {
     tls::check(&config.tls).await?;
     datastore::check_files(config)?;
     let mut notes = config.notices.clone();
@@ -140,7 +179,7 @@ async fn check(args: &ServerArgs, config: &NodeConfig) -> anyhow::Result<ExitCod
     }
     println!(
         "{}: good, cluster {} with {} shards",
-        args.config.display(),
+        source.display(),
         config.cluster.name,
         config.cluster.shards
     );

@@ -8,10 +8,13 @@ mod backup;
 mod commands;
 mod datastore;
 mod dynamic;
+mod from_env;
 mod legacy_metrics;
 mod metrics_endpoint;
 mod node;
+mod otlp;
 mod schema_guard;
+mod statsd;
 mod throttle;
 mod tls;
 #[allow(

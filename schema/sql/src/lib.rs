@@ -55,6 +55,25 @@ pub async fn open_with_counters(options: Options) -> Result<(Store, WalCounters)
     Ok((store, WalCounters { source, stats }))
 }
 
+/// Creates the database on its server, unless it can already be opened.
+pub async fn create_database(options: &Options) -> Result<(), StoreError> {
+    match schema_status(options).await {
+        Err(StoreError::Invalid(_)) => {}
+        other => return other.map(drop),
+    }
+    let created = match &options.plugin {
+        Plugin::Sqlite(_) => Ok(()),
+        Plugin::Postgres(postgres) => postgres::create_database(postgres).await,
+        Plugin::MySql(mysql) => mysql::create_database(mysql).await,
+    };
+    // Another process may have created it first, so the status decides.
+    let status = schema_status(options).await;
+    if let (Err(error), Err(_)) = (created, &status) {
+        tracing::warn!(%error, "cannot create the database");
+    }
+    status.map(drop)
+}
+
 /// Creates the schema in an empty database. `Invalid` when there is one already.
 pub async fn schema_setup(options: &Options) -> Result<Vec<SchemaStatus>, StoreError> {
     let before = schema_status(options).await?;

@@ -146,6 +146,18 @@ pub(crate) async fn schema(
     Ok(vec![migration::migrate(&db, wish).await?])
 }
 
+pub(crate) async fn create_database(options: &ServerOptions) -> Result<(), StoreError> {
+    let maintenance = ServerOptions {
+        database: "information_schema".into(),
+        ..options.clone()
+    };
+    let db = Database::connect(&Server::new(&maintenance), Purpose::Migration).await?;
+    let mut conn = db.take().await?;
+    let sql = format!("CREATE DATABASE `{}`", options.database.replace('`', "``"));
+    let created = sqlx::query(sqlx::AssertSqlSafe(sql)).execute(&mut conn);
+    created.await.map(drop).map_err(fail)
+}
+
 /// Reads the member rows without requiring the current schema.
 pub(crate) async fn members(options: &ServerOptions) -> Result<Vec<MemberRecord>, StoreError> {
     let db = Database::connect(&Server::new(options), Purpose::Inspection).await?;

@@ -153,6 +153,24 @@ pub(crate) async fn schema(options: &Options, wish: Wish) -> Result<Vec<SchemaSt
     Ok(vec![db.migrate(wish).await?])
 }
 
+pub(crate) async fn create_database(options: &Options) -> Result<(), StoreError> {
+    let maintenance = Options {
+        database: "postgres".into(),
+        ..options.clone()
+    };
+    let db = Database::connect(
+        &Server::new(&maintenance)?,
+        Purpose::Migration,
+        &Arc::default(),
+    )
+    .await?;
+    let mut conn = db.read().await?;
+    let name = options.database.replace('"', "\"\"");
+    let sql = format!("CREATE DATABASE \"{name}\" TEMPLATE template0 ENCODING 'UTF8'");
+    let created = sqlx::query(sqlx::AssertSqlSafe(sql)).execute(&mut *conn);
+    created.await.map(drop).map_err(fail)
+}
+
 /// Reads the member rows without requiring the current schema.
 pub(crate) async fn members(options: &Options) -> Result<Vec<MemberRecord>, StoreError> {
     let db =

@@ -15,7 +15,7 @@ use http::{HeaderMap, HeaderValue, Response};
 use tonic::{Code, Status, body::Body};
 use tower::Service;
 
-use crate::status::cut;
+use crate::{status::cut, trace};
 
 const TOO_LARGE: &str = "Error, decoded message length too large: found ";
 const TOO_LARGE_UNPACKED: &str = "Error decompressing: size limit, of ";
@@ -49,10 +49,11 @@ where
         if !request.headers().contains_key("grpc-encoding") {
             request.headers_mut().remove("grpc-accept-encoding");
         }
+        let span = trace::accept(&mut request);
         let uri = request.uri().clone();
         let answer = AssertUnwindSafe(self.0.call(request)).catch_unwind();
         // Not an async block, which would have room for the answer's future twice.
-        Box::pin(answer.map(move |answered| {
+        let call: Self::Future = Box::pin(answer.map(move |answered| {
             let mut response = match answered {
                 Ok(Ok(response)) => response,
                 Ok(Err(never)) => match never {},
@@ -70,7 +71,15 @@ where
             }
             fit(response.headers_mut());
             Ok(response)
-        }))
+        }));
+        match span {
+            Some(span) => span.wrap(call, |result| {
+                let response = result.as_ref().ok();
+                let status = response.and_then(|r| r.headers().get("grpc-status"));
+                status.map_or(Code::Ok, |code| Code::from_bytes(code.as_bytes()))
+            }),
+            None => call,
+        }
     }
 }
 

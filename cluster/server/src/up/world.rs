@@ -80,6 +80,7 @@ pub(super) fn configs(args: &UpArgs) -> anyhow::Result<Vec<NodeConfig>> {
                 },
                 tls: tls(args, name, several)?,
                 metrics: args.metrics_port.map(|p| localhost(p + n)),
+                statsd: None,
                 redirection: RedirectionPolicy::AllApisForwarding,
                 dynamic: args.settings.clone().map(|path| DynamicConfig {
                     path,

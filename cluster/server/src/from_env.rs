@@ -1,0 +1,157 @@
+//! `meridian server --from-env`: configures and sets up a node from the environment variables of
+//! Temporal's images, so that a container needs no shell and no writable configuration.
+
+use std::{path::Path, time::Duration};
+
+use anyhow::{Context, anyhow};
+use cluster_membership::Role;
+use namespaces::{Manager, Refusal, rules::Registration};
+use schema_store::StoreError;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::{
+    config::{self, NodeConfig},
+    datastore::{self, SchemaAction},
+    schema_guard,
+};
+
+/// Replaces the file name in messages.
+pub(crate) const SOURCE: &str = "environment";
+
+const TEMPLATE: &str = include_str!("from_env.yaml");
+/// Compose starts the database and the server together.
+const DATABASE_WAIT: Duration = Duration::from_secs(120);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The setup steps that the variables select.
+pub(crate) struct AutoSetup {
+    creates_databases: bool,
+    upgrades_schema: bool,
+    namespace: Option<Registration>,
+}
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+fn flag(name: &str) -> anyhow::Result<bool> {
+    let value = variable(name).map_or(Ok(false), |text| text.to_lowercase().parse());
+    value.map_err(|_| anyhow!("{name} must be true or false"))
+}
+
+pub(crate) async fn load() -> anyhow::Result<NodeConfig> {
+    if let Some(path) = variable("TEMPORAL_SERVER_CONFIG_FILE_PATH") {
+        return Ok(config::load(Path::new(&path))?);
+    }
+    flag("ENABLE_ES")?;
+    match variable("DB").map(|db| db.to_lowercase()).as_deref() {
+        Some("postgres12" | "postgres12_pgx" | "mysql8" | "cassandra" | "sqlite") => {}
+        None if variable("POSTGRES_SEEDS")
+            .or(variable("MYSQL_SEEDS"))
+            .is_none() => {}
+        _ => anyhow::bail!("set DB to postgres12, postgres12_pgx, mysql8, cassandra or sqlite"),
+    }
+    let broadcast = match variable("TEMPORAL_BROADCAST_ADDRESS") {
+        None if variable("BIND_ON_IP")
+            .is_some_and(|ip| ["0.0.0.0", "::", "::0"].contains(&&*ip)) =>
+        {
+            host_address().await
+        }
+        given => given,
+    };
+    let environment = |name: &str| match name {
+        "TEMPORAL_BROADCAST_ADDRESS" => broadcast.clone(),
+        _ => variable(name),
+    };
+    Ok(config::parse(TEMPLATE, Path::new(SOURCE), &environment)?)
+}
+
+/// Container runtimes set `HOSTNAME`, and map it to the container's address in /etc/hosts.
+async fn host_address() -> Option<String> {
+    let lookup = tokio::net::lookup_host((variable("HOSTNAME")?, 0));
+    let addresses = timeout(LOOKUP_TIMEOUT, lookup).await.ok()?.ok()?;
+    Some(
+        addresses
+            .min_by_key(|address| address.is_ipv6())?
+            .ip()
+            .to_string(),
+    )
+}
+
+/// The selected services, or none if no variable selects any.
+pub(crate) fn services() -> anyhow::Result<Vec<Role>> {
+    let Some(list) = variable("TEMPORAL_SERVICES").or(variable("SERVICES")) else {
+        return Ok(Vec::new());
+    };
+    let names = list
+        .split([',', ':'])
+        .map(str::trim)
+        .filter(|name| *name != "internal-frontend");
+    let roles: Result<Vec<Role>, _> = names.map(str::parse).collect();
+    roles
+        .ok()
+        .filter(|roles| !roles.is_empty())
+        .with_context(|| {
+            format!(
+                "TEMPORAL_SERVICES is {list:?}; list some of frontend, history, matching and worker"
+            )
+        })
+}
+
+impl AutoSetup {
+    pub(crate) fn read() -> anyhow::Result<Self> {
+        let retention = variable("DEFAULT_NAMESPACE_RETENTION").unwrap_or("24h".into());
+        let namespace = Registration {
+            name: variable("DEFAULT_NAMESPACE")
+                .as_deref()
+                .unwrap_or("default")
+                .into(),
+            retention: config::parse_duration(&retention)
+                .context("DEFAULT_NAMESPACE_RETENTION must be a duration like 72h")?,
+            ..Default::default()
+        };
+        Ok(Self {
+            creates_databases: !flag("SKIP_DB_CREATE")?,
+            upgrades_schema: !flag("SKIP_SCHEMA_SETUP")?,
+            namespace: (!flag("SKIP_DEFAULT_NAMESPACE_CREATION")?).then_some(namespace),
+        })
+    }
+
+    /// Waits for the datastores, and creates or upgrades their schemas.
+    pub(crate) async fn prepare_datastores(&self, config: &NodeConfig) -> anyhow::Result<()> {
+        if !self.upgrades_schema {
+            return Ok(());
+        }
+        let deadline = Instant::now() + DATABASE_WAIT;
+        while let Err(error) = self.connect(config).await {
+            if matches!(error, StoreError::Invalid(_)) || deadline < Instant::now() {
+                return Err(error).context("cannot open the database");
+            }
+            tracing::warn!(%error, "waiting for the database");
+            sleep(Duration::from_secs(1)).await;
+        }
+        schema_guard::check_running_hosts(config).await?;
+        let upgraded = datastore::schema(config, SchemaAction::Upgrade, drop).await;
+        upgraded.context("cannot set up the schema")
+    }
+
+    async fn connect(&self, config: &NodeConfig) -> Result<(), StoreError> {
+        if self.creates_databases {
+            for database in datastore::sql_databases(config) {
+                schema_sql::create_database(&database).await?;
+            }
+        }
+        datastore::schema(config, SchemaAction::Status, drop).await
+    }
+
+    /// Registers the default namespace. An existing namespace is left unchanged.
+    pub(crate) async fn register_namespace(self, manager: &Manager) -> anyhow::Result<()> {
+        let Some(namespace) = self.namespace else {
+            return Ok(());
+        };
+        match manager.register(namespace).await {
+            Ok(_) | Err(Refusal::NamespaceExists) => Ok(()),
+            Err(error) => Err(error).context("cannot register the default namespace"),
+        }
+    }
+}

@@ -1,0 +1,36 @@
+# The configuration of both clusters in compose.yaml. Clients use port 7233 without TLS. The other
+# cluster and operators use port 7237 with mutual TLS.
+persistence:
+  datastores:
+    default:
+      sql:
+        pluginName: postgres12
+        connectAddr: ${CLUSTER}-db:${DB_PORT:-5432}
+        databaseName: ${CLUSTER}
+        user: meridian
+        password: ${POSTGRES_PWD}
+global:
+  metrics: { prometheus: { listenAddress: "${BIND_ON_IP}:9090" } }
+  tls:
+    peer:
+      server:
+        certFile: &certificate /var/lib/meridian/${CLUSTER}.pem
+        keyFile: &key /var/lib/meridian/${CLUSTER}.key
+        clientCaFiles: &authorities [/var/lib/meridian/ca.pem]
+        requireClientAuth: true
+    remoteClusters:
+      "*":
+        client: { certFile: *certificate, keyFile: *key, rootCaFiles: *authorities }
+services:
+  frontend: { rpc: { bindOnIP: "${BIND_ON_IP}", peerPort: 7237 } }
+  history: &internal { rpc: { bindOnIP: "${INTERNAL_IP:-127.0.0.1}" } }
+  matching: *internal
+  worker: *internal
+clusterMetadata:
+  enableGlobalNamespace: true
+  masterClusterName: west
+  currentClusterName: ${CLUSTER}
+  clusterInformation:
+    ${CLUSTER}:
+      initialFailoverVersion: ${INITIAL_FAILOVER_VERSION}
+      rpcAddress: ${CLUSTER}:7237

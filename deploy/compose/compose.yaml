@@ -1,0 +1,97 @@
+# Two replicating clusters for development, each with PostgreSQL and Temporal's Web UI.
+# See docs/guides/containers.md.
+name: meridian
+
+x-meridian: &meridian
+  image: meridian
+  pull_policy: never
+  read_only: true
+  cap_drop: [ALL]
+  volumes:
+    - certs:/var/lib/meridian:ro
+    - ./cluster.yaml:/etc/meridian/cluster.yaml:ro
+
+x-server: &server
+  <<: *meridian
+  restart: on-failure
+  stop_grace_period: 30s
+  healthcheck:
+    test: [CMD, meridian, namespace, list]
+    interval: 5s
+    start_period: 2m
+
+x-server-environment: &server-environment
+  TEMPORAL_SERVER_CONFIG_FILE_PATH: /etc/meridian/cluster.yaml
+  SKIP_DEFAULT_NAMESPACE_CREATION: "true"
+  POSTGRES_PWD: &password ${POSTGRES_PASSWORD:-meridian}
+
+x-operator: &operator
+  <<: *meridian
+  environment:
+    TEMPORAL_ADDRESS: west:7237
+    TEMPORAL_TLS_SERVER_CA_CERT_PATH: /var/lib/meridian/ca.pem
+    TEMPORAL_TLS_CLIENT_CERT_PATH: /var/lib/meridian/operator.pem
+    TEMPORAL_TLS_CLIENT_KEY_PATH: /var/lib/meridian/operator.key
+
+x-pairing: &pairing
+  <<: *operator
+  depends_on:
+    west: { condition: service_healthy }
+    east: { condition: service_healthy }
+
+x-postgres: &postgres
+  image: postgres:17
+  environment: { POSTGRES_USER: meridian, POSTGRES_PASSWORD: *password }
+
+services:
+  certs:
+    <<: *meridian
+    command: certs issue --dir /var/lib/meridian --clusters west,east
+    volumes: [certs:/var/lib/meridian]
+
+  west-db:
+    <<: *postgres
+    volumes: [west-db:/var/lib/postgresql/data]
+  west:
+    <<: *server
+    environment: { <<: *server-environment, CLUSTER: west, INITIAL_FAILOVER_VERSION: "1" }
+    ports: ["127.0.0.1:7233:7233"]
+    depends_on:
+      certs: { condition: service_completed_successfully }
+      west-db: { condition: service_started }
+  west-pairing:
+    <<: *pairing
+    command: cluster upsert --address west:7237 --frontend-address east:7237 --unless-registered east
+  west-ui:
+    image: temporalio/ui
+    environment: { TEMPORAL_ADDRESS: "west:7233" }
+    ports: ["127.0.0.1:8080:8080"]
+
+  east-db:
+    <<: *postgres
+    volumes: [east-db:/var/lib/postgresql/data]
+  east:
+    <<: *server
+    environment: { <<: *server-environment, CLUSTER: east, INITIAL_FAILOVER_VERSION: "2" }
+    ports: ["127.0.0.1:7333:7233"]
+    depends_on:
+      certs: { condition: service_completed_successfully }
+      east-db: { condition: service_started }
+  east-pairing:
+    <<: *pairing
+    command: cluster upsert --address east:7237 --frontend-address west:7237 --unless-registered west
+  east-ui:
+    image: temporalio/ui
+    environment: { TEMPORAL_ADDRESS: "east:7233" }
+    ports: ["127.0.0.1:8180:8080"]
+
+  # docker compose run --rm operator replication status
+  operator:
+    <<: *operator
+    profiles: [operator]
+    command: --help
+
+volumes:
+  certs:
+  west-db:
+  east-db:

@@ -1,0 +1,101 @@
+"""Builds the image, and runs its file system read-only as its user: alone, and as the Compose pair.
+
+The argument is the output folder of `cargo xtask dist --image`.
+"""
+
+import json
+import shutil
+import sys
+from functools import partial
+from pathlib import Path
+
+from harness import (
+    DEPLOY,
+    Sandbox,
+    meridian,
+    run,
+    run_workflows,
+    sandbox,
+    stop,
+    switch_over,
+    wait_for,
+)
+from stores import postgres_server
+
+ADDRESSES = {"west": "127.0.1.1", "east": "127.0.2.1"}
+
+
+class Image:
+    """The unpacked image, with the mounts that a container runtime adds."""
+
+    def __init__(self, box: Sandbox, context: str) -> None:
+        buildah = partial(run, "buildah", "--storage-driver=vfs", f"--root={box.folder}/images", f"--runroot={box.folder}/run")
+        buildah(
+            "bud",
+            "--isolation=chroot",
+            "--pull-never",
+            "--build-arg=ROOTFS=prebuilt",
+            "-t",
+            "meridian",
+            "-f",
+            DEPLOY / "image/Dockerfile",
+            context,
+        )
+        self.config = json.loads(buildah("inspect", "--type=image", "meridian"))["OCIv1"]["config"]
+        assert self.config["User"] == "1000:1000"
+        self.root = Path(buildah("mount", buildah("from", "--pull-never", "meridian").strip()).strip())
+        hosts = "".join(f"{address} {name}\n127.0.0.1 {name}-db\n" for name, address in ADDRESSES.items())
+        (self.root / "etc/hosts").write_text(hosts)
+        shutil.copytree(DEPLOY / "compose", self.root / "etc/meridian")
+        run("cp", "-a", self.root / "var/lib/meridian", box.folder / "volume")
+        box.mount(self.root, self.root)
+        box.mount(box.folder / "volume", self.root / "var/lib/meridian", "rw")
+
+    def command(self, variables: dict[str, str], arguments: list[str] | None = None) -> list[str]:
+        user, group = self.config["User"].split(":")
+        environment = [*self.config["Env"], *(f"{name}={value}" for name, value in variables.items())]
+        enter = ["unshare", f"--root={self.root}", f"--wd={self.config['WorkingDir']}", f"--setuid={user}", f"--setgid={group}"]
+        return ["env", "-i", *environment, *enter, *self.config["Entrypoint"], *(arguments or self.config["Cmd"])]
+
+
+def check_variables(box: Sandbox, image: Image, variables: dict[str, str]) -> None:
+    namespaces = []
+    for _ in ("first start", "restart"):
+        server = box.start("alone", *image.command({"HOSTNAME": "west", **variables}))
+        namespaces.append(wait_for("the default namespace", lambda: meridian("namespace describe -o json")))
+        run_workflows("127.0.1.1:7233")
+        stop(server)
+    assert namespaces[0] == namespaces[1], namespaces
+
+
+def check_compose(box: Sandbox, image: Image) -> None:
+    compose = ["docker-compose", "-f", DEPLOY / "compose/compose.yaml", "--profile=operator"]
+    services = json.loads(run(*compose, "config", "--format=json"))["services"]
+
+    def run_service(name: str, arguments: str = "") -> str:
+        return run(*image.command(services[name].get("environment", {}), arguments.split() or services[name]["command"]))
+
+    run_service("certs")
+    for name, address in ADDRESSES.items():
+        # Both containers share one network here.
+        box.start(name, *image.command({**services[name]["environment"], "BIND_ON_IP": address, "INTERNAL_IP": address}))
+        wait_for(f"{name} serves", partial(meridian, f"namespace list --address {address}:7233"))
+    for name in ADDRESSES:
+        run_service(f"{name}-pairing")
+    run_service("operator", "namespace register --namespace orders --clusters west,east")
+    switch_over(partial(run_service, "operator"), "orders")
+
+
+def main() -> None:
+    with sandbox() as box:
+        image = Image(box, sys.argv[1])
+        database = box.stack.enter_context(postgres_server(box.folder, 5432))
+        check_variables(box, image, {})
+        postgres = {"DB": "postgres12", "POSTGRES_SEEDS": "west-db", "POSTGRES_USER": "meridian", "POSTGRES_PWD": "a: \"#'${"}
+        check_variables(box, image, {**postgres, "VISIBILITY_DBNAME": "lists"})
+        assert "INSERT INTO public.visibility " in database.dump("lists")["lists.sql"]
+        check_compose(box, image)
+
+
+if __name__ == "__main__":
+    main()

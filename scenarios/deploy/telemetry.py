@@ -1,0 +1,139 @@
+"""A real StatsD server, and OTLP receivers built on the official messages, get the expected data.
+
+West is two processes and exports over gRPC. East is one process and exports over HTTP.
+"""
+
+import asyncio
+import json
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from typing import Any
+
+import grpc  # type: ignore[import-untyped]
+import pair
+from harness import LOGS, MERIDIAN, Sandbox, meridian, sandbox, stop, wait_for
+from opentelemetry.proto.collector.trace.v1 import trace_service_pb2 as otlp
+from opentelemetry.proto.collector.trace.v1 import trace_service_pb2_grpc as otlp_grpc
+from program import run_and_exit
+from stores import postgres_server
+from temporalio.api.taskqueue.v1 import TaskQueue
+from temporalio.api.workflowservice.v1 import PollWorkflowTaskQueueRequest
+from temporalio.client import Client
+
+CLIENT_SPAN = "0123456789abcdef"
+START, POLL, UNSAMPLED = ("a" * 32, "b" * 32, "c" * 32)
+TRACING = {"OTEL_TRACES_EXPORTER": "otlp", "OTEL_EXPORTER_OTLP_HEADERS": "api-key=a%20b"}
+# A StatsD backend that prints each flush.
+BACKEND = "exports.init = (_, __, events) => events.on('flush', (_, metrics) => console.log(JSON.stringify(metrics)));"
+
+spans: dict[str, dict[str, str]] = {}
+
+
+def record(request: Any, headers: Any) -> None:
+    assert headers["api-key"] == "a b"
+    for resource in request.resource_spans:
+        for span in resource.scope_spans[0].spans:
+            assert 0 < span.start_time_unix_nano <= span.end_time_unix_nano
+            attributes = {a.key: a.value.string_value for a in [*resource.resource.attributes, *span.attributes]}
+            spans[span.span_id.hex()] = {**attributes, "trace": span.trace_id.hex(), "parent": span.parent_span_id.hex()}
+
+
+class GrpcReceiver:
+    def Export(self, request: Any, context: Any) -> Any:
+        record(request, dict(context.invocation_metadata()))
+        return otlp.ExportTraceServiceResponse()
+
+
+class HttpReceiver(BaseHTTPRequestHandler):
+    def do_POST(self) -> None:
+        assert self.path == "/v1/traces"
+        record(otlp.ExportTraceServiceRequest.FromString(self.rfile.read(int(self.headers["content-length"]))), self.headers)
+        self.send_response_only(200)
+        self.end_headers()
+
+
+def start_receivers(box: Sandbox) -> None:
+    server = grpc.server(ThreadPoolExecutor(1))
+    otlp_grpc.add_TraceServiceServicer_to_server(GrpcReceiver(), server)
+    server.add_insecure_port("127.0.0.1:4317")
+    server.start()
+    box.stack.callback(server.stop, 0)
+    threading.Thread(target=HTTPServer(("127.0.0.1", 4318), HttpReceiver).serve_forever, daemon=True).start()
+    backend = str(box.write("backend.js", BACKEND))
+    box.start(
+        "statsd", "statsd", box.write("statsd.json", {"flushInterval": 1000, "deleteIdleStats": True, "backends": [backend]})
+    )
+    wait_for("StatsD", lambda: "server is up" in (LOGS / "statsd.log").read_text())
+
+
+async def call_standby() -> None:
+    client = await Client.connect("127.0.0.2:7233")
+    headers = {"traced": f"00-{START}-{CLIENT_SPAN}-01", "unsampled": f"00-{UNSAMPLED}-{CLIENT_SPAN}-00", "malformed": "00-x"}
+    for name, header in headers.items():
+        await client.start_workflow("any", id=name, task_queue=name, rpc_metadata={"traceparent": header})
+    poll = PollWorkflowTaskQueueRequest(namespace="default", task_queue=TaskQueue(name="traced"))
+    await client.workflow_service.poll_workflow_task_queue(poll, metadata={"traceparent": f"00-{POLL}-{CLIENT_SPAN}-01"})
+
+
+def path_to(span_id: str) -> str:
+    if span_id not in spans:
+        return span_id
+    span = spans[span_id]
+    return f"{path_to(span['parent'])} {span['meridian.cluster']}/{span['service.name'].removeprefix('io.temporal.')}"
+
+
+def has_path(trace: str, path: str) -> bool:
+    paths = [path_to(span_id) for span_id, span in spans.copy().items() if span["trace"] == trace]
+    assert f"{CLIENT_SPAN} {path}" in paths, paths
+    return True
+
+
+def flushed(kind: str, name: str) -> list[float]:
+    flushes = [json.loads(line) for line in (LOGS / "statsd.log").read_text().split("\n")[:-1] if line.startswith("{")]
+    return [flush[kind][name] for flush in flushes if name in flush[kind]]
+
+
+def main() -> None:
+    with sandbox() as box:
+        start_receivers(box)
+        west, east = pair.configuration("west"), pair.configuration("east")
+        west["persistence"]["datastores"]["default"] = {
+            "sql": box.stack.enter_context(postgres_server(box.folder, 5432)).create("west")
+        }
+        east["global"]["metrics"]["statsd"] = {"hostPort": "127.0.0.1:8125", "prefix": "temporal"}
+        config = box.write("backend.yaml", west)
+        meridian(f"schema setup --config {config}")
+        servers = [
+            box.start(
+                "west",
+                MERIDIAN,
+                "server",
+                "--config",
+                config,
+                "--services=history,matching",
+                env={**TRACING, "METRICS_PORT": "9091"},
+            ),
+            pair.start(box, "west", west, "--services=frontend,worker", env=TRACING),
+            pair.start(box, "east", east, env={**TRACING, "OTEL_EXPORTER_OTLP_PROTOCOL": "http/protobuf"}),
+        ]
+        pair.connect()
+        asyncio.run(call_standby())
+        wait_for("the trace of a start", partial(has_path, START, "east/frontend west/frontend west/history"))
+        wait_for("the trace of a poll", partial(has_path, POLL, "east/frontend west/frontend west/matching west/history"))
+        for server in reversed(servers):
+            stop(server)
+        assert {span.get("temporalWorkflowID") for span in spans.values()} == {None, "traced", "malformed"}
+        assert all(span["trace"] != UNSAMPLED for span in spans.values())
+        assert not any("cannot export" in (LOGS / f"{name}.log").read_text() for name in pair.HOSTS)
+
+        labels = "cluster.east.namespace.default.operation.StartWorkflowExecution.service_name.frontend"
+        wait_for("a counter", lambda: sum(flushed("counters", f"temporal.service_requests.{labels}")) == 3)
+        wait_for("a timer", lambda: sum(flushed("timer_counters", f"temporal.service_latency.{labels}")) == 3)
+        assert 1 in flushed("gauges", "temporal.numshards_gauge.cluster.east")
+        assert not any(flushed("counters", "statsd.bad_lines_seen"))
+
+
+if __name__ == "__main__":
+    run_and_exit(main)
