@@ -60,6 +60,9 @@ class Release:
                 probe = container[kind]["httpGet"]
                 wait_for(f"{kind} of {address}", partial(get, f"http://{address}:{ports[probe['port']]}{probe['path']}"))
 
+    def pair(self) -> None:
+        assert self.kube.run_jobs(self.name, "pairing") == 1
+
     def operator(self, arguments: str) -> str:
         folder = self.kube.box.folder
         identity = folder / f"{self.name}-meridian-operator-tls"
@@ -76,6 +79,7 @@ def check_rejected_values(release: Release) -> None:
         ("server.config.namespaces.create=true", "namespaces"),
         ("server.config.persistence.datastores.default.sql.pluginName=sqlite", "pluginName"),
         ("server.config.persistence.defaultStore=other", "datastores.other"),
+        ("server.tls.operator=null", "server.tls.operator"),
     ]:
         result = subprocess.run(
             ["helm", "template", str(CHART), *release.values, f"--set={value}"], capture_output=True, text=True, check=False
@@ -97,8 +101,8 @@ def main() -> None:
             kube.issue_certificates(release.name)
             release.restart_pods()
         assert (len(west.pods), len(east.pods)) == (4, 1)
-        west.operator("cluster upsert --frontend-address meridian.east.example.com:7237")
-        east.operator("cluster upsert --frontend-address meridian.west.example.com:7237")
+        west.pair()
+        east.pair()
         west.operator("namespace register -n orders --clusters west,east")
         run_workflows("127.0.1.1:7233", "orders")
         switch_over(west.operator, "orders")
@@ -108,10 +112,12 @@ def main() -> None:
         for release in (west, east):
             release.apply("upgrade", "--set=server.image.tag=next")
             release.restart_pods()
+            release.pair()
         assert (west.state(), east.state()) == expected
         run("helm", "uninstall", "west", "-n", "west", *kube.helm_flags)
         west.apply("install")
         west.restart_pods()
+        west.pair()
         assert (west.state(), east.state()) == expected
         run_workflows("127.0.2.1:7233", "orders")
 

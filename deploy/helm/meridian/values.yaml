@@ -8,7 +8,7 @@ serviceAccount:
 
 server:
   image:
-    # Required. Build it from docs/samples/container/Dockerfile.
+    # Required. Build it from deploy/image/Dockerfile.
     repository: ""
     # Defaults to the chart's appVersion.
     tag: ""
@@ -57,6 +57,7 @@ server:
     clusterMetadata: {}
     dcRedirectionPolicy: {}
     authorization: {}
+    metrics: {}
   archival: {}
   namespaceDefaults: {}
   # Live settings. A change restarts no pod.
@@ -71,7 +72,7 @@ server:
     frontend: {}
     # Between clusters, with the cluster's name as a DNS name.
     peer: {}
-    # A client certificate for operators, from the same CA as `peer`.
+    # The client certificate of the pairing job, from the same CA as `peer`.
     operator: {}
 
   metrics:
@@ -84,6 +85,10 @@ schema:
   # Without hooks, new pods restart until the job has finished.
   useHelmHooks: true
   jobAnnotations: {}
+
+pairing:
+  # The clusters to register, as NAME: HOST:PORT. A registered cluster is never changed.
+  peers: {}
 
 # Temporal's Web UI. With tls.frontend, set its TEMPORAL_TLS_* variables in additionalEnv.
 web:

@@ -31,3 +31,6 @@ server:
   metrics:
     serviceMonitor: { enabled: true }
     prometheusRule: { enabled: true }
+pairing:
+  peers:
+    west: meridian.west.example.com:7237

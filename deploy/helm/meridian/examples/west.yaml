@@ -31,3 +31,6 @@ server:
   metrics:
     serviceMonitor: { enabled: true }
     prometheusRule: { enabled: true }
+pairing:
+  peers:
+    east: meridian.east.example.com:7237

@@ -42,6 +42,7 @@ global:
   authorization: {{ toJson $server.config.authorization }}
   metrics:
     prometheus: { listenAddress: "${BIND_ON_IP:-0.0.0.0}:9090" }
+    statsd: {{ toJson $server.config.metrics.statsd }}
   tls:
     {{- if $server.tls.internode }}
     internode:

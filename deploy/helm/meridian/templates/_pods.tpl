@@ -34,7 +34,7 @@ securityContext: {{ toJson .Values.server.securityContext }}
 
 {{- define "meridian.container" -}}
 {{- $image := .Values.server.image -}}
-image: "{{ required "set server.image.repository to an image built from docs/samples/container/Dockerfile" $image.repository }}:{{ $image.tag | default .Chart.AppVersion }}"
+image: "{{ required "set server.image.repository to an image built from deploy/image/Dockerfile" $image.repository }}:{{ $image.tag | default .Chart.AppVersion }}"
 imagePullPolicy: {{ $image.pullPolicy }}
 securityContext:
   runAsNonRoot: true
