@@ -24,7 +24,8 @@ you choose. Start from the [samples](../samples). For values that change without
 - `${VARIABLE}` and `${VARIABLE:-default}` are replaced with environment variables, except in comments. A variable's
   value is used exactly, without escaping. Write `$$` for a literal `$`; the server reports each use.
 - If a comment near the top contains `enable-template`, template actions such as `{{ env \"NAME\" | quote }}` work too.
-  The functions are `env`, `default`, `quote`, `lower` and `upper`. Render a template with conditions or variables first.
+  A line that starts with `{{ if` has the same effect. Templates can use `if`, `else`, `with`, `range`, variables, `.Env.NAME`, and the functions
+  `env`, `default`, `coalesce`, `quote`, `lower`, `upper`, `trim`, `print`, `split`, `splitList`, `eq`, `ne`, `and`, `or` and `not`. `{{-` and `-}}` trim nothing.
 - A blank value is the same as a missing key. A key without a default is unset or empty unless you set it.
 
 ";
