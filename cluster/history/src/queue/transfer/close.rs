@@ -179,7 +179,7 @@ fn closed(ms: &MutableState) -> Closed {
         is_displaced: ms.is_displaced(),
         is_global: ms.last_version().get() != 0,
         may_have_lost: displaced::may_have_lost(ms),
-        is_workflow: ms.schedule.is_none() && ms.batch.is_none() && ms.standalone.is_none(),
+        is_workflow: ms.has_worker(),
         close_event_ids: (
             ms.execution_info.close_batch_first_event_id,
             ms.execution_info.close_event_id,
