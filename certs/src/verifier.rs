@@ -53,7 +53,7 @@ struct VersionOneNeedsListedIssuer;
 
 impl Trust {
     /// Returns the parsed certificate if it is listed as a CA and `rejection` is not a revocation.
-    fn listed<'a>(
+    pub(crate) fn listed<'a>(
         &self,
         certificate: &'a CertificateDer<'_>,
         rejection: Error,
@@ -64,7 +64,7 @@ impl Trust {
         parsed.ok_or(rejection)
     }
 
-    fn has_signed(&self, certificate: &X509Certificate<'_>) -> bool {
+    pub(crate) fn has_signed(&self, certificate: &X509Certificate<'_>) -> bool {
         let algorithms = provider().signature_verification_algorithms.all;
         let mut authorities = self.authorities.iter().filter_map(|ca| parse(ca));
         authorities.any(|ca| {
@@ -80,7 +80,7 @@ impl Trust {
     }
 
     /// Checks the validity period, the extended key usage and the revocation lists.
-    fn check(
+    pub(crate) fn check(
         &self,
         certificate: &X509Certificate<'_>,
         now: UnixTime,
@@ -149,20 +149,7 @@ impl ClientCertVerifier for Verifier<dyn ClientCertVerifier> {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let Some(parsed) = version_one(certificate) else {
-            return self
-                .webpki
-                .verify_tls12_signature(message, certificate, signed);
-        };
-        let mut schemes = provider().signature_verification_algorithms.mapping.iter();
-        let is_valid = schemes.any(|(scheme, algorithms)| {
-            *scheme == signed.scheme
-                && is_signed(algorithms, parsed.public_key(), message, signed.signature())
-        });
-        match is_valid {
-            true => Ok(HandshakeSignatureValid::assertion()),
-            false => Err(CertificateError::BadSignature.into()),
-        }
+        verify_tls12_signature(message, certificate, signed)
     }
 
     fn verify_tls13_signature(
@@ -171,14 +158,7 @@ impl ClientCertVerifier for Verifier<dyn ClientCertVerifier> {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let Some(parsed) = version_one(certificate) else {
-            return self
-                .webpki
-                .verify_tls13_signature(message, certificate, signed);
-        };
-        let algorithms = provider().signature_verification_algorithms;
-        let key = parsed.public_key().raw.into();
-        rustls::crypto::verify_tls13_signature_with_raw_key(message, &key, signed, &algorithms)
+        verify_tls13_signature(message, certificate, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -229,6 +209,40 @@ impl ServerCertVerifier for Verifier<WebPkiServerVerifier> {
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.webpki.supported_verify_schemes()
     }
+}
+
+/// Verifies the signature of a TLS 1.2 handshake, also for an X.509 v1 certificate.
+pub(crate) fn verify_tls12_signature(
+    message: &[u8],
+    certificate: &CertificateDer<'_>,
+    signed: &DigitallySignedStruct,
+) -> Result<HandshakeSignatureValid, Error> {
+    let known = provider().signature_verification_algorithms;
+    let Some(parsed) = version_one(certificate) else {
+        return rustls::crypto::verify_tls12_signature(message, certificate, signed, &known);
+    };
+    let is_valid = known.mapping.iter().any(|(scheme, algorithms)| {
+        *scheme == signed.scheme
+            && is_signed(algorithms, parsed.public_key(), message, signed.signature())
+    });
+    match is_valid {
+        true => Ok(HandshakeSignatureValid::assertion()),
+        false => Err(CertificateError::BadSignature.into()),
+    }
+}
+
+/// Verifies the signature of a TLS 1.3 handshake, also for an X.509 v1 certificate.
+pub(crate) fn verify_tls13_signature(
+    message: &[u8],
+    certificate: &CertificateDer<'_>,
+    signed: &DigitallySignedStruct,
+) -> Result<HandshakeSignatureValid, Error> {
+    let known = provider().signature_verification_algorithms;
+    let Some(parsed) = version_one(certificate) else {
+        return rustls::crypto::verify_tls13_signature(message, certificate, signed, &known);
+    };
+    let key = parsed.public_key().raw.into();
+    rustls::crypto::verify_tls13_signature_with_raw_key(message, &key, signed, &known)
 }
 
 fn parse(der: &[u8]) -> Option<X509Certificate<'_>> {

@@ -146,10 +146,10 @@ impl Folder {
     }
 
     /// The same with OpenSSL as the client, for keys that rustls cannot sign with.
-    async fn present_with_openssl(&self, server: &Store, name: &str) -> String {
+    async fn present_with_openssl(&self, server: &Store, name: &str, version: &str) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let at = listener.local_addr().unwrap();
-        let line = format!("s_client -connect {at} -cert {name}.pem -key {name}.key");
+        let line = format!("s_client {version} -connect {at} -cert {name}.pem -key {name}.key");
         let mut client = Command::new("openssl")
             .args(line.split(' '))
             .current_dir(self.path())
@@ -255,6 +255,42 @@ async fn a_listed_self_signed_server_must_match_the_host_name() {
     }
 }
 
+#[test]
+fn a_foreign_server_needs_a_listed_issuer_a_valid_period_and_its_name() {
+    use rustls::client::danger::ServerCertVerifier;
+    use rustls_pki_types::UnixTime;
+
+    let folder = Folder::new();
+    folder.self_signed("listed", P256, "-addext subjectAltName=DNS:listed");
+    folder.self_signed("other", P256, "-addext subjectAltName=DNS:other");
+    folder.version_one("old", P256, "ca");
+    folder.version_one("foreign", P256, "other");
+    let read = |name: &str| CertificateDer::from_pem_file(folder.pem(name)).unwrap();
+    let full = || certs::ServerVerifier::new(vec![read("ca"), read("listed")]);
+    let now = UnixTime::now();
+    let late = UnixTime::since_unix_epoch(Duration::from_secs(now.as_secs()) + DAY * 400);
+    for (verifier, presented, host, at, is_accepted) in [
+        (full(), "listed", "listed", now, true),
+        (full(), "listed", "listed", late, false),
+        (full(), "listed", "wrong", now, false),
+        (full().ignoring_name(), "listed", "wrong", now, true),
+        (full().ignoring_name(), "other", "other", now, false),
+        (full(), "old", "old", now, true),
+        (full(), "old", "old", late, false),
+        (full(), "old", "wrong", now, false),
+        (full().ignoring_name(), "old", "wrong", now, true),
+        (full().ignoring_name(), "foreign", "foreign", now, false),
+    ] {
+        let name = host.try_into().unwrap();
+        let verified = verifier.verify_server_cert(&read(presented), &[], &name, &[], at);
+        assert_eq!(
+            verified.is_ok(),
+            is_accepted,
+            "{presented} as {host}: {verified:?}"
+        );
+    }
+}
+
 #[tokio::test]
 async fn clients_and_authorities_can_have_p521_keys() {
     let folder = Folder::new();
@@ -262,7 +298,10 @@ async fn clients_and_authorities_can_have_p521_keys() {
     folder.self_signed("root", P521, "");
     folder.signed("small", P256, "root");
     let server = folder.server(&["ca", "root"]).await;
-    assert_eq!(folder.present_with_openssl(&server, "large").await, "large");
+    for version in ["-tls1_2", "-tls1_3"] {
+        let presented = folder.present_with_openssl(&server, "large", version);
+        assert_eq!(presented.await, "large", "{version}");
+    }
     assert_eq!(folder.present(&server, "small", "small").await, "small");
 }
 

@@ -113,7 +113,7 @@ fn main() -> ExitCode {
         end_with_the_reader();
     }
     // The provider is chosen once for the process; a second choice would be a defect of this file.
-    if rustls::crypto::ring::default_provider()
+    if rustls::crypto::CryptoProvider::clone(&certs::provider())
         .install_default()
         .is_err()
     {

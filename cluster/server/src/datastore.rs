@@ -76,7 +76,7 @@ pub(crate) fn check_files(config: &NodeConfig) -> anyhow::Result<()> {
     for server in config.datastores().filter_map(DatastoreConfig::server) {
         let certificate = server.tls.certificate.as_ref();
         let all = certificate.into_iter().flat_map(|(file, key)| [file, key]);
-        for pem in all.chain(&server.tls.root_ca) {
+        for pem in all.chain(server.tls.root_ca.as_ref().filter(|ca| !ca.is_system())) {
             let Pem::File(file) = pem else { continue };
             std::fs::File::open(file)
                 .with_context(|| format!("cannot read the database TLS file {}", file.display()))?;

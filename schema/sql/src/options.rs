@@ -88,6 +88,13 @@ pub enum Pem {
     Text(Arc<[u8]>),
 }
 
+impl Pem {
+    /// Whether this is the file name `system`, which selects the system's CAs, as in libpq.
+    pub fn is_system(&self) -> bool {
+        matches!(self, Self::File(file) if file.as_os_str() == "system")
+    }
+}
+
 /// The TLS mode: what is verified of a server before it is trusted. Stricter modes are greater.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TlsMode {

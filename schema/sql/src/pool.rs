@@ -2,12 +2,14 @@
 //!
 //! Every statement has a deadline. A timeout or a fatal error retires the connection together with
 //! all older ones, since they lead to the same server. The driver's pool has neither rule, and it
-//! pings after each use, which doubles the round trips.
+//! pings after each use, which doubles the round trips. A deadline starts again whenever the server
+//! confirms that the statement waits for a lock or a commit, since a retry would only wait behind it.
 //!
 //! Nothing here is specific to one database; a [`Connector`] supplies that.
 
 use std::{
     io,
+    pin::pin,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -15,11 +17,12 @@ use std::{
     time::Duration,
 };
 
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use schema_store::StoreError;
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
-    time::{Instant, timeout},
+    time::{Instant, timeout, timeout_at},
 };
 
 mod deadlines;
@@ -28,7 +31,7 @@ mod primary;
 mod purpose;
 mod sizes;
 
-use deadlines::Deadlines;
+use deadlines::{Deadlines, while_waiting};
 pub(crate) use primary::Primary;
 pub(crate) use purpose::{CANCEL_AFTER, Purpose, QUERY_WITHIN};
 pub(crate) use sizes::Sizes;
@@ -59,11 +62,29 @@ pub(crate) trait Connector: Send + Sync + 'static {
     /// Waits for the statement of a caller that left, and rolls back a transaction if one is open.
     fn drain(&self, session: &mut Self::Session) -> impl Future<Output = sqlx::Result<()>> + Send;
 
+    /// Returns the server process that runs the session's statements, if it is known.
+    fn backend(_session: &Self::Session) -> Option<Backend> {
+        None
+    }
+
+    /// Whether a new connection finds this backend waiting for a lock or for a durable commit.
+    fn is_waiting(&self, _backend: Backend) -> impl Future<Output = bool> + Send {
+        async { false }
+    }
+
     /// Tells the server that the session ends.
     fn close(session: Self::Session) -> impl Future<Output = ()> + Send;
 
     /// Whether the error means that the session, or its server, can no longer be used.
     fn is_fatal(error: &sqlx::Error) -> bool;
+}
+
+/// A process of a database server.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Backend {
+    /// Distinguishes this server from the one that replaces it.
+    pub(crate) server_start: i64,
+    pub(crate) process_id: i32,
 }
 
 /// The limits of a pool.
@@ -215,11 +236,29 @@ impl<C: Connector> Pool<C> {
         }
     }
 
+    /// Boxed, so that the rare call does not enlarge the future of every statement.
+    fn is_waiting(&self, backend: Option<Backend>) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            match backend {
+                Some(backend) => self.connector.is_waiting(backend).await,
+                None => false,
+            }
+        })
+    }
+
     /// Makes a connection reusable that its caller left in a statement or a transaction.
     async fn clean(&self, mut open: Open<C::Session>, state: State) {
         let (session, limits) = (&mut open.session, &self.limits);
+        let backend = C::backend(session).filter(|_| limits.drain_within >= limits.deadline);
         let cleaned = match state {
-            State::Running => timeout(limits.drain_within, self.connector.drain(session)).await,
+            State::Running => {
+                let mut drained = pin!(self.connector.drain(session));
+                let is_waiting = || self.is_waiting(backend);
+                match while_waiting(limits.drain_within, drained.as_mut(), is_waiting).await {
+                    Ok(output) => Ok(output),
+                    Err(since) => timeout_at(since + limits.drain_within, drained).await,
+                }
+            }
             _ => timeout(ROLL_BACK_WITHIN, C::roll_back(session)).await,
         };
         let has_failed = match cleaned {
@@ -256,8 +295,14 @@ impl<C: Connector> Connection<C> {
         let (pool, generation) = (&self.pool, open.generation);
         self.state = State::Running;
         let is_retired = || generation != pool.generation.current();
-        let statement = statement(&mut open.session);
-        let result = pool.deadlines.run(sql, statement, is_retired).await;
+        let backend = C::backend(&open.session);
+        let mut statement = pin!(statement(&mut open.session));
+        let is_waiting = || pool.is_waiting(backend);
+        let result = match while_waiting(pool.limits.deadline, statement.as_mut(), is_waiting).await
+        {
+            Ok(output) => Ok(output),
+            Err(since) => pool.deadlines.run(sql, since, statement, is_retired).await,
+        };
         let result = result.unwrap_or_else(|waited| {
             let text = format!("no response within {} s", waited.as_secs());
             Err(io::Error::new(io::ErrorKind::TimedOut, text).into())

@@ -56,6 +56,7 @@ mod tls;
 #[path = "plain/visibility.rs"]
 mod visibility;
 mod visibility_write;
+mod waits;
 
 use database::Database;
 use lookups::Lookups;
@@ -249,12 +250,19 @@ impl Backend {
     /// Commits a real write. That also fails if the disk is full or a synchronous standby is missing.
     async fn check_health(&self) -> Result<(), StoreError> {
         let write = sqlx::query(
-            "INSERT INTO lane_commit (lane, slot, seq) VALUES ($1, 0, 0)
+            "INSERT INTO lane_commit (lane, slot, seq)
+             SELECT $1, 0, 0 WHERE pg_try_advisory_xact_lock(hashtextextended($1, 0))
              ON CONFLICT (lane, slot) DO UPDATE SET written_at = now()",
         );
         let conn = self.db.take().await?;
         let written = conn.write(write.bind(&self.health_lane)).await;
-        written.map(drop).map_err(fail)
+        // The lock keeps checks from queueing behind a slow one until they use all connections.
+        match written.map_err(fail)?.rows_affected() {
+            0 => Err(StoreError::Unavailable(
+                "the database has not committed the previous health check".into(),
+            )),
+            _ => Ok(()),
+        }
     }
 
     /// A restored database looks like any other; its operator has to say so.

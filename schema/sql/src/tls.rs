@@ -11,15 +11,11 @@ use std::{
     sync::Arc,
 };
 
+use certs::ServerVerifier;
 use rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
-    client::{
-        danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
-        verify_server_cert_signed_by_trust_anchor, verify_server_name,
-    },
-    crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature},
-    pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime, pem::PemObject},
-    server::ParsedCertificate,
+    ClientConfig, InconsistentKeys,
+    pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject},
+    sign::{CertifiedKey, SingleCertAndKey},
 };
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
@@ -32,21 +28,12 @@ use crate::options::Pem;
 /// The size of the relay's buffer in each direction.
 const BUFFER_BYTES: usize = 64 * 1024;
 
-/// The TLS settings of a datastore that has its own CAs. Files are read for each connection.
+/// The TLS settings of a datastore whose handshake sqlx cannot do. Files are read for each connection.
 pub(crate) struct PrivateRoots {
-    pub(crate) roots: Pem,
+    /// `None` accepts every certificate.
+    pub(crate) roots: Option<Pem>,
     pub(crate) identity: Option<(Pem, Pem)>,
     pub(crate) checks_name: bool,
-}
-
-/// Verifies the chain, and the host name in mode `verify-full`.
-#[derive(Debug)]
-struct Verifier {
-    roots: RootCertStore,
-    /// The configured certificates. The server may present one of them as its own.
-    listed: Vec<CertificateDer<'static>>,
-    checks_name: bool,
-    algorithms: WebPkiSupportedAlgorithms,
 }
 
 /// The listening end of a relay.
@@ -67,93 +54,51 @@ impl PrivateRoots {
         Ok(connector.connect(name, tcp).await?)
     }
 
-    async fn trusted(&self) -> sqlx::Result<RootCertStore> {
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(certificates(&self.roots).await?);
-        match roots.is_empty() {
-            true => Err(tls_error("the configured CAs contain no valid certificate")),
-            false => Ok(roots),
+    async fn verifier(&self) -> sqlx::Result<ServerVerifier> {
+        let verifier = ServerVerifier::new(match &self.roots {
+            None => return Ok(ServerVerifier::accepting_all()),
+            Some(roots) if roots.is_system() => {
+                let loaded = tokio::task::spawn_blocking(rustls_native_certs::load_native_certs);
+                loaded.await.map_err(tls_error)?.certs
+            }
+            Some(roots) => certificates(roots).await?,
+        });
+        if verifier.authority_count() == 0 {
+            return Err(tls_error("the configured CAs contain no valid certificate"));
+        }
+        // Anybody can get a certificate from a public CA, so only the name identifies the server.
+        match self.checks_name || self.uses_system_roots() {
+            true => Ok(verifier),
+            false => Ok(verifier.ignoring_name()),
         }
     }
 
-    async fn verifier(&self, algorithms: WebPkiSupportedAlgorithms) -> sqlx::Result<Verifier> {
-        Ok(Verifier {
-            roots: self.trusted().await?,
-            listed: certificates(&self.roots).await?,
-            checks_name: self.checks_name,
-            algorithms,
-        })
+    pub(crate) fn uses_system_roots(&self) -> bool {
+        self.roots.as_ref().is_some_and(Pem::is_system)
     }
 
     async fn config(&self) -> sqlx::Result<ClientConfig> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let algorithms = provider.signature_verification_algorithms;
-        let verifier = self.verifier(algorithms).await?;
-        let config = ClientConfig::builder_with_provider(provider)
+        let config = ClientConfig::builder_with_provider(certs::provider())
             .with_safe_default_protocol_versions()
             .map_err(tls_error)?
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(verifier));
+            .with_custom_certificate_verifier(Arc::new(self.verifier().await?));
         let Some((chain, key)) = &self.identity else {
             return Ok(config.with_no_client_auth());
         };
         let key = PrivateKeyDer::from_pem_slice(&read(key).await?)
             .map_err(|_| tls_error("the client key is not a private key in PEM form"))?;
-        let chain = certificates(chain).await?;
-        config.with_client_auth_cert(chain, key).map_err(tls_error)
-    }
-}
-
-impl ServerCertVerifier for Verifier {
-    fn verify_server_cert(
-        &self,
-        leaf: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        name: &ServerName<'_>,
-        _ocsp_response: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        let is_listed = self.listed.iter().any(|listed| listed[..] == leaf[..]);
-        let (leaf, algorithms) = (ParsedCertificate::try_from(leaf)?, self.algorithms.all);
-        let verified = verify_server_cert_signed_by_trust_anchor(
-            &leaf,
-            &self.roots,
-            intermediates,
-            now,
-            algorithms,
-        );
-        match verified {
-            // `openssl req -x509` marks a self-signed certificate as a CA. libpq accepts it as the
-            // server's own. webpki rejects it with this error, after checking its validity period.
-            Err(rustls::Error::InvalidCertificate(CertificateError::Other(_))) if is_listed => {}
-            verified => verified?,
+        let key = certs::provider().key_provider.load_private_key(key);
+        let identity = CertifiedKey::new(certificates(chain).await?, key.map_err(tls_error)?);
+        // Other errors come from certificates that rustls cannot parse, such as X.509 v1.
+        if let Err(rustls::Error::InconsistentKeys(InconsistentKeys::KeyMismatch)) =
+            identity.keys_match()
+        {
+            return Err(tls_error(
+                "the client key does not match the client certificate",
+            ));
         }
-        if self.checks_name {
-            verify_server_name(&leaf, name)?;
-        }
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls12_signature(message, certificate, signature, &self.algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls13_signature(message, certificate, signature, &self.algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
+        Ok(config.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity))))
     }
 }
 
@@ -260,6 +205,7 @@ pub(crate) fn tls_error(cause: impl Into<sqlx::error::BoxDynError>) -> sqlx::Err
 #[cfg(test)]
 mod tests {
     use certs::issue::{Leaf, issue};
+    use rustls::{client::danger::ServerCertVerifier, pki_types::UnixTime};
 
     use super::*;
 
@@ -268,11 +214,11 @@ mod tests {
         let folder = tempfile::tempdir().expect("folder");
         let issued = issue(&folder.path().join("certs"), &Leaf::new("database")).expect("issue");
         let roots = PrivateRoots {
-            roots: issued.ca.into(),
+            roots: Some(issued.ca.into()),
             identity: None,
             checks_name: false,
         };
-        assert_eq!(roots.trusted().await.expect("read").len(), 1);
+        assert_eq!(roots.verifier().await.expect("read").authority_count(), 1);
     }
 
     #[tokio::test]
@@ -287,7 +233,6 @@ mod tests {
         let expired = UnixTime::since_unix_epoch(std::time::Duration::from_secs(
             now.as_secs() + 20 * 365 * 86_400,
         ));
-        let algorithms = rustls::crypto::ring::default_provider().signature_verification_algorithms;
         let name = ServerName::try_from("db.test").expect("name");
         for (case, presented, checks_name, at, expected) in [
             ("listed", &listed, false, now, true),
@@ -296,11 +241,11 @@ mod tests {
             ("wrong name", &listed, true, now, false),
         ] {
             let roots = PrivateRoots {
-                roots: listed.clone(),
+                roots: Some(listed.clone()),
                 identity: None,
                 checks_name,
             };
-            let verifier = roots.verifier(algorithms).await.expect("read");
+            let verifier = roots.verifier().await.expect("read");
             let chain = certificates(presented).await.expect("read");
             let verified = verifier.verify_server_cert(&chain[0], &[], &name, &[], at);
             assert_eq!(verified.is_ok(), expected, "{case}: {verified:?}");

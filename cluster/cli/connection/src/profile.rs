@@ -7,7 +7,9 @@ mod tests;
 use std::collections::BTreeMap;
 
 use anyhow::{Context, bail};
-use tonic::metadata::{AsciiMetadataKey, AsciiMetadataValue, MetadataMap};
+use tonic::metadata::{
+    AsciiMetadataKey, AsciiMetadataValue, BinaryMetadataKey, BinaryMetadataValue, MetadataMap,
+};
 
 use crate::{
     ClientFlags, DEFAULT_ADDRESS, DEFAULT_NAMESPACE, Environment, Flag,
@@ -203,6 +205,12 @@ impl Layer {
     fn metadata(&self, api_key_header: &str) -> anyhow::Result<MetadataMap> {
         let mut metadata = MetadataMap::new();
         for (name, value) in self.headers.iter().filter(|(_, value)| !value.is_empty()) {
+            if let Ok(key) = name.parse::<BinaryMetadataKey>() {
+                let mut value = BinaryMetadataValue::from_bytes(value.as_bytes());
+                value.set_sensitive(true);
+                metadata.insert_bin(key, value);
+                continue;
+            }
             let (Ok(key), Some(value)) = (name.parse::<AsciiMetadataKey>(), sensitive(value))
             else {
                 bail!(

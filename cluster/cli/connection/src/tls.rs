@@ -3,13 +3,9 @@
 use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context, bail};
-use rustls::{
-    DigitallySignedStruct, RootCertStore, SignatureScheme,
-    client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
-    crypto::{self, WebPkiSupportedAlgorithms},
-    pki_types::{CertificateDer, ServerName, UnixTime},
-};
-use tonic::transport::{Certificate, ClientTlsConfig, Endpoint, Identity};
+use certs::ServerVerifier;
+use rustls::pki_types::{CertificateDer, pem::PemObject};
+use tonic::transport::{ClientTlsConfig, Endpoint, Identity};
 
 use crate::warn;
 
@@ -33,10 +29,6 @@ pub(crate) enum Pem {
     Data(String),
 }
 
-/// Accepts any server certificate, as `disable_host_verification` does in the `temporal` CLI.
-#[derive(Debug)]
-struct AnyCertificate(WebPkiSupportedAlgorithms);
-
 impl TlsOptions {
     /// Enables TLS on the endpoint. A configured CA replaces the system's CAs.
     pub(crate) fn apply(&self, endpoint: Endpoint) -> anyhow::Result<Endpoint> {
@@ -54,17 +46,16 @@ impl TlsOptions {
         if let Some(name) = &self.server_name {
             config = config.domain_name(name);
         }
-        let endpoint = if self.skip_verification == Some(true) {
+        let verifier = if self.skip_verification == Some(true) {
             warn("the server's certificate is not verified, because host verification is disabled");
-            let algorithms = crypto::ring::default_provider().signature_verification_algorithms;
-            endpoint.tls_config_with_verifier(config, Arc::new(AnyCertificate(algorithms)))
+            ServerVerifier::accepting_all()
         } else if let Some(ca) = &self.ca {
-            endpoint.tls_config(config.ca_certificate(Certificate::from_pem(ca.read()?)))
+            let authorities: Result<_, _> = CertificateDer::pem_slice_iter(&ca.read()?).collect();
+            ServerVerifier::new(authorities.context("the CA in --tls-ca-path is not valid PEM")?)
         } else {
-            let mut system = RootCertStore::empty();
-            system.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-            endpoint.tls_config(config.trust_anchors(system.roots))
+            ServerVerifier::new(rustls_native_certs::load_native_certs().certs)
         };
+        let endpoint = endpoint.tls_config_with_verifier(config, Arc::new(verifier));
         endpoint.context(
             "invalid TLS options; check --tls-ca-path, --tls-cert-path, --tls-key-path and \
              --tls-server-name, their variables and the profile",
@@ -89,40 +80,5 @@ impl Pem {
             Self::File(path) => std::fs::read(path).with_context(|| format!("cannot read {path}")),
             Self::Data(data) => Ok(data.clone().into_bytes()),
         }
-    }
-}
-
-impl ServerCertVerifier for AnyCertificate {
-    fn verify_server_cert(
-        &self,
-        _: &CertificateDer<'_>,
-        _: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
-        _: &[u8],
-        _: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        crypto::verify_tls12_signature(message, certificate, signature, &self.0)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        crypto::verify_tls13_signature(message, certificate, signature, &self.0)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.supported_schemes()
     }
 }

@@ -40,7 +40,7 @@ pub(super) async fn connect(
         return with_driver_tls(options, tls).connect().await;
     };
     let roots = PrivateRoots {
-        roots,
+        roots: Some(roots),
         identity: tls.certificate.clone(),
         checks_name: tls.mode == TlsMode::VerifiedHost,
     };

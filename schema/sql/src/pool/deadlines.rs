@@ -3,10 +3,14 @@
 //! A client cannot tell a dead connection from a slow statement. A short deadline recovers quickly
 //! from the first, but alone it would make the second fail on every retry.
 
-use std::{collections::BTreeMap, pin::pin, time::Duration};
+use std::{
+    collections::BTreeMap,
+    pin::{Pin, pin},
+    time::Duration,
+};
 
 use parking_lot::Mutex;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 /// A deadline does not grow beyond this.
 const DEADLINE_MAX: Duration = Duration::from_secs(600);
@@ -28,6 +32,33 @@ struct Slow {
     last_slow: Instant,
 }
 
+/// Waits for `work` for as long as the server confirms, twice per `deadline`, that it `is_waiting`.
+///
+/// Otherwise returns the time from which the deadline counts: the start, or the last confirmation.
+/// That deadline has at most just passed, so a server that has failed is not noticed any later.
+pub(super) async fn while_waiting<F: Future, W: Future<Output = bool>>(
+    deadline: Duration,
+    mut work: Pin<&mut F>,
+    is_waiting: impl Fn() -> W,
+) -> Result<F::Output, Instant> {
+    let begun = Instant::now();
+    let mut since = begun;
+    loop {
+        if let Ok(output) = timeout_at(since + deadline / 2, &mut work).await {
+            return Ok(output);
+        }
+        let confirmed = tokio::select! {
+            biased;
+            output = &mut work => return Ok(output),
+            confirmed = timeout(deadline / 2, is_waiting()) => confirmed,
+        };
+        if confirmed != Ok(true) || begun.elapsed() >= DEADLINE_MAX {
+            return Err(since);
+        }
+        since = Instant::now();
+    }
+}
+
 impl Deadlines {
     pub(super) fn new(initial: Duration) -> Self {
         Self {
@@ -36,17 +67,18 @@ impl Deadlines {
         }
     }
 
-    /// Waits for the statement. Returns the time waited as the error if the deadline passes.
+    /// Waits for a statement whose deadline counts from `begun`. Returns the time waited as the error if the deadline passes.
     ///
     /// An extension ends early once `is_retired`: the server has then failed another statement, so
     /// this one is not merely slow.
     pub(super) async fn run<F: Future>(
         &self,
         sql: &str,
+        begun: Instant,
         work: F,
         is_retired: impl Fn() -> bool,
     ) -> Result<F::Output, Duration> {
-        let (begun, mut work) = (Instant::now(), pin!(work));
+        let mut work = pin!(work);
         if let Ok(output) = timeout_at(begun + self.initial, &mut work).await {
             return Ok(output);
         }
@@ -104,7 +136,12 @@ mod tests {
     use super::*;
 
     async fn run(deadlines: &Deadlines, sql: &str, seconds: u64) -> Result<(), u64> {
-        let ran = deadlines.run(sql, sleep(Duration::from_secs(seconds)), || false);
+        let ran = deadlines.run(
+            sql,
+            Instant::now(),
+            sleep(Duration::from_secs(seconds)),
+            || false,
+        );
         ran.await.map_err(|deadline| deadline.as_secs())
     }
 
@@ -128,7 +165,7 @@ mod tests {
         }
         let retired_at = Instant::now() + Duration::from_secs(6);
         let is_retired = || Instant::now() >= retired_at;
-        let ran = deadlines.run("stalled", sleep(DEADLINE_MAX), is_retired);
+        let ran = deadlines.run("stalled", Instant::now(), sleep(DEADLINE_MAX), is_retired);
         assert_eq!(ran.await, Err(Duration::from_secs(6)));
     }
 

@@ -18,10 +18,11 @@ use super::{
     code, is_in_doubt,
     session::{POOLER_UNSUPPORTED, STARTUP, Session, Unusable, is_pooler_error},
     tls,
+    waits::Waits,
 };
 use crate::{
     options::{Pem, ServerOptions as Options, TlsMode},
-    pool::{self, Primary, Purpose},
+    pool::{self, Backend, Primary, Purpose},
     tls::PrivateRoots,
 };
 
@@ -33,6 +34,7 @@ pub(super) struct Server {
     hosts: Vec<Host>,
     private_roots: Option<PrivateRoots>,
     settings: Vec<(String, String)>,
+    waits: Waits,
 }
 
 /// Opens the sessions of one pool.
@@ -67,6 +69,7 @@ impl Server {
             hosts,
             private_roots: tls::private_roots(&options.tls, base.get_ssl_mode()),
             settings,
+            waits: Waits::default(),
         }))
     }
 
@@ -130,6 +133,15 @@ impl pool::Connector for Connector {
         // The setting suppresses the server's warning if no transaction is open.
         let sql = "SELECT set_config('client_min_messages', 'error', true); ROLLBACK";
         session.conn.execute(sql).await.map(drop)
+    }
+
+    fn backend(session: &Session) -> Option<Backend> {
+        Some(session.backend)
+    }
+
+    async fn is_waiting(&self, backend: Backend) -> bool {
+        let connect = self.server.connect(Purpose::General);
+        self.server.waits.contains(backend, connect).await
     }
 
     async fn close(session: Session) {

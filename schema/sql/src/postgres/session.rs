@@ -9,7 +9,7 @@ use std::sync::Arc;
 use sqlx::{AssertSqlSafe, Executor, PgConnection, Row, SqlSafeStr, SqlStr};
 
 use super::code;
-use crate::pool::Purpose;
+use crate::pool::{Backend, Purpose};
 
 /// The startup options, in addition to the user's settings.
 pub(super) const STARTUP: [(&str, &str); 2] =
@@ -51,6 +51,8 @@ const QUERY_TIMEOUT: (&str, &str) = ("statement_timeout", "60000");
 /// A connection that is ready for use.
 pub(crate) struct Session {
     pub(super) conn: PgConnection,
+    /// Behind a pooler, the backend of the last transaction.
+    pub(super) backend: Backend,
     /// `None` for a direct connection.
     pub(super) pooler: Option<Pooler>,
 }
@@ -85,8 +87,13 @@ impl Session {
         configured: &[(String, String)],
     ) -> Result<Self, Unusable> {
         let facts = "SELECT current_setting('meridian.direct', true) IS NOT DISTINCT FROM 'on',
-            current_setting('transaction_read_only') = 'on'";
+            current_setting('transaction_read_only') = 'on', pg_backend_pid(),
+            (extract(epoch FROM pg_postmaster_start_time()) * 1000000)::BIGINT";
         let facts = conn.fetch_one(facts).await?;
+        let backend = Backend {
+            process_id: facts.try_get(2)?,
+            server_start: facts.try_get(3)?,
+        };
         let (is_direct, is_read_only): (bool, bool) = (facts.try_get(0)?, facts.try_get(1)?);
         if is_read_only && purpose != Purpose::Inspection {
             return Err(Unusable::ReadOnly);
@@ -111,10 +118,18 @@ impl Session {
             conn.execute(AssertSqlSafe(select_setting(&settings, "false")))
                 .await?;
             read_back(&mut conn).await?;
-            return Ok(Self { conn, pooler: None });
+            return Ok(Self {
+                conn,
+                backend,
+                pooler: None,
+            });
         }
         let pooler = Some(examine_pooler(&mut conn, &settings).await?);
-        Ok(Self { conn, pooler })
+        Ok(Self {
+            conn,
+            backend,
+            pooler,
+        })
     }
 }
 

@@ -1,4 +1,6 @@
-//! PostgreSQL's negotiation of TLS, for datastores that have their own CAs.
+//! PostgreSQL's negotiation of TLS, for the handshakes that sqlx cannot do.
+
+use std::io::ErrorKind;
 
 use sqlx::{
     ConnectOptions as _, PgConnection,
@@ -17,15 +19,18 @@ use crate::{
 /// The protocol's `SSLRequest` message.
 const SSL_REQUEST: [u8; 8] = [0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f];
 
-/// Returns `None` if no CA is configured or TLS is off. As in libpq, a configured CA is checked
-/// in every other mode.
+/// Returns `None` if TLS is off, or if sqlx verifies the server with the public CAs. As in libpq, a
+/// configured CA is checked in every other mode.
 pub(super) fn private_roots(tls: &ServerTls, mode: PgSslMode) -> Option<PrivateRoots> {
-    if matches!(mode, PgSslMode::Disable | PgSslMode::Allow) {
-        return None;
+    let roots = tls.root_ca.clone().or_else(|| from_env("PGSSLROOTCERT"));
+    match mode {
+        PgSslMode::Disable | PgSslMode::Allow => return None,
+        PgSslMode::VerifyCa | PgSslMode::VerifyFull if roots.is_none() => return None,
+        _ => {}
     }
     let identity = || Some((from_env("PGSSLCERT")?, from_env("PGSSLKEY")?));
     Some(PrivateRoots {
-        roots: tls.root_ca.clone().or_else(|| from_env("PGSSLROOTCERT"))?,
+        roots,
         identity: tls.certificate.clone().or_else(identity),
         checks_name: matches!(mode, PgSslMode::VerifyFull),
     })
@@ -36,6 +41,14 @@ pub(super) async fn connect(
     roots: &PrivateRoots,
     options: PgConnectOptions,
 ) -> sqlx::Result<PgConnection> {
+    if roots.roots.is_none() {
+        // The driver needs no relay, but rejects X.509 v1 certificates and P-521 keys.
+        match options.connect().await {
+            Err(sqlx::Error::Tls(_)) => {}
+            Err(sqlx::Error::Io(cause)) if cause.kind() == ErrorKind::InvalidData => {}
+            connected => return connected,
+        }
+    }
     let mode = options.get_ssl_mode();
     let options = options.ssl_mode(PgSslMode::Disable);
     let mut tcp = TcpStream::connect((options.get_host(), options.get_port())).await?;
@@ -43,7 +56,7 @@ pub(super) async fn connect(
     tcp.write_all(&SSL_REQUEST).await?;
     match (tcp.read_u8().await?, mode) {
         (b'S', _) => {}
-        (b'N', PgSslMode::Prefer) => {
+        (b'N', PgSslMode::Prefer) if !roots.uses_system_roots() => {
             drop(tcp);
             tracing::warn!(
                 host = options.get_host(),

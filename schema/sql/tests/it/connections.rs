@@ -18,6 +18,7 @@ async fn postgres_connections() {
     a_host_list_follows_the_primary(&old, &new).await;
     silent_connections_are_replaced(&old).await;
     a_slow_statement_succeeds_on_a_retry(&old).await;
+    a_commit_waits_for_a_slow_synchronous_standby(&old).await;
     a_direct_commit_is_one_round_trip(&old).await;
     lists_end_with_their_callers_and_block_nothing_else(&old).await;
     max_conns_is_never_exceeded(&old).await;
@@ -165,6 +166,35 @@ async fn a_slow_statement_succeeds_on_a_retry(server: &Server) {
         let read = store.namespace.namespace_version().await;
         assert_eq!(read.is_ok(), expected, "{read:?}");
     }
+}
+
+async fn a_commit_waits_for_a_slow_synchronous_standby(server: &Server) {
+    create(server, "distant").await;
+    let store = open(server.port, "distant", |_| {}).await;
+    let fence = acquire(&store).await;
+    let require_standby = async |name: &str| {
+        let alter = format!("ALTER SYSTEM SET synchronous_standby_names = '{name}'");
+        server.run("postgres", &alter).await;
+        server.run("postgres", "SELECT pg_reload_conf()").await;
+    };
+    require_standby("away").await;
+    // Abandoned health checks, as in a server. The first that hangs shows that the setting applies.
+    let check =
+        || tokio::time::timeout(Duration::from_secs(1), store.cluster.cluster_check_health());
+    eventually("a commit waits", async || check().await.is_err()).await;
+    let standby_returns = async {
+        let waits_long = "wait_event = 'SyncRep' AND now() - query_start > '7 s'";
+        let both_wait = async || {
+            assert!(!matches!(check().await, Ok(Ok(()))));
+            sessions(server, "distant", waits_long).await == 2
+        };
+        eventually("the commit outlasts its deadline", both_wait).await;
+        let waiting = sessions(server, "distant", "wait_event_type IN ('IPC', 'Lock')").await;
+        assert_eq!(waiting, 2);
+        require_standby("").await;
+    };
+    let commit = store.execution.commit(creation(fence, 1, "w"));
+    tokio::join!(commit, standby_returns).0.expect("commit");
 }
 
 async fn a_direct_commit_is_one_round_trip(server: &Server) {

@@ -143,3 +143,50 @@ async fn a_database_that_asks_for_tls_and_a_certificate_gets_both() {
         );
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn certificates_that_psql_accepts_are_accepted() {
+    const P256: &str = "-newkey ec -pkeyopt ec_paramgen_curve:P-256";
+    const P521: &str = "-newkey ec -pkeyopt ec_paramgen_curve:P-521";
+    let dir = tempfile::tempdir().expect("folder");
+    let openssl = |line: String| {
+        let mut command = std::process::Command::new("openssl");
+        let output = command.args(line.split(' ')).current_dir(&dir).output();
+        let output = output.expect("openssl is installed");
+        assert!(output.status.success(), "{line}: {output:?}");
+    };
+    // Without extensions, OpenSSL before 3.2 writes X.509 v1.
+    let leaf = |name: &str, key: &str| {
+        openssl(format!(
+            "req -nodes {key} -keyout {name}.key -out csr -subj /CN={name}"
+        ));
+        openssl(format!(
+            "x509 -req -in csr -CA ca.pem -CAkey ca.key -out {name}.pem"
+        ));
+        ["pem", "key"].map(|kind| dir.path().join(format!("{name}.{kind}")))
+    };
+    openssl(format!(
+        "req -x509 -nodes {P521} -keyout ca.key -out ca.pem -subj /CN=ca"
+    ));
+    let ([certificate, key], client) = (leaf("database", P521), leaf("meridian", P256));
+    let mut issued = issue(&dir.path().join("unused"), &Leaf::new("unused")).expect("issue");
+    (issued.certificate, issued.key, issued.ca) = (certificate, key, dir.path().join("ca.pem"));
+    let Some(server) = Server::start_with(|data| settings(data, &issued)).await else {
+        return;
+    };
+    let status = async |mode, root_ca| {
+        let tls = ServerTls {
+            mode,
+            root_ca,
+            certificate: Some((client[0].clone().into(), client[1].clone().into())),
+        };
+        let options = crate::connections::over_tcp(server.port, "postgres", |p| p.tls = tls);
+        schema_sql::schema_status(&options).await
+    };
+    status(TlsMode::Unset, None).await.expect("no CA");
+    let own_ca = Some(issued.ca.clone().into());
+    status(TlsMode::VerifiedCa, own_ca).await.expect("own CA");
+    let system = status(TlsMode::Unset, Some(Pem::File("system".into()))).await;
+    let refused = system.expect_err("the system does not have this CA");
+    assert!(!refused.to_string().contains("cannot read"), "{refused}");
+}

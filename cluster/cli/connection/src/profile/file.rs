@@ -34,6 +34,7 @@ struct ProfileTable {
     grpc_meta: BTreeMap<String, String>,
     tls: Option<TlsTable>,
     oauth: Option<IgnoredAny>,
+    authority: Option<IgnoredAny>,
 }
 
 #[derive(Default, Deserialize)]
@@ -131,6 +132,9 @@ impl ProfileTable {
     fn into_layer(self, name: &str) -> anyhow::Result<Layer> {
         if self.oauth.is_some() {
             warn("the profile's oauth settings are not supported; pass a token with --api-key");
+        }
+        if self.authority.is_some() {
+            warn("the profile's authority is not supported; calls use the address as authority");
         }
         let use_tls = self.tls.as_ref().map(|tls| !tls.disabled);
         let tls = self.tls.unwrap_or_default();

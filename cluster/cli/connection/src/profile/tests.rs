@@ -114,6 +114,13 @@ fn variables_add_and_remove_headers() {
 }
 
 #[test]
+fn a_header_that_ends_in_bin_is_binary() {
+    let metadata = load(FILE, "GRPC_META_TRACE_BIN=é", "").unwrap().metadata;
+    let value = metadata.get_bin("trace-bin").unwrap();
+    assert_eq!(value.to_bytes().unwrap(), "é".as_bytes());
+}
+
+#[test]
 fn invalid_options_are_named_without_secrets() {
     let broken = "[profile.default]\napi_key = \"SECRET\n";
     for (file, variables, flags, expected) in [
