@@ -22,6 +22,8 @@ pub(crate) struct Expanded {
     pub(crate) notices: Vec<String>,
     /// The dotted key, variable name and value of each use of the environment.
     uses: Vec<(String, String, String)>,
+    /// Unquoted values that are template actions, in a file that is not a template.
+    unrendered: Vec<Problem>,
 }
 
 /// What a placeholder stands for.
@@ -49,6 +51,7 @@ struct Resolver<'a> {
     references: &'a [Reference],
     notices: Vec<String>,
     uses: Vec<(String, String, String)>,
+    unrendered: Vec<Problem>,
 }
 
 impl Expanded {
@@ -68,13 +71,21 @@ impl Expanded {
             references,
             notices: Vec::new(),
             uses: Vec::new(),
+            unrendered: Vec::new(),
         };
         resolver.node(&mut root, "")?;
         Ok(Self {
             root,
             notices: resolver.notices,
             uses: resolver.uses,
+            unrendered: resolver.unrendered,
         })
+    }
+
+    /// Rejects a template action that nothing rendered, unless its key is one of `ignored`.
+    pub(crate) fn check_rendered(&mut self, ignored: &[String]) -> Result<(), Problem> {
+        let is_used = |problem: &Problem| !ignored.iter().any(|key| is_within(&problem.key, key));
+        self.unrendered.drain(..).find(is_used).map_or(Ok(()), Err)
     }
 
     /// If the error quotes a value that its key took from the environment, shows the variable's
@@ -232,7 +243,7 @@ impl Resolver<'_> {
                     self.notices.push(at(notice).to_string());
                 }
                 Reference::Unrendered if is_plain && resolved.is_empty() => {
-                    return Err(at(UNRENDERED));
+                    self.unrendered.push(at(UNRENDERED));
                 }
                 Reference::Unrendered => {
                     let notice = format!("the value is used as written. {UNRENDERED}");

@@ -35,11 +35,19 @@ fn with(rest: &str) -> Result<NodeConfig, String> {
 
 /// The value of the key `v`, and the notices.
 fn expand(text: &str) -> Result<(String, String), String> {
-    let expanded = Expanded::parse(text, &environment).map_err(|p| p.to_string())?;
+    let mut expanded = Expanded::parse(text, &environment).map_err(|p| p.to_string())?;
+    expanded.check_rendered(&[]).map_err(|p| p.to_string())?;
     let (map, _): (std::collections::BTreeMap<String, String>, _) =
         yaml::read(&expanded.root).map_err(|p| p.to_string())?;
     let value = map.get("v").cloned().unwrap_or_default();
     Ok((value, expanded.notices.join("\n")))
+}
+
+#[test]
+fn an_unrendered_template_action_is_accepted_only_under_an_ignored_key() {
+    with("publicClient:\n  hostPort: {{ .Env.FRONTEND }}").expect("the key is ignored");
+    let message = with("log:\n  level: {{ .Env.LEVEL }}").expect_err("the key is used");
+    assert!(message.contains("render the file first"), "{message}");
 }
 
 #[test]

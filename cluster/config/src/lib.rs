@@ -105,7 +105,10 @@ pub fn parse(
     let unreferenced = visibility::remove_unreferenced(&mut expanded.root);
     let (archival, unused_archival) = archival::take(&mut expanded);
     let (statsd, unused_statsd) = statsd::take(&mut expanded);
-    let (file, mut ignored) = yaml::read(&expanded.root).map_err(|p| wrong(expanded.redact(p)))?;
+    let read = yaml::read(&expanded.root);
+    let ignored = read.as_ref().map_or(&[][..], |(_, ignored)| ignored);
+    expanded.check_rendered(ignored).map_err(wrong)?;
+    let (file, mut ignored) = read.map_err(|p| wrong(expanded.redact(p)))?;
     ignored.extend(unreferenced);
     ignored.extend(unused_archival);
     ignored.extend(unused_statsd);
