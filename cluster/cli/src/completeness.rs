@@ -119,6 +119,9 @@ impl Found {
         };
         // The server counts the source's damaged runs as open and missing.
         let open = self.checked_runs - self.checked_closed_runs - self.source_damaged_runs;
+        // The number of closed runs is an estimate, and the number of missing ones is exact.
+        let closed = self.checked_closed_runs.max(self.lacking_closed_runs);
+        let open = (open - (closed - self.checked_closed_runs)).max(0);
         match self.lacking_runs - self.source_damaged_runs {
             0 if self.is_complete() => format!("complete ({}){buffered}", self.compared()),
             0 if self.dead_letters == 0 => format!("DAMAGED: {damage}"),
@@ -126,8 +129,8 @@ impl Found {
                 "INCOMPLETE: has {} of {} open and {} of {} closed runs{}{buffered}{and_damage}",
                 (open - (lacking - self.lacking_closed_runs)).max(0),
                 open,
-                self.checked_closed_runs - self.lacking_closed_runs,
-                self.checked_closed_runs,
+                closed - self.lacking_closed_runs,
+                closed,
                 and_letters(self.dead_letters)
             ),
         }
@@ -324,6 +327,14 @@ mod tests {
         assert_eq!(
             found.brief(),
             "INCOMPLETE: has 99 of 100 open and 980 of 1000 closed runs"
+        );
+        let underestimated = Found {
+            checked_closed_runs: 17,
+            ..found
+        };
+        assert_eq!(
+            underestimated.brief(),
+            "INCOMPLETE: has 1079 of 1080 open and 0 of 20 closed runs"
         );
     }
 

@@ -7,11 +7,12 @@ use cluster_cli_connection::Unreachable;
 use tonic::{Code, Status};
 
 /// Library phrases and their replacements. A phrase comes before any phrase that it contains.
-const PHRASES: [(&str, &str); 7] = [
+const PHRASES: [(&str, &str); 8] = [
     ("transport error: transport error", "connection failed"),
     ("transport error", "connection failed"),
     ("tcp connect error", "cannot connect"),
     ("operation was canceled", "connection closed"),
+    ("stream closed because of a broken pipe", "connection lost"),
     ("h2 protocol error: ", ""),
     ("http2 error", "connection interrupted"),
     ("error reading a body from connection", "connection lost"),
@@ -20,6 +21,8 @@ const PHRASES: [(&str, &str); 7] = [
 const LIST_NAMESPACES: &str = "Run `meridian namespace list` to see the namespaces";
 const LIST_CLUSTERS: &str = "Run `meridian cluster list` to see the known and enabled clusters";
 const DESCRIBE: &str = "Run `meridian namespace describe` to see the namespace's clusters";
+const NEW_DATABASE_ID: &str = "A Temporal cluster returns this if the remote cluster's id has changed, as after a database \
+     restore or move. Replication continues; see docs/runbooks/restored-database.md#temporal-peers";
 const USE_GRPC_PORT: &str = "Check that --address names the gRPC port, not the HTTP port";
 
 /// Replaces the libraries' phrases for a broken connection. A server may include them in a message
@@ -82,6 +85,7 @@ fn next_step(status: &Status) -> Option<&'static str> {
         ("Invalid cluster name: ", "", LIST_CLUSTERS),
         ("cluster metadata not found for ", "", LIST_CLUSTERS),
         ("namespace ", " is not replicated to cluster ", DESCRIBE),
+        ("Unable to persist cluster info", "<nil>", NEW_DATABASE_ID),
         ("protocol error: ", "compression flag", USE_GRPC_PORT),
     ];
     let step = steps
@@ -108,6 +112,12 @@ mod tests {
              reset by peer). Check that the server is running, then retry. A requested change may \
              already have been applied"
         );
+    }
+
+    #[test]
+    fn temporals_rejection_of_a_new_cluster_id_is_explained() {
+        let status = Status::invalid_argument("Unable to persist cluster info with error: <nil>");
+        assert!(describe(&status).contains("id has changed"));
     }
 
     #[test]

@@ -266,6 +266,14 @@ impl Status {
             text.push(String::new());
             text.extend(verification::table(&self.verifications));
         }
+        let is_outdated =
+            |v: &Verification| v.state == VerificationState::Different && !self.still_differs(v);
+        for result in self.verifications.iter().filter(|v| is_outdated(v)) {
+            text.push(format!(
+                "  {} from {} to {}: the stored result is outdated; the runs were just compared and are equal",
+                result.namespace, result.from, result.to
+            ));
+        }
         let mut states = self.verifications.iter().map(|result| result.state);
         if states.any(|state| state != VerificationState::Verified) {
             text.push("  run `meridian verify` for the causes and the next steps".to_owned());
@@ -327,10 +335,10 @@ fn text(status: &Status) -> Vec<String> {
             output::table(
                 &header,
                 status.remotes.iter().map(|r| {
-                    let [streams, caught_up, mut lag, pending] = r.cells();
-                    // Nothing is pending, but a lag of zero would look like a healthy peer.
+                    let [streams, mut caught_up, mut lag, pending] = r.cells();
+                    // Nothing is pending, but these cells would look like those of a healthy peer.
                     if r.lag_ms_max == Some(0) && status.unreachable().any(|c| c == r.cluster) {
-                        lag = "-".to_owned();
+                        (caught_up, lag) = ("-".to_owned(), "-".to_owned());
                     }
                     vec![r.cluster.clone(), streams, caught_up, lag, pending]
                 }),

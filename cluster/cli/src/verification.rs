@@ -105,6 +105,10 @@ impl Verification {
     fn summary(&self) -> String {
         let runs = counted(self.checked_runs.unwrap_or_default(), "run");
         match self.state {
+            // Runs that started after the last full pass were compared as they changed.
+            VerificationState::Verified if self.checked_runs == Some(0) => {
+                format!("verified{}", self.differences())
+            }
             VerificationState::Verified => format!(
                 "verified ({runs} at the last full pass){}",
                 self.differences()

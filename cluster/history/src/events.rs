@@ -210,7 +210,10 @@ impl Commits {
         };
         match tokio::time::timeout(COMMIT_WAIT, progress.changed()).await {
             Ok(Ok(())) => Ok(()),
-            _ => Err(status::unavailable("history is not committed yet")),
+            _ => Err(status::unavailable(
+                "history is not committed yet; if this persists, the run's last events are missing \
+                 from the database: run `meridian verify --full`",
+            )),
         }
     }
 }

@@ -5,7 +5,9 @@ use std::{cell::RefCell, collections::BTreeMap, io::IsTerminal, time::Duration};
 
 use futures::{StreamExt, stream};
 use indicatif::{ProgressBar, ProgressStyle};
-use proto_messages::meridian::replication::v1::{VerifyProgress, VerifyRequest};
+use proto_messages::meridian::replication::v1::{
+    VerifyProgress, VerifyRequest, verification::State,
+};
 use tokio::time::{Instant, timeout};
 
 use crate::{
@@ -132,22 +134,33 @@ impl Progress {
     }
 
     fn update(&mut self, namespace: &str, message: &VerifyProgress) {
-        let fraction = match message.result {
-            Some(_) => 1.0,
-            None => message.fraction.clamp(0.0, 1.0),
-        };
         let clusters = (message.from_cluster.clone(), message.to_cluster.clone());
-        let key = (namespace.to_owned(), clusters);
-        self.passes.insert(key, (fraction, message.checked_runs));
+        let pass = self
+            .passes
+            .entry((namespace.to_owned(), clusters))
+            .or_default();
+        *pass = match &message.result {
+            // A pass that failed has made no further progress.
+            Some(result) if result.state() == State::Unknown => return,
+            Some(_) => (1.0, message.checked_runs),
+            None => (message.fraction.clamp(0.0, 1.0), message.checked_runs),
+        };
         let finished: f64 = self.passes.values().map(|(fraction, _)| fraction).sum();
         let finished = finished / self.passes.len() as f64;
-        let runs: i64 = self.passes.values().map(|(_, runs)| runs).sum();
+        // Each direction of a namespace reads the same runs.
+        let mut by_namespace: BTreeMap<&str, i64> = BTreeMap::new();
+        for ((namespace, _), (_, runs)) in &self.passes {
+            let most = by_namespace.entry(namespace).or_default();
+            *most = (*most).max(*runs);
+        }
+        let runs: i64 = by_namespace.values().sum();
         if let Some(bar) = &self.bar {
             bar.set_position((finished * BAR_STEPS as f64) as u64);
             bar.set_message(format!("{runs} runs read"));
-        } else if self
-            .last_line
-            .is_none_or(|at| at.elapsed() >= LINE_INTERVAL)
+        } else if finished >= 1.0
+            || self
+                .last_line
+                .is_none_or(|at| at.elapsed() >= LINE_INTERVAL)
         {
             self.last_line = Some(Instant::now());
             tell!(
