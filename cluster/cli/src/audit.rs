@@ -149,7 +149,14 @@ pub(crate) async fn run(command: AuditCommand) -> anyhow::Result<ExitCode> {
                 Ok(())
             };
             match &args.copy_of {
-                Some(cluster) => read_copy(&server, cluster, write).await?,
+                Some(cluster) => {
+                    if read_copy(&server, cluster, write).await? == 0 {
+                        tell!(
+                            "warning: this cluster has no audit entries of a cluster named {cluster}; \
+                             check the name with `meridian cluster list`"
+                        );
+                    }
+                }
                 None => read(&server, args.after, write).await?,
             }
         }
@@ -184,12 +191,12 @@ async fn read(
     }
 }
 
-/// Takes the entries that the server has copied from another cluster, each once.
+/// Takes the entries that the server has copied from another cluster, each once. Returns their number.
 async fn read_copy(
     server: &Server,
     cluster: &str,
     mut take: impl FnMut(&str) -> anyhow::Result<()>,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<usize> {
     let mut request = ListAuditEntriesRequest {
         copy_of: cluster.to_owned(),
         ..Default::default()
@@ -201,13 +208,7 @@ async fn read_copy(
             .with_context(|| server.cannot(&format!("read the copy of {cluster}'s audit log")))?
             .into_inner();
         if page.entries.is_empty() {
-            if seen.is_empty() {
-                tell!(
-                    "warning: this cluster has no audit entries of a cluster named {cluster}; check \
-                     the name with `meridian cluster list`"
-                );
-            }
-            return Ok(());
+            return Ok(seen.len());
         }
         for line in page
             .entries
@@ -270,7 +271,7 @@ async fn others(server: &Server, args: &ListArgs) -> anyhow::Result<Vec<Vec<Show
             .with_context(|| format!("cannot read the audit log at {address} (--also)"))?;
         known.remove(&name);
         if name != here {
-            logs.push(log);
+            logs.push(with_lost_entries(server, &name, log).await?);
         }
     }
     let asked = known
@@ -278,7 +279,7 @@ async fn others(server: &Server, args: &ListArgs) -> anyhow::Result<Vec<Vec<Show
         .map(|(name, address)| async move { (name, address, other(args, address).await) });
     for (name, address, log) in futures::future::join_all(asked).await {
         match log {
-            Ok((_, log)) => logs.push(log),
+            Ok((_, log)) => logs.push(with_lost_entries(server, name, log).await?),
             Err(error) => {
                 tell!(
                     "warning: showing the copy of {name}'s audit log stored in {here}, which \
@@ -294,6 +295,23 @@ async fn others(server: &Server, args: &ListArgs) -> anyhow::Result<Vec<Vec<Show
         }
     }
     Ok(logs)
+}
+
+/// Adds the entries of a cluster's earlier databases, which only the server's copy still has.
+async fn with_lost_entries(
+    server: &Server,
+    cluster: &str,
+    mut log: Vec<Shown>,
+) -> anyhow::Result<Vec<Shown>> {
+    let mut copy = Vec::new();
+    read_copy(server, cluster, |line| add(&mut copy, line)).await?;
+    let present: BTreeSet<_> = log
+        .iter()
+        .map(|shown| (shown.id, shown.at.clone()))
+        .collect();
+    copy.retain(|shown| !present.contains(&(shown.id, shown.at.clone())));
+    log.extend(copy);
+    Ok(log)
 }
 
 /// The name and the log of the cluster at this address.
