@@ -31,6 +31,7 @@ mod deletion;
 mod error;
 mod finished_actions;
 mod forgotten;
+mod ledger;
 pub(crate) mod pointer;
 mod reapply_task;
 pub(crate) mod rebuild;
@@ -44,6 +45,7 @@ pub(crate) mod status;
 mod transaction;
 
 pub use context::{Applier, ApplyDeps};
+pub(crate) use ledger::LedgerExecutor;
 pub(crate) use reapply_task::ReapplyExecutor;
 pub use repair::RepairLimiter;
 
@@ -158,6 +160,9 @@ impl Applier {
             ));
         }
         if self.was_too_late(&at, key, claim.highest).await? {
+            if let Kind::History(history) = &incoming.kind {
+                Box::pin(self.record_discarded(&at, key, &history.batches)).await?;
+            }
             return Ok(skipped("the run was deleted after a failover"));
         }
         let span = tracing::debug_span!("apply", remote_cluster = %at.source, shard = %at.shard.id(),
@@ -290,7 +295,11 @@ impl Applier {
                     if deleted::is_too_late(txn, at, &work.key, version).await? {
                         return Ok(None);
                     }
+                    let late = ledger::LateBatches::find(txn, work, &here).await?;
                     let absorbed = absorb::absorb(txn, work, &here).await?;
+                    if let Some(late) = late {
+                        late.stage(txn, work, absorbed.batches, &here).await?;
+                    }
                     // A third cluster sends its events to the active cluster itself.
                     let active = &txn.namespace().active_cluster;
                     if absorbed.events > 0 && [&here.name, &at.source].contains(&active) {
@@ -305,7 +314,10 @@ impl Applier {
             .await;
         let absorbed = match done {
             Ok(Some(absorbed)) => absorbed,
-            Ok(None) => return Ok(Round::Done),
+            Ok(None) => {
+                Box::pin(self.record_discarded(at, &work.key, &work.batches)).await?;
+                return Ok(Round::Done);
+            }
             Err(cluster_shard::TxnError::Decided(ApplyError::Gap(missing))) => {
                 return Ok(Round::Gap(missing));
             }

@@ -18,7 +18,9 @@ use namespaces::{Clusters, Namespace, Registry};
 use proto_ids::{NamespaceName, RunKey, ShardId, Timestamp};
 use proto_messages::temporal::api::common::v1::WorkflowExecution;
 use proto_services::temporal::server::api::adminservice::v1::admin_service_server::AdminService;
-use replication_peer::{dlq::ReplicationDlq, remotes::Remotes, replaced::ReplacedCopies};
+use replication_peer::{
+    dlq::ReplicationDlq, ledger::LedgerStore, remotes::Remotes, replaced::ReplacedCopies,
+};
 use tonic::Status;
 
 use crate::{
@@ -63,6 +65,8 @@ pub struct HostDeps {
     pub audit: AuditLog,
     /// The copies that repairs replaced.
     pub replaced: ReplacedCopies,
+    /// Receives the dispositions of late writes.
+    pub ledger: LedgerStore,
     /// The time.
     pub clock: SharedClock,
     /// Live settings.

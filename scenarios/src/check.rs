@@ -8,6 +8,7 @@ mod equal;
 mod families;
 mod heartbeats;
 mod intact;
+mod ledger;
 mod limits;
 mod loss_window;
 mod open;
@@ -36,6 +37,7 @@ pub use checker::Checker;
 pub(crate) use equal::{difference as equal_difference, judge as equal_histories};
 pub(crate) use families::successor;
 pub(crate) use intact::IntactHistories;
+pub(crate) use ledger::ledger_is_complete;
 pub use limits::{Measured, within};
 pub(crate) use limits::{
     first_write_after, no_failed_calls, timer_lateness_ms, trouble_until, write_pause,

@@ -3,6 +3,7 @@
 
 mod destroyed;
 mod inspect;
+mod ledger;
 mod lists;
 mod loss_window;
 mod measure;
@@ -111,6 +112,7 @@ pub(crate) async fn run(
             .push(inspection.end(&world, &course.sides).await);
         course.judgements.extend(inspection.check_intact(&case)?);
     }
+    course.check_ledger(&case).await;
     course.check_final_state(&case).await;
     course.check_verification(&case).await;
     course.check_replaced_runs().await;

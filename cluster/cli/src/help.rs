@@ -102,6 +102,17 @@ Examples:
 
 Guide: docs/guides/verify.md";
 
+pub(crate) const LEDGER: &str = "\
+Point --address at the target of the failover.
+
+Examples:
+  meridian ledger show --address east:7233 -n orders
+  meridian ledger show --address east:7233 -n orders --request-id REQUEST_ID
+  meridian ledger export --address east:7233 -n orders --operation OPERATION_ID
+  meridian ledger branch --address east:7233 -n orders --workflow-id order-42
+
+Reference: docs/reference/ledger.md";
+
 pub(crate) const REPAIR: &str = "\
 Examples:
   # Resend every run that east is missing
@@ -146,7 +157,7 @@ mod tests {
     #[test]
     fn every_example_parses() {
         for help in [
-            SWITCHOVER, FAILOVER, REJOIN, STATUS, VERIFY, REPLACED, REPAIR, DLQ,
+            SWITCHOVER, FAILOVER, REJOIN, STATUS, VERIFY, REPLACED, LEDGER, REPAIR, DLQ,
         ] {
             let lines = help.lines().filter(|line| line.starts_with("  meridian "));
             let examples: Vec<&str> = lines.collect();

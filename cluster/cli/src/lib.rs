@@ -21,10 +21,12 @@ mod clusters;
 mod completeness;
 mod connect;
 mod dead_letters;
+mod events;
 mod grpc_error;
 mod help;
 mod inside;
 mod last_contact;
+mod ledger;
 mod loss_window;
 mod namespaces;
 mod operations;
@@ -75,6 +77,9 @@ pub enum Command {
     /// To start one, use `meridian namespace switchover` or `meridian namespace failover`.
     #[command(subcommand)]
     Failover(operations::FailoverCommand),
+    /// Show what became of the writes that a forced failover left behind.
+    #[command(subcommand, after_help = help::LEDGER)]
+    Ledger(ledger::LedgerCommand),
     /// Manage connections to remote clusters.
     #[command(subcommand)]
     Cluster(clusters::ClusterCommand),
@@ -127,6 +132,7 @@ async fn run_command(command: Command) -> anyhow::Result<ExitCode> {
         Command::Namespace(command) => namespaces::run(command).await,
         Command::Preflight(args) => preflight::run(args).await,
         Command::Failover(command) => operations::run(command).await,
+        Command::Ledger(command) => ledger::run(command).await,
         Command::Cluster(command) => clusters::run(command).await,
         Command::Replication(command) => status::run(command).await,
         Command::Verify(args) => verify::run(args).await,

@@ -1,7 +1,7 @@
 //! `meridian namespace ...`
 
 mod failover;
-mod rejoin;
+pub(crate) mod rejoin;
 mod switchover;
 mod update;
 pub(crate) mod view;

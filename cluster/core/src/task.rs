@@ -168,6 +168,16 @@ pub enum TaskKind {
         /// The last event, inclusive.
         last_event_id: EventId,
     },
+    /// Record in the ledger what became of events that arrived after a failover. They are on the
+    /// branch that holds `last_event_id` at the task's version.
+    Ledger {
+        /// The first event.
+        first_event_id: EventId,
+        /// The last event, inclusive.
+        last_event_id: EventId,
+        /// Whether the events end an activity that a worker of this cluster had started too.
+        ends_local_activity: bool,
+    },
 
     // Visibility: at once, in a lane of its own.
     /// Write the run's visibility row from current state (start, upsert and close alike).
@@ -257,6 +267,8 @@ pub enum TaskType {
     FastForward = 27,
     /// See [`TaskKind::Reapply`].
     Reapply = 28,
+    /// See [`TaskKind::Ledger`].
+    Ledger = 29,
 }
 
 /// The queue a task belongs to.
@@ -304,6 +316,7 @@ impl TaskKind {
             Self::NexusTimeout { .. } => TaskType::NexusTimeout,
             Self::FastForward => TaskType::FastForward,
             Self::Reapply { .. } => TaskType::Reapply,
+            Self::Ledger { .. } => TaskType::Ledger,
         }
     }
 
@@ -311,7 +324,10 @@ impl TaskKind {
     pub fn is_outbound(&self) -> bool {
         matches!(
             self,
-            Self::Callback { .. } | Self::NexusCall { .. } | Self::Reapply { .. }
+            Self::Callback { .. }
+                | Self::NexusCall { .. }
+                | Self::Reapply { .. }
+                | Self::Ledger { .. }
         )
     }
 
@@ -347,6 +363,7 @@ impl TaskType {
             | Self::NexusTimeout
             | Self::FastForward
             | Self::Reapply
+            | Self::Ledger
             | Self::ScheduleWake => Category::Timer,
             Self::Visibility => Category::Visibility,
             Self::ReplicateHistory

@@ -69,7 +69,14 @@ pub const AUDIT_REPLICATION: (&str, &str) = (
 /// Whether clusters call this method of each other's failover service.
 pub fn is_failover_peer_call(service: &str, method: &str) -> bool {
     service == proto_rpcs::http::FAILOVER_SERVICE
-        && ["GetClusterFacts", "GetWriteProgress", "CopyOperation"].contains(&method)
+        && [
+            "GetClusterFacts",
+            "GetWriteProgress",
+            "CopyOperation",
+            "CopyLedgerEntries",
+            "GetDelivery",
+        ]
+        .contains(&method)
 }
 
 /// Certificates whose holders are remembered. Reading one takes longer than a small call.

@@ -190,6 +190,7 @@ fn operation(kind: &TaskKind, mode: ExecutionMode) -> &'static str {
         TaskKind::NexusTimeout { .. } => named!("Timer", "NexusTimeout"),
         TaskKind::FastForward => named!("Timer", "TimeSkippingTimer"),
         TaskKind::Reapply { .. } => named!("Timer", "ReapplyEvents"),
+        TaskKind::Ledger { .. } => named!("Timer", "RecordLedger"),
         TaskKind::ScheduleWake { .. } => named!("Timer", "ScheduleWake"),
         TaskKind::Visibility => "VisibilityTaskUpsertExecution",
         TaskKind::ReplicateHistory { .. } => "ReplicationTaskHistory",

@@ -164,6 +164,7 @@ pub const ROUTES: &[Route] = &[
     Route::new(Get, "ListNexusEndpoints", "/cluster/nexus/endpoints").v1("/nexus/endpoints"),
     Route::new(Get, "Preflight", "/namespaces/{namespace}/preflight"),
     Route::new(Post, "StartOperation", "/namespaces/{namespace}/failovers"),
+    Route::new(Get, "GetLedger", "/namespaces/{namespace}/ledger"),
     Route::new(Get, "ListOperations", "/namespaces/{namespace}/failovers"),
     Route::new(Get, "GetOperation", "/namespaces/{namespace}/failovers/{id}"),
 ];

@@ -8,7 +8,7 @@ use futures::future::BoxFuture;
 use namespaces::Namespace;
 use proto_ids::{ClusterName, Timestamp};
 use proto_messages::meridian::failover::v1::{CertificateFacts, CheckResult};
-use replication_peer::remotes::Remotes;
+use replication_peer::{ledger::LedgerStore, remotes::Remotes};
 use schema_store::queue::QueueStore;
 use tonic::{Extensions, Request, metadata::MetadataMap};
 
@@ -31,6 +31,8 @@ pub struct FailoverDeps {
     pub extension: Arc<Extension>,
     /// The store of the dead-letter queues.
     pub queues: Arc<dyn QueueStore>,
+    /// The entries of the ledger.
+    pub ledger: LedgerStore,
     /// How far this cluster is as a standby.
     pub watermarks: WatermarkStore,
     /// The task queues that workers poll.

@@ -1,7 +1,7 @@
 //! Moves a namespace to another cluster.
 //!
 //! - [`Failovers`] is the gRPC service for preflight checks and for stored operations: switchovers
-//!   and forced failovers.
+//!   and forced failovers. It also serves the ledger of the writes that those left behind.
 //! - [`Switchovers`] is the protocol that the active cluster runs. It pauses writes, waits until the
 //!   target has every run, and makes the target active.
 //! - [`Extension`] is the gRPC service for replication status, comparisons and that protocol.
@@ -15,6 +15,7 @@
 mod context;
 mod error;
 mod extension;
+mod ledger;
 mod operation;
 mod peer;
 mod preflight;
@@ -27,6 +28,7 @@ pub mod webhook;
 
 pub use context::{FailoverDeps, TargetCheck};
 pub use extension::{Extension, ExtensionDeps};
+pub use ledger::coverage::CoverageStore;
 pub use operation::log::OperationLog;
 pub use preflight::{
     finding::Finding, polled_queues::PolledQueues, worker_versions::worker_versions_check,

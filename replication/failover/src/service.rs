@@ -4,23 +4,26 @@ use std::sync::Arc;
 
 use cluster_rpc::{
     guard::{check_speaks_for, not_shared},
-    status,
+    origin, status,
 };
 use namespaces::Namespace;
 use proto_ids::ClusterName;
 use proto_messages::meridian::failover::v1::*;
 use proto_services::meridian::failover::v1::failover_service_server::FailoverService;
+use replication_peer::{dlq::unavailable, ledger};
 use tonic::{Request, Response, Status, async_trait};
 
 use crate::{
     context::{FailoverDeps, MoveContext},
     error::FailoverError,
+    ledger::query,
     operation::coordinator,
     preflight::{checks, facts, gather},
     watermark::source,
 };
 
 const PAGE_SIZE_MAX: usize = 50;
+const RUN_ID_BYTES_MAX: usize = 255;
 
 /// Serves preflight checks and failover operations.
 pub struct Failovers(Arc<FailoverDeps>);
@@ -39,6 +42,22 @@ impl Failovers {
     ) -> Result<Arc<Namespace>, Status> {
         let found = self.0.extension.named(request, name).await?;
         found.ok_or_else(|| status::namespace_not_found(name))
+    }
+
+    /// Returns a namespace that this cluster shares with the calling `cluster`.
+    async fn shared_namespace<T>(
+        &self,
+        request: &Request<T>,
+        id: &str,
+        cluster: &str,
+    ) -> Result<Arc<Namespace>, Status> {
+        check_speaks_for(request.extensions(), cluster)?;
+        let namespace = self.0.extension.of_id(request, id).await?;
+        let namespace = namespace.ok_or_else(|| status::namespace_not_found(id))?;
+        match namespace.lives_in(&ClusterName::new(cluster)) {
+            true => Ok(namespace),
+            false => Err(not_shared(cluster, namespace.name.as_str())),
+        }
     }
 
     /// Reads the namespace from the store, because the cache may predate the last failover.
@@ -146,14 +165,71 @@ impl FailoverService for Failovers {
         let Some(operation) = &request.get_ref().operation else {
             return Err(status::invalid_argument("operation is not set"));
         };
-        check_speaks_for(request.extensions(), &operation.coordinator)?;
-        let id = &operation.namespace_id;
-        let namespace = self.0.extension.of_id(&request, id).await?;
-        let namespace = namespace.ok_or_else(|| status::namespace_not_found(id))?;
-        if !namespace.lives_in(&ClusterName::new(&operation.coordinator)) {
-            return Err(not_shared(&operation.coordinator, namespace.name.as_str()));
-        }
-        self.0.services().operations.store.insert(operation).await?;
+        self.shared_namespace(&request, &operation.namespace_id, &operation.coordinator)
+            .await?;
+        let log = &self.0.services().operations;
+        log.store.insert(operation).await?;
+        let tracked = log.coverage.track(&self.0.cluster().clusters, operation);
+        tracked.await.map_err(unavailable)?;
         Ok(Response::new(CopyOperationResponse {}))
+    }
+
+    async fn get_ledger(
+        &self,
+        request: Request<GetLedgerRequest>,
+    ) -> Result<Response<GetLedgerResponse>, Status> {
+        let message = request.get_ref();
+        let namespace = self.namespace(&request, &message.namespace).await?;
+        Ok(Response::new(
+            query::page(&self.0, &namespace, message).await?,
+        ))
+    }
+
+    async fn accept_ledger(
+        &self,
+        request: Request<AcceptLedgerRequest>,
+    ) -> Result<Response<AcceptLedgerResponse>, Status> {
+        let message = request.get_ref();
+        let namespace = self.namespace(&request, &message.namespace).await?;
+        let actor = origin::actor(request.metadata(), request.extensions());
+        let accepted = query::accept(&self.0, &namespace, &message.operation_id, &actor);
+        let coverage = Some(accepted.await?);
+        Ok(Response::new(AcceptLedgerResponse { coverage }))
+    }
+
+    async fn copy_ledger_entries(
+        &self,
+        request: Request<CopyLedgerEntriesRequest>,
+    ) -> Result<Response<CopyLedgerEntriesResponse>, Status> {
+        let message = request.get_ref();
+        let namespace = self
+            .shared_namespace(&request, &message.namespace_id, &message.cluster_name)
+            .await?;
+        let is_valid = |entry: &LedgerEntry| {
+            entry.recorder == message.cluster_name && entry.run_id.len() <= RUN_ID_BYTES_MAX
+        };
+        if ledger::PAGE < message.entries.len() || !message.entries.iter().all(is_valid) {
+            return Err(status::invalid_argument(format!(
+                "a cluster can copy at most {} entries, which it must have recorded itself",
+                ledger::PAGE
+            )));
+        }
+        let merged = self.0.ledger.merge(&namespace.id, &message.entries);
+        merged.await.map_err(unavailable)?;
+        Ok(Response::new(CopyLedgerEntriesResponse {}))
+    }
+
+    async fn get_delivery(
+        &self,
+        request: Request<GetDeliveryRequest>,
+    ) -> Result<Response<GetDeliveryResponse>, Status> {
+        let message = request.get_ref();
+        let namespace = self
+            .shared_namespace(&request, &message.namespace_id, &message.cluster_name)
+            .await?;
+        let target = ClusterName::new(&message.cluster_name);
+        Ok(Response::new(
+            query::delivery(&self.0, &namespace, &target).await?,
+        ))
     }
 }

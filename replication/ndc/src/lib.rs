@@ -7,7 +7,8 @@
 //! runs of one workflow id is current ([`runs`]), what of an activity in flight is taken over ([`activity`]),
 //! and what of a losing branch is delivered again ([`reapply`]) and to which run ([`target`]).
 //! [`rejoin`] predicts the outcome before two
-//! clusters reconnect. [`repair`] decides which of two contradicting copies is replaced.
+//! clusters reconnect. [`repair`] decides which of two contradicting copies is replaced, and [`ledger`] what
+//! became of each write of the losing side.
 //!
 //! Law, a property test: any arrival order of the same branches ends with equal version histories and the
 //! same current branch. No I/O, no clock, no randomness; nothing here knows where events came from.
@@ -18,6 +19,7 @@ pub mod activity;
 pub mod batch_decision;
 pub mod branch;
 pub mod divergence;
+pub mod ledger;
 pub mod reapply;
 pub mod rejoin;
 pub mod repair;

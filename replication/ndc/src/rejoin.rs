@@ -156,6 +156,19 @@ impl Run {
         (self.last().version, self.clock)
     }
 
+    /// Returns the part of each losing branch that the current branch does not have.
+    pub fn losing_branches(&self) -> Vec<Lacking> {
+        let losing = self.branches.iter().skip(1).filter_map(|branch| {
+            Some(Lacking {
+                shared: lowest_common_ancestor(self.items(), branch).unwrap_or_default(),
+                last: *branch.last()?,
+                loses: true,
+                class: Class::Diverged,
+            })
+        });
+        losing.collect()
+    }
+
     fn is_open(&self) -> bool {
         self.target == ReapplyTarget::Running
     }

@@ -10,6 +10,7 @@
 //! - [`digest`]: digests of histories, for comparing two clusters.
 //! - [`dlq`]: the dead-letter queues of replication tasks.
 //! - [`replaced`]: the copies of runs that repairs replaced.
+//! - [`ledger`]: what became of the writes that forced failovers left behind.
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
@@ -17,6 +18,7 @@ pub mod contact;
 pub mod digest;
 pub mod dlq;
 pub mod last_task;
+pub mod ledger;
 pub mod releases;
 pub mod remotes;
 pub mod replaced;

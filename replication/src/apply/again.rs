@@ -198,7 +198,7 @@ pub(super) async fn deliver(
 }
 
 /// What the current run has to be given.
-async fn pick(
+pub(super) async fn pick(
     txn: &mut Txn,
     current: &RunId,
     source: &RunId,

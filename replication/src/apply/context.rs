@@ -9,7 +9,7 @@ use cluster_shard::{Shard, Shards};
 use namespaces::{Clusters, Namespace, Registry};
 use proto_ids::{ClusterName, EventId, FailoverVersion, FormatLevel, RunKey};
 use replication_ndc::Missing;
-use replication_peer::{remotes::Remotes, replaced::ReplacedCopies};
+use replication_peer::{ledger::LedgerStore, remotes::Remotes, replaced::ReplacedCopies};
 use tonic::{Code, Status};
 
 use super::repair::RepairLimiter;
@@ -34,6 +34,8 @@ pub struct ApplyDeps {
     pub audit: AuditLog,
     /// The copies that repairs replaced.
     pub replaced: ReplacedCopies,
+    /// Receives the dispositions of late writes.
+    pub ledger: LedgerStore,
     /// Limits and counts repairs.
     pub repairs: Arc<RepairLimiter>,
 }

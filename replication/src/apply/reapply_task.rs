@@ -157,7 +157,7 @@ impl Executor for ReapplyExecutor {
     }
 }
 
-fn item(event: &HistoryEvent) -> VersionItem {
+pub(super) fn item(event: &HistoryEvent) -> VersionItem {
     VersionItem {
         event_id: event.event_id.into(),
         version: event.version.into(),

@@ -7,13 +7,10 @@ use cluster_core::{
 };
 use cluster_shard::{CurrentChange, Txn};
 use proto_ids::{EventId, RunId};
-use replication_ndc::{Reappliable, target::ReapplyTarget};
+use replication_ndc::{Reappliable, ledger::REOPEN_REASON, target::ReapplyTarget};
 use replication_peer::wire;
 
 use super::{error::ApplyError, rebuild, transaction::loaded};
-
-/// Why the run was reset, as Temporal words it.
-const REASON: &str = "events-reapplication";
 
 /// Resets the closed run, if a worker closed it, so that it gets the signals among the events. Returns the run
 /// it goes on as. `staged` is the run's history if the store does not have it yet.
@@ -58,7 +55,7 @@ pub(super) async fn reopen(
     let reset = Reset {
         new_run_id: RunId::new(ids.borrowed().seed.uuid(0)),
         finish_event_id: finish,
-        reason: REASON.to_owned(),
+        reason: REOPEN_REASON.to_owned(),
         request_id: ids.borrowed().seed.uuid(1),
         identity: SERVER.to_owned(),
         ..Reset::default()

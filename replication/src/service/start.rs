@@ -7,7 +7,7 @@ use cluster_shard::Executors;
 
 use super::{HostDeps, ReplicationHost, aside, pace, standing, stores::Stores};
 use crate::{
-    apply::{Applier, ApplyDeps, ReapplyExecutor, RepairLimiter},
+    apply::{Applier, ApplyDeps, LedgerExecutor, ReapplyExecutor, RepairLimiter},
     metrics::{Sending, Sent},
     sender::{Senders, UnsentRows},
 };
@@ -30,6 +30,7 @@ impl ReplicationHost {
             clock: deps.clock.clone(),
             audit: deps.audit.clone(),
             replaced: deps.replaced.clone(),
+            ledger: deps.ledger.clone(),
             repairs: Arc::new(RepairLimiter::new(&deps.metrics)),
         });
         let senders = Senders::new(
@@ -84,10 +85,11 @@ impl ReplicationHost {
         }
     }
 
-    /// Adds the executor of the tasks that reapply losing events.
+    /// Adds the executors of the tasks that reapply losing events and record them in the ledger.
     pub fn extend_executors(&self, executors: Executors) -> Executors {
+        let timer = Arc::new(ReapplyExecutor::new(self.applier.clone(), executors.timer));
         Executors {
-            timer: Arc::new(ReapplyExecutor::new(self.applier.clone(), executors.timer)),
+            timer: Arc::new(LedgerExecutor::new(self.applier.clone(), timer)),
             ..executors
         }
     }

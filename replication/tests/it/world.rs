@@ -56,7 +56,9 @@ use replication::{
     service::{HostDeps, ReplicationHost},
 };
 use replication_failover::{Extension, ExtensionDeps, OperationLog, Switchovers};
-use replication_peer::{dlq::ReplicationDlq, remotes::Remotes, replaced::ReplacedCopies};
+use replication_peer::{
+    dlq::ReplicationDlq, ledger::LedgerStore, remotes::Remotes, replaced::ReplacedCopies,
+};
 use replication_verify::{
     completeness::Check,
     results::VerificationStore,
@@ -213,6 +215,7 @@ async fn cluster(
     let replaced = ReplacedCopies::new(store.record.clone());
     let host = ReplicationHost::new(HostDeps {
         replaced: replaced.clone(),
+        ledger: LedgerStore::new(store.record.clone()),
         shards: shards.clone(),
         registry: registry.clone(),
         clusters: clusters.clone(),

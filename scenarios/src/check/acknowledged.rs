@@ -41,7 +41,7 @@ impl Holdings {
     }
 
     /// Arranges losing branches.
-    fn of_branches(branches: &[LosingBranch]) -> Self {
+    pub(super) fn of_branches(branches: &[LosingBranch]) -> Self {
         let mut held = Self::default();
         for branch in branches {
             held.add(&branch.run, &branch.events);

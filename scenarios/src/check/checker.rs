@@ -11,6 +11,8 @@ use serde::{Deserialize, Serialize};
 pub enum Checker {
     /// Every acknowledged write is in the surviving history or in a retained losing branch.
     AcknowledgedWrites,
+    /// The ledger lists every acknowledged write that a forced failover took from the history.
+    Ledger,
     /// A rollback of one database destroys no intact history in another cluster.
     IntactHistories,
     /// A workflow id has at most one open run.

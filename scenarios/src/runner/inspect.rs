@@ -144,7 +144,7 @@ impl Inspection {
 }
 
 /// Returns the cluster whose database the action rolls back or wipes.
-fn loses_data(action: &Action) -> Option<&str> {
+pub(super) fn loses_data(action: &Action) -> Option<&str> {
     match action {
         Action::Wipe { cluster }
         | Action::Restore { cluster, .. }

@@ -12,7 +12,7 @@ use serde::Serialize;
 use crate::{GlobalArgs, output};
 
 mod planned;
-mod side;
+pub(crate) mod side;
 
 use planned::Planned;
 use side::Side;

@@ -15,12 +15,13 @@ use proto_services::meridian::{
     replication::v1::replication_extension_service_server::ReplicationExtensionServiceServer,
 };
 use replication_failover::{
-    Extension, ExtensionDeps, FailoverDeps, Failovers, OperationLog, PolledQueues, Switchovers,
+    CoverageStore, Extension, ExtensionDeps, FailoverDeps, Failovers, OperationLog, PolledQueues,
+    Switchovers,
     watermark::{WatermarkPoller, WatermarkStore},
     webhook::Webhook,
     worker_versions_check,
 };
-use replication_peer::{dlq::ReplicationDlq, replaced::ReplacedCopies};
+use replication_peer::{dlq::ReplicationDlq, ledger::LedgerStore, replaced::ReplacedCopies};
 use replication_verify::results::VerificationStore;
 use tonic::service::RoutesBuilder;
 
@@ -83,7 +84,16 @@ impl FailoverState {
             warnings: {
                 let certificates = context.certificates.in_use.clone();
                 let archival = context.watch_archival(tasks);
-                Arc::new(move || [certificates.ending(), archival.borrow().clone()].concat())
+                let coverage = CoverageStore::new(context.store.record.clone());
+                let ledgers = coverage.watch(context.remotes(), context.registry.clone(), tasks);
+                Arc::new(move || {
+                    [
+                        certificates.ending(),
+                        archival.borrow().clone(),
+                        ledgers.borrow().clone(),
+                    ]
+                    .concat()
+                })
             },
         });
         mount.add_service(tuned!(
@@ -100,6 +110,7 @@ impl FailoverState {
         let certificates = context.certificates.in_use.clone();
         Failovers::new(FailoverDeps {
             extension,
+            ledger: LedgerStore::new(context.store.record.clone()),
             queues: context.store.queue.clone(),
             watermarks: WatermarkStore::new(context.store.record.clone()),
             polled_queues: self.polled_queues.clone(),

@@ -44,7 +44,7 @@ use replication::{
     recovery::{RecoveryDeps, peer_check},
     service::{HostDeps, ReplicationHost},
 };
-use replication_peer::{dlq::ReplicationDlq, replaced::ReplacedCopies};
+use replication_peer::{dlq::ReplicationDlq, ledger::LedgerStore, replaced::ReplacedCopies};
 use replication_verify::{results::VerificationStore, resync::ResyncDeps};
 use tonic::service::RoutesBuilder;
 
@@ -207,6 +207,7 @@ fn history(
     let host_admin = host_admin(context, &shards, membership);
     let host = ReplicationHost::new(HostDeps {
         replaced: ReplacedCopies::new(context.store.record.clone()),
+        ledger: LedgerStore::new(context.store.record.clone()),
         shards: shards.clone(),
         registry: context.registry.clone(),
         clusters: context.clusters.clone(),

@@ -127,6 +127,8 @@ fn about(descriptors: &DescriptorPool, path: &str, name: &str, id: &str, cluster
         "GetNamespaceReplicationMessages",
         "GetAuditReplicationEntries",
         "GetWriteProgress",
+        "CopyLedgerEntries",
+        "GetDelivery",
         "Tally",
     ]
     .contains(&method.name());
@@ -164,6 +166,7 @@ fn is_for_clusters(path: &str, rpc: &Rpc, shares: bool, is_authorized: bool) -> 
         ("GetAuditReplicationEntries" | "GetWriteProgress" | "Tally", _) => true,
         ("CompareRuns" | "GetHistoryDigests" | "GetNamespaceView" | "GetHandoff", _) => shares,
         ("GetVerification" | "GetClusterFacts" | "CopyOperation", _) => shares,
+        ("CopyLedgerEntries" | "GetDelivery", _) => shares,
         // An operator's command that is passed on.
         ("GetReplicationStatus", _) => !is_authorized,
         ("ListUnreplicated" | "CheckCompleteness" | "Switchover" | "Verify", _) => {

@@ -166,6 +166,14 @@ fn write_kind(kind: &TaskKind, to: &mut stored::Task) {
             first_event_id,
             last_event_id,
         } => (28, *first_event_id, last_event_id.get()),
+        TaskKind::Ledger {
+            first_event_id,
+            last_event_id,
+            ends_local_activity,
+        } => {
+            to.stamp = (*ends_local_activity).into();
+            (29, *first_event_id, last_event_id.get())
+        }
     };
     (to.kind, to.event, to.number) = (number, event.get(), value);
 }
@@ -251,6 +259,11 @@ fn read_kind(t: &stored::Task) -> Result<TaskKind, RecordError> {
         28 => TaskKind::Reapply {
             first_event_id: event,
             last_event_id: EventId::new(t.number),
+        },
+        29 => TaskKind::Ledger {
+            first_event_id: event,
+            last_event_id: EventId::new(t.number),
+            ends_local_activity: t.stamp != 0,
         },
         other => return Err(RecordError::Unknown("task kind", other.to_string())),
     })

@@ -568,6 +568,11 @@ fn what_is_written_is_read() {
             first_event_id: event_id,
             last_event_id: event_id.next(),
         },
+        TaskKind::Ledger {
+            first_event_id: event_id,
+            last_event_id: event_id.next(),
+            ends_local_activity: true,
+        },
     ];
     tasks.extend(later.map(|kind| {
         let mut task = all_tasks().remove(0);

@@ -29,7 +29,7 @@ use super::{
     journal::{Conclusion, Journal},
     store::{OperationStore, new_id},
 };
-use crate::{error::FailoverError, peer};
+use crate::{error::FailoverError, ledger::coverage::CoverageStore, peer};
 
 /// How often the record of a running operation is stored. This also shows that it still runs.
 const SAVE_INTERVAL: Duration = Duration::from_millis(500);
@@ -44,6 +44,7 @@ const COPY_RETRY: retry::Policy = retry::Policy {
 #[derive(Clone)]
 pub struct OperationLog {
     pub(crate) store: OperationStore,
+    pub(crate) coverage: CoverageStore,
     /// The operations that this process coordinates, by id.
     running: Arc<Mutex<BTreeMap<String, watch::Receiver<Operation>>>>,
     remotes: Remotes,
@@ -55,6 +56,7 @@ impl OperationLog {
     /// Keeps the operations in `store`.
     pub fn new(store: Arc<dyn RecordStore>, remotes: Remotes, env: Env, tasks: Tasks) -> Self {
         Self {
+            coverage: CoverageStore::new(store.clone()),
             store: OperationStore::new(store, env.clock.clone()),
             running: Arc::default(),
             remotes,
@@ -184,7 +186,13 @@ impl OperationLog {
 
     /// A failed write must not stop a failover.
     async fn save(&self, operation: &Operation) {
-        if let Err(error) = self.store.update(operation).await {
+        let saved = async {
+            self.coverage
+                .track(self.remotes.clusters(), operation)
+                .await?;
+            self.store.update(operation).await
+        };
+        if let Err(error) = saved.await {
             tracing::warn!(operation = operation.id, %error, "cannot store the failover operation");
         }
     }

@@ -27,7 +27,7 @@ use crate::{ConnectArgs, clusters, connect::Server, namespaces::described};
 const PAGE: i32 = 500;
 
 /// A cluster, and the namespace as it sees it.
-pub(super) struct Side {
+pub(crate) struct Side {
     server: Server,
     namespace: String,
     pub namespace_id: String,
@@ -37,7 +37,7 @@ pub(super) struct Side {
 
 impl Side {
     /// The cluster behind an address.
-    pub(super) async fn at(connect: &ConnectArgs, namespace: &str) -> anyhow::Result<Self> {
+    pub(crate) async fn at(connect: &ConnectArgs, namespace: &str) -> anyhow::Result<Self> {
         let server = connect.connect().await?;
         let cluster = clusters::current_name(&server).await?;
         let request = GetNamespaceViewRequest {
@@ -47,7 +47,7 @@ impl Side {
         let view = match server.replication().get_namespace_view(request).await {
             Err(status) if status.code() == Code::Unimplemented => {
                 anyhow::bail!(
-                    "cluster {cluster} is not a Meridian cluster; a rejoin plan requires two Meridian clusters"
+                    "cluster {cluster} is not a Meridian cluster; this command works only with Meridian clusters"
                 )
             }
             view => view.with_context(|| {
@@ -93,7 +93,7 @@ impl Side {
     }
 
     /// A run, or without a run id the current one; none when it is not here.
-    pub(super) async fn run(&self, workflow_id: &str, run_id: &str) -> anyhow::Result<Option<Run>> {
+    pub(crate) async fn run(&self, workflow_id: &str, run_id: &str) -> anyhow::Result<Option<Run>> {
         let request = DescribeMutableStateRequest {
             namespace: self.namespace.clone(),
             execution: execution(workflow_id, run_id),
@@ -109,7 +109,7 @@ impl Side {
     }
 
     /// The events of a branch that the other side lacks.
-    pub(super) async fn events(
+    pub(crate) async fn events(
         &self,
         run: &Run,
         lacking: &Lacking,

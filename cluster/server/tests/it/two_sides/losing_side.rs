@@ -24,7 +24,7 @@ use super::{
 use crate::cluster::{Cluster, register, settings, start_with_worker, stop, until};
 
 /// Stops replication both ways. West stays active until [`take_over`].
-async fn cut(west: &Cluster, east: &Cluster) {
+pub(super) async fn cut(west: &Cluster, east: &Cluster) {
     for (one, other) in [(west, east), (east, west)] {
         one.allow(other, true, false).await;
         streams_end(one).await;
@@ -40,13 +40,13 @@ async fn streams_end(cluster: &Cluster) {
     .await;
 }
 
-async fn take_over(by: &Cluster, other: &Cluster) {
+pub(super) async fn take_over(by: &Cluster, other: &Cluster) {
     by.fail_over_to(by.name).await;
     other.hears_of(by).await;
 }
 
 /// Resumes replication, and waits until each cluster has acknowledged all of the other's writes.
-async fn heal(west: &Cluster, east: &Cluster) {
+pub(super) async fn heal(west: &Cluster, east: &Cluster) {
     west.connect(east).await;
     east.connect(west).await;
     for cluster in [west, east, west] {

@@ -1,0 +1,179 @@
+//! Reads the ledger of a namespace, and converts it to the form that commands print.
+
+use std::time::Duration;
+
+use proto_messages::meridian::failover::v1::{
+    CoverageState, Disposition, GetLedgerRequest, LedgerCoverage, LedgerEntry, SideEffect,
+};
+use serde::Serialize;
+use tokio::time::Instant;
+
+use super::Query;
+use crate::{
+    clusters,
+    loss_window::Window,
+    output::{self, enum_name},
+};
+
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The matching part of one cluster's ledger.
+pub(super) struct Ledger {
+    pub namespace: String,
+    pub cluster: String,
+    pub failovers: Vec<Coverage>,
+    pub entries: Vec<LedgerRow>,
+}
+
+/// Whether the ledger of one forced failover is complete.
+#[derive(Debug, Serialize)]
+pub(super) struct Coverage {
+    operation_id: String,
+    pub from: String,
+    failover_time: Option<String>,
+    /// `waiting`, `complete` or `source_lost`.
+    state: String,
+    accepted_by: Option<String>,
+    pub loss_window: Option<Window>,
+    #[serde(skip)]
+    wire_state: CoverageState,
+}
+
+/// One event of the losing side.
+#[derive(Clone, Debug, Default, Serialize)]
+pub(super) struct LedgerRow {
+    pub operation_id: String,
+    pub workflow_id: String,
+    pub run_id: String,
+    pub event_id: i64,
+    pub version: i64,
+    pub event_time: String,
+    pub event_type: String,
+    pub name: String,
+    pub request_id: String,
+    pub update_id: String,
+    pub identity: String,
+    pub disposition: String,
+    pub detail: String,
+    pub reapplied_run_id: Option<String>,
+    pub reapplied_event_id: Option<i64>,
+    pub side_effect: Option<String>,
+    #[serde(skip)]
+    pub wire_disposition: Disposition,
+    #[serde(skip)]
+    pub wire_side_effect: SideEffect,
+}
+
+pub(super) async fn ledger(query: &mut Query) -> anyhow::Result<Ledger> {
+    let args = &mut query.args;
+    args.global.connect.resolve_namespace(&mut args.namespace)?;
+    let server = args.global.connect.connect().await?;
+    let mut request = GetLedgerRequest {
+        namespace: args.namespace.to_string(),
+        operation_id: query.operation.clone().unwrap_or_default(),
+        workflow_id: query.workflow_id.clone().unwrap_or_default(),
+        request_id: query.request_id.clone().unwrap_or_default(),
+        update_id: query.update_id.clone().unwrap_or_default(),
+        next_page_token: String::new(),
+    };
+    let mut ledger = Ledger {
+        namespace: request.namespace.clone(),
+        cluster: clusters::current_name(&server).await?,
+        failovers: Vec::new(),
+        entries: Vec::new(),
+    };
+    let mut last_progress = Instant::now();
+    loop {
+        let page = server.failover().get_ledger(request.clone()).await;
+        let page = page
+            .map_err(|status| server.failover_error("read the ledger", status))?
+            .into_inner();
+        ledger
+            .failovers
+            .extend(page.coverage.into_iter().map(Coverage::from));
+        ledger
+            .entries
+            .extend(page.entries.into_iter().map(LedgerRow::from));
+        if page.next_page_token.is_empty() {
+            return Ok(ledger);
+        }
+        request.next_page_token = page.next_page_token;
+        if PROGRESS_INTERVAL <= last_progress.elapsed() {
+            last_progress = Instant::now();
+            tell!(
+                "reading the ledger: {} matching entries so far",
+                ledger.entries.len()
+            );
+        }
+    }
+}
+
+impl Coverage {
+    pub(super) fn is_complete(&self) -> bool {
+        self.wire_state == CoverageState::Complete
+    }
+
+    pub(super) fn headline(&self) -> String {
+        let from = &self.from;
+        let state = match self.wire_state {
+            CoverageState::Complete => format!("complete; {from} has delivered all of its writes"),
+            CoverageState::SourceLost => {
+                format!(
+                    "INCOMPLETE; {from} was removed or has another database, so its last writes may be lost"
+                )
+            }
+            _ => format!("INCOMPLETE; {from} has not delivered its last writes"),
+        };
+        let accepted = self
+            .accepted_by
+            .as_ref()
+            .map(|who| format!(" (accepted by {who})"));
+        format!(
+            "forced failover {} at {}: {state}{}",
+            self.operation_id,
+            self.failover_time.as_deref().unwrap_or("an unknown time"),
+            accepted.unwrap_or_default()
+        )
+    }
+}
+
+impl From<LedgerCoverage> for Coverage {
+    fn from(coverage: LedgerCoverage) -> Self {
+        Self {
+            state: enum_name(coverage.state().as_str_name(), "COVERAGE_STATE_"),
+            wire_state: coverage.state(),
+            operation_id: coverage.operation_id,
+            from: coverage.source_cluster,
+            failover_time: output::moment(coverage.failover_time.as_ref()),
+            accepted_by: Some(coverage.accepted_by).filter(|who| !who.is_empty()),
+            loss_window: coverage.window.map(Window::from),
+        }
+    }
+}
+
+impl From<LedgerEntry> for LedgerRow {
+    fn from(entry: LedgerEntry) -> Self {
+        let (disposition, effect) = (entry.disposition(), entry.side_effect());
+        Self {
+            event_type: enum_name(entry.event_type().as_str_name(), "EVENT_TYPE_"),
+            operation_id: entry.operation_id,
+            workflow_id: entry.workflow_id,
+            run_id: entry.run_id,
+            event_id: entry.event_id,
+            version: entry.version,
+            event_time: output::moment(entry.event_time.as_ref()).unwrap_or_default(),
+            name: entry.name,
+            request_id: entry.request_id,
+            update_id: entry.update_id,
+            identity: entry.identity,
+            disposition: enum_name(disposition.as_str_name(), "DISPOSITION_"),
+            detail: entry.detail,
+            reapplied_run_id: Some(entry.reapplied_run_id).filter(|id| !id.is_empty()),
+            reapplied_event_id: Some(entry.reapplied_event_id).filter(|id| *id != 0),
+            side_effect: (effect != SideEffect::Unspecified)
+                .then(|| enum_name(effect.as_str_name(), "SIDE_EFFECT_")),
+            wire_disposition: disposition,
+            wire_side_effect: effect,
+        }
+    }
+}

@@ -1,0 +1,288 @@
+//! The output of `meridian ledger show`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use proto_messages::meridian::failover::v1::{Disposition, SideEffect};
+use serde::Serialize;
+
+use super::read::{Coverage, Ledger, LedgerRow};
+use crate::output;
+
+#[derive(Debug, Serialize)]
+pub(super) struct LedgerReport {
+    namespace: String,
+    cluster: String,
+    /// False if an old active cluster has not delivered its writes, or a disposition is pending.
+    pub is_complete: bool,
+    failovers: Vec<Coverage>,
+    /// The number of writes, by disposition.
+    counts: BTreeMap<String, usize>,
+    repeated_activities: Vec<RepeatedActivity>,
+    reopened_workflows: Vec<String>,
+    workers_to_restart: Vec<String>,
+    entries: Vec<LedgerRow>,
+}
+
+#[derive(Debug, PartialEq, Serialize)]
+struct RepeatedActivity {
+    workflow_id: String,
+    run_id: String,
+    activity_id: String,
+    /// False if the activity may have run twice, or may still do so.
+    is_certain: bool,
+}
+
+impl LedgerReport {
+    pub(super) fn of(ledger: Ledger) -> Self {
+        let (mut counts, mut activities) = (BTreeMap::new(), BTreeMap::new());
+        let (mut reopened, mut workers) = (BTreeSet::new(), BTreeSet::new());
+        for row in &ledger.entries {
+            if is_write(row) {
+                *counts.entry(row.disposition.clone()).or_default() += 1;
+            }
+            match row.wire_side_effect {
+                effect @ (SideEffect::ActivityRanTwice | SideEffect::ActivityMayRunTwice) => {
+                    let key = (
+                        row.workflow_id.clone(),
+                        row.run_id.clone(),
+                        row.name.clone(),
+                    );
+                    *activities.entry(key).or_default() |= effect == SideEffect::ActivityRanTwice;
+                }
+                SideEffect::WorkflowReopened => drop(reopened.insert(row.workflow_id.clone())),
+                SideEffect::WorkerNeedsRestart => drop(workers.insert(row.identity.clone())),
+                SideEffect::Unspecified => {}
+            }
+        }
+        let activities =
+            activities
+                .into_iter()
+                .map(
+                    |((workflow_id, run_id, activity_id), is_certain)| RepeatedActivity {
+                        workflow_id,
+                        run_id,
+                        activity_id,
+                        is_certain,
+                    },
+                );
+        let is_pending = |row: &LedgerRow| row.wire_disposition == Disposition::Pending;
+        Self {
+            namespace: ledger.namespace,
+            cluster: ledger.cluster,
+            is_complete: ledger.failovers.iter().all(Coverage::is_complete)
+                && !ledger.entries.iter().any(is_pending),
+            failovers: ledger.failovers,
+            counts,
+            repeated_activities: activities.collect(),
+            reopened_workflows: reopened.into_iter().collect(),
+            workers_to_restart: workers.into_iter().collect(),
+            entries: ledger.entries,
+        }
+    }
+
+    /// A lookup lists every matching write. Otherwise only the requests that no run has received.
+    pub(super) fn lines(&self, is_lookup: bool, limit: usize) -> Vec<String> {
+        let mut lines = self.coverage_lines();
+        let counts: Vec<_> = self
+            .counts
+            .iter()
+            .map(|(name, count)| format!("{count} {name}"))
+            .collect();
+        lines.push(match (counts.is_empty(), is_lookup) {
+            (false, _) => format!(
+                "writes that arrived after a failover: {}",
+                counts.join(", ")
+            ),
+            (true, false) => "no write arrived after a failover".to_owned(),
+            (true, true) => {
+                "no entry matches; writes that were replicated before a failover have none"
+                    .to_owned()
+            }
+        });
+        let is_open = |row: &LedgerRow| {
+            matches!(
+                row.wire_disposition,
+                Disposition::Discarded | Disposition::Pending
+            )
+        };
+        let listed = self
+            .entries
+            .iter()
+            .filter(|row| is_write(row) && (is_lookup || is_open(row)));
+        let title = if is_lookup {
+            "writes"
+        } else {
+            "writes that no run has received"
+        };
+        let header = ["workflow id", "event", "type", "name or id", "disposition"];
+        lines.extend(section(title, &header, listed.map(cells).collect(), limit));
+        let activities = self.repeated_activities.iter().map(|a| {
+            let certainty = if a.is_certain { "yes" } else { "possibly" };
+            vec![
+                a.workflow_id.clone(),
+                a.activity_id.clone(),
+                certainty.to_owned(),
+            ]
+        });
+        let header = ["workflow id", "activity id", "ran twice"];
+        lines.extend(section(
+            "repeated activities",
+            &header,
+            activities.collect(),
+            limit,
+        ));
+        for (title, column, names) in [
+            (
+                "workflows that closed on one side and then continued",
+                "workflow id",
+                &self.reopened_workflows,
+            ),
+            (
+                "workers that may have cached a losing branch and need a restart",
+                "identity",
+                &self.workers_to_restart,
+            ),
+        ] {
+            let rows = names.iter().map(|name| vec![name.clone()]).collect();
+            lines.extend(section(title, &[column], rows, limit));
+        }
+        lines
+    }
+
+    fn coverage_lines(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        if self.failovers.is_empty() {
+            lines.push(format!(
+                "{} has no record of a forced failover of {} to it; only a failover's target knows \
+                 whether the ledger is complete",
+                self.cluster, self.namespace
+            ));
+        }
+        for coverage in &self.failovers {
+            lines.push(coverage.headline());
+            match &coverage.loss_window {
+                _ if coverage.is_complete() => {}
+                Some(window) => {
+                    let forecast = window.lines(&coverage.from, &self.cluster);
+                    lines.extend(forecast.iter().map(|line| format!("  {line}")));
+                }
+                None => lines.push(
+                    "  the failover had no loss window, so any write may be missing".to_owned(),
+                ),
+            }
+        }
+        lines
+    }
+}
+
+/// Other entries only show a side effect.
+fn is_write(row: &LedgerRow) -> bool {
+    !matches!(
+        &*row.event_type,
+        "workflow_task_started" | "activity_task_scheduled"
+    )
+}
+
+fn cells(row: &LedgerRow) -> Vec<String> {
+    let disposition = match (&row.reapplied_run_id, row.reapplied_event_id) {
+        (Some(run), Some(event)) if *run == row.run_id => format!("reapplied as event {event}"),
+        (Some(run), Some(event)) => format!("reapplied as event {event} of run {run}"),
+        _ if row.detail.is_empty() => row.disposition.clone(),
+        _ => format!("{}: {}", row.disposition, row.detail),
+    };
+    let name = [&row.name, &row.update_id, &row.request_id]
+        .into_iter()
+        .find(|name| !name.is_empty());
+    vec![
+        row.workflow_id.clone(),
+        row.event_id.to_string(),
+        row.event_type.clone(),
+        name.cloned().unwrap_or_default(),
+        disposition,
+    ]
+}
+
+fn section(title: &str, header: &[&str], rows: Vec<Vec<String>>, limit: usize) -> Vec<String> {
+    let count = rows.len();
+    if count == 0 {
+        return Vec::new();
+    }
+    let mut lines = vec![String::new(), format!("{title} ({count}):")];
+    lines.extend(output::table(header, rows.into_iter().take(limit)));
+    if limit < count {
+        lines.push(format!(
+            " and {} more; raise --limit, or run `meridian ledger export`",
+            count - limit
+        ));
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use proto_messages::{
+        meridian::failover::v1::{CoverageState, LedgerCoverage, LedgerEntry},
+        temporal::api::enums::v1::EventType,
+    };
+
+    use super::*;
+
+    fn report(
+        state: CoverageState,
+        entries: &[(EventType, Disposition, SideEffect)],
+    ) -> LedgerReport {
+        let row = |&(kind, disposition, effect): &(EventType, Disposition, SideEffect)| {
+            LedgerRow::from(LedgerEntry {
+                name: "charge".into(),
+                event_type: kind.into(),
+                disposition: disposition.into(),
+                side_effect: effect.into(),
+                ..Default::default()
+            })
+        };
+        let coverage = LedgerCoverage {
+            state: state.into(),
+            ..Default::default()
+        };
+        LedgerReport::of(Ledger {
+            namespace: "orders".into(),
+            cluster: "east".into(),
+            failovers: vec![coverage.into()],
+            entries: entries.iter().map(row).collect(),
+        })
+    }
+
+    #[test]
+    fn an_activity_is_listed_once_and_counts_as_one_write() {
+        let report = report(
+            CoverageState::Complete,
+            &[
+                (
+                    EventType::ActivityTaskScheduled,
+                    Disposition::Superseded,
+                    SideEffect::ActivityMayRunTwice,
+                ),
+                (
+                    EventType::ActivityTaskCompleted,
+                    Disposition::Superseded,
+                    SideEffect::ActivityRanTwice,
+                ),
+            ],
+        );
+        assert!(matches!(&report.repeated_activities[..], [one] if one.is_certain));
+        assert_eq!(report.counts, [("superseded".to_owned(), 1)].into());
+        assert!(report.is_complete);
+    }
+
+    #[test]
+    fn a_missing_source_or_a_pending_entry_is_not_complete() {
+        let pending = (
+            EventType::WorkflowExecutionSignaled,
+            Disposition::Pending,
+            SideEffect::Unspecified,
+        );
+        assert!(!report(CoverageState::Waiting, &[]).is_complete);
+        assert!(!report(CoverageState::SourceLost, &[]).is_complete);
+        assert!(!report(CoverageState::Complete, &[pending]).is_complete);
+    }
+}

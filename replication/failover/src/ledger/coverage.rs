@@ -1,0 +1,248 @@
+//! Tracks whether the old active cluster has delivered the writes that a forced failover left behind.
+//!
+//! The failover's target stores one record. It stays in the open collection, and causes a warning,
+//! until the old cluster has delivered everything or an operator accepts the gap.
+
+use std::{sync::Arc, time::Duration};
+
+use cluster_runtime::{TaskKind, Tasks};
+use futures::{StreamExt, stream};
+use namespaces::{Clusters, Registry};
+use proto_ids::ClusterName;
+use proto_messages::meridian::failover::v1::{
+    CoverageState, GetDeliveryRequest, LedgerCoverage, Operation, OperationKind,
+};
+use replication_peer::remotes::{self, Remotes};
+use schema_store::{StoreError, record::RecordStore};
+use tokio::sync::watch;
+
+use crate::{peer, records::Records};
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+const CALL_TIMEOUT: Duration = Duration::from_secs(3);
+const CONCURRENT_CALLS: usize = 32;
+const PAGE: usize = 1_000;
+/// Status names this many failovers, and counts the rest.
+const WARNINGS_MAX: usize = 5;
+
+/// The coverage of the forced failovers to this cluster. Cheap to clone.
+#[derive(Clone)]
+pub struct CoverageStore {
+    open: Records<LedgerCoverage>,
+    /// A record here overrides one that an interrupted move left in `open`.
+    closed: Records<LedgerCoverage>,
+}
+
+impl CoverageStore {
+    /// Keeps the records in `store`.
+    pub fn new(store: Arc<dyn RecordStore>) -> Self {
+        Self {
+            open: Records::new(store.clone(), "ledger-coverage-open"),
+            closed: Records::new(store, "ledger-coverage-closed"),
+        }
+    }
+
+    /// Starts to track an operation, if it made this cluster active without draining its source.
+    pub(crate) async fn track(
+        &self,
+        clusters: &Clusters,
+        operation: &Operation,
+    ) -> Result<(), StoreError> {
+        let request = operation.request.clone().unwrap_or_default();
+        let here = clusters.current_name();
+        let source = clusters.get(&ClusterName::new(&operation.source_cluster));
+        // Other servers cannot report their delivery.
+        let source = source.filter(|s| s.name != here && peer::has_service(s.release.as_ref()));
+        let is_forced =
+            request.kind() != OperationKind::Switchover && operation.switchover.is_none();
+        let is_target = request.target_cluster == here.as_str() && operation.failover_version != 0;
+        let Some(source) = source.filter(|_| is_forced && is_target) else {
+            return Ok(());
+        };
+        let forecast = operation
+            .preflight
+            .as_ref()
+            .and_then(|p| p.forecast.as_ref());
+        let coverage = LedgerCoverage {
+            namespace_id: operation.namespace_id.clone(),
+            operation_id: operation.id.clone(),
+            source_cluster: source.name.to_string(),
+            source_cluster_id: source.cluster_id.clone(),
+            failover_version: operation.failover_version,
+            failover_time: operation.start_time,
+            window: forecast.and_then(|forecast| forecast.window),
+            state: CoverageState::Waiting.into(),
+            accepted_by: String::new(),
+        };
+        self.open
+            .get_or_insert(&key(&coverage), coverage)
+            .await
+            .map(drop)
+    }
+
+    /// Returns the records of a namespace, oldest first.
+    pub(crate) async fn list(&self, namespace_id: &str) -> Result<Vec<LedgerCoverage>, StoreError> {
+        let prefix = format!("{namespace_id}/");
+        // In this order, a record that moves concurrently is in at least one list.
+        let mut all = list(&self.open, &prefix).await?;
+        let closed = list(&self.closed, &prefix).await?;
+        all.retain(|open| closed.iter().all(|c| c.operation_id != open.operation_id));
+        all.extend(closed);
+        all.sort_by_key(|coverage| coverage.failover_version);
+        Ok(all)
+    }
+
+    /// Moves a record out of the open collection. Returns the stored record.
+    pub(crate) async fn close(
+        &self,
+        coverage: LedgerCoverage,
+    ) -> Result<LedgerCoverage, StoreError> {
+        let key = key(&coverage);
+        let stored = self.closed.get_or_insert(&key, coverage).await?;
+        self.open.delete(&key).await.map(|()| stored)
+    }
+
+    /// Checks the open records until `tasks` stops, and publishes a warning for each. Every frontend
+    /// runs this, because each step can be repeated.
+    pub fn watch(
+        self,
+        remotes: Remotes,
+        registry: Registry,
+        tasks: &Tasks,
+    ) -> watch::Receiver<Vec<String>> {
+        let (sender, warnings) = watch::channel(Vec::new());
+        tasks.spawn_restarting(TaskKind::Background, "ledger-coverage", move || {
+            let (store, remotes, registry, sender) = (
+                self.clone(),
+                remotes.clone(),
+                registry.clone(),
+                sender.clone(),
+            );
+            async move {
+                loop {
+                    match store.check_all(&remotes, &registry).await {
+                        Ok(lines) => drop(sender.send_replace(lines)),
+                        Err(error) => tracing::debug!(%error, "cannot check the ledger's coverage"),
+                    }
+                    tokio::time::sleep(CHECK_INTERVAL).await;
+                }
+            }
+        });
+        warnings
+    }
+
+    async fn check_all(
+        &self,
+        remotes: &Remotes,
+        registry: &Registry,
+    ) -> Result<Vec<String>, StoreError> {
+        let open = list(&self.open, "").await?;
+        let checks: Vec<_> = open
+            .into_iter()
+            .map(|c| self.check(remotes, registry, c))
+            .collect();
+        let checked: Vec<_> = stream::iter(checks)
+            .buffered(CONCURRENT_CALLS)
+            .collect()
+            .await;
+        let mut lines = checked
+            .into_iter()
+            .filter_map(Result::transpose)
+            .collect::<Result<Vec<_>, _>>()?;
+        if let more @ 1.. = lines.len().saturating_sub(WARNINGS_MAX) {
+            lines.truncate(WARNINGS_MAX);
+            lines.push(format!(
+                "the ledgers of {more} more forced failovers are incomplete"
+            ));
+        }
+        Ok(lines)
+    }
+
+    /// Updates an open record. Returns its warning, unless it is closed now.
+    async fn check(
+        &self,
+        remotes: &Remotes,
+        registry: &Registry,
+        mut coverage: LedgerCoverage,
+    ) -> Result<Option<String>, StoreError> {
+        let namespace = registry.by_id(&coverage.namespace_id.as_str().into());
+        let Some(namespace) = namespace.filter(|namespace| !namespace.is_deleted()) else {
+            return Ok(None);
+        };
+        if self.closed.get(&key(&coverage)).await?.is_some() {
+            return self.open.delete(&key(&coverage)).await.map(|()| None);
+        }
+        if coverage.state() == CoverageState::Waiting {
+            let source = ClusterName::new(&coverage.source_cluster);
+            coverage.set_state(match namespace.lives_in(&source) {
+                true => ask_source(remotes, &source, &coverage).await,
+                false => CoverageState::SourceLost,
+            });
+            match coverage.state() {
+                CoverageState::Complete => return self.close(coverage).await.map(|_| None),
+                CoverageState::SourceLost => self.open.put(&key(&coverage), &coverage).await?,
+                _ => {}
+            }
+        }
+        let (name, source) = (&namespace.name, &coverage.source_cluster);
+        let problem = match coverage.state() {
+            CoverageState::SourceLost => {
+                format!("acknowledged writes may be lost with {source}'s database")
+            }
+            _ => format!("{source} has not delivered its unreplicated writes yet"),
+        };
+        Ok(Some(format!(
+            "after forced failover {} of {name}, {problem}; see `meridian ledger show -n {name}`",
+            coverage.operation_id
+        )))
+    }
+}
+
+async fn ask_source(
+    remotes: &Remotes,
+    source: &ClusterName,
+    coverage: &LedgerCoverage,
+) -> CoverageState {
+    let request = remotes::request(GetDeliveryRequest {
+        namespace_id: coverage.namespace_id.clone(),
+        cluster_name: remotes.clusters().current_name().to_string(),
+    });
+    let call = async { peer::client(remotes, source)?.get_delivery(request).await };
+    let delivery = peer::within(CALL_TIMEOUT, source, call).await;
+    let delivery = delivery.map(tonic::Response::into_inner).ok();
+    let listed_id = remotes.clusters().get(source).map(|c| c.cluster_id.clone());
+    let id = delivery
+        .as_ref()
+        .map(|d| d.cluster_id.clone())
+        .or(listed_id);
+    if id.is_some_and(|id| {
+        id != coverage.source_cluster_id && !coverage.source_cluster_id.is_empty()
+    }) {
+        CoverageState::SourceLost
+    } else if delivery.is_some_and(|d| coverage.failover_version <= d.delivered_below_version) {
+        CoverageState::Complete
+    } else {
+        CoverageState::Waiting
+    }
+}
+
+async fn list(
+    records: &Records<LedgerCoverage>,
+    prefix: &str,
+) -> Result<Vec<LedgerCoverage>, StoreError> {
+    let mut all: Vec<(String, LedgerCoverage)> = Vec::new();
+    loop {
+        let page = records
+            .list(prefix, all.last().map(|(key, _)| key.as_str()), PAGE)
+            .await?;
+        let is_last = page.len() < PAGE;
+        all.extend(page);
+        if is_last {
+            return Ok(all.into_iter().map(|(_, coverage)| coverage).collect());
+        }
+    }
+}
+
+fn key(coverage: &LedgerCoverage) -> String {
+    format!("{}/{}", coverage.namespace_id, coverage.operation_id)
+}

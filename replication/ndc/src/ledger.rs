@@ -1,0 +1,327 @@
+//! Decides what became of an event that arrived after a forced failover.
+//!
+//! The caller reads the runs. This module compares the event with what the winning side wrote.
+
+use proto_ids::RunId;
+use proto_messages::{
+    meridian::failover::v1::{Disposition, LedgerEntry, SideEffect},
+    temporal::api::{
+        enums::v1::WorkflowTaskFailedCause,
+        history::v1::{
+            ActivityTaskScheduledEventAttributes, HistoryEvent, history_event::Attributes as A,
+        },
+    },
+};
+
+use crate::reapply::{SERVER_IDENTITY, is_reappliable};
+
+#[cfg(test)]
+mod tests;
+
+/// The reason of the reset that reopens a closed run for a reapplied signal, as Temporal words it.
+pub const REOPEN_REASON: &str = "events-reapplication";
+
+/// Longer names and identities are cut, so that an entry stays small.
+const TEXT_BYTES_MAX: usize = 1_000;
+
+/// Where an event is now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Place {
+    /// On the current branch of a run that counts.
+    Surviving,
+    /// On a losing branch.
+    LosingBranch,
+    /// On the current branch of a run that lost its workflow id to another run.
+    DisplacedRun,
+    /// Nowhere, because a client had deleted the run.
+    DeletedRun,
+}
+
+/// How far the reapplication of a losing request is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Delivery {
+    /// A run has marked it as reapplied.
+    Marked,
+    /// The current run will receive it.
+    Outstanding,
+    /// The current run is closed.
+    RunClosed,
+    /// The current run belongs to another chain.
+    OtherChain,
+    /// The rules do not reapply it, because the winning side already accounts for it.
+    Unneeded,
+}
+
+/// The events that one run of the winning side got after the failover.
+#[derive(Clone, Debug, Default)]
+pub struct WinningRun {
+    /// The run.
+    pub run_id: RunId,
+    /// Its events with a higher version than the losing side's.
+    pub events: Vec<HistoryEvent>,
+    /// The scheduled event of each activity that a worker is running.
+    pub running_activities: Vec<i64>,
+}
+
+/// An event and its circumstances.
+#[derive(Clone, Copy, Debug)]
+pub struct LateEvent<'a> {
+    /// The event.
+    pub event: &'a HistoryEvent,
+    /// Its run.
+    pub run_id: &'a RunId,
+    /// Where it is now.
+    pub place: Place,
+    /// Applies only if the event is reappliable and not [`Place::Surviving`].
+    pub delivery: Delivery,
+    /// The scheduled event of the activity that the event ends.
+    pub scheduled: Option<&'a HistoryEvent>,
+    /// Whether the run's current branch has that scheduled event too.
+    pub shares_scheduled: bool,
+    /// Whether a worker of the winning side had started the activity when its result arrived.
+    pub ran_on_winner: bool,
+}
+
+/// Returns the scheduled event of the activity that a worker's response ends.
+pub fn ended_activity(event: &HistoryEvent) -> Option<i64> {
+    match event.attributes.as_ref()? {
+        A::ActivityTaskCompletedEventAttributes(a) => Some(a.scheduled_event_id),
+        A::ActivityTaskFailedEventAttributes(a) => Some(a.scheduled_event_id),
+        A::ActivityTaskCanceledEventAttributes(a) => Some(a.scheduled_event_id),
+        _ => None,
+    }
+}
+
+impl LateEvent<'_> {
+    /// Returns the entry without its workflow id and recorder, or `None` if the event is neither an
+    /// acknowledged write nor evidence of a side effect. `winners` has the newest run first.
+    pub fn entry(&self, winners: &[WinningRun]) -> Option<LedgerEntry> {
+        let mut entry = self.identify()?;
+        let (disposition, detail) = match self.place {
+            Place::Surviving => (Disposition::Kept, ""),
+            Place::DeletedRun => (Disposition::Discarded, "a client deleted the run"),
+            _ if is_reappliable(self.event) => self.settle_request(winners, &mut entry),
+            Place::LosingBranch => (
+                Disposition::Superseded,
+                "the run continued on another branch",
+            ),
+            Place::DisplacedRun => (Disposition::Superseded, "another run has the workflow id"),
+        };
+        entry.set_disposition(disposition);
+        detail.clone_into(&mut entry.detail);
+        if let Some(effect) = self.side_effect(winners) {
+            entry.set_side_effect(effect);
+        }
+        Some(entry)
+    }
+
+    fn identify(&self) -> Option<LedgerEntry> {
+        let (event, mut entry) = (self.event, LedgerEntry::default());
+        let activity_id = self
+            .scheduled
+            .and_then(scheduled)
+            .map_or("", |a| &a.activity_id);
+        let (name, identity): (&str, &str) = match event.attributes.as_ref()? {
+            A::WorkflowExecutionStartedEventAttributes(a) => ("", &a.identity),
+            A::WorkflowExecutionSignaledEventAttributes(a) => (&a.signal_name, &a.identity),
+            A::WorkflowExecutionCancelRequestedEventAttributes(a) => (&a.cause, &a.identity),
+            A::WorkflowExecutionTerminatedEventAttributes(a) if a.identity != SERVER_IDENTITY => {
+                (&a.reason, &a.identity)
+            }
+            A::WorkflowExecutionOptionsUpdatedEventAttributes(a) => ("", &a.identity),
+            A::WorkflowExecutionPausedEventAttributes(a) => (&a.reason, &a.identity),
+            A::WorkflowExecutionUnpausedEventAttributes(a) => (&a.reason, &a.identity),
+            A::WorkflowTaskFailedEventAttributes(a)
+                if a.cause() == WorkflowTaskFailedCause::ResetWorkflow =>
+            {
+                ("", &a.identity)
+            }
+            A::WorkflowTaskCompletedEventAttributes(a) => {
+                entry.started_event_id = a.started_event_id;
+                ("", &a.identity)
+            }
+            A::WorkflowTaskStartedEventAttributes(a) if self.place == Place::LosingBranch => {
+                ("", &a.identity)
+            }
+            A::ActivityTaskScheduledEventAttributes(a) if self.place != Place::Surviving => {
+                (&a.activity_id, "")
+            }
+            A::ActivityTaskCompletedEventAttributes(a) => (activity_id, &a.identity),
+            A::ActivityTaskFailedEventAttributes(a) => (activity_id, &a.identity),
+            A::ActivityTaskCanceledEventAttributes(a) => (activity_id, &a.identity),
+            A::WorkflowExecutionUpdateCompletedEventAttributes(_) => ("", ""),
+            _ if is_reappliable(event) || is_closed_by_worker(event) => ("", ""),
+            _ => return None,
+        };
+        Some(LedgerEntry {
+            run_id: self.run_id.to_string(),
+            event_id: event.event_id,
+            version: event.version,
+            event_time: event.event_time,
+            event_type: event.event_type,
+            name: cut(name),
+            identity: cut(identity),
+            request_id: request_id(event).to_owned(),
+            update_id: update_id(event).to_owned(),
+            ..entry
+        })
+    }
+
+    fn settle_request(
+        &self,
+        winners: &[WinningRun],
+        entry: &mut LedgerEntry,
+    ) -> (Disposition, &'static str) {
+        // The oldest run first, because a reset copies a reapplied event into a newer one.
+        for run in winners.iter().rev() {
+            let Some(again) = run.events.iter().find(|e| is_same_request(self.event, e)) else {
+                continue;
+            };
+            entry.reapplied_run_id = run.run_id.to_string();
+            entry.reapplied_event_id = again.event_id;
+            if run
+                .events
+                .iter()
+                .any(|e| e.event_id < again.event_id && is_reopening(e))
+            {
+                entry.set_side_effect(SideEffect::WorkflowReopened);
+            }
+            return (Disposition::Reapplied, "");
+        }
+        let is_always_repeated = !update_id(self.event).is_empty()
+            || matches!(
+                self.event.attributes,
+                Some(A::WorkflowExecutionSignaledEventAttributes(_))
+            );
+        match self.delivery {
+            Delivery::Marked if is_always_repeated => (Disposition::Reapplied, ""),
+            Delivery::Unneeded if self.place == Place::DisplacedRun => (Disposition::Kept, ""),
+            Delivery::Marked | Delivery::Unneeded => (
+                Disposition::Superseded,
+                "the current run no longer needed it",
+            ),
+            Delivery::Outstanding => (Disposition::Pending, "waiting for the active cluster"),
+            Delivery::RunClosed => (Disposition::Discarded, "the current run is closed"),
+            Delivery::OtherChain => (
+                Disposition::Discarded,
+                "the current run was started separately",
+            ),
+        }
+    }
+
+    fn side_effect(&self, winners: &[WinningRun]) -> Option<SideEffect> {
+        let ends_activity = ended_activity(self.event).is_some();
+        match (self.place, self.event.attributes.as_ref()?) {
+            (Place::DeletedRun, _) => None,
+            (Place::Surviving, _) => {
+                (ends_activity && self.ran_on_winner).then_some(SideEffect::ActivityRanTwice)
+            }
+            _ if ends_activity && winners.iter().any(|run| self.was_started_in(run)) => {
+                Some(SideEffect::ActivityRanTwice)
+            }
+            _ if ends_activity => Some(SideEffect::ActivityMayRunTwice),
+            (_, A::ActivityTaskScheduledEventAttributes(_)) => {
+                Some(SideEffect::ActivityMayRunTwice)
+            }
+            (_, A::WorkflowTaskStartedEventAttributes(_)) => Some(SideEffect::WorkerNeedsRestart),
+            (Place::LosingBranch, _) if is_closed_by_worker(self.event) => {
+                Some(SideEffect::WorkflowReopened)
+            }
+            _ => None,
+        }
+    }
+
+    /// Whether a worker of this winning run started the activity that the event ends.
+    fn was_started_in(&self, run: &WinningRun) -> bool {
+        let Some((own_event, own)) = self
+            .scheduled
+            .and_then(|e| Some((e.event_id, scheduled(e)?)))
+        else {
+            return false;
+        };
+        let is_same = |event: &&HistoryEvent| {
+            scheduled(event).is_some_and(|other| {
+                other.activity_id == own.activity_id && other.activity_type == own.activity_type
+            })
+        };
+        let mut same: Vec<_> = run
+            .events
+            .iter()
+            .filter(is_same)
+            .map(|e| e.event_id)
+            .collect();
+        same.extend((self.shares_scheduled && run.run_id == *self.run_id).then_some(own_event));
+        let started = run
+            .events
+            .iter()
+            .filter_map(|event| match &event.attributes {
+                Some(A::ActivityTaskStartedEventAttributes(a)) => Some(a.scheduled_event_id),
+                _ => None,
+            });
+        let running = run.running_activities.iter().copied();
+        started.chain(running).any(|id| same.contains(&id))
+    }
+}
+
+fn scheduled(event: &HistoryEvent) -> Option<&ActivityTaskScheduledEventAttributes> {
+    match event.attributes.as_ref()? {
+        A::ActivityTaskScheduledEventAttributes(a) => Some(a),
+        _ => None,
+    }
+}
+
+fn is_closed_by_worker(event: &HistoryEvent) -> bool {
+    matches!(
+        event.attributes,
+        Some(
+            A::WorkflowExecutionCompletedEventAttributes(_)
+                | A::WorkflowExecutionFailedEventAttributes(_)
+                | A::WorkflowExecutionCanceledEventAttributes(_)
+        )
+    )
+}
+
+fn is_reopening(event: &HistoryEvent) -> bool {
+    matches!(&event.attributes, Some(A::WorkflowTaskFailedEventAttributes(a))
+        if a.failure.as_ref().is_some_and(|failure| failure.message == REOPEN_REASON))
+}
+
+fn is_same_request(lost: &HistoryEvent, other: &HistoryEvent) -> bool {
+    match (update_id(lost), request_id(lost)) {
+        ("", "") => lost.attributes == other.attributes,
+        ("", id) => lost.event_type == other.event_type && id == request_id(other),
+        (id, _) => id == update_id(other),
+    }
+}
+
+fn request_id(event: &HistoryEvent) -> &str {
+    match &event.attributes {
+        Some(A::WorkflowExecutionSignaledEventAttributes(a)) => &a.request_id,
+        Some(A::WorkflowExecutionOptionsUpdatedEventAttributes(a)) => &a.attached_request_id,
+        Some(A::WorkflowExecutionPausedEventAttributes(a)) => &a.request_id,
+        Some(A::WorkflowExecutionUnpausedEventAttributes(a)) => &a.request_id,
+        Some(A::NexusOperationStartedEventAttributes(a)) => &a.request_id,
+        Some(A::NexusOperationCompletedEventAttributes(a)) => &a.request_id,
+        Some(A::NexusOperationFailedEventAttributes(a)) => &a.request_id,
+        Some(A::NexusOperationCanceledEventAttributes(a)) => &a.request_id,
+        _ => "",
+    }
+}
+
+fn update_id(event: &HistoryEvent) -> &str {
+    let meta = match &event.attributes {
+        Some(A::WorkflowExecutionUpdateAcceptedEventAttributes(a)) => {
+            return &a.protocol_instance_id;
+        }
+        Some(A::WorkflowExecutionUpdateAdmittedEventAttributes(a)) => {
+            a.request.as_ref().and_then(|request| request.meta.as_ref())
+        }
+        Some(A::WorkflowExecutionUpdateCompletedEventAttributes(a)) => a.meta.as_ref(),
+        _ => None,
+    };
+    meta.map_or("", |meta| &meta.update_id)
+}
+
+fn cut(text: &str) -> String {
+    text[..text.floor_char_boundary(TEXT_BYTES_MAX)].to_owned()
+}

@@ -1,0 +1,139 @@
+use proto_messages::temporal::api::{failure::v1::Failure, history::v1::*};
+
+use super::*;
+
+fn event(event_id: i64, attributes: A) -> HistoryEvent {
+    HistoryEvent {
+        event_id,
+        attributes: Some(attributes),
+        ..Default::default()
+    }
+}
+
+fn signal(event_id: i64, request_id: &str) -> HistoryEvent {
+    let attributes = WorkflowExecutionSignaledEventAttributes {
+        request_id: request_id.into(),
+        ..Default::default()
+    };
+    event(
+        event_id,
+        A::WorkflowExecutionSignaledEventAttributes(attributes),
+    )
+}
+
+fn late<'a>(event: &'a HistoryEvent, run_id: &'a RunId, place: Place) -> LateEvent<'a> {
+    LateEvent {
+        event,
+        run_id,
+        place,
+        delivery: Delivery::Outstanding,
+        scheduled: None,
+        shares_scheduled: false,
+        ran_on_winner: false,
+    }
+}
+
+fn winner(run_id: &str, events: Vec<HistoryEvent>) -> WinningRun {
+    WinningRun {
+        run_id: RunId::new(run_id),
+        events,
+        running_activities: Vec::new(),
+    }
+}
+
+#[test]
+fn a_signal_that_the_winner_does_not_show_follows_its_delivery() {
+    let (lost, run) = (signal(7, "r1"), RunId::new("run"));
+    let winners = [winner("run", vec![signal(9, "r2")])];
+    for (place, delivery, expected) in [
+        (Place::Surviving, Delivery::Outstanding, Disposition::Kept),
+        (
+            Place::DeletedRun,
+            Delivery::Outstanding,
+            Disposition::Discarded,
+        ),
+        (
+            Place::LosingBranch,
+            Delivery::Outstanding,
+            Disposition::Pending,
+        ),
+        (
+            Place::LosingBranch,
+            Delivery::RunClosed,
+            Disposition::Discarded,
+        ),
+        (
+            Place::DisplacedRun,
+            Delivery::OtherChain,
+            Disposition::Discarded,
+        ),
+        (Place::DisplacedRun, Delivery::Unneeded, Disposition::Kept),
+    ] {
+        let late = LateEvent {
+            delivery,
+            ..late(&lost, &run, place)
+        };
+        let entry = late.entry(&winners).unwrap();
+        assert_eq!(entry.disposition(), expected, "{place:?} {delivery:?}");
+        assert_eq!(entry.request_id, "r1");
+    }
+}
+
+#[test]
+fn a_signal_that_reopened_a_workflow_names_its_new_event() {
+    let reset = WorkflowTaskFailedEventAttributes {
+        failure: Some(Failure {
+            message: REOPEN_REASON.into(),
+            ..Default::default()
+        }),
+        ..Default::default()
+    };
+    let reset = event(11, A::WorkflowTaskFailedEventAttributes(reset));
+    let winners = [
+        winner("new", vec![reset, signal(12, "r1")]),
+        winner("run", Vec::new()),
+    ];
+    let (lost, run) = (signal(7, "r1"), RunId::new("run"));
+    let entry = late(&lost, &run, Place::LosingBranch)
+        .entry(&winners)
+        .unwrap();
+    assert_eq!(entry.disposition(), Disposition::Reapplied);
+    assert_eq!(
+        (&*entry.reapplied_run_id, entry.reapplied_event_id),
+        ("new", 12)
+    );
+    assert_eq!(entry.side_effect(), SideEffect::WorkflowReopened);
+}
+
+#[test]
+fn an_activity_ran_twice_only_if_the_winner_started_it() {
+    let scheduled = ActivityTaskScheduledEventAttributes {
+        activity_id: "charge".into(),
+        ..Default::default()
+    };
+    let scheduled = event(5, A::ActivityTaskScheduledEventAttributes(scheduled));
+    let result = event(
+        7,
+        A::ActivityTaskCompletedEventAttributes(Default::default()),
+    );
+    let run = RunId::new("run");
+    for (running_activities, shares_scheduled, expected) in [
+        (vec![5], true, SideEffect::ActivityRanTwice),
+        (vec![], true, SideEffect::ActivityMayRunTwice),
+        // Event 5 of the winning branch is another activity.
+        (vec![5], false, SideEffect::ActivityMayRunTwice),
+    ] {
+        let late = LateEvent {
+            scheduled: Some(&scheduled),
+            shares_scheduled,
+            ..late(&result, &run, Place::LosingBranch)
+        };
+        let winners = [WinningRun {
+            running_activities,
+            ..winner("run", Vec::new())
+        }];
+        let entry = late.entry(&winners).unwrap();
+        assert_eq!((&*entry.name, entry.side_effect()), ("charge", expected));
+        assert_eq!(entry.disposition(), Disposition::Superseded);
+    }
+}

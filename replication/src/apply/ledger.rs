@@ -1,0 +1,282 @@
+//! Records in the ledger what became of events that arrive after a forced failover.
+//!
+//! The commit that stores such events also stores a timer task, so no crash loses an entry. Events
+//! of the current failover version cost one comparison.
+
+use std::{sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use cluster_core::{EventBatch, MutableState, Task, TaskKind, VersionItem};
+use cluster_shard::{ExecutionMode, Executor, Outcome, QueuedTask, Shard, Txn};
+use namespaces::Namespace;
+use proto_ids::{FailoverVersion, FormatLevel, RunId, RunKey, Timestamp};
+use proto_messages::meridian::failover::v1::{Disposition, LedgerEntry};
+use replication_ndc::{
+    branch,
+    ledger::{Delivery, LateEvent, Place, ended_activity},
+};
+use replication_peer::{dlq::unavailable, ledger::copy_to_writer};
+use tokio::sync::Semaphore;
+use tonic::{Code, Status};
+
+use super::{
+    absorb::Work,
+    context::{Applier, ApplyTarget, LocalCluster},
+    error::ApplyError,
+};
+
+mod evidence;
+
+/// By this time, the events have usually been reapplied.
+const DELAY: Duration = Duration::from_secs(2);
+/// The first backoff after an attempt that left work.
+const BACKOFF: Duration = Duration::from_millis(500);
+/// How long a task waits for a reapplied event's id, which a buffered event does not have yet.
+const EVENT_ID_WITHIN: Duration = Duration::from_secs(60);
+/// How long a task retries a pending entry, or the copy to an unreachable cluster.
+const RETRY_FOR: Duration = Duration::from_secs(86_400);
+/// Concurrent attempts of a host. A silent peer must not use up the timer queue's outbound slots.
+const CONCURRENT_MAX: usize = 64;
+
+/// The batches of a replication task that an earlier failover version wrote, and that are new here.
+pub(super) struct LateBatches {
+    /// Their positions in the task.
+    indexes: Vec<usize>,
+    /// The scheduled events of the activities that this cluster has started.
+    started_here: Vec<i64>,
+}
+
+/// Executes [`TaskKind::Ledger`], and passes every other timer task to `timers`.
+pub(crate) struct LedgerExecutor {
+    applier: Applier,
+    timers: Arc<dyn Executor>,
+    running: Semaphore,
+}
+
+impl LateBatches {
+    /// Call this before the batches are applied.
+    pub(super) async fn find(
+        txn: &mut Txn,
+        work: &Work,
+        here: &LocalCluster,
+    ) -> Result<Option<Self>, ApplyError> {
+        let mut indexes: Vec<_> = (0..work.batches.len())
+            .filter(|&index| is_late(txn.namespace(), work.batches[index].version(), here))
+            .collect();
+        if indexes.is_empty() {
+            return Ok(None);
+        }
+        let mut started_here = Vec::new();
+        if let Some(run) = txn.peek(&work.key.run_id).await? {
+            indexes.retain(|&index| !holds(run, last_item(&work.batches[index])));
+            let started = run
+                .activities
+                .values()
+                .filter(|a| a.started_time != Timestamp::ZERO);
+            let own = started.filter(|activity| here.wrote(activity.version));
+            started_here.extend(own.map(|activity| activity.scheduled_event_id.get()));
+        }
+        Ok(Some(Self {
+            indexes,
+            started_here,
+        }))
+    }
+
+    /// Stages a task for each version among the first `applied` batches, and for a run that they start.
+    pub(super) async fn stage(
+        self,
+        txn: &mut Txn,
+        work: &Work,
+        applied: usize,
+        here: &LocalCluster,
+    ) -> Result<(), ApplyError> {
+        let indexes = self.indexes.iter().filter(|&&index| index < applied);
+        let batches: Vec<_> = indexes.map(|&index| &work.batches[index]).collect();
+        for batches in batches.chunk_by(|a, b| a.version() == b.version()) {
+            self.stage_task(txn, &work.key.run_id, batches, here)
+                .await?;
+        }
+        if let Some(next) = &work.new_run
+            && applied == work.batches.len()
+            && self.indexes.last() == applied.checked_sub(1).as_ref()
+        {
+            self.stage_task(txn, &next.run_id, &[&next.batch], here)
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn stage_task(
+        &self,
+        txn: &mut Txn,
+        run_id: &RunId,
+        batches: &[&EventBatch],
+        here: &LocalCluster,
+    ) -> Result<(), ApplyError> {
+        let (Some(first), Some(last)) = (batches.first(), batches.last().map(|b| last_item(b)))
+        else {
+            return Ok(());
+        };
+        let is_active = txn.namespace().is_active_in(&here.name);
+        let Some(run) = txn.peek(run_id).await? else {
+            return Ok(());
+        };
+        // A standby also receives old versions in a backfill, where nothing loses.
+        if !is_active && evidence::place_of(run, last) == Place::Surviving {
+            return Ok(());
+        }
+        let mut ended = batches
+            .iter()
+            .flat_map(|b| &b.events)
+            .filter_map(ended_activity);
+        let task = Task {
+            version: last.version,
+            fire_at: Some(txn.decision_context().borrowed().now.plus(DELAY)),
+            kind: TaskKind::Ledger {
+                first_event_id: first.first_event_id(),
+                last_event_id: last.event_id,
+                ends_local_activity: ended.any(|id| self.started_here.contains(&id)),
+            },
+        };
+        Ok(txn.add_tasks(run_id, vec![task])?)
+    }
+}
+
+impl Applier {
+    /// Records late events that are dropped because their run was deleted here.
+    pub(super) async fn record_discarded(
+        &self,
+        at: &ApplyTarget,
+        key: &RunKey,
+        batches: &[EventBatch],
+    ) -> Result<(), Status> {
+        let here = self.here();
+        let late = batches
+            .iter()
+            .filter(|b| is_late(&at.namespace, b.version(), &here));
+        let entries = late.flat_map(|batch| &batch.events).filter_map(|event| {
+            let late = LateEvent {
+                event,
+                run_id: &key.run_id,
+                place: Place::DeletedRun,
+                delivery: Delivery::Unneeded,
+                scheduled: None,
+                shares_scheduled: false,
+                ran_on_winner: false,
+            };
+            late.entry(&[])
+        });
+        let entries = self
+            .store_entries(&at.namespace, key, entries.collect())
+            .await?;
+        // Ignore the error: a missing copy must not block replication.
+        let _ = copy_to_writer(&self.deps().remotes, &at.namespace, &entries).await;
+        Ok(())
+    }
+
+    /// Completes the entries, and stores them in this cluster.
+    async fn store_entries(
+        &self,
+        namespace: &Namespace,
+        key: &RunKey,
+        mut entries: Vec<LedgerEntry>,
+    ) -> Result<Vec<LedgerEntry>, Status> {
+        for entry in &mut entries {
+            entry.workflow_id = key.workflow_id.to_string();
+            entry.recorder = self.deps().clusters.current_name().to_string();
+            entry.recorder_version = namespace.failover_version.get();
+        }
+        let merged = self.deps().ledger.merge(&namespace.id, &entries).await;
+        merged.map_err(unavailable).map(|()| entries)
+    }
+}
+
+impl LedgerExecutor {
+    pub(crate) fn new(applier: Applier, timers: Arc<dyn Executor>) -> Self {
+        Self {
+            applier,
+            timers,
+            running: Semaphore::new(CONCURRENT_MAX),
+        }
+    }
+
+    /// Returns whether the task is done.
+    async fn record(&self, shard: &Shard, task: &QueuedTask) -> Result<bool, Status> {
+        let deps = self.applier.deps();
+        let namespace = deps.registry.by_id(&task.run.namespace_id);
+        let Some(namespace) = namespace.filter(|namespace| !namespace.is_deleted()) else {
+            return Ok(true);
+        };
+        let at = ApplyTarget {
+            source: namespace.active_cluster.clone(),
+            namespace,
+            shard: shard.clone(),
+        };
+        let found = evidence::entries(&self.applier, &at, &task.run, &task.task).await?;
+        let entries = self
+            .applier
+            .store_entries(&at.namespace, &task.run, found.entries)
+            .await?;
+        let copied = copy_to_writer(&deps.remotes, &at.namespace, &entries).await;
+        let now = Timestamp::from_nanos(deps.clock.now_nanos());
+        let age = now.since(task.task.fire_at.unwrap_or(now));
+        let needs_retry = |entry: &LedgerEntry| match entry.disposition() {
+            Disposition::Pending => true,
+            Disposition::Reapplied => {
+                entry.reapplied_event_id == 0 && found.has_buffered_events && age < EVENT_ID_WITHIN
+            }
+            _ => false,
+        };
+        let is_done = copied.is_ok() && !entries.iter().any(needs_retry);
+        Ok(is_done || RETRY_FOR <= age)
+    }
+}
+
+#[async_trait]
+impl Executor for LedgerExecutor {
+    async fn execute(&self, shard: &Shard, task: &QueuedTask, mode: ExecutionMode) -> Outcome {
+        if !matches!(task.task.kind, TaskKind::Ledger { .. }) {
+            return self.timers.execute(shard, task, mode).await;
+        }
+        let Ok(_permit) = self.running.try_acquire() else {
+            return Outcome::Retry(BACKOFF);
+        };
+        match Box::pin(self.record(shard, task)).await {
+            Ok(true) => Outcome::Done,
+            Ok(false) => Outcome::Retry(BACKOFF),
+            Err(error) if matches!(error.code(), Code::DataLoss | Code::InvalidArgument) => {
+                Outcome::PermanentFailure(error.message().to_owned())
+            }
+            Err(error) => {
+                tracing::debug!(run = %task.run, %error, "cannot record late events; retrying");
+                Outcome::Retry(BACKOFF)
+            }
+        }
+    }
+}
+
+/// Whether another cluster wrote this version before a failover, and this cluster is active or was
+/// the target of that failover.
+fn is_late(namespace: &Namespace, version: FailoverVersion, here: &LocalCluster) -> bool {
+    if namespace.failover_version <= version
+        || here.wrote(version)
+        || here.format_level < FormatLevel::V4
+    {
+        return false;
+    }
+    let later = namespace.failover_history.iter().map(|(_, later)| *later);
+    let successor = later.filter(|later| version < *later).min();
+    namespace.is_active_in(&here.name) || successor.is_some_and(|next| here.wrote(next))
+}
+
+fn holds(run: &MutableState, item: VersionItem) -> bool {
+    let mut branches = run.versions.histories.iter();
+    branches.any(|history| branch::contains(&history.items, item))
+}
+
+fn last_item(batch: &EventBatch) -> VersionItem {
+    VersionItem {
+        event_id: (batch.next_event_id().get() - 1).into(),
+        version: batch.version(),
+    }
+}

@@ -1,0 +1,154 @@
+//! The product's ledger and the surviving histories together hold every acknowledged write, and the
+//! ledger's dispositions agree with those histories.
+
+use proto_messages::{
+    meridian::failover::v1::{Disposition, LedgerEntry},
+    temporal::api::{
+        enums::v1::EventType,
+        history::v1::{HistoryEvent, history_event::Attributes},
+    },
+};
+
+use super::{Case, Checker, Histories, Holdings, Judgement, lost};
+use crate::oracle::{Call, Op};
+
+/// Checks the entries of all clusters.
+pub(crate) fn ledger_is_complete(
+    case: &Case,
+    surviving: &Histories,
+    entries: &[LedgerEntry],
+) -> Judgement {
+    // A write that is in no branch fails the checker of acknowledged writes, or has expired.
+    let preserved = Holdings::of_branches(&case.losing);
+    let mut missing = lost(&case.calls, &Holdings::of(surviving));
+    missing.retain(|call| call.op != Op::Delete && preserved.hold(call));
+    let unlisted = missing
+        .iter()
+        .filter(|call| !entries.iter().any(|entry| records(entry, call)));
+    let mut against: Vec<_> = unlisted
+        .map(|call| format!("no entry for {}", call.describe()))
+        .collect();
+    against.extend(entries.iter().filter_map(|entry| {
+        let LedgerEntry {
+            workflow_id,
+            run_id,
+            event_id,
+            version,
+            ..
+        } = entry;
+        let fault = contradiction(entry, surviving)?;
+        Some(format!(
+            "{workflow_id} run {run_id}, event {event_id} of version {version}: {fault}"
+        ))
+    }));
+    Judgement::of(
+        Checker::Ledger,
+        "the ledger lists every acknowledged write that the winning histories are missing",
+        against,
+        format!(
+            "{} entries cover all {} such writes",
+            entries.len(),
+            missing.len()
+        ),
+        "writes have no entry, or a wrong one",
+    )
+}
+
+fn records(entry: &LedgerEntry, call: &Call) -> bool {
+    let is = |kind| entry.event_type() == kind && entry.workflow_id == call.workflow_id;
+    let is_of_run = |kind| is(kind) && entry.run_id == call.run_id;
+    match &call.op {
+        Op::Start => is_of_run(EventType::WorkflowExecutionStarted),
+        Op::Reset { new_run_id } => entry.run_id == *new_run_id,
+        Op::Signal { name } => is(EventType::WorkflowExecutionSignaled) && entry.name == *name,
+        Op::Cancel { reason } => {
+            is(EventType::WorkflowExecutionCancelRequested) && entry.name == *reason
+        }
+        Op::Terminate { reason } => {
+            is(EventType::WorkflowExecutionTerminated) && entry.name == *reason
+        }
+        Op::AcceptUpdate { update_id } => {
+            is(EventType::WorkflowExecutionUpdateAccepted) && entry.update_id == *update_id
+        }
+        Op::CompleteUpdate { update_id, .. } => {
+            is(EventType::WorkflowExecutionUpdateCompleted) && entry.update_id == *update_id
+        }
+        Op::WorkflowTask {
+            started_event_id, ..
+        } => {
+            is_of_run(EventType::WorkflowTaskCompleted)
+                && entry.started_event_id == *started_event_id
+        }
+        Op::Activity { activity_id } => {
+            is_of_run(EventType::ActivityTaskCompleted) && entry.name == *activity_id
+        }
+        _ => false,
+    }
+}
+
+/// Runs that retention or a client has deleted contradict nothing.
+fn contradiction(entry: &LedgerEntry, surviving: &Histories) -> Option<&'static str> {
+    let event = |run_id: &str, event_id: i64| -> Option<Option<&HistoryEvent>> {
+        let events = surviving
+            .runs
+            .get(&(entry.workflow_id.clone(), run_id.to_owned()))?;
+        Some(events.iter().find(|event| event.event_id == event_id))
+    };
+    match entry.disposition() {
+        Disposition::Unspecified | Disposition::Pending => Some("it has no final disposition"),
+        Disposition::Kept => {
+            let found = event(&entry.run_id, entry.event_id)?;
+            found
+                .is_none_or(|event| event.version != entry.version)
+                .then_some("kept, but not in the history")
+        }
+        Disposition::Reapplied if entry.event_type() == EventType::WorkflowExecutionSignaled => {
+            let found = event(&entry.reapplied_run_id, entry.reapplied_event_id)?;
+            let is_same = matches!(found.and_then(|event| event.attributes.as_ref()),
+                Some(Attributes::WorkflowExecutionSignaledEventAttributes(a)) if a.signal_name == entry.name);
+            (!is_same).then_some("reapplied, but not as the named event")
+        }
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{
+        super::{LosingBranch, crafted::*},
+        *,
+    };
+
+    #[test]
+    fn a_lost_signal_needs_an_entry_that_agrees_with_the_history() {
+        let mut case = failed_over(history(vec![started(), completed()]));
+        case.losing.push(LosingBranch {
+            cluster: "west".into(),
+            run: ("order-1".into(), "run-1".into()),
+            events: good(),
+        });
+        let entry = |disposition: Disposition| LedgerEntry {
+            workflow_id: "order-1".into(),
+            run_id: "run-1".into(),
+            event_id: 3,
+            version: 1,
+            event_type: EventType::WorkflowExecutionSignaled.into(),
+            name: "s1".into(),
+            disposition: disposition.into(),
+            reapplied_run_id: "run-1".into(),
+            reapplied_event_id: 2,
+            ..Default::default()
+        };
+        let passes =
+            |entries: &[LedgerEntry]| ledger_is_complete(&case, &case.clusters[1], entries).passed;
+        assert!(passes(&[entry(Disposition::Discarded)]));
+        assert!(!passes(&[]));
+        for wrong in [
+            Disposition::Kept,
+            Disposition::Reapplied,
+            Disposition::Pending,
+        ] {
+            assert!(!passes(&[entry(wrong)]), "{wrong:?}");
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! Reads the product's ledger at the end of a drill with a forced failover.
+
+use std::time::Duration;
+
+use proto_messages::meridian::failover::v1::{GetLedgerRequest, LedgerEntry};
+use proto_services::meridian::failover::v1::failover_service_client::FailoverServiceClient;
+use tokio::time::{Instant, sleep};
+use tonic::Status;
+
+use super::{Course, inspect::loses_data};
+use crate::{
+    check::{self, Case},
+    definition::{Action, Loss},
+    workload::Side,
+    world::NAMESPACE,
+};
+
+/// The server writes an entry a few seconds after its event has arrived.
+const SETTLED_WITHIN: Duration = Duration::from_secs(90);
+const READ_WITHIN: Duration = Duration::from_secs(10);
+
+impl Course<'_> {
+    /// Skips drills that destroy stored data, because the ledger covers only failovers.
+    pub(super) async fn check_ledger(&mut self, case: &Case) {
+        let destroys_data = self
+            .drill
+            .steps
+            .iter()
+            .any(|step| destroys_data(&step.action));
+        let Some(surviving) = case
+            .surviving()
+            .filter(|_| case.loss == Loss::AccountedFor && !destroys_data)
+        else {
+            return;
+        };
+        let deadline = Instant::now() + SETTLED_WITHIN;
+        loop {
+            let (mut entries, mut errors) = (Vec::new(), Vec::new());
+            for side in &self.sides {
+                match read(side).await {
+                    Ok(read) => entries.extend(read),
+                    Err(status) => errors.push(format!(
+                        "cannot read the ledger of {}: {status}",
+                        side.cluster
+                    )),
+                }
+            }
+            let mut judgement = check::ledger_is_complete(case, surviving, &entries);
+            judgement.passed &= errors.is_empty();
+            judgement.evidence.extend(errors);
+            if judgement.passed || deadline < Instant::now() {
+                return self.judgements.push(judgement);
+            }
+            sleep(Duration::from_secs(1)).await;
+        }
+    }
+}
+
+fn destroys_data(action: &Action) -> bool {
+    match action {
+        Action::OneOf { actions } => actions.iter().any(destroys_data),
+        action => action.spoils_rows() || loses_data(action).is_some(),
+    }
+}
+
+async fn read(side: &Side) -> Result<Vec<LedgerEntry>, Status> {
+    let mut client = FailoverServiceClient::new(side.client.connections().channel());
+    let (mut entries, mut next_page_token) = (Vec::new(), String::new());
+    loop {
+        let mut request = tonic::Request::new(GetLedgerRequest {
+            namespace: NAMESPACE.to_owned(),
+            next_page_token,
+            ..Default::default()
+        });
+        request.set_timeout(READ_WITHIN);
+        let page = client.get_ledger(request).await?.into_inner();
+        entries.extend(page.entries);
+        next_page_token = page.next_page_token;
+        if next_page_token.is_empty() {
+            return Ok(entries);
+        }
+    }
+}
