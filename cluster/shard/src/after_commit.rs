@@ -69,7 +69,9 @@ impl Followers for Shard {
             self.mark_dirty();
         }
         // Whatever changed, with or without tasks: what waits for the run looks again.
-        self.wake(&run.run);
+        if !run.only_parks {
+            self.wake(&run.run);
+        }
     }
 
     fn batch_committed(&self, _: &Committed) {

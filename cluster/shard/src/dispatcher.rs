@@ -53,6 +53,10 @@ pub(crate) enum TimerAction<S> {
     LoadWindow(S),
     /// A task has waited for a change long enough.
     WaitOver(S, RunKey, u64),
+    /// A parked task may have to move to a later row.
+    MoveParked(S, RunKey, u64),
+    /// The row of a run's waiting task is due.
+    Recheck(S, RunKey),
 }
 
 /// A queue of items that wait for a worker.

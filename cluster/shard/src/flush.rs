@@ -9,7 +9,7 @@ use std::{
 use cluster_runtime::CancellationToken;
 use cluster_shard_state::{QueuedTask, Remote, WorkflowKey};
 use futures::future::join_all;
-use proto_ids::NamespaceId;
+use proto_ids::{NamespaceId, Timestamp};
 use tokio::time::Instant;
 
 use crate::{
@@ -207,21 +207,25 @@ impl Shard {
 
     /// Reschedules a task that is not getting done: moves it to a timer row, in the background.
     pub(crate) fn reschedule(&self, task: Arc<QueuedTask>) {
+        let (host, now) = (&self.0.host, self.0.host.now());
+        // The older, the longer it stays away: what hangs for long is not rewritten all the time.
+        let away = now.since(task.at).min(RESCHEDULED_FOR_MAX);
+        self.reschedule_to(now.plus(away.max(host.options.reschedule_after)), task);
+    }
+
+    /// Moves a task to a timer row with this time, in the background. Does not retry.
+    pub(crate) fn reschedule_to(&self, fire_at: Timestamp, task: Arc<QueuedTask>) {
         let shard = self.clone();
         let tasks = self.0.host.deps.tasks.clone();
         tasks.spawn(
             cluster_runtime::TaskKind::Background,
             "reschedule",
             async move {
-                let host = &shard.0.host;
                 let key = key_of(&task.run.namespace_id, &task.run.workflow_id);
                 let Ok(mut txn) = Txn::begin::<()>(&shard, key, Mode::Replicating).await else {
                     return;
                 };
-                // The older, the longer it stays away: what hangs for long is not rewritten all the time.
-                let now = host.now();
-                let away = now.since(task.at).min(RESCHEDULED_FOR_MAX);
-                txn.reschedule(task, now.plus(away.max(host.options.reschedule_after)));
+                txn.reschedule(task, fire_at);
                 let _ = txn.end_unawaited().await;
             },
         );

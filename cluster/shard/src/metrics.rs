@@ -150,7 +150,7 @@ impl Meters {
         let counter = match outcome {
             Outcome::Done => return,
             Outcome::Retry(_) => &self.task_errors,
-            Outcome::Wait => &self.task_waits,
+            Outcome::Wait | Outcome::Park => &self.task_waits,
             Outcome::PermanentFailure(_) => &self.task_failures,
         };
         counter.with_label_values(&labels).inc();

@@ -41,7 +41,7 @@ pub struct ShardsOptions {
     pub visibility_batch: usize,
     /// How long visibility rows are collected; up to ten times as long while writing them takes much time.
     pub visibility_lag: Duration,
-    /// A waiting task is looked at again after this even when nothing changed; later looks come more rarely.
+    /// A waiting task that is not parked is executed again after this, and then more rarely.
     pub wait_delay: Duration,
     /// Longest pause between attempts of a task.
     pub retry_max: Duration,

@@ -23,11 +23,12 @@ use super::{
     transfer::Closed,
 };
 
-/// Done when replicated state has the task's effect; else the task waits.
+/// Done when replicated state has the task's effect. Otherwise the task is parked, because only a
+/// change of its own run can bring that effect.
 pub async fn verify(shard: &Shard, task: &QueuedTask) -> Outcome {
     let kind = &task.task.kind;
     match shard.read(&task.run, |ms| is_owed(ms, kind)).await {
-        Ok(true) => Outcome::Wait,
+        Ok(true) => Outcome::Park,
         Ok(false) => Outcome::Done,
         Err(error) => after_read(error),
     }
@@ -63,7 +64,7 @@ pub async fn verify_child(
         (ms.is_pending(kind), ms.is_running(), child.cloned())
     };
     let (waits, child) = match shard.read(&task.run, look).await {
-        Ok((true, ..)) => return Outcome::Wait,
+        Ok((true, ..)) => return Outcome::Park,
         Ok((false, waits, Some(child))) => (waits, child),
         Ok((false, _, None)) => return Outcome::Done,
         Err(error) => return after_read(error),

@@ -1,6 +1,6 @@
 //! One batch: ids for its tasks, rows for its outbox, and what follows once it is stored.
 
-use cluster_shard_state::{MergedRun, Placement, QueuedTask};
+use cluster_shard_state::{MergedRun, Placement, QueuedTask, parking};
 use proto_ids::{TaskId, Timestamp};
 use schema_store::execution::{CommitBatch, Fence, OutboxRow, RowWrite, ShardProgress, TimerRow};
 
@@ -103,7 +103,11 @@ impl<S: Owner + Followers> Prepared<S> {
             });
         }
         shard.register(&tasks, &part.rescheduled);
+        let only_parks = matches!(part.update.row, RowWrite::Keep)
+            && !part.rescheduled.is_empty()
+            && (part.rescheduled.iter()).all(|moved| parking::is_slot(moved.fire_at));
         let effect = CommittedRun {
+            only_parks,
             run: part.update.key.clone(),
             tasks,
             rescheduled: part.rescheduled,

@@ -95,4 +95,6 @@ pub(crate) struct CommittedRun {
     pub(crate) rescheduled: Vec<Rescheduled>,
     pub(crate) history: Vec<HistoryNode>,
     pub(crate) deleted: bool,
+    /// The commit only moved parked tasks to later rows.
+    pub(crate) only_parks: bool,
 }

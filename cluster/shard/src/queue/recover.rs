@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use cluster_core::task::Category;
 use cluster_runtime::{TaskKind, retry};
-use cluster_shard_state::{AckLevels, Placement, QueuedTask};
+use cluster_shard_state::{AckLevels, Placement, QueuedTask, parking};
 use proto_ids::{TaskId, Timestamp};
 use schema_store::execution::TimerRow;
 
@@ -122,7 +122,11 @@ impl Shard {
             for row in &rows {
                 after = (row.fire_at, row.task_id);
                 for task in self.tasks_of_timer_row(row).await? {
-                    self.arm_row(row.fire_at, task);
+                    let known = self.arm_row(row.fire_at, task);
+                    if let Some(task) = known.filter(|task| task.task.fire_at != Some(row.fire_at))
+                    {
+                        self.recheck_at(row.fire_at, task);
+                    }
                 }
             }
             if rows.len() < PAGE {
@@ -158,9 +162,22 @@ impl Shard {
         let until = host
             .now()
             .plus(2 * RESCHEDULED_FOR_MAX.max(host.options.reschedule_after));
-        let mut after = (edge, TaskId::new(i64::MAX));
+        self.load_rescheduled_between(edge, until).await?;
+        for slot in parking::slots_after(until) {
+            let before = slot.minus(Duration::from_nanos(1));
+            self.load_rescheduled_between(before, slot).await?;
+        }
+        Ok(())
+    }
+
+    async fn load_rescheduled_between(
+        &self,
+        after: Timestamp,
+        until: Timestamp,
+    ) -> Result<(), ShardError> {
+        let mut after = (after, TaskId::new(i64::MAX));
         loop {
-            let store = &host.deps.store.execution;
+            let store = &self.0.host.deps.store.execution;
             let rows = store.timer_read(self.id(), after, until, PAGE).await?;
             for row in &rows {
                 after = (row.fire_at, row.task_id);
@@ -186,10 +203,16 @@ impl Shard {
         Ok(tasks)
     }
 
-    fn arm_row(&self, fire_at: Timestamp, task: QueuedTask) {
-        if !self.0.queues.state.lock().take_over_row(&task, fire_at) {
-            return;
+    /// Arms the task of a row. Returns the task instead if it is in memory already and not done.
+    fn arm_row(&self, fire_at: Timestamp, task: QueuedTask) -> Option<QueuedTask> {
+        let mut state = self.0.queues.state.lock();
+        if !state.take_over_row(&task, fire_at) {
+            return state
+                .timer_rows
+                .is_open(fire_at, task.task_id)
+                .then_some(task);
         }
+        drop(state);
         let is_rescheduled = task.task.fire_at != Some(fire_at);
         let executable = Executable::stored(self.clone(), Arc::new(task));
         if is_rescheduled {
@@ -201,6 +224,7 @@ impl Shard {
                 .timers
                 .arm(fire_at, TimerAction::Fire(executable));
         }
+        None
     }
 
     /// The window's end comes near: read the next one. The edge moves first, so that commits meanwhile arm

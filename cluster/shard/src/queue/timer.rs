@@ -90,5 +90,9 @@ fn fire(due: DueItem<TimerAction>, host: &Host, now: Timestamp) {
         }
         TimerAction::LoadWindow(shard) => shard.advance_window(),
         TimerAction::WaitOver(shard, run, ticket) => shard.wait_is_over(&run, ticket),
+        TimerAction::MoveParked(shard, run, ticket) => {
+            shard.move_parked(run, ticket, Duration::MAX);
+        }
+        TimerAction::Recheck(shard, run) => shard.wake(&run),
     }
 }

@@ -117,6 +117,7 @@ async fn process(host: &Arc<Host>, executor: &dyn Executor, executable: Executab
         Outcome::Done => done(&executable),
         Outcome::Retry(pause) => retry(host, executable, pause),
         Outcome::Wait => wait(host, observed, executable),
+        Outcome::Park => retry_if_changed(host, observed.park(executable)),
         Outcome::PermanentFailure(cause) => send_to_dlq(host, executable, cause).await,
     }
 }
@@ -133,11 +134,16 @@ fn after_panic(host: &Host, executable: &Executable) -> Outcome {
     Outcome::Retry(host.options.retry_max)
 }
 
-/// Parks a task until its run or its namespace changes.
+/// Suspends a task until its run or its namespace changes, or a growing delay has passed.
 fn wait(host: &Host, observed: Observed, mut executable: Executable) {
     let delay = executable.attempts.wait(host.options.wait_delay);
     reschedule_if_old(host, &executable);
-    if let Some(mut executable) = observed.wait(executable, delay) {
+    retry_if_changed(host, observed.wait(executable, delay));
+}
+
+/// Retries a task that cannot wait, because its run or a namespace changed during its execution.
+fn retry_if_changed(host: &Host, changed: Option<Executable>) {
+    if let Some(mut executable) = changed {
         executable.attempts = Attempts::default();
         retry_in(RETRY_NOW, host, executable);
     }

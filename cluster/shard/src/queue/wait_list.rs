@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use cluster_shard_state::{Attempts, Observation};
-use proto_ids::{NamespaceId, RunKey};
+use cluster_shard_state::{Attempts, Observation, QueuedTask, parking};
+use proto_ids::{FormatLevel, NamespaceId, RunKey, Timestamp};
 
 use crate::shard::{Executable, Shard, TimerAction};
 
@@ -25,6 +25,26 @@ impl Observed {
     /// Makes the task wait until its run changes or `delay` has passed. Gives it back when something changed since its
     /// execution began.
     pub(super) fn wait(self, executable: Executable, delay: Duration) -> Option<Executable> {
+        self.enlist(executable, |shard, run, ticket| {
+            let over = TimerAction::WaitOver(shard.clone(), run, ticket);
+            let at = shard.0.host.now().plus(delay);
+            shard.0.dispatcher.timers.arm(at, over);
+        })
+    }
+
+    /// Like [`Self::wait`], but without a delay.
+    pub(super) fn park(self, executable: Executable) -> Option<Executable> {
+        self.enlist(executable, |shard, run, ticket| {
+            // Most tasks are woken soon, and their timers stay in the heap until they are due.
+            shard.move_parked(run, ticket, shard.0.host.options.wait_delay);
+        })
+    }
+
+    fn enlist(
+        self,
+        executable: Executable,
+        arm: impl FnOnce(&Shard, RunKey, u64),
+    ) -> Option<Executable> {
         let shard = &self.shard;
         let mut wait_list = shard.0.wait_list.lock();
         let ticket = match wait_list.wait(&self.run, self.since, executable) {
@@ -32,13 +52,10 @@ impl Observed {
             Err(executable) => return Some(executable),
         };
         drop(wait_list);
-        if shard.is_lost() {
-            shard.0.wait_list.lock().clear();
-            return None;
+        match shard.is_lost() {
+            true => shard.0.wait_list.lock().clear(),
+            false => arm(shard, self.run.clone(), ticket),
         }
-        let over = TimerAction::WaitOver(shard.clone(), self.run.clone(), ticket);
-        let at = shard.0.host.now().plus(delay);
-        shard.0.dispatcher.timers.arm(at, over);
         None
     }
 }
@@ -68,6 +85,38 @@ impl Shard {
         if let Some(executable) = released {
             executable.dispatch();
         }
+    }
+
+    /// Moves a parked task to a later row if it blocks trimming, without executing it. Runs again
+    /// within `within`, until the task is woken or its row lies beyond the timer window.
+    pub(super) fn move_parked(&self, run: RunKey, ticket: u64, within: Duration) {
+        let task = (self.0.wait_list.lock().get(&run, ticket)).map(|parked| parked.task.clone());
+        let Some(task) = task else { return };
+        let Some(blocks_from) = self.0.queues.state.lock().blocks_trimming_from(&task) else {
+            return;
+        };
+        let (host, now) = (&self.0.host, self.0.host.now());
+        let due = blocks_from.max(task.at.plus(host.options.reschedule_after));
+        let mut delay = due.since(now);
+        if due <= now {
+            // A level 3 host does not read the slots when it acquires a shard.
+            match host.deps.clusters.format_level() >= FormatLevel::V4 {
+                true => self.reschedule_to(parking::slot_for(task.at, now), task),
+                false => self.reschedule(task),
+            }
+            // The move may fail.
+            delay = host.options.retry_max;
+        }
+        let again = TimerAction::MoveParked(self.clone(), run, ticket);
+        let timers = &self.0.dispatcher.timers;
+        timers.arm(now.plus(delay.min(within)), again);
+    }
+
+    /// Wakes a task whose row has entered the timer window, soon after the row is due.
+    pub(super) fn recheck_at(&self, row: Timestamp, task: QueuedTask) {
+        let delay = parking::recheck_delay(task.task_id, self.0.wait_list.lock().len());
+        let recheck = TimerAction::Recheck(self.clone(), task.run);
+        self.0.dispatcher.timers.arm(row.plus(delay), recheck);
     }
 }
 

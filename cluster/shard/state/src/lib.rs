@@ -15,6 +15,7 @@ mod event_cache;
 mod headroom;
 mod merge;
 mod ownership;
+pub mod parking;
 mod queues;
 mod regenerations;
 mod replication;

@@ -105,7 +105,13 @@ impl Batch {
                 update.branches.extend(run.branches);
                 merge_history(&mut update.history, run.history);
                 merged.tasks.extend(tasks);
-                merged.rescheduled.extend(run.rescheduled);
+                // Two moves of a task can name the same row, which PostgreSQL cannot write twice
+                // in one statement.
+                for moved in run.rescheduled {
+                    let id = moved.task.task_id;
+                    merged.rescheduled.retain(|known| known.task.task_id != id);
+                    merged.rescheduled.push(moved);
+                }
                 (at, run.current)
             }
         };

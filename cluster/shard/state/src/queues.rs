@@ -278,11 +278,26 @@ impl QueueState {
 
     /// Whether the task's stored form blocks the trimming of what comes after it.
     pub fn blocks_trimming(&self, task: &QueuedTask, now: Timestamp) -> bool {
+        self.open_row(task).is_some_and(|at| at <= now) || self.is_open_in_outbox(task)
+    }
+
+    /// Returns the time from which the task's stored form blocks trimming. `None` if it has none,
+    /// or if its row lies beyond the timer window.
+    pub fn blocks_trimming_from(&self, task: &QueuedTask) -> Option<Timestamp> {
+        if self.is_open_in_outbox(task) {
+            return Some(task.at);
+        }
+        let row = self.open_row(task);
+        row.filter(|at| *at <= self.timer_rows.edge())
+    }
+
+    fn open_row(&self, task: &QueuedTask) -> Option<Timestamp> {
         let rescheduled = self.rescheduled.get(&task.task_id).copied();
         let row = rescheduled.or(task.task.fire_at);
-        if row.is_some_and(|at| at <= now && self.timer_rows.is_open(at, task.task_id)) {
-            return true;
-        }
+        row.filter(|at| self.timer_rows.is_open(*at, task.task_id))
+    }
+
+    fn is_open_in_outbox(&self, task: &QueuedTask) -> bool {
         let track = match task.task.kind.category() {
             Category::Transfer => &self.transfer,
             Category::Timer => &self.near,

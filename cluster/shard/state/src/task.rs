@@ -44,6 +44,8 @@ pub enum Outcome {
     Retry(Duration),
     /// Wait until the run changes, the namespace fails over, or some time has passed.
     Wait,
+    /// Wait until the run changes or the namespace fails over. Nothing else can change the outcome.
+    Park,
     /// It can never be done: it goes to the dead-letter queue.
     PermanentFailure(String),
 }

@@ -8,7 +8,9 @@ pub struct WaitList<T> {
     next: u64,
     /// Changes of namespaces so far.
     namespaces: u64,
-    by_run: HashMap<RunKey, Vec<(u64, T)>>,
+    /// By namespace, so that a failover does not visit the tasks of other namespaces.
+    waiting: HashMap<NamespaceId, HashMap<RunKey, Vec<(u64, T)>>>,
+    len: usize,
     /// Runs with a task that is being executed.
     observed: HashMap<RunKey, Observed>,
 }
@@ -32,7 +34,8 @@ impl<T> Default for WaitList<T> {
         Self {
             next: 0,
             namespaces: 0,
-            by_run: HashMap::default(),
+            waiting: HashMap::default(),
+            len: 0,
             observed: HashMap::default(),
         }
     }
@@ -73,10 +76,13 @@ impl<T> WaitList<T> {
         }
         self.next += 1;
         let ticket = self.next;
-        self.by_run
-            .entry(run.clone())
-            .or_default()
+        let runs = self.waiting.entry(run.namespace_id.clone()).or_default();
+        // Most runs have one waiting task, and the default capacity is four.
+        let tasks = runs.entry(run.clone());
+        tasks
+            .or_insert_with(|| Vec::with_capacity(1))
             .push((ticket, task));
+        self.len += 1;
         Ok(ticket)
     }
 
@@ -85,10 +91,12 @@ impl<T> WaitList<T> {
         if let Some(observed) = self.observed.get_mut(run) {
             observed.changes += 1;
         }
-        if self.by_run.is_empty() {
+        if self.is_empty() {
             return Vec::new();
         }
-        let woken = self.by_run.remove(run).unwrap_or_default();
+        let runs = self.waiting.get_mut(&run.namespace_id);
+        let woken = runs.and_then(|runs| runs.remove(run)).unwrap_or_default();
+        self.len -= woken.len();
         woken.into_iter().map(|(_, task)| task).collect()
     }
 
@@ -96,39 +104,49 @@ impl<T> WaitList<T> {
     pub fn wake_namespaces(&mut self, changed: impl Fn(&NamespaceId) -> bool) -> Vec<T> {
         let mut woken = Vec::new();
         self.namespaces += 1;
-        self.by_run.retain(|run, tasks| {
-            let goes = changed(&run.namespace_id);
-            if goes {
-                woken.extend(tasks.drain(..).map(|(_, task)| task));
+        self.waiting.retain(|id, runs| {
+            if changed(id) {
+                let tasks = runs.drain().flat_map(|(_, tasks)| tasks);
+                woken.extend(tasks.map(|(_, task)| task));
             }
-            !goes
+            !runs.is_empty()
         });
+        self.len -= woken.len();
         woken
+    }
+
+    /// Returns a task, if it still waits under this ticket.
+    pub fn get(&self, run: &RunKey, ticket: u64) -> Option<&T> {
+        let mut tasks = self.waiting.get(&run.namespace_id)?.get(run)?.iter();
+        tasks.find(|(t, _)| *t == ticket).map(|(_, task)| task)
     }
 
     /// Releases one task because its time is up, if it waits still.
     pub fn release(&mut self, run: &RunKey, ticket: u64) -> Option<T> {
-        let tasks = self.by_run.get_mut(run)?;
+        let runs = self.waiting.get_mut(&run.namespace_id)?;
+        let tasks = runs.get_mut(run)?;
         let at = tasks.iter().position(|(t, _)| *t == ticket)?;
         let (_, task) = tasks.swap_remove(at);
         if tasks.is_empty() {
-            self.by_run.remove(run);
+            runs.remove(run);
         }
+        self.len -= 1;
         Some(task)
     }
 
     /// Tasks that wait.
     pub fn len(&self) -> usize {
-        self.by_run.values().map(Vec::len).sum()
+        self.len
     }
 
     /// Whether no task waits.
     pub fn is_empty(&self) -> bool {
-        self.by_run.is_empty()
+        self.len == 0
     }
 
     /// Drops all tasks that wait. Executions under way stay observed.
     pub fn clear(&mut self) {
-        self.by_run.clear();
+        self.waiting.clear();
+        self.len = 0;
     }
 }

@@ -5,6 +5,7 @@ mod commits;
 mod dlq;
 mod faults;
 mod ownership;
+mod parking;
 mod queues;
 mod recovery;
 mod regeneration;

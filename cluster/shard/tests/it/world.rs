@@ -251,6 +251,7 @@ impl World {
             name: name.into(),
             connection_enabled,
             shard_count: options.shard_count.max(4),
+            format_level: Some(proto_ids::FormatLevel::LATEST),
             ..ClusterInfo::default()
         };
         let metrics = Metrics::new();
