@@ -46,6 +46,9 @@ const CHECKPOINT_WITHIN: Duration = Duration::from_secs(2);
 /// Time for load balancers and clients to see that the node is not ready any more.
 const UNREADY_FIRST: Duration = Duration::from_millis(50);
 
+/// How long a stopping node may take to release its shards before it leaves the ring.
+const RELEASE_BEFORE_LEAVING: Duration = Duration::from_millis(500);
+
 /// The store of a node.
 pub enum NodeStore {
     /// The databases that the configuration names.
@@ -254,13 +257,8 @@ impl Node {
         self.health.set_live(false);
         self.readiness.set(false);
         tokio::time::sleep(UNREADY_FIRST).await;
-        self.membership.leave().await;
-        if let Some(shards) = &self.shards {
-            let drained = timeout_at(deadline - STOP_WITHIN / 2, shards.drain()).await;
-            if drained.is_err() {
-                tracing::warn!(cluster = %self.name, "timed out releasing shards; their next owner will recover them from the store");
-            }
-        }
+        self.release_shards_and_leave(deadline - STOP_WITHIN / 2)
+            .await;
         let left = (deadline - CHECKPOINT_WITHIN).saturating_duration_since(Instant::now());
         let ended = self.tasks.shutdown(left).await;
         for database in &self.databases {
@@ -274,6 +272,22 @@ impl Node {
         }
         anyhow::ensure!(ended, "tasks were aborted at shutdown; the log lists them");
         Ok(())
+    }
+
+    /// Other hosts acquire the shards as soon as this one leaves, which would fence its last
+    /// commits. It therefore releases the shards first, unless the store is slow.
+    async fn release_shards_and_leave(&self, deadline: Instant) {
+        let mut drain = std::pin::pin!(futures::future::maybe_done(async {
+            if let Some(shards) = &self.shards {
+                shards.drain().await;
+            }
+        }));
+        // After a timeout, the release continues below.
+        let _ = tokio::time::timeout(RELEASE_BEFORE_LEAVING, &mut drain).await;
+        self.membership.leave().await;
+        if timeout_at(deadline, drain).await.is_err() {
+            tracing::warn!(cluster = %self.name, "timed out releasing shards; their next owner will recover them from the store");
+        }
     }
 }
 

@@ -28,6 +28,11 @@ impl Frozen {
         *latest = until.max(*latest);
     }
 
+    /// Returns when every writer that was submitting has finished.
+    pub(crate) fn wait_for_submitters(&self) {
+        drop(self.0.write());
+    }
+
     pub(crate) fn remove(&self, namespace_id: &NamespaceId) {
         self.0.write().remove(namespace_id);
     }

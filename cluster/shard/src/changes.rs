@@ -3,12 +3,12 @@
 
 use std::{
     collections::BTreeMap,
-    sync::atomic::{AtomicBool, AtomicU64, Ordering},
+    sync::atomic::{AtomicBool, Ordering},
 };
 
 use cluster_runtime::Random;
 use cluster_shard_state::{
-    ChangeLog, ChangedRuns, LogPage, LogPosition, LogRead, RunCount, RunWrite,
+    ChangeLog, ChangedRuns, LogCheckpoint, LogPage, LogPosition, LogRead, RunCount, RunWrite,
 };
 use parking_lot::Mutex;
 use proto_ids::{ClusterName, NamespaceId};
@@ -17,13 +17,33 @@ use tokio::time::Instant;
 
 use crate::commit::Committed;
 
+/// The most instance ids that a checkpoint passes on. Every verification round carries them.
+const INSTANCE_IDS_MAX: usize = 4;
+
+/// What an owner that releases a shard passes on to the next owner.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Checkpoint {
+    /// The instance ids under which the shard has lost no run, newest first.
+    pub(crate) instance_ids: Vec<u64>,
+    pub(crate) logs: BTreeMap<ClusterName, LogCheckpoint>,
+}
+
 /// The watchers of changes.
 #[derive(Default)]
 pub(crate) struct Changes {
     any: AtomicBool,
     readers: Mutex<Readers>,
+    instance: Mutex<Instance>,
+}
+
+#[derive(Default)]
+struct Instance {
     /// 0 until it is first requested.
-    instance_id: AtomicU64,
+    id: u64,
+    /// The ids of earlier owners, since which the shard has lost no run.
+    earlier_ids: Vec<u64>,
+    /// Removals that have begun and have not finished.
+    open_removals: usize,
 }
 
 /// One lock covers both, so that no change is lost when a watch starts from a log.
@@ -35,6 +55,33 @@ struct Readers {
 }
 
 impl Changes {
+    /// Continues from the previous owner's checkpoint. Call it before the shard accepts writes.
+    pub(crate) fn resume(&self, checkpoint: Checkpoint, random: &Random) {
+        self.instance.lock().earlier_ids = checkpoint.instance_ids;
+        let now = Instant::now().into_std();
+        self.update(|readers| {
+            for (cluster, log) in checkpoint.logs {
+                let log = ChangeLog::resume(random.number().max(1), log, now);
+                readers.logs.insert(cluster, log);
+            }
+        });
+    }
+
+    /// Takes the logs and the instance ids, so that a late call cannot rely on state that the
+    /// checkpoint is missing. Call it after the shard's last write.
+    pub(crate) fn take_checkpoint(&self) -> Checkpoint {
+        let instance = std::mem::take(&mut *self.instance.lock());
+        let ids = [instance.id].into_iter().chain(instance.earlier_ids);
+        let ids = ids.filter(|id| *id != 0 && instance.open_removals == 0);
+        let logs = self.update(|readers| std::mem::take(&mut readers.logs));
+        let logs = logs.into_iter();
+        let logs = logs.filter_map(|(cluster, log)| Some((cluster, log.into_checkpoint()?)));
+        Checkpoint {
+            instance_ids: ids.take(INSTANCE_IDS_MAX).collect(),
+            logs: logs.collect(),
+        }
+    }
+
     /// A commit of the run is durable.
     pub(crate) fn note(&self, _: &Committed, write: &RunWrite) {
         if !self.any.load(Ordering::Acquire) {
@@ -48,9 +95,10 @@ impl Changes {
                 if !log.covers(&key.namespace_id) {
                     continue;
                 }
-                let is_deleted = matches!(write.row, RowWrite::Delete);
-                if !is_deleted && write.applied_from.as_ref() != Some(cluster) {
-                    log.append_run(key, now);
+                match (&write.row, &write.applied_from) {
+                    (RowWrite::Delete, _) => {}
+                    (_, Some(source)) if source == cluster => log.append_received(key, now),
+                    _ => log.append_run(key, now),
                 }
                 let count = write.run_count();
                 if count != RunCount::default() {
@@ -105,18 +153,28 @@ impl Changes {
         })
     }
 
-    pub(crate) fn instance_id(&self, random: &Random) -> u64 {
-        let draw = |id| (id == 0).then(|| random.number().max(1));
-        // An error means that there is an id already.
-        let _ = self
-            .instance_id
-            .fetch_update(Ordering::AcqRel, Ordering::Acquire, draw);
-        self.instance_id.load(Ordering::Acquire)
+    /// Returns the instance id, and the earlier ids.
+    pub(crate) fn instance_ids(&self, random: &Random) -> (u64, Vec<u64>) {
+        let mut instance = self.instance.lock();
+        if instance.id == 0 {
+            instance.id = random.number().max(1);
+        }
+        (instance.id, instance.earlier_ids.clone())
     }
 
-    pub(crate) fn renew_instance_id(&self, random: &Random) {
-        self.instance_id
-            .store(random.number().max(1), Ordering::Release);
+    pub(crate) fn renew_instance_id(&self) {
+        let mut instance = self.instance.lock();
+        instance.id = 0;
+        instance.earlier_ids.clear();
+    }
+
+    pub(crate) fn begin_removal(&self) {
+        self.instance.lock().open_removals += 1;
+    }
+
+    pub(crate) fn finish_removal(&self) {
+        let mut instance = self.instance.lock();
+        instance.open_removals = instance.open_removals.saturating_sub(1);
     }
 
     fn update<T>(&self, change: impl FnOnce(&mut Readers) -> T) -> T {

@@ -21,6 +21,7 @@ use proto_ids::{
 use tokio::time::Instant;
 
 use crate::{
+    checkpoint,
     commit::{Driver, Lane},
     dispatcher::Dispatcher,
     error::ShardError,
@@ -211,12 +212,12 @@ impl Shards {
         join_all(self.owned().into_iter().map(|shard| self.release(shard))).await;
     }
 
-    /// Gives a shard up in good order. It is acquired again, without what was in memory alone. Goes on when the future is
+    /// Gives a shard up in good order. It is acquired again, without a checkpoint. Goes on when the future is
     /// dropped: a shard that is left half closed takes no writes, and nobody would acquire it until one came.
     pub async fn close(&self, shard: Shard) {
         let (shards, tasks) = (self.clone(), &self.0.host.deps.tasks);
         let closing = tasks.spawn(TaskKind::Request, "close-shard", async move {
-            shards.release(shard).await;
+            shards.discard(shard).await;
             shards.0.host.lost.notify_one();
         });
         // A panic in it has been logged.
@@ -295,9 +296,10 @@ impl Shards {
         // A shard that is being handed over is done with only when its last write has ended.
         let before = slot.shard.read().clone();
         if let Some(before) = before {
-            self.release(before).await;
+            self.discard(before).await;
         }
         let host = &self.0.host;
+        Box::pin(checkpoint::wait_for_release(host, id)).await;
         let released = *slot.released.lock();
         let (record, basis) = Box::pin(rollback::acquire(host, id, released)).await?;
         *acquired = Some(Instant::now());
@@ -307,11 +309,12 @@ impl Shards {
         }
         let stored = record::decode_ack_levels(&record.state)
             .map_err(|e| ShardError::Corrupt(format!("queue positions of shard {id}: {e}")))?;
-        tracing::info!(shard = %id, range = %record.range, "acquired the shard");
         let (dispatcher, lane) = (&self.0.dispatcher, self.lane_of(id));
         let held = (basis.epoch, record.range);
         let shard = Shard::new(host, dispatcher, lane, id, held, stored.clone());
         let first = *shard.replication_watermark().borrow();
+        let has_checkpoint = shard.resume_checkpoint(&record);
+        tracing::info!(shard = %id, range = %record.range, has_checkpoint, "acquired the shard");
         rollback::continue_on(&shard, basis);
         *slot.shard.write() = Some(shard.clone());
         self.count_owned();
@@ -319,14 +322,24 @@ impl Shards {
         Ok(shard)
     }
 
-    async fn release(&self, shard: Shard) {
-        if !shard.is_lost() {
-            shard.flush_all().await;
-            shard.close();
-            // Transactions that were under way when it closed may have left something behind.
-            shard.0.lane.barrier().await;
-            shard.lose("released");
+    /// Gives a shard up with a checkpoint, from which its next owner continues.
+    pub async fn release(&self, shard: Shard) {
+        shard.finish_writes().await;
+        if let Err(error) = shard.store_checkpoint().await {
+            tracing::info!(shard = %shard.id(), %error,
+                "cannot store the shard's checkpoint; its runs will be verified again");
         }
+        self.forget(shard);
+    }
+
+    /// Releases a shard without a checkpoint.
+    async fn discard(&self, shard: Shard) {
+        shard.finish_writes().await;
+        self.forget(shard);
+    }
+
+    fn forget(&self, shard: Shard) {
+        shard.lose("released");
         if let Ok(slot) = self.slot(shard.id()) {
             let mut held = slot.shard.write();
             if held.as_ref().is_some_and(|s| Arc::ptr_eq(&s.0, &shard.0)) {

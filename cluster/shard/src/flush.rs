@@ -140,6 +140,15 @@ impl Shard {
         self.store_progress(&self.0.host.remotes()).await;
     }
 
+    /// Stores everything, closes the shard, and waits until its last write has ended.
+    pub(crate) async fn finish_writes(&self) {
+        if !self.is_lost() {
+            self.flush_all().await;
+            self.close();
+            self.0.lane.barrier().await;
+        }
+    }
+
     /// Gives write-behind state of at least this age to the lane.
     pub(crate) async fn flush_write_behind(&self, older_than: Duration) {
         self.flush_write_behind_of(None, older_than).await;
@@ -196,6 +205,10 @@ impl Shard {
         if !self.0.write_behind.lock().is_empty() {
             queues.forget_written();
             return self.mark_dirty();
+        }
+        let _submitting = self.0.host.frozen.read();
+        if self.check().is_err() {
+            return;
         }
         self.0.lane.push(Unit::Progress(Progress {
             shard: self.clone(),

@@ -24,6 +24,7 @@ mod branches;
 mod cache;
 mod change_log;
 mod changes;
+mod checkpoint;
 mod checksum;
 mod commit;
 mod controller;
@@ -56,6 +57,7 @@ mod txn;
 mod workflow_rules;
 mod write_stats;
 
+pub use change_log::RunRemoval;
 pub use cluster_shard_state::{
     AckRefused, ChangedRuns, EndOfRun, ExecutionMode, HistoryBatch, LogPage, LogPosition, LogRead,
     LoggedNamespaces, Outcome, QueuedTask, Reader, RunCount, RunProgress, reader_name,

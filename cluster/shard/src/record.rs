@@ -9,6 +9,7 @@ use proto_ids::{RunKey, ShardId};
 use schema_store::execution::{BranchRecord, ItemRowKey, ItemWrite, RunRecord};
 
 mod ack_levels;
+mod checkpoint;
 mod dlq;
 mod task;
 
@@ -16,6 +17,7 @@ mod task;
 mod tests;
 
 pub(crate) use ack_levels::{decode_ack_levels, encode_ack_levels};
+pub(crate) use checkpoint::{decode_checkpoint, with_checkpoint};
 pub use cluster_core::RecordError;
 pub use dlq::DlqEntry;
 pub(crate) use dlq::{decode_dlq_entry, encode_dlq_entry};

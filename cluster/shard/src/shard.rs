@@ -186,9 +186,10 @@ impl Shard {
         }
     }
 
-    /// No new transactions from here on.
+    /// No write or queue position reaches the lane after this returns.
     pub(crate) fn close(&self) {
         self.0.ownership.lock().close();
+        self.0.host.frozen.wait_for_submitters();
     }
 
     /// Ownership is gone: everything in memory is worthless.

@@ -52,11 +52,12 @@ impl Applier {
         }
         let may_be_kept = !at.namespace.is_active_in(&at.source)
             && !matches!(at.shard.read(key, |_| ()).await, Err(ReadError::NotFound));
+        let removal = may_be_kept.then(|| at.shard.begin_removal());
         let deleted = at.shard.delete_run_for_good(key).await;
         deleted.map_err(status::shard)?;
-        if may_be_kept {
+        if let Some(removal) = removal {
             // The active cluster's stored verification result may still count this copy.
-            at.shard.renew_instance_id();
+            removal.finish_with_loss();
             let requested =
                 tokio::time::timeout(RESEND_REQUEST_TIMEOUT, self.request_resend(at, key));
             if !matches!(requested.await, Ok(Ok(()))) {

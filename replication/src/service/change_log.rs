@@ -44,10 +44,12 @@ impl ReplicationHost {
             namespaces: logged_namespaces(&request.namespace_ids),
             limit: request.limit as usize,
             capacity: (CLUSTER_CAPACITY / shard_count).max(SHARD_CAPACITY_MIN),
+            recheck_received: request.recheck_received,
             ..LogRead::default()
         };
         let mut response = PollShardChangesResponse::default();
-        for shard in self.deps.shards.owned() {
+        let shards = self.deps.shards.owned().into_iter();
+        for shard in shards.filter(|shard| !shard.is_closed()) {
             let mut changes = ShardChanges::default();
             if !request.progress_only {
                 let index = (shard.id().get() - 1) as usize;
@@ -115,9 +117,11 @@ fn logged_namespaces(ids: &[String]) -> LoggedNamespaces {
 fn progress(shard: &Shard, remote: &ClusterInfo) -> ShardProgress {
     let readers = shard.replication_readers_of(&remote.name, remote.shard_count);
     let acked = readers.iter().map(|(_, reader)| reader.acked).min();
+    let (instance_id, earlier_instance_ids) = shard.instance_ids();
     ShardProgress {
         shard_id: shard.id().get(),
-        instance_id: shard.instance_id(),
+        instance_id,
+        earlier_instance_ids,
         end_task_id: shard.replication_watermark().borrow().get(),
         acked_task_id: acked.unwrap_or_default().get(),
         needs_resync: readers.iter().any(|(_, reader)| reader.needs_resync),

@@ -21,6 +21,7 @@ use crate::world::{Cluster, NAMESPACE, Pulling, World, key, namespace, outline, 
 
 mod damaged_standby;
 mod rescan;
+mod restarts;
 
 const RUN: &str = "6a7e2b30-4c9c-4f6a-9a6c-d4c1a5b0e001";
 const WORKFLOWS: [&str; 4] = ["wf-0", "wf-1", "wf-2", "wf-3"];

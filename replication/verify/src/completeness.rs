@@ -4,7 +4,7 @@
 //! by page; afterwards only those that changed meanwhile are, so that the last look, while writes are held back,
 //! does not grow with the namespace. What is lacking can be sent again on the way ([`Check::repair`]).
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use cluster_rpc::ReplicationClient;
 use cluster_runtime::Random;
@@ -127,6 +127,8 @@ pub struct Check {
     is_resumed: bool,
     /// The runs that the target itself has found damaged.
     damaged_in_target: Vec<RunDifference>,
+    /// The instance ids of the target's shards whose responses are accepted. Empty accepts any.
+    instance_ids: Arc<[u64]>,
     has_repeated_deletions: bool,
     sent_again_per_second: f64,
 }
@@ -171,6 +173,7 @@ impl Check {
             is_partial_here: !can_vouch,
             is_resumed: false,
             damaged_in_target: Vec::new(),
+            instance_ids: Arc::default(),
             has_repeated_deletions: false,
             sent_again_per_second: 0.0,
         }

@@ -51,6 +51,7 @@ pub async fn lacking(
             };
             let part = shards.compare_shard_runs(part).await?;
             answer.differences.extend(part.differences);
+            answer.instance_ids.extend(part.instance_ids);
         }
     }
     if !request.dead_letters_of.is_empty() {

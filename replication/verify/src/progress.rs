@@ -32,7 +32,10 @@ pub(crate) async fn poll(
     let polled = tokio::time::timeout(POLL_TIMEOUT, shards.poll_shard_changes(request)).await;
     let mut by_shard = vec![Vec::new(); shards.shard_count() as usize];
     for changes in polled.unwrap_or_default() {
-        let id = changes.progress.map_or(0, |progress| progress.shard_id);
+        let id = changes
+            .progress
+            .as_ref()
+            .map_or(0, |progress| progress.shard_id);
         if let Some(owners) = usize::try_from(id - 1)
             .ok()
             .and_then(|i| by_shard.get_mut(i))
@@ -50,7 +53,7 @@ pub(crate) async fn poll(
 pub(crate) fn of_polled(polled: &[ShardChanges]) -> Vec<ShardProgress> {
     polled
         .iter()
-        .map(|changes| changes.progress.unwrap_or_default())
+        .map(|changes| changes.progress.clone().unwrap_or_default())
         .collect()
 }
 
@@ -70,10 +73,15 @@ pub(crate) fn reloaded_shards(
     }
     let remote = (1..).zip(before.iter().zip(now));
     remote
-        .filter(|(_, (before, now))| now.instance_id == 0 || now.instance_id != **before)
+        .filter(|(_, (before, now))| !has_kept_runs(now, **before))
         .flat_map(|(id, _)| ShardId::new(id).mapped(remote_count, shard_count))
         .map(ShardId::get)
         .collect()
+}
+
+fn has_kept_runs(shard: &ShardProgress, since_id: u64) -> bool {
+    since_id != 0
+        && (shard.instance_id == since_id || shard.earlier_instance_ids.contains(&since_id))
 }
 
 #[cfg(test)]

@@ -48,13 +48,15 @@ pub async fn delete(
 async fn delete_copy(engine: &Engine, shard: &Shard, key: RunKey) -> Result<Empty, Status> {
     let found = shard.read(&key, |ms| ms.key.clone()).await;
     let run = found.map_err(|e| error::status(e.into(), &key))?;
+    let removal = shard.begin_removal();
     let deleted = shard.delete_run(&run).await;
     deleted.map_err(|e| error::status(e.into(), &run))?;
     let namespace = engine.deps.registry.by_id(&run.namespace_id);
     if namespace.is_some_and(|namespace| namespace.is_deleted()) {
+        removal.finish_without_loss();
         return Ok(Empty {});
     }
-    shard.renew_instance_id();
+    removal.finish_with_loss();
     tracing::warn!(
         namespace = %run.namespace_id, workflow_id = %run.workflow_id, run_id = %run.run_id,
         "an operator deleted a run from this cluster only"

@@ -23,6 +23,7 @@ pub(crate) fn encode_ack_levels(p: &AckLevels) -> Bytes {
             .map(|(name, reader)| (name.clone(), reader_to_record(reader)))
             .collect(),
         dropped: Some(p.dropped.get()),
+        checkpoint: None,
     };
     Bytes::from(stored.encode_to_vec())
 }

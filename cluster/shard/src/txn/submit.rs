@@ -294,9 +294,9 @@ impl Txn {
             return Ok(());
         }
         let shard = self.locked.shard.clone();
-        shard.check()?;
         let host = &shard.0.host;
         let frozen = host.frozen.read();
+        shard.check()?;
         self.admit_still(&frozen)?;
         let ticket = Arc::new(Ticket::default());
         self.locked.cached.last = Some(ticket.clone());

@@ -1,6 +1,9 @@
 //! The log of a shard's changed runs, from which the standing verification against one remote
 //! cluster reads. It is kept in memory, so a reader must be able to detect that entries are gone:
 //! a position is valid only together with the id of its log.
+//!
+//! An owner that releases the shard stores a [`LogCheckpoint`]. The next owner continues the log
+//! under a new id, because a restored database can present the same checkpoint twice.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,6 +22,14 @@ const QUIET_PERIOD: Duration = Duration::from_secs(3);
 const DEFER_MAX: Duration = Duration::from_secs(15);
 /// Entries are kept at least this long, for a comparison that has just loaded an older position.
 const KEEP_AT_LEAST: Duration = Duration::from_secs(15);
+/// The capacity of a continued log until its reader sets one.
+const CAPACITY_UNTIL_READ: usize = 50_000;
+/// The most entries in a checkpoint.
+const CHECKPOINT_ENTRIES_MAX: usize = 20_000;
+/// How many owners in a row can continue a log while its reader is absent.
+const OWNERS_MAX: usize = 8;
+/// The age that is reported for an earlier owner's entries. No real age exceeds it.
+const UNKNOWN_AGE: Duration = Duration::from_secs(20 * 365 * 86_400);
 
 /// A change in the number of runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -60,6 +71,8 @@ pub struct LogRead {
     pub limit: usize,
     /// The maximum number of entries to keep. The oldest are dropped first.
     pub capacity: usize,
+    /// Turns every [`LoggedChange::Received`] in the log into a change that is read.
+    pub recheck_received: bool,
 }
 
 /// The result of [`ChangeLog::read`].
@@ -79,9 +92,36 @@ pub struct LogPage {
     pub counts: BTreeMap<NamespaceId, RunCount>,
 }
 
+/// The content of an entry.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LoggedChange {
+    /// The run must be compared.
+    Run(RunKey),
+    /// The remote cluster sent the change. The run must be compared only if that cluster may have
+    /// lost the change since.
+    Received(RunKey),
+    /// The number of runs changed.
+    Count(NamespaceId, RunCount),
+}
+
+/// The part of a log that its reader may still need.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LogCheckpoint {
+    /// The last position of each owner, newest first.
+    pub ends: Vec<LogPosition>,
+    /// Entries up to this number are missing.
+    pub trimmed: u64,
+    /// The namespaces whose changes are logged.
+    pub namespaces: Arc<BTreeSet<NamespaceId>>,
+    /// The entries and their numbers.
+    pub entries: Vec<(u64, LoggedChange)>,
+}
+
 /// The changed runs of a shard, in the order of their last change.
 pub struct ChangeLog {
     id: u64,
+    /// The last position of each earlier owner, newest first.
+    earlier: Vec<LogPosition>,
     /// Only grows, so that a reader with an outdated list cannot hide changes from another reader.
     namespaces: LoggedNamespaces,
     capacity: usize,
@@ -90,8 +130,10 @@ pub struct ChangeLog {
     last: u64,
     /// Entries up to this number may be gone.
     trimmed: u64,
+    /// The position that the reader has stored.
+    stored: u64,
     entries: BTreeMap<u64, Entry>,
-    /// The number of each run's newest entry.
+    /// The number of each run's newest entry of this owner.
     newest: HashMap<RunKey, u64>,
 }
 
@@ -99,12 +141,7 @@ struct Entry {
     /// The times of the first and the last change that the entry stands for.
     first: Instant,
     last: Instant,
-    change: Change,
-}
-
-enum Change {
-    Run(RunKey),
-    Count(NamespaceId, RunCount),
+    change: LoggedChange,
 }
 
 impl std::ops::AddAssign for RunCount {
@@ -119,14 +156,57 @@ impl ChangeLog {
     pub fn new(id: u64, now: Instant) -> Self {
         Self {
             id,
+            earlier: Vec::new(),
             namespaces: LoggedNamespaces::default(),
             capacity: 0,
             last_read: now,
             last: 0,
             trimmed: 0,
+            stored: 0,
             entries: BTreeMap::new(),
             newest: HashMap::default(),
         }
+    }
+
+    /// Continues the previous owner's log under a new id. No run may have changed in between.
+    pub fn resume(id: u64, checkpoint: LogCheckpoint, now: Instant) -> Self {
+        let entries = checkpoint.entries.into_iter().map(|(number, change)| {
+            let entry = Entry {
+                first: now,
+                last: now,
+                change,
+            };
+            (number, entry)
+        });
+        Self {
+            namespaces: LoggedNamespaces {
+                ids: checkpoint.namespaces,
+                fingerprint: 0,
+            },
+            capacity: CAPACITY_UNTIL_READ,
+            last: checkpoint.ends.first().map_or(0, |end| end.position),
+            trimmed: checkpoint.trimmed,
+            entries: entries.collect(),
+            earlier: checkpoint.ends,
+            ..Self::new(id, now)
+        }
+    }
+
+    /// Returns what the next owner needs to continue the log, or `None` if that is too much.
+    pub fn into_checkpoint(mut self) -> Option<LogCheckpoint> {
+        let trimmed = self.trimmed.max(self.stored);
+        let needed = self.entries.split_off(&(trimmed + 1));
+        let end = LogPosition {
+            log_id: self.id,
+            position: self.last,
+        };
+        let ends = [end].into_iter().chain(self.earlier).take(OWNERS_MAX);
+        (needed.len() <= CHECKPOINT_ENTRIES_MAX).then(|| LogCheckpoint {
+            ends: ends.collect(),
+            trimmed,
+            namespaces: self.namespaces.ids,
+            entries: needed.into_iter().map(|(n, e)| (n, e.change)).collect(),
+        })
     }
 
     /// Whether the log has had no reader for so long that it should be dropped.
@@ -141,20 +221,28 @@ impl ChangeLog {
 
     /// Logs a durable change of a run.
     pub fn append_run(&mut self, key: &RunKey, now: Instant) {
-        let mut first = now;
-        if let Some(previous) = self.newest.insert(key.clone(), self.last + 1)
-            && let Some(entry) = self.entries.get(&previous)
-            && now < entry.first + DEFER_MAX
-        {
-            first = entry.first;
-            self.entries.remove(&previous);
+        let first = self.supersede(key, now).map_or(now, |entry| entry.first);
+        self.append(LoggedChange::Run(key.clone()), first, now);
+    }
+
+    /// Logs a durable change of a run that the remote cluster sent.
+    pub fn append_received(&mut self, key: &RunKey, now: Instant) {
+        match self.supersede(key, now) {
+            Some(entry) => self.append(entry.change, entry.first, now),
+            None => self.append(LoggedChange::Received(key.clone()), now, now),
         }
-        self.append(Change::Run(key.clone()), first, now);
+    }
+
+    /// Removes the run's newest entry, if the entry that is appended next can stand for it.
+    fn supersede(&mut self, key: &RunKey, now: Instant) -> Option<Entry> {
+        let previous = self.newest.insert(key.clone(), self.last + 1)?;
+        let is_recent = now < self.entries.get(&previous)?.first + DEFER_MAX;
+        is_recent.then(|| self.entries.remove(&previous))?
     }
 
     /// Logs that runs were created, closed or deleted.
     pub fn append_count(&mut self, namespace_id: &NamespaceId, count: RunCount, now: Instant) {
-        self.append(Change::Count(namespace_id.clone(), count), now, now);
+        self.append(LoggedChange::Count(namespace_id.clone(), count), now, now);
     }
 
     /// Reads the next entries whose runs have been quiet for a while. A repeated read returns the
@@ -163,44 +251,60 @@ impl ChangeLog {
         self.last_read = now;
         self.capacity = read.capacity;
         self.cover(&read.namespaces);
+        if read.recheck_received {
+            for entry in self.entries.values_mut() {
+                if let LoggedChange::Received(key) = &entry.change {
+                    entry.change = LoggedChange::Run(key.clone());
+                }
+            }
+        }
         let mut page = LogPage {
-            through: read.after,
+            through: LogPosition {
+                log_id: self.id,
+                ..read.after
+            },
             ..LogPage::default()
         };
         if !self.has_all_after(read.after) {
             page.is_lost = true;
-            page.through = LogPosition {
-                log_id: self.id,
-                position: self.last,
-            };
+            page.through.position = self.last;
             return page;
         }
+        let inherited = self.earlier.first().map_or(0, |end| end.position);
         let unread = self.entries.range(read.after.position + 1..);
         for (index, (number, entry)) in unread.enumerate() {
-            if now < entry.last + QUIET_PERIOD {
+            let is_own = inherited < *number;
+            if is_own && now < entry.last + QUIET_PERIOD {
                 let recent = self.entries.range(*number..).map(|(_, entry)| entry.first);
                 page.unread_age = now - recent.min().unwrap_or(now);
                 break;
             }
             if index == read.limit {
                 page.more = true;
-                page.unread_age = now - entry.last + DEFER_MAX;
+                page.unread_age = match is_own {
+                    true => now - entry.last + DEFER_MAX,
+                    false => UNKNOWN_AGE,
+                };
                 break;
             }
             page.through.position = *number;
             match &entry.change {
-                Change::Run(key) => page.runs.push(key.clone()),
-                Change::Count(id, count) => *page.counts.entry(id.clone()).or_default() += *count,
+                LoggedChange::Run(key) => page.runs.push(key.clone()),
+                LoggedChange::Received(_) => {}
+                LoggedChange::Count(id, count) => {
+                    *page.counts.entry(id.clone()).or_default() += *count
+                }
             }
         }
-        if read.stored.log_id == self.id {
-            self.trim(read.stored.position.min(read.after.position), now);
+        if self.is_own_position(read.stored) {
+            self.stored = read.stored.position.min(read.after.position);
+            self.trim(self.stored, now);
         }
         page
     }
 
-    /// Returns all changes of a namespace after a position, including the newest. Returns `None`
-    /// if the log does not have all of them.
+    /// Returns all changes of a namespace after a position, including the newest and the received
+    /// ones. Returns `None` if the log does not have all of them.
     pub fn changes_after(
         &self,
         namespace_id: &NamespaceId,
@@ -212,8 +316,12 @@ impl ChangeLog {
         let (mut runs, mut total) = (Vec::new(), RunCount::default());
         for (_, entry) in self.entries.range(after.position + 1..) {
             match &entry.change {
-                Change::Run(key) if key.namespace_id == *namespace_id => runs.push(key),
-                Change::Count(id, count) if id == namespace_id => total += *count,
+                LoggedChange::Run(key) | LoggedChange::Received(key)
+                    if key.namespace_id == *namespace_id =>
+                {
+                    runs.push(key)
+                }
+                LoggedChange::Count(id, count) if id == namespace_id => total += *count,
                 _ => {}
             }
         }
@@ -221,7 +329,12 @@ impl ChangeLog {
     }
 
     fn has_all_after(&self, after: LogPosition) -> bool {
-        after.log_id == self.id && (self.trimmed..=self.last).contains(&after.position)
+        self.is_own_position(after) && (self.trimmed..=self.last).contains(&after.position)
+    }
+
+    fn is_own_position(&self, at: LogPosition) -> bool {
+        let is_within = |end: &LogPosition| at.log_id == end.log_id && at.position <= end.position;
+        at.log_id == self.id || self.earlier.iter().any(is_within)
     }
 
     fn cover(&mut self, wanted: &LoggedNamespaces) {
@@ -238,7 +351,7 @@ impl ChangeLog {
         };
     }
 
-    fn append(&mut self, change: Change, first: Instant, last: Instant) {
+    fn append(&mut self, change: LoggedChange, first: Instant, last: Instant) {
         self.last += 1;
         let entry = Entry {
             first,
@@ -265,7 +378,7 @@ impl ChangeLog {
             return;
         };
         self.trimmed = number;
-        if let Change::Run(key) = entry.change
+        if let LoggedChange::Run(key) | LoggedChange::Received(key) = entry.change
             && self.newest.get(&key) == Some(&number)
         {
             self.newest.remove(&key);

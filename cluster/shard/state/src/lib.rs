@@ -27,7 +27,10 @@ mod wait_list;
 mod write;
 
 pub use attempts::{Attempts, FIRST_PAUSE};
-pub use change_log::{ChangeLog, LogPage, LogPosition, LogRead, LoggedNamespaces, RunCount};
+pub use change_log::{
+    ChangeLog, LogCheckpoint, LogPage, LogPosition, LogRead, LoggedChange, LoggedNamespaces,
+    RunCount,
+};
 pub use changes::{ChangedRuns, Changes};
 pub use event_cache::{Budget, EventCache, HistoryBatch};
 pub use headroom::Headroom;

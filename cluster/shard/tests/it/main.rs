@@ -1,6 +1,7 @@
 //! The kernel over the memory store, with faults injected between them.
 
 mod attribute_backfill;
+mod checkpoints;
 mod commits;
 mod dlq;
 mod faults;

@@ -13,7 +13,7 @@ use schema_store::Store;
 use crate::world::{NS, World, namespace, quick, replicated, until};
 
 /// A process of the cluster; its registry is `fixed`, or reads the store once at the start and when asked to.
-async fn process(id: &str, base: &Store, fixed: Option<Namespace>) -> World {
+pub async fn process(id: &str, base: &Store, fixed: Option<Namespace>) -> World {
     let env = Env::system();
     let at = ([127, 0, 0, 1], 0).into();
     let join = Join {
@@ -60,12 +60,12 @@ async fn process(id: &str, base: &Store, fixed: Option<Namespace>) -> World {
     )
 }
 
-fn owned(world: &World) -> BTreeSet<ShardId> {
+pub fn owned(world: &World) -> BTreeSet<ShardId> {
     world.shards.owned().iter().map(|s| s.id()).collect()
 }
 
 /// Returns when all shards are shared out between the two, and none moves any more.
-async fn shared(a: &World, b: &World) {
+pub async fn shared(a: &World, b: &World) {
     until("both own some, and none is owned twice", || {
         let (a, b) = (owned(a), owned(b));
         !b.is_empty() && a.is_disjoint(&b) && a.len() + b.len() == 16

@@ -182,6 +182,7 @@ impl Applier {
         // Without events to reapply, a recovering cluster drops a losing copy during its write
         // pause, before that copy's tasks can run.
         let is_write = plan.choice != Choice::Automatic || !plan.missing.is_empty();
+        let removal = shard.begin_removal();
         let committed = if is_active && is_write {
             shard.transact(id, workflow_id, stage).await
         } else {
@@ -196,6 +197,7 @@ impl Applier {
             activities,
         }) = committed.map_err(|error| status::txn(error, key))?
         else {
+            removal.finish_without_loss();
             return Ok(false);
         };
         let replaced = &self.deps().repairs.replaced;
@@ -207,9 +209,11 @@ impl Applier {
             && let Err(error) = source.resend_activities(&activities).await
         {
             // The active cluster's stored result still counts the dropped state as verified.
-            shard.renew_instance_id();
+            removal.finish_with_loss();
             tracing::warn!(run = %key, %error,
                 "cannot request the activity state of a replaced run; verification will resend it");
+        } else {
+            removal.finish_without_loss();
         }
         for lost in to_reapply {
             let key = RunKey {

@@ -85,6 +85,7 @@ impl ReplicationHost {
             .await?;
         Ok(CompareRunsResponse {
             differences: found.into_iter().flatten().collect(),
+            instance_ids: vec![shard.instance_id()],
             ..Default::default()
         })
     }

@@ -162,7 +162,22 @@ impl Check {
             },
             ..Default::default()
         };
-        self.send_compare(request).await
+        let response = self.send_compare(request).await?;
+        let is_accepted = |id| self.instance_ids.is_empty() || self.instance_ids.contains(id);
+        if !response.instance_ids.iter().all(is_accepted) {
+            let text = format!("cluster {} reloaded a shard during the comparison", self.to);
+            return Err(ComparisonError::Interrupted(text));
+        }
+        Ok(response)
+    }
+
+    /// Makes comparisons fail if a shard of the target responds under another instance id.
+    ///
+    /// A stored result must rest only on the instances that it names. A later instance can be lost
+    /// in a restore, after which the target would still continue from a named one.
+    pub(crate) fn against_instances(mut self, ids: &[u64]) -> Self {
+        self.instance_ids = ids.into();
+        self
     }
 
     async fn send_compare(

@@ -1,7 +1,7 @@
 //! Starts a comparison from the stored verification result, so that it reads only the runs that
 //! have changed since, the runs that were still pending, and the shards whose changes are unknown.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 use cluster_runtime::Settings;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -10,14 +10,17 @@ use proto_messages::meridian::{
     record::v1::{VerificationNamespace, VerificationShard},
     replication::v1::{
         ChangeLogPosition, ListChangedRunsRequest, ListChangedRunsResponse, RunStanding,
+        ShardProgress,
     },
 };
+use tokio::time::Instant;
 
 use super::{Check, ComparisonError, Key, PAGE, Place, here};
 use crate::{progress, results::VerificationStore, settings::MIN_RUNS};
 
 /// Shards that are called concurrently.
 const CONCURRENCY: usize = 32;
+const SHARD_MOVE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What a comparison is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -106,7 +109,7 @@ impl Check {
         };
         let (local, remote) = tokio::join!(
             progress::of_shards(&self.shards, &self.to),
-            self.remote_progress()
+            self.settled_remote_progress()
         );
         let remote = remote?;
         if local.iter().any(|shard| shard.needs_resync)
@@ -127,6 +130,19 @@ impl Check {
             positions: results.record.shards.clone(),
             stale_shards,
         }))
+    }
+
+    /// Waits briefly for shards of the target that are changing owners, because a shard that does
+    /// not respond must be compared in full.
+    async fn settled_remote_progress(&self) -> Result<Vec<ShardProgress>, ComparisonError> {
+        let deadline = Instant::now() + SHARD_MOVE_TIMEOUT;
+        loop {
+            let shards = self.remote_progress().await?;
+            if shards.iter().all(|shard| shard.instance_id != 0) || Instant::now() >= deadline {
+                return Ok(shards);
+            }
+            tokio::time::sleep(SHARD_MOVE_TIMEOUT / 20).await;
+        }
     }
 
     /// Starts this comparison's watch on every shard. Returns the shards that have changes.

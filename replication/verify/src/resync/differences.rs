@@ -74,7 +74,7 @@ impl Verifier {
             let Some(state) = self.namespaces.get(&id).filter(|state| state.is_started) else {
                 continue;
             };
-            let check = self.context.check(&state.namespace, &self.cluster);
+            let check = self.check(state);
             work.push(match source {
                 Source::Changes => (id, keys, check),
                 Source::Pass(_) => (id, keys, check.in_background()),
@@ -121,11 +121,7 @@ impl Verifier {
         for (id, state) in &self.namespaces {
             let due = self.due_runs(state);
             if !due.plain.is_empty() || !due.scrubbed.is_empty() {
-                work.push((
-                    id.clone(),
-                    due,
-                    self.context.check(&state.namespace, &self.cluster),
-                ));
+                work.push((id.clone(), due, self.check(state)));
             }
         }
         let results = stream::iter(work)
@@ -146,6 +142,11 @@ impl Verifier {
             }
             self.namespaces.insert(id, state);
         }
+    }
+
+    fn check(&self, state: &NamespaceState) -> Check {
+        let check = self.context.check(&state.namespace, &self.cluster);
+        check.against_instances(&self.record.remote_instance_ids)
     }
 
     fn due_runs(&self, state: &NamespaceState) -> Due {

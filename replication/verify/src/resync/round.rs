@@ -31,6 +31,8 @@ use crate::{
 /// The log entries that one round reads from all shards together, and at least from each.
 const ENTRIES_PER_ROUND: u32 = 8_000;
 const ENTRIES_PER_SHARD_MIN: u32 = 20;
+/// The logs return no change that is younger than this.
+const LOG_DELAY: Duration = Duration::from_secs(3);
 /// How often a cluster that does not report its progress is asked again.
 const REPROBE_EVERY: Duration = Duration::from_secs(30);
 
@@ -75,7 +77,7 @@ impl Verifier {
         let remote = self.probe_remote().await?;
         self.check_namespaces().await;
         let limit = self.read_limit();
-        let changes = self.poll_logs(limit).await;
+        let changes = self.read_changes(limit, &remote, began).await;
         let local = progress::of_polled(&changes);
         self.drive_backfills(local.iter().any(|shard| shard.needs_resync));
         require_all(&self.context.deps.remotes.clusters().current_name(), &local)?;
@@ -153,20 +155,49 @@ impl Verifier {
         (ENTRIES_PER_ROUND / shard_count).max(ENTRIES_PER_SHARD_MIN)
     }
 
-    async fn poll_logs(&self, limit: u32) -> Vec<ShardChanges> {
+    /// Reads the logs, given the remote shards as they were shortly after `probed`.
+    ///
+    /// Changes that came from the remote cluster are skipped only if its known instances outlived
+    /// them. Otherwise their sender may be an instance that was never probed and was lost in a
+    /// restore.
+    async fn read_changes(
+        &self,
+        limit: u32,
+        remote: &[ShardProgress],
+        probed: Instant,
+    ) -> Vec<ShardChanges> {
+        let mut pairs = remote.iter().zip(&self.record.remote_instance_ids);
+        if !pairs.any(|(shard, known)| shard.earlier_instance_ids.contains(known)) {
+            let changes = self.poll_logs(self.poll_request(limit)).await;
+            if probed.elapsed() < LOG_DELAY {
+                return changes;
+            }
+        }
+        let request = PollShardChangesRequest {
+            recheck_received: true,
+            ..self.poll_request(limit)
+        };
+        self.poll_logs(request).await
+    }
+
+    async fn poll_logs(&self, request: PollShardChangesRequest) -> Vec<ShardChanges> {
+        progress::poll(&self.context.deps.shards, request).await
+    }
+
+    fn poll_request(&self, limit: u32) -> PollShardChangesRequest {
         let to_wire = |shard: &VerificationShard| ChangeLogPosition {
             log_id: shard.log_id,
             position: shard.position,
         };
-        let request = PollShardChangesRequest {
+        PollShardChangesRequest {
             remote_cluster: self.cluster.to_string(),
             progress_only: false,
             namespace_ids: self.namespaces.keys().map(ToString::to_string).collect(),
             positions: self.record.shards.iter().map(to_wire).collect(),
             stored_positions: self.saved.shards.iter().map(to_wire).collect(),
             limit,
-        };
-        progress::poll(&self.context.deps.shards, request).await
+            recheck_received: false,
+        }
     }
 
     /// Takes the new positions, and schedules a rescan of the shards whose changes are unknown.

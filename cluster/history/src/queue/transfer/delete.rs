@@ -42,11 +42,14 @@ pub async fn requested(
             outcome => return outcome,
         }
     }
+    let removal = shard.begin_removal();
     let outcome = remove(shard, &task.run, Cause::Asked).await;
     let is_active = mode == ExecutionMode::Active && failover_version() == version_before;
-    if !is_active && matches!(outcome, Outcome::Done) {
+    if is_active {
+        removal.finish_without_loss();
+    } else if matches!(outcome, Outcome::Done) {
         // The active cluster may keep the run, and its verification result counts this copy.
-        shard.renew_instance_id();
+        removal.finish_with_loss();
     }
     outcome
 }

@@ -3,7 +3,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use cluster_shard_state::{ChangeLog, LogPage, LogPosition, LogRead, LoggedNamespaces, RunCount};
+use cluster_shard_state::{
+    ChangeLog, LogCheckpoint, LogPage, LogPosition, LogRead, LoggedNamespaces, RunCount,
+};
 use proto_ids::{NamespaceId, RunKey};
 
 const ID: u64 = 7;
@@ -156,4 +158,86 @@ fn a_reader_with_an_outdated_list_does_not_stop_the_logging_of_a_namespace() {
     log.read(1);
     let covered = ["ns", "other", "local"].map(|id| log.log.covers(&id.into()));
     assert_eq!(covered, [true, true, false]);
+}
+
+impl Fixture {
+    fn checkpoint(&mut self) -> Option<LogCheckpoint> {
+        std::mem::replace(&mut self.log, ChangeLog::new(1, self.start)).into_checkpoint()
+    }
+
+    fn change_owner(&mut self, id: u64) {
+        self.log = ChangeLog::resume(id, self.checkpoint().unwrap(), self.start);
+    }
+
+    fn receive(&mut self, run: &str, second: u64) {
+        let now = self.start + Duration::from_secs(second);
+        self.log.append_received(&RunKey::new("ns", "wf", run), now);
+    }
+}
+
+#[test]
+fn the_next_owners_continue_after_the_stored_position() {
+    let mut log = Fixture::new(100);
+    log.change("compared", 1);
+    assert_eq!(log.runs(5), ["compared"]);
+    log.change("unread", 6);
+    assert_eq!(log.runs(7), [""; 0]);
+    log.change_owner(8);
+    log.change_owner(9);
+    log.change("new", 0);
+    assert_eq!(
+        (log.changes_after(ID, 0), log.changes_after(ID, 1)),
+        (None, Some(2))
+    );
+    assert_eq!(log.runs(0), ["unread"]);
+    assert_eq!(log.runs(3), ["new"]);
+}
+
+#[test]
+fn an_unread_entry_of_an_earlier_owner_may_have_any_age() {
+    let mut log = Fixture::new(100);
+    log.change("a", 1);
+    log.change_owner(8);
+    log.change("a", 0);
+    log.read.limit = 0;
+    let year = Duration::from_secs(365 * 86_400);
+    assert!(log.read(1).unread_age > year);
+}
+
+#[test]
+fn a_checkpoint_that_is_restored_does_not_continue_the_lost_owners_log() {
+    let mut log = Fixture::new(100);
+    let backup = log.checkpoint().unwrap();
+    log.log = ChangeLog::resume(8, backup.clone(), log.start);
+    log.change("lost", 0);
+    assert_eq!(log.runs(5), ["lost"]);
+    log.log = ChangeLog::resume(9, backup, log.start);
+    log.change("same number", 6);
+    assert!(log.read(10).is_lost);
+}
+
+#[test]
+fn a_checkpoint_has_at_most_20_000_entries() {
+    for (entries, fits) in [(20_000, true), (20_001, false)] {
+        let mut log = Fixture::new(30_000);
+        (0..entries).for_each(|n| log.change(&n.to_string(), 1));
+        assert_eq!(log.checkpoint().is_some(), fits);
+    }
+}
+
+#[test]
+fn received_changes_are_read_only_on_request_and_hide_no_local_change() {
+    let mut log = Fixture::new(100);
+    log.receive("skipped", 1);
+    log.change("local", 1);
+    log.receive("local", 2);
+    assert_eq!(log.changes_after(ID, 0), Some(2));
+    assert_eq!(log.runs(5), ["local"]);
+
+    log.receive("rechecked", 6);
+    log.read.recheck_received = true;
+    assert_eq!(log.runs(6), [""; 0]);
+    log.read.recheck_received = false;
+    log.receive("rechecked", 7);
+    assert_eq!(log.runs(10), ["rechecked"]);
 }
