@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::{process::isolated, processes::ports};
 
 async fn bench(port: u16, dir: &std::path::Path) -> std::process::Output {
-    let line = "bench-failover --runs 5,20 --repeat 1 --rest 100ms --wait 60s --skip-verification";
+    let line = "bench-failover --runs 5,20 --repeat 1 --settle 0s --rest 100ms --wait 60s --skip-verification";
     let mut command = isolated(env!("CARGO_BIN_EXE_meridian"));
     command.args(line.split(' ')).arg("--dir").arg(dir);
     command.args(["--port-base", &port.to_string(), "--output", "json"]);
@@ -27,7 +27,7 @@ async fn failover_bench_times_every_command_and_deletes_its_data() {
     );
     for size in sizes {
         let commands = size["commands"].as_array().expect("commands");
-        assert_eq!(commands.len(), 6, "{size}");
+        assert_eq!(commands.len(), 9, "{size}");
         let is_timed = |command: &Value| command["seconds"][0].as_f64() > Some(0.0);
         assert!(commands.iter().all(is_timed), "{size}");
     }

@@ -31,6 +31,7 @@ use results::{FailoverBench, SizeResult, Timing};
 /// Concurrent start requests. They fill the server's commit batches.
 const CONCURRENT_STARTS: usize = 256;
 const CONNECTIONS: usize = 4;
+const DRY_RUN: &str = "namespace failover --to east --dry-run";
 /// The interval between polls for a verification result.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a start is retried while the server is overloaded.
@@ -50,6 +51,10 @@ pub struct FailoverBenchArgs {
     /// Duration of the measurement of CPU use at rest.
     #[arg(long, default_value = "60s", value_parser = proto_ids::duration_argument)]
     pub rest: Duration,
+    /// Time between the last start and the measurement of CPU use. A standby rewrites each waiting
+    /// task once, two minutes after it was created.
+    #[arg(long, default_value = "150s", value_parser = proto_ids::duration_argument)]
+    pub settle: Duration,
     /// Longest wait for replication to catch up, and for a verification result.
     #[arg(long, default_value = "1h", value_parser = proto_ids::duration_argument)]
     pub wait: Duration,
@@ -101,7 +106,7 @@ pub fn run(args: FailoverBenchArgs) -> LocalBoxFuture<'static, anyhow::Result<Ex
 }
 
 async fn measure(args: &FailoverBenchArgs, sizes: &mut Vec<SizeResult>) -> anyhow::Result<()> {
-    let pair = Pair::start(args).await?;
+    let mut pair = Pair::start(args).await?;
     let mut opened = 0;
     for &runs in &args.runs {
         let started = Instant::now();
@@ -110,15 +115,20 @@ async fn measure(args: &FailoverBenchArgs, sizes: &mut Vec<SizeResult>) -> anyho
         let open_seconds = started.elapsed().as_secs_f64();
         let started = Instant::now();
         wait_until_ready(args, &pair.west).await?;
+        let waited = started.elapsed();
+        let progress = Progress::new("waiting for the clusters to settle".to_owned());
+        tokio::time::sleep(args.settle.saturating_sub(waited)).await;
+        drop(progress);
         sizes.push(SizeResult {
             open_runs: runs,
             open_seconds,
-            wait_seconds: started.elapsed().as_secs_f64(),
+            wait_seconds: waited.as_secs_f64(),
             rest_cpu_percent: rest_cpu_percent(&pair, args.rest).await,
             commands: Vec::new(),
         });
         let last = sizes.len() - 1;
         time_commands(args, &pair, &mut sizes[last].commands).await?;
+        time_after_restart(args, &mut pair, &mut sizes[last].commands).await?;
     }
     Ok(())
 }
@@ -232,7 +242,6 @@ async fn time_commands(
     timings: &mut Vec<Timing>,
 ) -> anyhow::Result<()> {
     let (west, east) = (&pair.west, &pair.east);
-    let dry_run = "namespace failover --to east --dry-run";
     let read_only = [
         ("replication status", west, "replication status"),
         (
@@ -241,7 +250,7 @@ async fn time_commands(
             "replication status",
         ),
         ("preflight", east, "preflight --to east"),
-        ("failover --dry-run", east, dry_run),
+        ("failover --dry-run", east, DRY_RUN),
     ];
     let mut progress = Progress::new("timing commands".to_owned());
     for (name, cluster, command) in read_only {
@@ -257,16 +266,54 @@ async fn time_commands(
     timings.extend(["switchover", "switchover back"].map(Timing::new));
     for _ in 0..args.repeat {
         for (at, from, to) in [(first, west, east), (first + 1, east, west)] {
-            let command = format!("namespace switchover --to {}", to.name);
-            let outcome = from.run(&command).await?;
-            timings[at].add(&outcome);
-            ensure!(
-                outcome.exit_code == Some(0),
-                "`meridian {command}` failed: {}",
-                outcome.text
-            );
-            wait_until_ready(args, to).await?;
+            switch_over(args, from, to, &mut timings[at]).await?;
         }
     }
     Ok(())
+}
+
+/// Appends a timing for each command as the first one after both clusters have restarted.
+async fn time_after_restart(
+    args: &FailoverBenchArgs,
+    pair: &mut Pair,
+    timings: &mut Vec<Timing>,
+) -> anyhow::Result<()> {
+    let _progress = Progress::new("timing commands after restarts".to_owned());
+    let first = timings.len();
+    let names = [
+        "replication status, after a restart",
+        "failover --dry-run, after a restart",
+        "switchover, after a restart",
+    ];
+    timings.extend(names.map(Timing::new));
+    for _ in 0..args.repeat {
+        pair.restart(args).await?;
+        timings[first].add(&pair.west.run("replication status").await?);
+        wait_until_ready(args, &pair.west).await?;
+        pair.restart(args).await?;
+        timings[first + 1].add(&pair.east.run(DRY_RUN).await?);
+        wait_until_ready(args, &pair.west).await?;
+        pair.restart(args).await?;
+        switch_over(args, &pair.west, &pair.east, &mut timings[first + 2]).await?;
+        switch_over(args, &pair.east, &pair.west, &mut Timing::new("back")).await?;
+    }
+    Ok(())
+}
+
+/// Times a switchover, and waits until the clusters are ready again.
+async fn switch_over(
+    args: &FailoverBenchArgs,
+    from: &Cluster,
+    to: &Cluster,
+    timing: &mut Timing,
+) -> anyhow::Result<()> {
+    let command = format!("namespace switchover --to {}", to.name);
+    let outcome = from.run(&command).await?;
+    timing.add(&outcome);
+    ensure!(
+        outcome.exit_code == Some(0),
+        "`meridian {command}` failed: {}",
+        outcome.text
+    );
+    wait_until_ready(args, to).await
 }

@@ -21,12 +21,13 @@ const PORT_STEP: u16 = 100;
 /// The end of the last line that `meridian up` prints when the clusters are connected.
 const READY_LINE: &str = "Ctrl-C drains and stops";
 const START_TIMEOUT: Duration = Duration::from_secs(60);
+const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Dropping the pair kills both clusters, then deletes their data.
 pub(super) struct Pair {
     pub west: Cluster,
     pub east: Cluster,
-    _data: TempDir,
+    data: TempDir,
 }
 
 pub(super) struct Cluster {
@@ -58,14 +59,24 @@ impl Pair {
         connect_clusters(args, data.path()).await?;
         let west = Cluster::start(args, data.path(), "west", args.port_base)?;
         let east = Cluster::start(args, data.path(), "east", args.port_base + PORT_STEP)?;
-        let mut pair = Self {
-            west,
-            east,
-            _data: data,
-        };
-        pair.west.wait_until_serving().await?;
-        pair.east.wait_until_serving().await?;
+        let mut pair = Self { west, east, data };
+        pair.wait_until_serving().await?;
         Ok(pair)
+    }
+
+    /// Stops both clusters gracefully, starts them again, and returns as soon as they serve.
+    pub(super) async fn restart(&mut self, args: &FailoverBenchArgs) -> anyhow::Result<()> {
+        self.west.stop().await?;
+        self.east.stop().await?;
+        let data = self.data.path();
+        self.west = Cluster::start(args, data, "west", args.port_base)?;
+        self.east = Cluster::start(args, data, "east", args.port_base + PORT_STEP)?;
+        self.wait_until_serving().await
+    }
+
+    async fn wait_until_serving(&mut self) -> anyhow::Result<()> {
+        self.west.wait_until_serving().await?;
+        self.east.wait_until_serving().await
     }
 }
 
@@ -103,6 +114,24 @@ impl Cluster {
                 outcome.text
             );
             tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    }
+
+    async fn stop(&mut self) -> anyhow::Result<()> {
+        drop(self.process.0.stdin.take());
+        let started = Instant::now();
+        loop {
+            if let Some(status) = self.process.0.try_wait()? {
+                ensure!(
+                    status.success(),
+                    "cluster {} stopped with {status}",
+                    self.name
+                );
+                return Ok(());
+            }
+            let is_in_time = started.elapsed() < STOP_TIMEOUT;
+            ensure!(is_in_time, "cluster {} did not stop", self.name);
+            tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
 
