@@ -1,5 +1,6 @@
 //! Changes namespaces: reads, lets the rules decide, and writes by compare-and-set on the store's counter
-//! together with the message to other clusters. When others write meanwhile it reads again.
+//! together with the message to other clusters. The writes of one process take turns, and a write
+//! that another process overtakes reads again.
 //!
 //! Changes that operators ask for are in the audit log by the calls that bring them. Those that the server makes by itself,
 //! and those that it takes over from other clusters, are put there by [`Manager::acting`].
@@ -35,11 +36,14 @@ mod deployments;
 mod endpoints;
 mod master;
 mod merging;
+mod turns;
 
 use acting::Acting;
+use turns::Turns;
 
-/// Tries of a write that others keep overtaking.
-const TRIES: usize = 20;
+/// Tries of a write that other processes keep overtaking. There is no backoff: the winner has just
+/// finished, so this is the best moment for the next try.
+const TRIES: usize = 100;
 
 /// How long the system namespace keeps closed runs.
 const SYSTEM_RETENTION: std::time::Duration = std::time::Duration::from_secs(7 * 86_400);
@@ -62,6 +66,7 @@ struct ManagerInner {
     clusters: Clusters,
     audit: AuditLog,
     env: Env,
+    turns: Turns,
 }
 
 /// How an accepted change ended.
@@ -119,6 +124,7 @@ impl Manager {
             clusters,
             audit,
             env,
+            turns: Turns::default(),
         };
         Self(Arc::new(inner), None)
     }
@@ -262,7 +268,8 @@ impl Manager {
 
     async fn write(&self, request: &Request<'_>) -> Result<Changed, Refusal> {
         let mut begun = None;
-        let written = self.try_to_write(request, &mut begun).await;
+        let write = Box::pin(self.try_to_write(request, &mut begun));
+        let written = self.0.turns.write(write).await;
         let after = |changed: &Changed| match changed {
             Changed::Written(namespace) | Changed::Unchanged(namespace) => namespace.brief(),
             Changed::Ignored => String::new(),

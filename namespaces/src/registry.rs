@@ -178,10 +178,18 @@ impl Registry {
 
     /// Reads all rows now.
     pub async fn refresh(&self) -> Result<(), StoreError> {
+        self.refresh_unless(|_| false).await
+    }
+
+    /// Reads all rows, unless `is_fresh` accepts the counter value that the cache has reached.
+    async fn refresh_unless(&self, is_fresh: impl FnOnce(i64) -> bool) -> Result<(), StoreError> {
         let Some(store) = &self.0.store else {
             return Ok(());
         };
         let mut seen = self.0.refreshing.lock().await;
+        if is_fresh(*seen) {
+            return Ok(());
+        }
         let epoch = self.0.epoch.get();
         // The counter first: a write between the two readings is then read again next time.
         let version = store.namespace_version().await?;
@@ -256,11 +264,17 @@ impl Registry {
         let Some(store) = &self.0.store else {
             return Ok(());
         };
-        let seen = *self.0.refreshing.lock().await;
-        if full || store.namespace_version().await? != seen {
-            self.refresh().await?;
+        if full {
+            return self.refresh().await;
         }
-        Ok(())
+        let before = *self.0.refreshing.lock().await;
+        let stored = store.namespace_version().await?;
+        if stored == before {
+            return Ok(());
+        }
+        // Concurrent callers share one refresh. A counter that fell is always read again.
+        self.refresh_unless(|seen| before < stored && stored <= seen)
+            .await
     }
 
     async fn learn(

@@ -37,6 +37,7 @@ pub(crate) mod announce;
 mod drain;
 mod flip;
 pub(crate) mod forecast;
+mod undo;
 
 /// Most of the hold that is kept back for the flip itself.
 const FLIP_RESERVE_MAX: Duration = Duration::from_millis(250);
@@ -253,19 +254,21 @@ impl Run {
     }
 
     async fn hold_and_flip(&self, check: Option<&mut Check>) -> Result<SwitchoverResult, Stop> {
-        let (began, clock) = (self.now(), Instant::now());
+        let turn = self.deps.manager.handover_turn().await;
+        let clock = Instant::now();
         let held = self.hold().await?;
+        drop(turn);
         let deadline = clock + drain_within(self.max_pause, clock.elapsed());
         self.report(Step::Hold, "writes are paused".into(), None)
             .await;
         let drained = match self.drain(check, deadline).await {
             Ok(drained) => drained,
-            Err(reason) => return Err(self.undo(&held, began, reason).await),
+            Err(reason) => return Err(self.undo(&held, clock, reason).await),
         };
         let waited_for = drained.waited_for();
         let flipped = match self.flip(&held, drained).await {
             Ok(flipped) => flipped,
-            Err(reason) => return Err(self.undo(&held, began, reason).await),
+            Err(reason) => return Err(self.undo(&held, clock, reason).await),
         };
         self.report(
             Step::Flip,
@@ -329,38 +332,6 @@ impl Run {
                 _ => return Err(refused(refusal.to_string())),
             };
         }
-    }
-
-    async fn undo(&self, held: &Namespace, began: Timestamp, reason: String) -> Stop {
-        // Something else of the namespace may have changed under the same hold; that is why the flip is refused, then.
-        let stored = self.deps.manager.get(&self.namespace.name).await.ok();
-        let is_same = |now: &&Namespace| now.handover && now.handover_until == held.handover_until;
-        let held = stored.as_deref().filter(is_same).unwrap_or(held);
-        let wanted = Update {
-            replication: ReplicationChange {
-                handover: Some(false),
-                expected_version: Some(held.notification_version),
-                ..Default::default()
-            },
-            ..Default::default()
-        };
-        if let Err(refusal) = self.deps.manager.update(&self.namespace.name, wanted).await {
-            // Another process ended the hold, or the store is away and the reconciler will.
-            tracing::warn!(namespace = %self.namespace.name, %refusal, "cannot clear the handover state while \
-                rolling back the switchover; it expires at its deadline");
-        }
-        self.unfreeze().await;
-        let pause = self.now().since(began);
-        self.report(
-            Step::Rollback,
-            format!(
-                "writes resumed in the original cluster after {} ms",
-                pause.as_millis()
-            ),
-            None,
-        )
-        .await;
-        Stop::Undo(reason, pause)
     }
 
     /// Lifts the barrier on every shard. A shard that is missed lifts it by itself.

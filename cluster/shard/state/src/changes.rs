@@ -16,15 +16,15 @@ const FORGET_AFTER: Duration = Duration::from_secs(600);
 /// Changed runs that one watch keeps; with more it is forgotten and begins anew.
 const CHANGED_MAX: usize = 500_000;
 
-/// Watches at once on one shard; further ones do not begin.
+/// Concurrent watches of one namespace on one shard; further ones do not begin.
 const WATCHES_MAX: usize = 64;
 
-/// The watches of a shard's changes.
+/// The watches of a shard's changes, by namespace and name. A commit visits only those of its
+/// own namespace.
 #[derive(Default)]
-pub struct Changes(HashMap<String, Watch>);
+pub struct Changes(HashMap<NamespaceId, HashMap<String, Watch>>);
 
 struct Watch {
-    namespace_id: NamespaceId,
     began: Instant,
     polled: Instant,
     /// Number of the last change.
@@ -55,13 +55,13 @@ impl Changes {
 
     /// Notes that a commit of the run is durable.
     pub fn note(&mut self, key: &RunKey, now: Instant) {
-        self.0.retain(|_, watch| {
-            now < watch.polled + FORGET_AFTER && watch.numbers.len() < CHANGED_MAX
-        });
-        for watch in self.0.values_mut() {
-            if watch.namespace_id == key.namespace_id {
-                watch.note(key);
-            }
+        let Some(watches) = self.0.get_mut(&key.namespace_id) else {
+            return;
+        };
+        watches.retain(|_, watch| watch.is_kept(now));
+        watches.values_mut().for_each(|watch| watch.note(key));
+        if watches.is_empty() {
+            self.0.remove(&key.namespace_id);
         }
     }
 
@@ -74,18 +74,25 @@ impl Changes {
         runs: &[&RunKey],
         now: Instant,
     ) -> bool {
-        if self.0.len() >= WATCHES_MAX || self.0.contains_key(name) {
+        self.0.retain(|_, watches| {
+            watches.retain(|_, watch| watch.is_kept(now));
+            !watches.is_empty()
+        });
+        let watches = self.0.entry(id.clone()).or_default();
+        if watches.len() >= WATCHES_MAX || watches.contains_key(name) {
             return false;
         }
-        let mut watch = Watch::new(id.clone(), now);
+        let mut watch = Watch::new(now);
         runs.iter().for_each(|key| watch.note(key));
-        self.0.insert(name.to_owned(), watch);
+        watches.insert(name.to_owned(), watch);
         true
     }
 
     /// Ends a watch. When it began, if it lasted until now.
     pub fn end(&mut self, name: &str) -> Option<Instant> {
-        self.0.remove(name).map(|watch| watch.began)
+        let ended = self.0.values_mut().find_map(|watches| watches.remove(name));
+        self.0.retain(|_, watches| !watches.is_empty());
+        ended.map(|watch| watch.began)
     }
 
     /// Returns the runs of the namespace that changed after the look numbered `after`. The first call of a watch only
@@ -98,10 +105,8 @@ impl Changes {
         limit: usize,
         now: Instant,
     ) -> ChangedRuns {
-        let Some(watch) = self.0.get_mut(name).filter(|w| w.namespace_id == *id) else {
-            if self.0.len() < WATCHES_MAX {
-                self.0.insert(name.to_owned(), Watch::new(id.clone(), now));
-            }
+        let Some(watch) = self.0.get_mut(id).and_then(|watches| watches.get_mut(name)) else {
+            self.begin_with(id, name, &[], now);
             return ChangedRuns {
                 began: true,
                 ..ChangedRuns::default()
@@ -128,15 +133,18 @@ impl Changes {
 }
 
 impl Watch {
-    fn new(namespace_id: NamespaceId, now: Instant) -> Self {
+    fn new(now: Instant) -> Self {
         Self {
-            namespace_id,
             began: now,
             polled: now,
             last: 0,
             runs: BTreeMap::new(),
             numbers: HashMap::default(),
         }
+    }
+
+    fn is_kept(&self, now: Instant) -> bool {
+        now < self.polled + FORGET_AFTER && self.numbers.len() < CHANGED_MAX
     }
 
     fn note(&mut self, key: &RunKey) {

@@ -39,3 +39,13 @@ fn a_watch_tells_each_changed_run_once_per_look() {
         }
     });
 }
+
+#[test]
+fn the_limit_of_watches_applies_to_each_namespace() {
+    let (mut changes, now) = (Changes::default(), Instant::now());
+    let mut begin =
+        |id: &str, name: usize| changes.begin_with(&id.into(), &name.to_string(), &[], now);
+    assert!((0..64).all(|name| begin("busy", name)));
+    assert!(!begin("busy", 64));
+    assert!((100..1_100).all(|name| begin(&format!("ns-{name}"), name)));
+}
