@@ -3,10 +3,11 @@
 //! Each remote cluster has one record, the newest message of a queue. A record is consistent in
 //! itself, so it does not matter which worker wrote last.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use cluster_runtime::terminal::counted;
 use namespaces::{ClusterInfo, Clusters, Namespace};
+use parking_lot::Mutex;
 use proto_ids::{ClusterName, NamespaceId, Timestamp};
 use proto_messages::{
     Wire,
@@ -23,9 +24,13 @@ use proto_messages::{
     time,
 };
 use schema_store::{StoreError, queue::QueueStore};
+use tokio::time::Instant;
 
 /// A result that is older is not current.
 pub(crate) const CURRENT_WITHIN: Duration = Duration::from_secs(120);
+/// How long a decoded record is reused while no newer one is stored. A deletion or a database
+/// rollback does not show in the ids of the messages.
+const REUSED_WITHIN: Duration = Duration::from_millis(250);
 /// The most findings that are listed.
 const FINDINGS_MAX: usize = 100;
 /// The most requests that are read at once.
@@ -33,7 +38,18 @@ const REQUESTS_PAGE: usize = 100;
 
 /// Stores the verification records of this cluster. Cheap to clone.
 #[derive(Clone)]
-pub struct VerificationStore(Arc<dyn QueueStore>);
+pub struct VerificationStore {
+    queues: Arc<dyn QueueStore>,
+    /// A record grows with the namespaces, and a status command loads it once for each of them.
+    recent: Arc<Mutex<BTreeMap<ClusterName, RecentRecord>>>,
+}
+
+struct RecentRecord {
+    /// The id of its message.
+    id: i64,
+    read_at: Instant,
+    record: Arc<VerificationRecord>,
+}
 
 /// The stored results against one remote cluster.
 pub struct Results {
@@ -41,13 +57,16 @@ pub struct Results {
     to: ClusterName,
     /// This cluster, which may be recovering from a database rollback.
     own: Arc<ClusterInfo>,
-    pub(crate) record: VerificationRecord,
+    pub(crate) record: Arc<VerificationRecord>,
 }
 
 impl VerificationStore {
     /// Keeps the records in `queues`.
     pub fn new(queues: Arc<dyn QueueStore>) -> Self {
-        Self(queues)
+        Self {
+            queues,
+            recent: Arc::default(),
+        }
     }
 
     /// Loads the results against `cluster`. They are empty if the record is missing or unreadable,
@@ -61,23 +80,45 @@ impl VerificationStore {
             from: clusters.current_name(),
             to: cluster.clone(),
             own: clusters.current(),
-            record: VerificationRecord::default(),
+            record: Arc::default(),
         };
         let Some(remote) = clusters.get(cluster) else {
             return Ok(results);
         };
-        let queue = record_queue(cluster);
-        let last_id = self.0.queue_last_id(&queue).await?;
-        let newest = self
-            .0
-            .queue_read(&queue, (last_id - 1).max(0), 1)
-            .await?
-            .pop();
-        results.record = newest
-            .and_then(|message| VerificationRecord::from_wire(message.data).ok())
+        results.record = (self.newest(cluster).await?)
             .filter(|record| is_of_databases(record, &clusters.current(), &remote))
             .unwrap_or_default();
         Ok(results)
+    }
+
+    async fn newest(
+        &self,
+        cluster: &ClusterName,
+    ) -> Result<Option<Arc<VerificationRecord>>, StoreError> {
+        let (queue, read_at) = (record_queue(cluster), Instant::now());
+        let last_id = self.queues.queue_last_id(&queue).await?;
+        if let Some(recent) = self.recent.lock().get(cluster)
+            && recent.id == last_id
+            && recent.read_at.elapsed() < REUSED_WITHIN
+        {
+            return Ok(Some(recent.record.clone()));
+        }
+        let messages = self.queues.queue_read(&queue, (last_id - 1).max(0), 1);
+        let Some(message) = messages.await?.pop() else {
+            return Ok(None);
+        };
+        let record = VerificationRecord::from_wire(message.data)
+            .ok()
+            .map(Arc::new);
+        let recent = record.clone().map(|record| RecentRecord {
+            id: message.id,
+            read_at,
+            record,
+        });
+        self.recent
+            .lock()
+            .extend(recent.map(|recent| (cluster.clone(), recent)));
+        Ok(record)
     }
 
     /// Asks the worker that verifies against `cluster` for a full pass. Returns the request's id.
@@ -87,7 +128,9 @@ impl VerificationStore {
         namespace_id: &NamespaceId,
     ) -> Result<i64, StoreError> {
         let data = namespace_id.to_string().into();
-        self.0.queue_enqueue(&request_queue(cluster), data).await
+        self.queues
+            .queue_enqueue(&request_queue(cluster), data)
+            .await
     }
 
     pub(crate) async fn save(
@@ -96,15 +139,18 @@ impl VerificationStore {
         record: &VerificationRecord,
     ) -> Result<(), StoreError> {
         let queue = record_queue(cluster);
-        let id = self.0.queue_enqueue(&queue, record.to_wire()).await?;
-        self.0.queue_delete(&queue, 0, id - 1).await.map(drop)
+        let id = self.queues.queue_enqueue(&queue, record.to_wire()).await?;
+        self.queues.queue_delete(&queue, 0, id - 1).await.map(drop)
     }
 
     /// Deletes the record and all requests.
     pub(crate) async fn delete(&self, cluster: &ClusterName) -> Result<(), StoreError> {
         self.delete_requests(cluster, i64::MAX).await?;
         let queue = record_queue(cluster);
-        self.0.queue_delete(&queue, 0, i64::MAX).await.map(drop)
+        self.queues
+            .queue_delete(&queue, 0, i64::MAX)
+            .await
+            .map(drop)
     }
 
     pub(crate) async fn requests(
@@ -113,7 +159,7 @@ impl VerificationStore {
         after: i64,
     ) -> Result<Vec<(i64, NamespaceId)>, StoreError> {
         let queue = request_queue(cluster);
-        let messages = self.0.queue_read(&queue, after, REQUESTS_PAGE).await?;
+        let messages = self.queues.queue_read(&queue, after, REQUESTS_PAGE).await?;
         let requests = messages.iter();
         let requests = requests.map(|m| (m.id, NamespaceId::new(String::from_utf8_lossy(&m.data))));
         Ok(requests.collect())
@@ -125,7 +171,7 @@ impl VerificationStore {
         through: i64,
     ) -> Result<(), StoreError> {
         let queue = request_queue(cluster);
-        self.0.queue_delete(&queue, 0, through).await.map(drop)
+        self.queues.queue_delete(&queue, 0, through).await.map(drop)
     }
 }
 
@@ -268,6 +314,11 @@ impl Results {
         self.record.namespaces.get(id.as_str())
     }
 
+    /// The runs of all namespaces that have a result.
+    pub(crate) fn all_runs(&self) -> i64 {
+        self.record.namespaces.values().map(|n| n.runs.max(0)).sum()
+    }
+
     /// The pass over the shards whose changes are unknown.
     pub(crate) fn rescan(&self) -> Option<&VerificationPass> {
         let mut passes = self.record.passes.iter();
@@ -405,10 +456,10 @@ mod tests {
             from: ClusterName::new("west"),
             to: ClusterName::new("east"),
             own: Arc::default(),
-            record: VerificationRecord {
+            record: Arc::new(VerificationRecord {
                 save_time: NOW,
                 ..Default::default()
-            },
+            }),
         };
         let namespace = Namespace {
             id: NamespaceId::new("id"),
@@ -416,8 +467,14 @@ mod tests {
         };
         stored.failover_version = namespace.failover_version.get();
         change(&mut results, &mut stored);
-        results.record.namespaces.insert("id".to_owned(), stored);
+        record(&mut results)
+            .namespaces
+            .insert("id".to_owned(), stored);
         results.of(&namespace, Timestamp::from_nanos(NOW))
+    }
+
+    fn record(results: &mut Results) -> &mut VerificationRecord {
+        Arc::make_mut(&mut results.record)
     }
 
     fn pass(kind: PassKind) -> VerificationPass {
@@ -438,7 +495,7 @@ mod tests {
     fn a_failing_comparison_or_a_rollback_makes_a_recent_result_stale() {
         assert!(result(|_, _| ()).is_current);
         for found in [
-            result(|results, _| results.record.error = "cause".into()),
+            result(|results, _| record(results).error = "cause".into()),
             result(|_, stored| stored.error = "cause".into()),
             result(|_, stored| stored.remote_rollback = "cause".into()),
         ] {
@@ -469,13 +526,13 @@ mod tests {
     fn passes_show_their_progress_while_the_worker_runs() {
         let rescan = |save_time| {
             result(|results, _| {
-                results.record.save_time = save_time;
-                results.record.passes.push(pass(PassKind::Rescan));
+                record(results).save_time = save_time;
+                record(results).passes.push(pass(PassKind::Rescan));
             })
         };
         assert!(rescan(NOW).detail.ends_with("70 runs read, 1 shard left"));
         assert!(rescan(1).detail.contains("worker service"));
-        let full = result(|results, _| results.record.passes.push(pass(PassKind::Requested)));
+        let full = result(|results, _| record(results).passes.push(pass(PassKind::Requested)));
         assert_eq!(
             full.detail,
             "a requested full pass is running: 70 runs read"

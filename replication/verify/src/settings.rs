@@ -38,5 +38,5 @@ pub(crate) static REPLACEMENTS_PER_MINUTE: Key<u32> = Key::new(
 pub(crate) static MIN_RUNS: Key<u32> = Key::new(
     "system.verificationMinRuns",
     2_000,
-    "Number of runs from which status, switchover and failover start from the stored verification result. Smaller namespaces are compared in full.",
+    "Number of runs, in all namespaces shared with the target, from which status, switchover and failover start from the stored verification result. With fewer runs, they compare the whole namespace.",
 );

@@ -41,8 +41,8 @@ struct Baseline {
 }
 
 impl Check {
-    /// Has the effect of [`Self::all`], but starts from the stored result if the namespace is large
-    /// and has one.
+    /// Has the effect of [`Self::all`], but starts from the stored result if the namespace has one
+    /// and the cluster has many runs.
     pub async fn since_verified(
         &mut self,
         store: &VerificationStore,
@@ -101,7 +101,8 @@ impl Check {
         let namespace = results.namespace(&self.namespace_id).filter(|stored| {
             stored.full_pass_time != 0
                 && stored.omitted_runs == 0
-                && stored.runs.max(0) >= i64::from(min_runs)
+                // A full comparison lists the runs of all namespaces.
+                && results.all_runs() >= i64::from(min_runs)
                 && results.record.shards.len() == shard_count as usize
         });
         let Some(namespace) = namespace.filter(|_| !self.is_partial) else {

@@ -38,7 +38,7 @@ pub(super) async fn verify_forever(context: Arc<Context>, cluster: ClusterName) 
     };
     let saved = loop {
         match deps.store.load(deps.remotes.clusters(), &cluster).await {
-            Ok(results) => break results.record,
+            Ok(results) => break Arc::unwrap_or_clone(results.record),
             Err(error) => {
                 tracing::debug!(remote_cluster = %cluster, %error, "cannot load the verification record");
                 sleep(interval()).await;
