@@ -73,6 +73,9 @@ def switchover(page: Page, pair: Pair) -> None:
     west.pay("open")
     east.wait_until_completed("open")
     east.cli("namespace", "switchover", "--to", "east", exit_code=1)
+    page.run("Evacuate a cluster")
+    west.require_active("west")
+    east.require_active("west")
 
 
 def forced_failover(page: Page, pair: Pair) -> None:

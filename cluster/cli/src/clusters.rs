@@ -15,6 +15,8 @@ use serde::Serialize;
 
 use crate::{GlobalArgs, connect::Server, output};
 
+mod evacuate;
+
 /// Commands on the cluster directory.
 #[derive(Clone, Debug, Subcommand)]
 pub enum ClusterCommand {
@@ -34,6 +36,12 @@ pub enum ClusterCommand {
     ///
     /// Run this on both clusters, because each cluster pulls changes from the other.
     Upsert(UpsertArgs),
+    /// Switch over every namespace that is active in one cluster, without data loss.
+    ///
+    /// Each namespace gets its own switchover, with its own checks, write pause and record. One
+    /// that fails does not stop the others. Repeat the command to move the rest.
+    #[command(after_help = crate::help::EVACUATE)]
+    Evacuate(evacuate::EvacuateArgs),
     /// Remove a remote cluster.
     Remove {
         /// Name of the cluster to remove.
@@ -124,6 +132,7 @@ pub(crate) async fn run(command: ClusterCommand) -> anyhow::Result<ExitCode> {
             upserted.context(server.cannot(&action))?;
             tell!("{}", upserted_text(&args));
         }
+        ClusterCommand::Evacuate(args) => return evacuate::run(args).await,
         ClusterCommand::Remove { name, global } => {
             let server = global.connect.connect().await?;
             let request = RemoveRemoteClusterRequest {

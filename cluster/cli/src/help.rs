@@ -30,6 +30,24 @@ Exit codes:
 
 Runbook: docs/runbooks/switchover.md";
 
+pub(crate) const EVACUATE: &str = "\
+Examples:
+  # Run every namespace's checks without changing anything
+  meridian cluster evacuate --address west:7233 --to east --dry-run
+
+  # Move all of west's namespaces, and keep the result
+  meridian cluster evacuate --address east:7233 --from west --to east --output json
+
+Exit codes (the highest one applies):
+  0  Every namespace that is replicated to the target is active there, or its dry run passed
+  1  A check or a request failed
+  2  A switchover was rolled back; retry with a longer --max-pause
+  3  The target could not be verified; see --accept-unknown
+  4  A server is unreachable; no further switchovers were started
+  5  A change was made, but the target has not confirmed it; no further switchovers were started
+
+Runbook: docs/runbooks/switchover.md";
+
 pub(crate) const FAILOVER: &str = "\
 Examples (west is down, so --address is a frontend of east):
   # Print the expected loss without changing anything
@@ -157,7 +175,7 @@ mod tests {
     #[test]
     fn every_example_parses() {
         for help in [
-            SWITCHOVER, FAILOVER, REJOIN, STATUS, VERIFY, REPLACED, LEDGER, REPAIR, DLQ,
+            SWITCHOVER, EVACUATE, FAILOVER, REJOIN, STATUS, VERIFY, REPLACED, LEDGER, REPAIR, DLQ,
         ] {
             let lines = help.lines().filter(|line| line.starts_with("  meridian "));
             let examples: Vec<&str> = lines.collect();

@@ -37,6 +37,7 @@ mod replaced;
 mod status;
 mod verification;
 mod verify;
+mod wave;
 
 use std::process::ExitCode;
 
@@ -80,7 +81,7 @@ pub enum Command {
     /// Show what became of the writes that a forced failover left behind.
     #[command(subcommand, after_help = help::LEDGER)]
     Ledger(ledger::LedgerCommand),
-    /// Manage connections to remote clusters.
+    /// Manage connections to remote clusters, and evacuate a cluster.
     #[command(subcommand)]
     Cluster(clusters::ClusterCommand),
     /// Show replication status and repair missing runs.

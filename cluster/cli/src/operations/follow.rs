@@ -71,7 +71,7 @@ pub(crate) async fn run(
     server: &Server,
     action: &str,
     request: StartOperationRequest,
-    mut on_step: impl FnMut(&Operation, &OperationStep),
+    on_step: impl FnMut(&Operation, &OperationStep),
 ) -> anyhow::Result<Option<Operation>> {
     let namespace = request.namespace.clone();
     let new_flags = [
@@ -83,7 +83,7 @@ pub(crate) async fn run(
         ("--idempotency-key", !request.idempotency_key.is_empty()),
         ("--accept-loss-window", request.accept_loss_window.is_some()),
     ];
-    let mut operation = match server.failover().start_operation(request).await {
+    let operation = match server.failover().start_operation(request).await {
         Ok(response) => response.into_inner().operation.unwrap_or_default(),
         Err(status) if matches!(status.code(), Code::Unimplemented | Code::PermissionDenied) => {
             return match new_flags.iter().find(|(_, is_set)| *is_set) {
@@ -93,6 +93,18 @@ pub(crate) async fn run(
         }
         Err(status) => return Err(status).context(server.cannot(action)),
     };
+    let finished = until_finished(server, action, &namespace, operation, on_step).await;
+    finished.map(Some)
+}
+
+/// Follows an operation that has started. Fails if its outcome is unknown.
+pub(crate) async fn until_finished(
+    server: &Server,
+    action: &str,
+    namespace: &str,
+    mut operation: Operation,
+    mut on_step: impl FnMut(&Operation, &OperationStep),
+) -> anyhow::Result<Operation> {
     let mut shown = 0;
     loop {
         for step in operation.steps.iter().skip(shown) {
@@ -104,10 +116,10 @@ pub(crate) async fn run(
             Outcome::Interrupted => {
                 return Err(Status::unavailable(operation.detail)).context(server.cannot(action));
             }
-            _ => return Ok(Some(operation)),
+            _ => return Ok(operation),
         }
         let request = GetOperationRequest {
-            namespace: namespace.clone(),
+            namespace: namespace.to_owned(),
             id: operation.id.clone(),
             wait_after_steps: i32::try_from(shown).ok(),
         };

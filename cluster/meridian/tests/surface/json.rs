@@ -25,6 +25,7 @@ const DOCUMENTS: &[Document] = &[
     ("bench",                     "$.sections[]", "Section",  "scenarios/load/src/bench/report.rs"),
     ("bench-failover",            "$",            "FailoverBench", "scenarios/load/src/bench/failover/results.rs"),
     ("cluster describe",          "$[]",          "Shown",    "cluster/cli/src/clusters.rs"),
+    ("cluster evacuate",          "$",            "Evacuation", "cluster/cli/src/clusters/evacuate.rs"),
     ("cluster list",              "$[]",          "Shown",    "cluster/cli/src/clusters.rs"),
     ("dlq list",                  "$[]",          "Queue",    "cluster/cli/src/dead_letters.rs"),
     ("dlq read",                  "$[]",          "Entry",    "cluster/cli/src/dead_letters.rs"),

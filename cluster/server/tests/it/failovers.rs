@@ -1,6 +1,7 @@
 //! The failover service, through the operator's commands on two replicating clusters.
 
 mod clients;
+mod many;
 mod operations;
 mod preflight;
 
@@ -14,6 +15,13 @@ use crate::cluster::{Cluster, register, settings, start_with_worker, until};
 
 /// Runs a command on `orders`. Returns its exit code, and its JSON output or its error text.
 async fn cli(cluster: &Cluster, line: &str) -> (u8, Value) {
+    let (code, mut pieces) = printed(cluster, &format!("{line} -n orders")).await;
+    let text = pieces.remove(0);
+    (code, serde_json::from_str(&text).unwrap_or(text.into()))
+}
+
+/// Runs a command. Returns its exit code and everything that it printed.
+async fn printed(cluster: &Cluster, line: &str) -> (u8, Vec<String>) {
     let (said, mut printed) = tokio::sync::mpsc::unbounded_channel();
     let inside = Inside {
         channel: cluster.channel.clone(),
@@ -21,13 +29,15 @@ async fn cli(cluster: &Cluster, line: &str) -> (u8, Value) {
         said,
         now: Box::new(SystemTime::now),
     };
-    let line = format!("{line} -n orders -o json --identity ann");
+    let line = format!("{line} -o json --identity ann");
     let code = run_inside(line.split(' ').map(str::to_owned), inside).await;
     let code = (0..=u8::MAX)
         .find(|number| ExitCode::from(*number) == code)
         .unwrap();
-    let text = printed.try_recv().unwrap();
-    (code, serde_json::from_str(&text).unwrap_or(text.into()))
+    (
+        code,
+        std::iter::from_fn(|| printed.try_recv().ok()).collect(),
+    )
 }
 
 async fn expect(cluster: &Cluster, expected: u8, line: &str) -> Value {

@@ -1,0 +1,190 @@
+//! A wave: the same operation on a fixed list of namespaces, several at a time.
+//!
+//! The server decides and stores each operation. A step names the cluster in which its namespace is
+//! expected to be active, so a wave never moves a namespace that another operator has moved away.
+
+use std::cell::Cell;
+
+use futures::{StreamExt, stream};
+use proto_messages::meridian::failover::v1::{Operation, Outcome, StartOperationRequest};
+use serde::Serialize;
+
+use crate::{
+    REFUSED, ROLLED_BACK, UNCONFIRMED, UNKNOWN, UNREACHABLE, connect::Server, grpc_error,
+    operations::follow, output,
+};
+
+/// One namespace of a wave.
+#[derive(Clone, Debug)]
+pub(crate) struct Step {
+    pub namespace: String,
+    /// The active cluster and the failover version when the wave was planned.
+    pub from: String,
+    pub failover_version: i64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum StepOutcome {
+    Moved,
+    /// The dry run passed.
+    Ready,
+    Refused,
+    RolledBack,
+    LossUnknown,
+    /// The operation may or may not have taken effect.
+    Interrupted,
+    /// The active cluster changed, but the target has not confirmed it.
+    Unconfirmed,
+    NotStarted,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct StepResult {
+    pub namespace: String,
+    pub outcome: StepOutcome,
+    /// The cause and the remedy, unless the step succeeded.
+    pub detail: String,
+    failover_version_before: i64,
+    /// `None` if the active cluster is not known to have changed.
+    failover_version: Option<i64>,
+    /// `None` if writes are not known to have been paused.
+    pub pause_ms: Option<u64>,
+    /// `None` for a dry run, and if no operation was stored.
+    operation_id: Option<String>,
+}
+
+impl StepOutcome {
+    /// The exit code of a single switchover with this outcome.
+    pub(crate) fn exit_code(self) -> u8 {
+        match self {
+            Self::Moved | Self::Ready => 0,
+            Self::Refused | Self::NotStarted => REFUSED,
+            Self::RolledBack => ROLLED_BACK,
+            Self::LossUnknown => UNKNOWN,
+            Self::Interrupted => UNREACHABLE,
+            Self::Unconfirmed => UNCONFIRMED,
+        }
+    }
+
+    pub(crate) fn label(self) -> &'static str {
+        match self {
+            Self::Moved => "moved",
+            Self::Ready => "ready",
+            Self::Refused => "refused",
+            Self::RolledBack => "rolled back",
+            Self::LossUnknown => "loss unknown",
+            Self::Interrupted => "interrupted",
+            Self::Unconfirmed => "unconfirmed",
+            Self::NotStarted => "not started",
+        }
+    }
+
+    /// A cluster or the link has failed, so further steps could leave more namespaces paused.
+    fn stops_wave(self) -> bool {
+        matches!(self, Self::Interrupted | Self::Unconfirmed)
+    }
+}
+
+impl StepResult {
+    fn new(step: &Step, outcome: StepOutcome, detail: String) -> Self {
+        Self {
+            namespace: step.namespace.clone(),
+            outcome,
+            detail,
+            failover_version_before: step.failover_version,
+            failover_version: None,
+            pause_ms: None,
+            operation_id: None,
+        }
+    }
+
+    fn of_operation(step: &Step, operation: Operation) -> Self {
+        let outcome = match operation.outcome() {
+            Outcome::Done => StepOutcome::Moved,
+            Outcome::Ready => StepOutcome::Ready,
+            Outcome::Refused => StepOutcome::Refused,
+            Outcome::RolledBack => StepOutcome::RolledBack,
+            Outcome::LossUnknown => StepOutcome::LossUnknown,
+            Outcome::Open => StepOutcome::Unconfirmed,
+            Outcome::Interrupted | Outcome::Running | Outcome::Unspecified => {
+                StepOutcome::Interrupted
+            }
+        };
+        let pause = operation.switchover.and_then(|result| result.pause);
+        Self {
+            failover_version_before: operation.source_version,
+            failover_version: Some(operation.failover_version).filter(|version| *version != 0),
+            pause_ms: output::wire_millis(pause.as_ref()),
+            operation_id: Some(operation.id).filter(|id| !id.is_empty()),
+            ..Self::new(step, outcome, grpc_error::reword(&operation.detail))
+        }
+    }
+}
+
+/// Runs `template` for each step, and calls `on_result` as each one ends. Returns the results in
+/// the order of the namespaces' names.
+pub(crate) async fn run(
+    server: &Server,
+    template: &StartOperationRequest,
+    steps: &[Step],
+    concurrency: usize,
+    mut on_result: impl FnMut(&StepResult),
+) -> Vec<StepResult> {
+    let is_stopped = &Cell::new(false);
+    let running = stream::iter(steps).map(|step| async move {
+        if is_stopped.get() {
+            return StepResult::new(step, StepOutcome::NotStarted, String::new());
+        }
+        let result = run_step(server, template, step).await;
+        is_stopped.set(is_stopped.get() || result.outcome.stops_wave());
+        result
+    });
+    let running = running.buffer_unordered(concurrency);
+    let mut results: Vec<_> = running.inspect(|result| on_result(result)).collect().await;
+    results.sort_by(|a, b| a.namespace.cmp(&b.namespace));
+    results
+}
+
+async fn run_step(server: &Server, template: &StartOperationRequest, step: &Step) -> StepResult {
+    let request = StartOperationRequest {
+        namespace: step.namespace.clone(),
+        expected_active_cluster: step.from.clone(),
+        ..template.clone()
+    };
+    let action = "switch the namespace over";
+    let started = match server.failover().start_operation(request).await {
+        Ok(response) => response.into_inner().operation.unwrap_or_default(),
+        Err(status) => {
+            let outcome = match is_rejection(status.code()) {
+                true => StepOutcome::Refused,
+                false => StepOutcome::Interrupted,
+            };
+            let detail = output::explain(&server.failover_error(action, status));
+            return StepResult::new(step, outcome, detail);
+        }
+    };
+    let operation_id = Some(started.id.clone()).filter(|id| !id.is_empty());
+    match follow::until_finished(server, action, &step.namespace, started, |_, _| ()).await {
+        Ok(operation) => StepResult::of_operation(step, operation),
+        Err(error) => StepResult {
+            operation_id,
+            ..StepResult::new(step, StepOutcome::Interrupted, output::explain(&error))
+        },
+    }
+}
+
+/// Whether the error proves that no operation has started.
+fn is_rejection(code: tonic::Code) -> bool {
+    use tonic::Code::*;
+    matches!(
+        code,
+        InvalidArgument
+            | FailedPrecondition
+            | NotFound
+            | PermissionDenied
+            | Unauthenticated
+            | ResourceExhausted
+            | Unimplemented
+    )
+}

@@ -1,0 +1,156 @@
+//! Many switchovers at the same time, and a store that fails during one.
+
+use std::{collections::VecDeque, sync::Arc, time::Duration};
+
+use parking_lot::Mutex;
+use proto_ids::{NamespaceId, NamespaceName};
+use schema_store::{
+    StoreError,
+    memory::MemoryStore,
+    namespace::{NamespaceRecord, NamespaceStore, QueueMessage},
+};
+
+use super::*;
+use crate::cluster::{start_with_worker_on, stop};
+
+/// A store whose updates take time, so that concurrent ones overlap.
+struct SlowUpdates {
+    store: Arc<dyn NamespaceStore>,
+    /// Whether each of the next updates fails.
+    failures: Mutex<VecDeque<bool>>,
+}
+
+#[tonic::async_trait]
+impl NamespaceStore for SlowUpdates {
+    async fn namespace_update(
+        &self,
+        record: NamespaceRecord,
+        version: i64,
+        message: Option<QueueMessage>,
+    ) -> Result<(), StoreError> {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+        if self.failures.lock().pop_front() == Some(true) {
+            return Err(StoreError::Unavailable("injected".into()));
+        }
+        self.store.namespace_update(record, version, message).await
+    }
+
+    async fn namespace_version(&self) -> Result<i64, StoreError> {
+        self.store.namespace_version().await
+    }
+
+    async fn namespace_create(
+        &self,
+        record: NamespaceRecord,
+        version: i64,
+        message: Option<QueueMessage>,
+    ) -> Result<(), StoreError> {
+        self.store.namespace_create(record, version, message).await
+    }
+
+    async fn namespace_get(&self, id: &NamespaceId) -> Result<Option<NamespaceRecord>, StoreError> {
+        self.store.namespace_get(id).await
+    }
+
+    async fn namespace_get_by_name(
+        &self,
+        name: &NamespaceName,
+    ) -> Result<Option<NamespaceRecord>, StoreError> {
+        self.store.namespace_get_by_name(name).await
+    }
+
+    async fn namespace_list(
+        &self,
+        after: Option<NamespaceName>,
+        limit: usize,
+    ) -> Result<Vec<NamespaceRecord>, StoreError> {
+        self.store.namespace_list(after, limit).await
+    }
+
+    async fn namespace_delete(&self, id: &NamespaceId) -> Result<(), StoreError> {
+        self.store.namespace_delete(id).await
+    }
+}
+
+/// Starts west and east with `count` namespaces that are ready to move, and a local one.
+async fn pair(count: usize) -> (Cluster, Cluster, Arc<SlowUpdates>) {
+    let mut store = MemoryStore::new().store();
+    let slow = Arc::new(SlowUpdates {
+        store: store.namespace.clone(),
+        failures: Mutex::default(),
+    });
+    store.namespace = slow.clone();
+    let west = start_with_worker_on("west", store).await;
+    let east = start_with_worker("east", |_| {}).await;
+    west.connect(&east).await;
+    east.connect(&west).await;
+    register(&west, "west-only", &["west"]).await;
+    for n in 0..count {
+        register(&west, &format!("ns-{n:02}"), &["west", "east"]).await;
+    }
+    until("every dry run passes", async || {
+        evacuate(&west, "--to east --dry-run").await.0 == 0
+    })
+    .await;
+    (west, east, slow)
+}
+
+/// Returns the exit code, the JSON output or the error text, and the progress lines.
+async fn evacuate(cluster: &Cluster, options: &str) -> (u8, Value, Vec<String>) {
+    let (code, mut lines) = printed(cluster, &format!("cluster evacuate {options}")).await;
+    let last = lines.pop().unwrap();
+    let output = serde_json::from_str(&last).unwrap_or(last.into());
+    (code, output, lines)
+}
+
+fn outcomes(evacuation: &Value) -> Vec<&str> {
+    let steps = evacuation["namespaces"].as_array().unwrap().iter();
+    steps
+        .map(|step| step["outcome"].as_str().unwrap())
+        .collect()
+}
+
+#[tokio::test]
+async fn seventy_concurrent_switchovers_all_succeed() {
+    let (west, east, _) = pair(70).await;
+    let (code, done, progress) =
+        evacuate(&west, "--to east --concurrency 70 --max-pause 25s").await;
+    assert_eq!((code, outcomes(&done)), (0, vec!["moved"; 70]), "{done:#}");
+    assert_eq!(done["not_replicated"], serde_json::json!(["west-only"]));
+    assert!(progress[69].starts_with("[70/70] ns-"), "{progress:?}");
+    for namespace in east.node.registry().all() {
+        assert_eq!(namespace.active_cluster.as_str(), "east", "{namespace:?}");
+    }
+    let (code, again, _) = evacuate(&east, "--from west --to east").await;
+    assert_eq!((code, outcomes(&again).len()), (0, 0));
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn a_rollback_retries_until_writes_resume_and_the_evacuation_continues() {
+    let (west, east, store) = pair(2).await;
+    // The handover is stored. The change of active cluster and two rollbacks fail.
+    *store.failures.lock() = [false, true, true, true].into();
+    let (code, first, _) = evacuate(&west, "--to east --concurrency 1 --max-pause 25s").await;
+    assert_eq!((code, outcomes(&first)), (2, vec!["rolled_back", "moved"]));
+    assert!(west.node.registry().all().iter().all(|n| !n.handover));
+
+    let (code, rest, _) = evacuate(&west, "--to east").await;
+    assert_eq!((code, outcomes(&rest)), (0, vec!["moved"]));
+    assert_eq!(rest["namespaces"][0]["namespace"], "ns-00");
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn an_evacuation_needs_two_different_known_clusters() {
+    let (west, east, _) = pair(0).await;
+    for (options, error) in [
+        ("--to west", "--from"),
+        ("--to eats", "eats is unknown"),
+        ("--from wets --to east", "wets is unknown"),
+    ] {
+        let (code, text, _) = evacuate(&west, options).await;
+        assert!(code == 1 && text.to_string().contains(error), "{text}");
+    }
+    stop([west, east]).await;
+}
