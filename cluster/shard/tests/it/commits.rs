@@ -244,7 +244,11 @@ async fn a_fenced_shard_is_dropped_and_the_rest_goes_on() {
 
 #[tokio::test]
 async fn a_conflict_fails_only_its_own_workflow() {
-    let world = World::of_one_shard();
+    let mut options = quick();
+    options.shard_count = 1;
+    // A commit of queue positions would take the place of the plug.
+    options.progress_every = Duration::from_secs(3_600);
+    let world = World::with(options, namespace(), false);
     world.start("w").await.unwrap();
     world.start("x").await.unwrap();
     world.faults.close();
@@ -312,12 +316,15 @@ async fn a_full_lane_refuses() {
     world.faults.close();
     // Transactions can be spawned. One commit may be under way; two wait; the others find no room.
     let (told, mut ends) = tokio::sync::mpsc::unbounded_channel();
+    let faults = &world.faults;
     for n in 0..6 {
         let (world, told) = (world.clone(), told.clone());
         tokio::spawn(async move {
             let ended = world.start(&n.to_string()).await;
             told.send((n, ended)).expect("somebody listens");
         });
+        let is_in_flight = || faults.waiting.load(Ordering::SeqCst) == 1;
+        until("a commit is in flight", is_in_flight).await;
         tokio::time::sleep(std::time::Duration::from_millis(10)).await;
     }
     let mut refused = Vec::new();
