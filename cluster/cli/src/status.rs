@@ -185,6 +185,7 @@ impl Status {
         let comparisons = Comparisons {
             server,
             here: &self.cluster,
+            level: self.releases.own_level(),
             unreachable: self.unreachable().map(str::to_owned).collect(),
             deadline,
             timeout,

@@ -4,6 +4,7 @@ use std::{cell::RefCell, collections::BTreeSet, time::Duration};
 
 use anyhow::Context;
 use futures::{StreamExt, future::join_all, stream};
+use proto_ids::FormatLevel;
 use proto_messages::temporal::api::workflowservice::v1::ListNamespacesRequest;
 use tokio::time::{Instant, timeout_at};
 
@@ -16,7 +17,9 @@ use crate::{
 };
 
 /// A comparison mostly waits for round trips between clusters, so many can run concurrently.
-const CONCURRENT_NAMESPACES: usize = 64;
+const CONCURRENT_NAMESPACES: usize = 256;
+/// Before level 4, a shard serves this many comparisons in all.
+const CONCURRENT_NAMESPACES_V3: usize = 64;
 
 /// A global namespace that is replicated to the addressed cluster.
 pub(super) struct ReplicatedNamespace {
@@ -30,6 +33,8 @@ pub(super) struct ReplicatedNamespace {
 pub(super) struct Comparisons<'a> {
     pub server: &'a Server,
     pub here: &'a str,
+    /// The format level of `here`, if it is known.
+    pub level: Option<FormatLevel>,
     /// Clusters that did not respond to the status request. They are not called again.
     pub unreachable: BTreeSet<String>,
     pub deadline: Instant,
@@ -80,7 +85,11 @@ impl Comparisons<'_> {
             });
             (at, join_all(compared).await)
         });
-        let mut all: Vec<_> = each.buffer_unordered(CONCURRENT_NAMESPACES).collect().await;
+        let concurrency = match self.level >= Some(FormatLevel::V4) {
+            true => CONCURRENT_NAMESPACES,
+            false => CONCURRENT_NAMESPACES_V3,
+        };
+        let mut all: Vec<_> = each.buffer_unordered(concurrency).collect().await;
         all.sort_by_key(|(at, _)| *at);
         all.into_iter().flat_map(|(_, held)| held).collect()
     }

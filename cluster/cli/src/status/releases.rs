@@ -1,5 +1,6 @@
 //! The releases of clusters and hosts, as `meridian replication status` shows them.
 
+use proto_ids::FormatLevel;
 use proto_messages::meridian::replication::v1::{self as api, GetReplicationStatusResponse};
 use serde::Serialize;
 
@@ -52,6 +53,11 @@ impl Releases {
             clusters: clusters.collect(),
             hosts: hosts.collect(),
         }
+    }
+
+    /// The format level of the addressed cluster, if it is known.
+    pub(super) fn own_level(&self) -> Option<FormatLevel> {
+        FormatLevel::new(self.clusters.first()?.release.format_level?)
     }
 
     /// Returns the tables, each after a blank line. The only host of a cluster gets no table.

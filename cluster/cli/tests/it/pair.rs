@@ -47,6 +47,7 @@ pub struct West {
     pub is_standby: bool,
     /// Behaves like release 0.2.0.
     pub is_old: bool,
+    pub format_level: Option<u32>,
     pub is_east_unreachable: bool,
     pub east_database_error: String,
     /// The warnings about stale databases.
@@ -237,7 +238,13 @@ impl ReplicationExtensionService for West {
         };
         if !self.is_old {
             status.peers.push(self.east());
-            status.releases.push(ClusterRelease::default());
+            status.releases.push(ClusterRelease {
+                cluster: "west".into(),
+                release: self.format_level.map(|format_level| Release {
+                    format_level,
+                    ..Default::default()
+                }),
+            });
         }
         Ok(Response::new(status))
     }

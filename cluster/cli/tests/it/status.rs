@@ -143,6 +143,20 @@ async fn a_thousand_namespaces_are_compared_concurrently_and_listed_in_order() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_older_server_gets_only_64_comparisons_at_a_time() {
+    for (level, rounds) in [(3, 2), (4, 1)] {
+        let west = Arc::new(West {
+            comparison_time: Duration::from_secs(10),
+            format_level: Some(level),
+            ..west(65)
+        });
+        let started = Instant::now();
+        run(&west, JSON).await;
+        assert_eq!(started.elapsed().as_secs() / 10, rounds);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_unreachable_standby_is_not_called_for_each_namespace() {
     let west = Arc::new(West {
         is_east_unreachable: true,
