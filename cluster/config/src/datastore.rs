@@ -15,7 +15,10 @@ use crate::{
     pem,
 };
 
+mod cassandra;
 mod mysql;
+
+pub use cassandra::{CassandraConfig, CassandraTls};
 
 /// Connection parameters of libpq and Go's drivers that only tune the client. Meridian has its own
 /// deadlines and statement cache.
@@ -49,18 +52,20 @@ pub enum DatastoreConfig {
     Postgres(Box<ServerOptions>),
     /// A MySQL or MariaDB server.
     MySql(Box<ServerOptions>),
+    /// A Cassandra keyspace.
+    Cassandra(Box<CassandraConfig>),
 }
 
 impl DatastoreConfig {
     /// Whether no other process can be part of the cluster, since none could share the database.
     pub fn is_of_one_process(&self) -> bool {
-        self.server().is_none()
+        matches!(self, Self::Memory | Self::Sqlite { .. })
     }
 
-    /// The options of the database server; `None` for an embedded database.
+    /// The options of the SQL server; `None` for any other database.
     pub fn server(&self) -> Option<&ServerOptions> {
         match self {
-            Self::Memory | Self::Sqlite { .. } => None,
+            Self::Memory | Self::Sqlite { .. } | Self::Cassandra(_) => None,
             Self::Postgres(server) | Self::MySql(server) => Some(server),
         }
     }
@@ -80,11 +85,15 @@ pub(super) fn datastore(
             format!("`{name}` is not defined in persistence.datastores ({known})"),
         )
     })?;
+    if let Some(section) = &store.cassandra {
+        let key = format!("persistence.datastores.{name}.cassandra");
+        let config = cassandra::cassandra(&key, section)?;
+        return Ok(DatastoreConfig::Cassandra(Box::new(config)));
+    }
     let key = format!("persistence.datastores.{name}.sql");
-    let sql = store
-        .sql
-        .as_ref()
-        .ok_or_else(|| ConfigError::value(&key, "is missing; only SQL datastores are supported"))?;
+    let sql = store.sql.as_ref().ok_or_else(|| {
+        ConfigError::value(&key, "is missing; a datastore needs `sql` or `cassandra`")
+    })?;
     match sql.plugin_name.as_str() {
         "sqlite" => sqlite(&key, sql),
         "postgres12" | "postgres12_pgx" => Ok(DatastoreConfig::Postgres(Box::new(server(

@@ -139,7 +139,7 @@ fn base_url(key: &str, url: &ElasticsearchUrl, tls: &DatabaseTls) -> Result<Stri
     Ok(url.trim_end_matches('/').to_owned())
 }
 
-fn check_tls(key: &str, tls: &DatabaseTls) -> Result<(), ConfigError> {
+pub(crate) fn check_tls(key: &str, tls: &DatabaseTls) -> Result<(), ConfigError> {
     let is_set = |name: &str, data: &str, file: &std::path::Path| {
         let has_file = !file.as_os_str().is_empty();
         pem::check(key, name, data, has_file).map(|()| has_file || !data.is_empty())

@@ -9,12 +9,14 @@ use crate::secret::Secret;
 
 pub mod archival;
 mod authorization;
+pub mod cassandra;
 pub mod elasticsearch;
 mod statsd;
 mod tls;
 
 pub use archival::{Archival, NamespaceDefaults};
 pub use authorization::{Authorization, ExternalAuthorizer};
+pub use cassandra::Cassandra;
 pub use elasticsearch::Elasticsearch;
 pub use statsd::Statsd;
 pub use tls::{ExpirationChecks, Tls, TlsClient, TlsGroup, TlsServer};
@@ -97,8 +99,8 @@ pub struct Persistence {
 pub struct Datastore {
     /// A SQL database.
     pub sql: Option<Sql>,
-    /// A Cassandra keyspace.
-    pub cassandra: Unused,
+    /// A Cassandra keyspace, for the main datastore only.
+    pub cassandra: Option<Cassandra>,
     /// An Elasticsearch or OpenSearch index, for visibility only.
     pub elasticsearch: Option<Elasticsearch>,
     /// A datastore of a plugin.

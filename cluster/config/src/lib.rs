@@ -29,7 +29,7 @@ use std::path::{Path, PathBuf};
 
 pub use archival::{ArchivalConfig, ArchiveConfig};
 pub use authorization::ClusterTokenConfig;
-pub use datastore::DatastoreConfig;
+pub use datastore::{CassandraConfig, CassandraTls, DatastoreConfig};
 pub use dynamic::{DynamicEntry, dynamic_entries};
 pub use elasticsearch::{AwsKey, AwsSigning, ElasticsearchConfig};
 pub use encoding::read_text;

@@ -10,6 +10,8 @@ use crate::{
 
 const PRIMARY: &str = "persistence.visibilityStore";
 const SECONDARY: &str = "persistence.secondaryVisibilityStore";
+const NOT_ON_CASSANDRA: &str =
+    "must name an SQL or Elasticsearch datastore, because Cassandra does not store visibility";
 
 /// Where visibility is kept.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,6 +40,9 @@ pub(crate) fn stores(
 ) -> Result<(VisibilityConfig, Option<VisibilityConfig>), ConfigError> {
     let primary = match &persistence.visibility_store {
         Some(name) => store(persistence, default, PRIMARY, name)?,
+        None if matches!(default, DatastoreConfig::Cassandra(_)) => {
+            return Err(ConfigError::value(PRIMARY, NOT_ON_CASSANDRA));
+        }
         None => VisibilityConfig::Default,
     };
     let secondary = secondary(persistence, default, &primary).unwrap_or_else(|error| {
@@ -55,24 +60,39 @@ pub(crate) fn stores(
     Ok((primary, secondary))
 }
 
-/// Removes the Elasticsearch sections that no visibility key selects, and returns their keys. They
+/// Removes the Elasticsearch and Cassandra sections that no key selects, and returns their keys. They
 /// may hold anything, as they could in releases up to 0.3.0.
 pub(crate) fn remove_unreferenced(root: &mut Node) -> Vec<String> {
     let Some(persistence) = child(root, "persistence") else {
         return Vec::new();
     };
-    let selected = ["visibilityStore", "secondaryVisibilityStore"]
-        .map(|key| Some(child(persistence, key)?.text()?.to_owned()));
+    let [default, primary, secondary] = [
+        "defaultStore",
+        "visibilityStore",
+        "secondaryVisibilityStore",
+    ]
+    .map(|key| Some(child(persistence, key)?.text()?.to_owned()));
+    let default = default.unwrap_or_else(|| "default".to_owned());
     let mut removed = Vec::new();
     for Entry { key, value, .. } in child(persistence, "datastores")
         .into_iter()
         .flat_map(entries)
     {
-        let is_selected =
-            selected.iter().flatten().any(|name| name == key) && child(value, "sql").is_none();
-        if !is_selected && let Some(section) = child(value, "elasticsearch") {
-            section.content = Content::Null;
-            removed.push(format!("persistence.datastores.{key}.elasticsearch"));
+        let is_visibility = [&primary, &secondary]
+            .into_iter()
+            .flatten()
+            .any(|name| name == key);
+        let has_sql = child(value, "sql").is_some();
+        for (kind, is_selected) in [
+            ("elasticsearch", is_visibility),
+            ("cassandra", default == *key),
+        ] {
+            if (has_sql || !is_selected)
+                && let Some(section) = child(value, kind)
+            {
+                section.content = Content::Null;
+                removed.push(format!("persistence.datastores.{key}.{kind}"));
+            }
         }
     }
     removed
@@ -119,6 +139,7 @@ fn store(
         return Ok(VisibilityConfig::Elasticsearch(index.into()));
     }
     Ok(match datastore(persistence, key, name)? {
+        DatastoreConfig::Cassandra(_) => return Err(ConfigError::value(key, NOT_ON_CASSANDRA)),
         // Samples name one database twice.
         same if same == *default => VisibilityConfig::Default,
         other => VisibilityConfig::Sql(other),

@@ -36,7 +36,14 @@ pub fn backup(args: BackupArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCo
 
 async fn run_backup(args: BackupArgs) -> anyhow::Result<ExitCode> {
     let sources = match (&args.config, &args.data) {
-        (Some(file), _) => sql_databases(&config::load(file)?),
+        (Some(file), _) => {
+            let config = config::load(file)?;
+            anyhow::ensure!(
+                !matches!(config.datastore, config::DatastoreConfig::Cassandra(_)),
+                "back up Cassandra with its own tools, such as `nodetool snapshot`"
+            );
+            sql_databases(&config)
+        }
         (None, Some(folder)) => databases(folder)?,
         (None, None) => Vec::new(),
     };

@@ -8,8 +8,10 @@ use anyhow::Context;
 use schema_sql::{Options, Pem, Plugin, SchemaStatus, Stats, WalCounters};
 use schema_store::{Store, StoreError, cluster::MemberRecord};
 
-use crate::config::{DatastoreConfig, NodeConfig, VisibilityConfig};
+use crate::config::{CassandraConfig, DatastoreConfig, NodeConfig, VisibilityConfig};
 
+#[cfg_attr(not(feature = "cassandra"), path = "datastore/without_cassandra.rs")]
+mod cassandra;
 mod elasticsearch;
 pub(crate) mod visibility;
 
@@ -19,6 +21,12 @@ pub(crate) enum SchemaAction {
     Setup,
     Upgrade,
     Status,
+}
+
+/// The crate that serves a datastore, with its options.
+enum Backend<'a> {
+    Sql(Box<Options>),
+    Cassandra(&'a CassandraConfig),
 }
 
 /// The names of the default and the visibility backend, as `GetClusterInfo` reports them.
@@ -31,12 +39,12 @@ pub(crate) fn names(config: &NodeConfig) -> [&'static str; 2] {
     }
 }
 
-/// Opens the default datastore.
+/// Opens the default datastore. Only SQL databases have counters.
 pub(crate) async fn open_default(
     config: &NodeConfig,
     stats: &Arc<Stats>,
-) -> anyhow::Result<(Store, WalCounters)> {
-    let opened = open_sql(&config.datastore, stats).await;
+) -> anyhow::Result<(Store, Option<WalCounters>)> {
+    let opened = open(&config.datastore, stats).await;
     opened.with_context(|| format!("cannot open the {} store", name(&config.datastore)))
 }
 
@@ -46,12 +54,12 @@ pub(crate) async fn schema(
     action: SchemaAction,
     mut report: impl FnMut(SchemaStatus),
 ) -> Result<(), StoreError> {
-    let default = sql_schema(&config.datastore, action).await?;
+    let default = schema_of(&config.datastore, action).await?;
     default.into_iter().for_each(&mut report);
     for store in config.visibility_stores() {
         let statuses = match store {
             VisibilityConfig::Default => Vec::new(),
-            VisibilityConfig::Sql(datastore) => sql_schema(datastore, action).await?,
+            VisibilityConfig::Sql(datastore) => schema_of(datastore, action).await?,
             VisibilityConfig::Elasticsearch(index) => {
                 vec![elasticsearch::schema(index, action).await?]
             }
@@ -63,11 +71,17 @@ pub(crate) async fn schema(
 
 /// Lists the hosts that have announced themselves, at any schema version.
 pub(crate) async fn members(config: &NodeConfig) -> Result<Vec<MemberRecord>, StoreError> {
-    schema_sql::members(&sql_options(&config.datastore)).await
+    match backend(&config.datastore) {
+        Backend::Sql(options) => schema_sql::members(&options).await,
+        Backend::Cassandra(keyspace) => cassandra::members(keyspace).await,
+    }
 }
 
 /// Checks that the files that the datastores name can be read.
 pub(crate) fn check_files(config: &NodeConfig) -> anyhow::Result<()> {
+    if let DatastoreConfig::Cassandra(keyspace) = &config.datastore {
+        cassandra::check(keyspace)?;
+    }
     for store in config.visibility_stores() {
         if let VisibilityConfig::Elasticsearch(index) = store {
             elasticsearch::tls(index)?;
@@ -87,7 +101,11 @@ pub(crate) fn check_files(config: &NodeConfig) -> anyhow::Result<()> {
 
 /// The SQL databases of a configuration, for checkpoints and backups.
 pub(crate) fn sql_databases(config: &NodeConfig) -> Vec<Options> {
-    config.datastores().map(sql_options).collect()
+    let sql = |datastore| match backend(datastore) {
+        Backend::Sql(options) => Some(*options),
+        Backend::Cassandra(_) => None,
+    };
+    config.datastores().filter_map(sql).collect()
 }
 
 fn name(datastore: &DatastoreConfig) -> &'static str {
@@ -96,37 +114,53 @@ fn name(datastore: &DatastoreConfig) -> &'static str {
         DatastoreConfig::Sqlite { .. } => "sqlite",
         DatastoreConfig::Postgres(_) => "postgres12",
         DatastoreConfig::MySql(_) => "mysql8",
+        DatastoreConfig::Cassandra(_) => "cassandra",
     }
 }
 
-fn sql_options(datastore: &DatastoreConfig) -> Options {
-    match datastore {
+fn backend(datastore: &DatastoreConfig) -> Backend<'_> {
+    Backend::Sql(Box::new(match datastore {
         DatastoreConfig::Memory => Options::ephemeral(),
         DatastoreConfig::Sqlite { path } => Options::sqlite(path),
         DatastoreConfig::Postgres(server) => Options::new(Plugin::Postgres((**server).clone())),
         DatastoreConfig::MySql(server) => Options::new(Plugin::MySql((**server).clone())),
+        DatastoreConfig::Cassandra(keyspace) => return Backend::Cassandra(keyspace),
+    }))
+}
+
+async fn open(
+    datastore: &DatastoreConfig,
+    stats: &Arc<Stats>,
+) -> Result<(Store, Option<WalCounters>), StoreError> {
+    match backend(datastore) {
+        Backend::Sql(options) => {
+            let stats = stats.clone();
+            let opened = schema_sql::open_with_counters(Options { stats, ..*options }).await;
+            opened.map(|(store, counters)| (store, Some(counters)))
+        }
+        Backend::Cassandra(keyspace) => Ok((cassandra::open(keyspace).await?, None)),
     }
 }
 
-async fn open_sql(
-    datastore: &DatastoreConfig,
-    stats: &Arc<Stats>,
-) -> Result<(Store, WalCounters), StoreError> {
-    let options = Options {
-        stats: stats.clone(),
-        ..sql_options(datastore)
-    };
-    schema_sql::open_with_counters(options).await
-}
-
-async fn sql_schema(
+async fn schema_of(
     datastore: &DatastoreConfig,
     action: SchemaAction,
 ) -> Result<Vec<SchemaStatus>, StoreError> {
-    let options = sql_options(datastore);
-    match action {
-        SchemaAction::Setup => schema_sql::schema_setup(&options).await,
-        SchemaAction::Upgrade => schema_sql::schema_upgrade(&options).await,
-        SchemaAction::Status => schema_sql::schema_status(&options).await,
+    match (backend(datastore), action) {
+        (Backend::Sql(options), SchemaAction::Setup) => schema_sql::schema_setup(&options).await,
+        (Backend::Sql(options), SchemaAction::Upgrade) => {
+            schema_sql::schema_upgrade(&options).await
+        }
+        (Backend::Sql(options), SchemaAction::Status) => schema_sql::schema_status(&options).await,
+        (Backend::Cassandra(keyspace), _) => Ok(vec![cassandra::schema(keyspace, action).await?]),
+    }
+}
+
+fn read_pem(pem: &Pem) -> Result<Vec<u8>, StoreError> {
+    match pem {
+        Pem::Text(text) => Ok(text.to_vec()),
+        Pem::File(file) => std::fs::read(file).map_err(|error| {
+            StoreError::Invalid(format!("cannot read {}: {error}", file.display()))
+        }),
     }
 }

@@ -43,8 +43,13 @@ pub(crate) async fn load() -> anyhow::Result<NodeConfig> {
     if let Some(path) = variable("TEMPORAL_SERVER_CONFIG_FILE_PATH") {
         return Ok(config::load(Path::new(&path))?);
     }
-    flag("ENABLE_ES")?;
-    match variable("DB").map(|db| db.to_lowercase()).as_deref() {
+    let has_visibility = flag("ENABLE_ES")? || variable("VISIBILITY_POSTGRES_SEEDS").is_some();
+    let db = variable("DB").or(variable("CASSANDRA_SEEDS").map(|_| "cassandra".to_owned()));
+    match db.map(|db| db.to_lowercase()).as_deref() {
+        Some("cassandra") if !has_visibility => anyhow::bail!(
+            "Cassandra does not store visibility; set ENABLE_ES=true and ES_SEEDS, or \
+             VISIBILITY_POSTGRES_SEEDS"
+        ),
         Some("postgres12" | "postgres12_pgx" | "mysql8" | "cassandra" | "sqlite") => {}
         None if variable("POSTGRES_SEEDS")
             .or(variable("MYSQL_SEEDS"))

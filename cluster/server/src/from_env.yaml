@@ -23,6 +23,8 @@ persistence:
         keyspace: ${KEYSPACE:-temporal}
         user: ${CASSANDRA_USER:-}
         password: ${CASSANDRA_PASSWORD:-}
+        datacenter: ${CASSANDRA_DATACENTER:-}
+        allowPeriodicCommitLog: ${CASSANDRA_ALLOW_PERIODIC_COMMIT_LOG:-}
   {{ if ne (env "SKIP_DB_CREATE" | lower) "true" }}
         replicationFactor: ${CASSANDRA_REPLICATION_FACTOR:-1}
   {{ end }}
@@ -66,7 +68,23 @@ persistence:
           visibility: ${ES_VIS_INDEX:-temporal_visibility_v1_dev}
           secondary_visibility: ${ES_SEC_VIS_INDEX:-}
   visibilityStore: visibility
-{{ else if and (not (eq $db "sqlite" "cassandra")) (or (env "VISIBILITY_DBNAME") (print $prefix "_SEEDS" | env)) }}
+{{ else if eq $db "cassandra" }}
+    visibility:
+      sql:
+        pluginName: postgres12
+        databaseName: ${VISIBILITY_DBNAME:-temporal_visibility}
+        connectAddr: ${VISIBILITY_POSTGRES_SEEDS}:${VISIBILITY_DB_PORT:-5432}
+        user: ${VISIBILITY_POSTGRES_USER:-}
+        password: ${VISIBILITY_POSTGRES_PWD:-}
+        maxConns: ${SQL_VIS_MAX_CONNS:-10}
+        tls:
+          enabled: ${SQL_TLS_ENABLED:-}
+          enableHostVerification: ${SQL_HOST_VERIFICATION:-}
+          caFile: ${SQL_CA:-}
+          certFile: ${SQL_CERT:-}
+          keyFile: ${SQL_CERT_KEY:-}
+  visibilityStore: visibility
+{{ else if and (ne $db "sqlite") (or (env "VISIBILITY_DBNAME") (print $prefix "_SEEDS" | env)) }}
     visibility:
       sql:
         <<: *sql

@@ -3,10 +3,10 @@
 use cluster_runtime::Env;
 use schema_elasticsearch::{Authentication, Elasticsearch, MAPPING_VERSION, Options};
 use schema_http::{AwsCredential, Tls, TlsOptions};
-use schema_sql::{Pem, SchemaStatus};
+use schema_sql::SchemaStatus;
 use schema_store::StoreError;
 
-use super::SchemaAction;
+use super::{SchemaAction, read_pem};
 use crate::config::ElasticsearchConfig;
 
 /// Fails on a wrong password or a missing index. An outage is only logged, because it must not keep
@@ -47,16 +47,10 @@ pub(super) async fn schema(
 }
 
 pub(super) fn tls(config: &ElasticsearchConfig) -> Result<Tls, StoreError> {
-    let read = |pem: &Pem| match pem {
-        Pem::Text(text) => Ok(text.to_vec()),
-        Pem::File(file) => std::fs::read(file).map_err(|error| {
-            StoreError::Invalid(format!("cannot read {}: {error}", file.display()))
-        }),
-    };
     let options = TlsOptions {
-        authorities: config.authorities.as_ref().map(read).transpose()?,
+        authorities: config.authorities.as_ref().map(read_pem).transpose()?,
         identity: match &config.identity {
-            Some((chain, key)) => Some((read(chain)?, read(key)?)),
+            Some((chain, key)) => Some((read_pem(chain)?, read_pem(key)?)),
             None => None,
         },
         server_name: config.server_name.clone(),

@@ -8,7 +8,7 @@ use schema_dual::{DualVisibility, NamedStore};
 use schema_sql::Stats;
 use schema_store::{Store, StoreError, visibility::VisibilityStore};
 
-use super::{elasticsearch, name, names, open_sql};
+use super::{elasticsearch, name, names};
 use crate::config::{DatastoreConfig, NodeConfig, VisibilityConfig};
 
 /// Returns the store for all visibility calls. `main` is the default datastore.
@@ -62,7 +62,7 @@ async fn open_one(
         },
         VisibilityConfig::Sql(datastore) => NamedStore {
             name: format!("{}/{}", name(datastore), database_name(datastore)),
-            store: open_sql(datastore, stats).await?.0.visibility,
+            store: super::open(datastore, stats).await?.0.visibility,
         },
         VisibilityConfig::Elasticsearch(index) => NamedStore {
             name: format!("elasticsearch/{}", index.index),
@@ -74,6 +74,7 @@ async fn open_one(
 fn database_name(datastore: &DatastoreConfig) -> String {
     match datastore {
         DatastoreConfig::Memory => String::new(),
+        DatastoreConfig::Cassandra(keyspace) => keyspace.keyspace.clone(),
         DatastoreConfig::Sqlite { path } => path.display().to_string(),
         DatastoreConfig::Postgres(server) | DatastoreConfig::MySql(server) => {
             server.database.clone()

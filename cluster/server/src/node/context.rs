@@ -362,7 +362,9 @@ impl ConfiguredStore {
         let (store, counters) = datastore::open_default(config, &stats).await?;
         // Without a metrics endpoint, an idle node has one thing less to wake up for.
         let observer = config.metrics.map(|_| -> Arc<dyn Observer> {
-            observing::log_counters(stats.clone(), counters, metrics, tasks);
+            if let Some(counters) = counters {
+                observing::log_counters(stats.clone(), counters, metrics, tasks);
+            }
             observing::StoreMetrics::new(metrics)
         });
         Ok(Self {

@@ -1,0 +1,125 @@
+//! Keyed records: one partition for each collection.
+//!
+//! Some collections are work lists that are scanned from the start, so markers must not pile up. A
+//! deletion therefore also clears the whole gap between the neighbouring records.
+
+use std::ops::Range;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use schema_store::{
+    StoreError,
+    record::{Record, RecordStore, check_sizes, conflict, key_range},
+};
+use uuid::Uuid;
+
+use crate::{
+    Cassandra,
+    encoding::{Tuple, malformed},
+    mutation::Mutation,
+    partition::{Partition, Row},
+};
+
+/// By key: the value.
+const RECORD: u8 = 0;
+/// A random value that changes with every new record. If it is unchanged, a gap is still empty.
+const GENERATION: u8 = 1;
+
+#[async_trait]
+impl RecordStore for Cassandra {
+    async fn record_get(&self, collection: &str, key: &str) -> Result<Option<Bytes>, StoreError> {
+        let key = record_key(key.as_bytes());
+        self.collection(collection).get_serial(&key).await
+    }
+
+    async fn record_set(
+        &self,
+        collection: &str,
+        key: &str,
+        expected: Option<&[u8]>,
+        value: Bytes,
+    ) -> Result<(), StoreError> {
+        check_sizes(collection, key, &value)?;
+        let (row, mut mutation) = (record_key(key.as_bytes()), Mutation::default());
+        mutation.expect(row.clone(), expected.map(Bytes::copy_from_slice));
+        mutation.put(row, value);
+        if expected.is_none() {
+            mutation.put(Tuple::of(GENERATION), Uuid::new_v4().as_bytes().to_vec());
+        }
+        let failed = self
+            .collection(collection)
+            .compare_and_set(&mutation)
+            .await?;
+        match failed.is_empty() {
+            true => Ok(()),
+            false => Err(conflict(collection, key)),
+        }
+    }
+
+    async fn record_list(
+        &self,
+        collection: &str,
+        prefix: &str,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<Record>, StoreError> {
+        let keys = key_range(prefix, after);
+        let range = record_key(&keys.start)..record_key(&keys.end);
+        let rows = self.collection(collection).rows(range, limit).await?;
+        let decode = |row: Row| {
+            let key = row.key.fields_after(&Tuple::of(RECORD)).tail();
+            Ok(Record {
+                key: String::from_utf8(key.into()).map_err(|_| malformed())?,
+                value: row.value,
+            })
+        };
+        rows.into_iter().map(decode).collect()
+    }
+
+    async fn record_delete(
+        &self,
+        collection: &str,
+        key: &str,
+        expected: &[u8],
+    ) -> Result<(), StoreError> {
+        let (records, row) = (self.collection(collection), record_key(key.as_bytes()));
+        let deletion = || {
+            let mut mutation = Mutation::default();
+            mutation.expect(row.clone(), Some(Bytes::copy_from_slice(expected)));
+            mutation.delete(row.clone());
+            mutation
+        };
+        let (mut with_gap, generation) = (deletion(), Tuple::of(GENERATION));
+        with_gap.expect(generation.clone(), records.get(&generation).await?);
+        with_gap.delete_range(gap_around(&records, &row).await?);
+        let mut failed = records.compare_and_set(&with_gap).await?;
+        if failed.contains(&generation) {
+            failed = records.compare_and_set(&deletion()).await?;
+        }
+        match failed.is_empty() {
+            true => Ok(()),
+            false => Err(conflict(collection, key)),
+        }
+    }
+}
+
+impl Cassandra {
+    fn collection(&self, name: &str) -> Partition<'_> {
+        let id = Tuple::new().text("records").text(name);
+        self.directory.partition(id)
+    }
+}
+
+/// Returns the widest range that contains no record other than `row`.
+async fn gap_around(records: &Partition<'_>, row: &Tuple) -> Result<Range<Tuple>, StoreError> {
+    let all = Tuple::of(RECORD).prefix_range();
+    let (mut before, mut after) = futures::try_join!(
+        records.last_keys(all.start.clone()..row.clone(), 1),
+        records.keys(row.clone().successor()..all.end.clone(), 1),
+    )?;
+    Ok(before.pop().map_or(all.start, Tuple::successor)..after.pop().unwrap_or(all.end))
+}
+
+fn record_key(key: &[u8]) -> Tuple {
+    Tuple::of(RECORD).tail(key)
+}

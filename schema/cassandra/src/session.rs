@@ -1,0 +1,147 @@
+//! The driver's session, with a deadline on every request.
+
+use std::{future::Future, sync::Arc, time::Duration};
+
+use schema_store::StoreError;
+use scylla::{
+    client::{PoolSize, execution_profile::ExecutionProfile, session_builder::SessionBuilder},
+    deserialize::row::DeserializeRow,
+    errors::ExecutionError,
+    policies::{host_filter::AllowListHostFilter, load_balancing::DefaultPolicy},
+    response::query_result::QueryResult,
+    serialize::row::SerializeRow,
+    statement::{Consistency, SerialConsistency, Statement, prepared::PreparedStatement},
+};
+
+use crate::{
+    error,
+    options::{Options, Quorum},
+};
+
+/// The deadline of operations that wait for every node: the first connection and schema changes.
+pub(crate) const CLUSTER_TIMEOUT: Duration = Duration::from_secs(90);
+/// An idle connection is probed this often, and closed if the probe takes as long again.
+const KEEPALIVE: Duration = Duration::from_secs(10);
+
+pub(crate) struct Session {
+    pub(crate) driver: scylla::client::session::Session,
+    pub(crate) options: Options,
+}
+
+impl Session {
+    pub(crate) async fn connect(options: Options) -> Result<Self, StoreError> {
+        let hosts = options.hosts.join(", ");
+        let unreachable = |cause: String| {
+            StoreError::Unavailable(format!("cannot connect to Cassandra at {hosts}: {cause}"))
+        };
+        let mut builder = SessionBuilder::new()
+            .known_nodes(&options.hosts)
+            .default_execution_profile_handle(profile(&options).into_handle())
+            .connection_timeout(options.connect_timeout)
+            .pool_size(PoolSize::PerHost(options.connections))
+            .keepalive_interval(KEEPALIVE)
+            .keepalive_timeout(KEEPALIVE)
+            .keyspaces_to_fetch([&options.keyspace])
+            .tls_context(options.tls.clone().map(|tls| tls.0));
+        if let Some((user, password)) = &options.credentials {
+            builder = builder.user(user, password);
+        }
+        if !options.discovers_nodes {
+            let listed = AllowListHostFilter::new(&options.hosts);
+            let listed = listed.map_err(|error| unreachable(error.to_string()))?;
+            builder = builder.host_filter(Arc::new(listed));
+        }
+        // Boxed, because the driver's future is large.
+        let built = tokio::time::timeout(CLUSTER_TIMEOUT, Box::pin(builder.build())).await;
+        let built = built.map_err(|_| unreachable("no response".to_owned()))?;
+        let driver = built.map_err(|error| error::of_connect(&hosts, &error))?;
+        Ok(Self { driver, options })
+    }
+
+    /// Prepares a statement that the driver may repeat on another node.
+    pub(crate) async fn prepare(&self, cql: String) -> Result<PreparedStatement, StoreError> {
+        let prepare = async { Ok(self.driver.prepare(cql).await?) };
+        let prepared = within(self.options.read_timeout, prepare).await;
+        let mut prepared = prepared.map_err(error::of_repeatable)?;
+        prepared.set_is_idempotent(true);
+        Ok(prepared)
+    }
+
+    /// Runs a prepared query.
+    pub(crate) async fn read<Row>(
+        &self,
+        statement: &PreparedStatement,
+        values: impl SerializeRow,
+    ) -> Result<Vec<Row>, StoreError>
+    where
+        Row: for<'a, 'b> DeserializeRow<'a, 'b>,
+    {
+        let request = self.driver.execute_unpaged(statement, values);
+        let result = within(self.options.read_timeout, request).await;
+        rows_of(result.map_err(error::of_repeatable)?)
+    }
+
+    /// Runs a query that is too rare to prepare.
+    pub(crate) async fn query<Row>(&self, cql: impl Into<Statement>) -> Result<Vec<Row>, StoreError>
+    where
+        Row: for<'a, 'b> DeserializeRow<'a, 'b>,
+    {
+        let mut statement = cql.into();
+        statement.set_is_idempotent(true);
+        let request = self.driver.query_unpaged(statement, ());
+        let result = within(self.options.read_timeout, request).await;
+        rows_of(result.map_err(error::of_repeatable)?)
+    }
+
+    /// Runs a repeatable statement. After DDL, the driver waits until the live nodes agree.
+    pub(crate) async fn execute(&self, cql: String) -> Result<(), StoreError> {
+        let result = within(CLUSTER_TIMEOUT, self.driver.query_unpaged(cql, ())).await;
+        result.map(drop).map_err(error::of_repeatable)
+    }
+
+    /// The level at which a read first completes any conditional write that is in flight.
+    pub(crate) fn serial_read_level(&self) -> Consistency {
+        match self.options.quorum {
+            Quorum::Local => Consistency::LocalSerial,
+            Quorum::Global => Consistency::Serial,
+        }
+    }
+}
+
+/// Applies a deadline to a whole request. The driver's own timeout omits preparation.
+pub(crate) async fn within<T>(
+    timeout: Duration,
+    request: impl Future<Output = Result<T, ExecutionError>>,
+) -> Result<T, ExecutionError> {
+    let result = tokio::time::timeout(timeout, Box::pin(request)).await;
+    result.unwrap_or(Err(ExecutionError::RequestTimeout(timeout)))
+}
+
+pub(crate) fn rows_of<Row>(result: QueryResult) -> Result<Vec<Row>, StoreError>
+where
+    Row: for<'a, 'b> DeserializeRow<'a, 'b>,
+{
+    let result = result.into_rows_result().map_err(error::of_response)?;
+    let rows = result.rows::<Row>().map_err(error::of_response)?;
+    rows.map(|row| row.map_err(error::of_response)).collect()
+}
+
+fn profile(options: &Options) -> ExecutionProfile {
+    // A fixed order of replicas gives each partition one coordinator, which avoids Paxos contention.
+    let mut routing = DefaultPolicy::builder().enable_shuffling_replicas(false);
+    if let Some(datacenter) = &options.datacenter {
+        routing = routing.prefer_datacenter(datacenter.clone());
+    }
+    ExecutionProfile::builder()
+        .load_balancing_policy(routing.permit_dc_failover(false).build())
+        .consistency(match options.quorum {
+            Quorum::Local => Consistency::LocalQuorum,
+            Quorum::Global => Consistency::Quorum,
+        })
+        .serial_consistency(Some(match options.quorum {
+            Quorum::Local => SerialConsistency::LocalSerial,
+            Quorum::Global => SerialConsistency::Serial,
+        }))
+        .request_timeout(None)
+        .build()
+}
