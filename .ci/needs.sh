@@ -101,6 +101,36 @@ need_search_engines() {
   done
 }
 
+cost cassandra 0 1
+need_cassandra() {
+  local version prefix
+  pip_install -r scenarios/cassandra/requirements.txt
+  command -v mvn >/dev/null || apt_install maven default-jre-headless
+  for version in 11 17; do (conda_install openjdk "$version" java); done
+  for version in 4.1.10 5.0.9; do
+    prefix="$CACHE/tools/cassandra-$version"
+    [ ! -d "$prefix/lib" ] || continue
+    mvn --quiet --file scenarios/cassandra/pom.xml dependency:copy-dependencies \
+      -Dcassandra="$version" -DincludeScope=runtime -DoutputDirectory="$prefix/partial"
+    mv "$prefix/partial" "$prefix/lib"
+  done
+}
+
+# Cassandra's driver selects other features of shared crates, so builds with it have their own folder.
+export CASSANDRA_TARGET="$CACHE/target/cassandra"
+with_cassandra() { CARGO_TARGET_DIR=$CASSANDRA_TARGET CARGO_PROFILE_DEV_DEBUG=false with_clippy "$@"; }
+
+build_with_cassandra() {
+  with_cassandra cargo "$@" --locked 2>&1 | tee "$WORK/build.log"
+  if grep -E 'generated [0-9]+ warning' "$WORK/build.log"; then fail 'the build printed warnings'; fi
+}
+
+cost cassandra-tests 1 4
+need_cassandra_tests() { build_with_cassandra test -p schema-cassandra --features driver --no-run; }
+
+cost cassandra-server 3 6
+need_cassandra_server() { build_with_cassandra build --features cassandra; }
+
 cost object-stores 0 1
 need_object_stores() {
   pip_install botocore==1.45.8 gcp-storage-emulator==2026.7.19

@@ -138,11 +138,11 @@ def started(command: list[str], log: Path, port: int) -> subprocess.Popen:
     return server
 
 
-def wait_for(server: subprocess.Popen, port: int, log: Path, seconds: int = 60) -> None:
+def wait_for(server: subprocess.Popen, port: int, log: Path, seconds: int = 60, host: str = "127.0.0.1") -> None:
     for _ in range(seconds * 10):
         lacks(server.poll() is not None, f"a server that starts; see {log}")
         try:
-            socket.create_connection(("127.0.0.1", port), 1).close()
+            socket.create_connection((host, port), 1).close()
             return
         except OSError:
             time.sleep(0.1)

@@ -121,7 +121,7 @@ pub struct World {
     /// certificates. Requires `tls`.
     pub tokens: bool,
     /// Processes of each cluster. Each entry is `all`, or service names joined with `+`. More than
-    /// one process requires PostgreSQL or MySQL.
+    /// one process requires a store other than SQLite.
     pub processes: Vec<String>,
     /// Live settings for all clusters, by name.
     pub settings: BTreeMap<String, toml::Value>,

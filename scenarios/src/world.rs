@@ -2,6 +2,7 @@
 //! configuration files, certificates, a database server where asked for, and between clusters links
 //! that can be cut.
 
+mod cassandra;
 mod certificates;
 mod cluster;
 mod config;
@@ -31,6 +32,7 @@ use crate::{
     definition::{Drill, Store},
     giant::Giant,
 };
+use cassandra::Cassandra;
 use mysql::Mysql;
 use postgres::Postgres;
 use tokens::Tokens;
@@ -83,7 +85,11 @@ impl World {
     /// Prepares everything and starts all processes.
     pub(crate) async fn start(machine: Machine, drill: &Drill, dir: &Path) -> anyhow::Result<Self> {
         let is_real = machine.simulation().is_none();
-        let postgres = match drill.world.uses(Store::Postgres) {
+        let cassandra = match drill.world.uses(Store::Cassandra) {
+            true if is_real => Some(Cassandra::from_environment()?),
+            _ => None,
+        };
+        let postgres = match drill.world.uses(Store::Postgres) || cassandra.is_some() {
             true if is_real => Some(Postgres::start(dir).await?),
             _ => None,
         };
@@ -102,8 +108,10 @@ impl World {
         let mut ports = ports::Ports::new(&machine);
         let mut clusters = Vec::new();
         for (index, name) in drill.world.clusters.iter().enumerate() {
-            let database = match (drill.world.store_of(name), &postgres, &mysql) {
-                (Store::Postgres, Some(postgres), _) => {
+            let store = drill.world.store_of(name);
+            let keyspace = cassandra.as_ref().filter(|_| store == Store::Cassandra);
+            let database = match (store, &postgres, &mysql) {
+                (Store::Postgres | Store::Cassandra, Some(postgres), _) => {
                     Some(postgres.database(&format!("meridian_{name}")).await?)
                 }
                 (Store::Mysql, _, Some(mysql)) => Some(mysql.database(name)),
@@ -116,6 +124,7 @@ impl World {
                 name,
                 index,
                 database,
+                keyspace: keyspace.map(Cassandra::keyspace),
                 tls: certificates.as_ref().map(|c| c.files(name)),
                 authorization: tokens.as_ref().map(|t| t.configuration(name)),
                 client_tls: certificates.as_ref().map(Certificates::client),

@@ -14,6 +14,8 @@ pub enum Store {
     Postgres,
     /// A MySQL or MariaDB server that the drill starts: the `mysqld` on the PATH.
     Mysql,
+    /// A new keyspace on the Cassandra nodes in `CASSANDRA_ADDRESS`, with visibility on PostgreSQL.
+    Cassandra,
 }
 
 impl World {
@@ -44,7 +46,9 @@ impl Drill {
 
     pub(super) fn check_stores(&self) -> anyhow::Result<()> {
         let has_files = self.world.uses(Store::Sqlite);
-        let has_server = self.world.uses(Store::Postgres) || self.world.uses(Store::Mysql);
+        let servers = [Store::Postgres, Store::Mysql, Store::Cassandra];
+        let has_server = servers.into_iter().any(|store| self.world.uses(store));
+        let can_stop = !has_files && !self.world.uses(Store::Cassandra);
         let remedy = r#"set store = "postgres" or "mysql""#;
         anyhow::ensure!(
             !has_files || self.world.processes.len() == 1,
@@ -52,8 +56,8 @@ impl Drill {
         );
         for step in &self.steps {
             anyhow::ensure!(
-                !has_files || !matches!(step.action, Action::StopStore {} | Action::StartStore {}),
-                "stopping the database requires a separate database server: {remedy}"
+                can_stop || !matches!(step.action, Action::StopStore {} | Action::StartStore {}),
+                "stopping the database requires a database server that the drill starts: {remedy}"
             );
             anyhow::ensure!(
                 !has_server || !step.action.spoils_rows(),

@@ -67,6 +67,8 @@ pub(super) struct Plan<'a> {
     pub(super) index: usize,
     /// Its database on a server; a file of its own when absent.
     pub(super) database: Option<Value>,
+    /// Its Cassandra keyspace. `database` then holds only visibility.
+    pub(super) keyspace: Option<Value>,
     pub(super) tls: Option<Files>,
     pub(super) authorization: Option<Value>,
     /// The certificate of the drill's own clients.
@@ -126,6 +128,7 @@ impl Cluster {
                 index: plan.index,
                 shards: plan.world.shards_of(plan.name),
                 store: store.clone(),
+                keyspace: plan.keyspace.as_ref(),
                 tls: plan.tls.as_ref(),
                 authorization: plan.authorization.clone(),
                 services: ports,

@@ -13,6 +13,8 @@ pub(super) struct Settings<'a> {
     pub(super) index: usize,
     pub(super) shards: u32,
     pub(super) store: Value,
+    /// If set, `store` holds only visibility.
+    pub(super) keyspace: Option<&'a Value>,
     pub(super) tls: Option<&'a Files>,
     pub(super) authorization: Option<Value>,
     /// The ports of each service this process runs.
@@ -109,6 +111,10 @@ fn document(s: &Settings<'_>) -> Value {
         },
         "dcRedirectionPolicy": { "policy": "all-apis-forwarding" },
     });
+    if let Some(keyspace) = s.keyspace {
+        document["persistence"]["defaultStore"] = json!("main");
+        document["persistence"]["datastores"]["main"] = json!({ "cassandra": keyspace });
+    }
     if let Some(path) = s.live_settings {
         document["dynamicConfigClient"] = json!({ "filepath": path, "pollInterval": "1s" });
     }
@@ -180,6 +186,7 @@ mod tests {
             index: 1,
             shards: 4,
             store: json!({ "pluginName": "sqlite", "databaseName": "/x/y.db" }),
+            keyspace: None,
             tls: None,
             authorization: None,
             services: &[ServicePorts {

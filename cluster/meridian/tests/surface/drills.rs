@@ -48,7 +48,7 @@ and the [file format](drill-format.md).
 
 const FOLDERS: [(&str, &str); 4] = [
     ("drills", "Drills for real processes"),
-    ("stores", "Drills that need MySQL"),
+    ("stores", "Drills that need MySQL or Cassandra"),
     ("simulated", "Drills for the simulator"),
     (
         "field",
