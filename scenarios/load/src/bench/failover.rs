@@ -289,10 +289,8 @@ async fn time_after_restart(
     for _ in 0..args.repeat {
         pair.restart(args).await?;
         timings[first].add(&pair.west.run("replication status").await?);
-        wait_until_ready(args, &pair.west).await?;
         pair.restart(args).await?;
         timings[first + 1].add(&pair.east.run(DRY_RUN).await?);
-        wait_until_ready(args, &pair.west).await?;
         pair.restart(args).await?;
         switch_over(args, &pair.west, &pair.east, &mut timings[first + 2]).await?;
         switch_over(args, &pair.east, &pair.west, &mut Timing::new("back")).await?;
