@@ -74,8 +74,15 @@ impl Shards {
     /// that they wait for the next call. There is no limit before the first call.
     pub fn act_until(&self, until: Instant) {
         if self.host().gate.open_until(until) {
+            let deps = &self.host().deps;
+            let here = deps.clusters.current_name();
+            // The gate blocks no task of a standby, which may have millions.
+            let was_blocked = |id: &NamespaceId| {
+                let namespace = deps.registry.by_id(id);
+                namespace.is_none_or(|namespace| namespace.is_active_in(&here))
+            };
             for shard in self.owned() {
-                shard.wake_namespaces(|_| true);
+                shard.wake_namespaces(was_blocked);
             }
         }
     }

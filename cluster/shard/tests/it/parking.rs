@@ -4,6 +4,7 @@ use std::{sync::atomic::Ordering, time::Duration};
 
 use cluster_shard::{Outcome, ShardsOptions};
 use proto_ids::{TaskId, Timestamp};
+use tokio::time::Instant;
 
 use crate::world::{World, at_once, namespace, quick, replicated, until};
 
@@ -57,10 +58,14 @@ async fn a_parked_task_is_neither_executed_nor_rewritten_until_its_run_changes()
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_failover_wakes_a_parked_task() {
+async fn a_failover_wakes_a_parked_task_and_the_end_of_a_freeze_does_not() {
     let world = parked().await;
     world.registry.set(vec![replicated("b")]);
     until("the task is woken", || world.seen.dispatched("w") == 2).await;
+    world.shards.act_until(Instant::now());
+    world.shards.act_until(Instant::now() + 10 * MINUTE);
+    pass(&world, MINUTE).await;
+    assert_eq!(world.seen.dispatched("w"), 2);
 }
 
 #[tokio::test(start_paused = true)]
