@@ -28,7 +28,7 @@ impl Shard {
     /// Stores the checkpoint. The shard must be closed, and all its writes must have ended.
     pub(crate) async fn store_checkpoint(&self) -> Result<(), ShardError> {
         let host = &self.0.host;
-        if self.is_lost() || host.remotes().is_empty() {
+        if self.is_lost() || !uses_checkpoints(host) {
             return Ok(());
         }
         let checkpoint = self.0.changes.take_checkpoint();
@@ -65,10 +65,7 @@ impl Shard {
 pub(crate) async fn wait_for_release(host: &Host, id: ShardId) {
     let deps = &host.deps;
     let ring = || deps.membership.ring(Role::History);
-    if ring().len() <= 1
-        || deps.clusters.format_level() < FormatLevel::V4
-        || host.remotes().is_empty()
-    {
+    if ring().len() <= 1 || !uses_checkpoints(host) {
         return;
     }
     let is_held = |row: ShardRecord| {
@@ -85,4 +82,10 @@ pub(crate) async fn wait_for_release(host: &Host, id: ShardId) {
     if timeout(RELEASE_TIMEOUT, released).await.is_err() {
         tracing::debug!(shard = %id, "acquiring a shard that its owner has not released");
     }
+}
+
+/// A level 3 frontend drops the instance ids from the responses to comparisons, so a peer could not
+/// tell which owner its result rests on.
+fn uses_checkpoints(host: &Host) -> bool {
+    host.deps.clusters.format_level() >= FormatLevel::V4 && !host.remotes().is_empty()
 }

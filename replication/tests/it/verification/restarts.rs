@@ -117,3 +117,15 @@ async fn a_standby_finds_the_runs_of_a_lost_owner_that_it_never_probed() {
     let found = wait_for_state(&world, "east", State::Different).await;
     assert_eq!(findings(&found), [("wf-4", "missing", "west")]);
 }
+
+#[tokio::test]
+async fn a_response_from_an_owner_that_was_not_probed_is_discarded() {
+    let world = World::new(1, 1).await;
+    let _pulling = replicated(&world).await;
+    let probed = [world.east.shard("wf-0").await.instance_id()];
+    let compare = async || world.check().against_instances(&probed).all(|_| ()).await;
+    assert_eq!(compare().await, Ok(()));
+    restart(&world.east).await;
+    let error = compare().await.unwrap_err().to_string();
+    assert!(error.contains("east reloaded a shard"), "{error}");
+}

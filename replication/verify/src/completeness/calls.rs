@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use cluster_runtime::rate::{Pacer, Rate};
 use futures::{StreamExt, TryStreamExt, stream};
+use proto_ids::FormatLevel;
 use proto_messages::{
     meridian::replication::v1::{
         CompareRunsRequest, CompareRunsResponse, FlushBufferedEventsRequest,
@@ -124,7 +125,14 @@ impl Check {
             progress_of: self.remotes.clusters().current_name().to_string(),
             ..Default::default()
         };
-        Ok(self.send_compare(request).await?.shards)
+        let mut shards = self.send_compare(request).await?.shards;
+        // A level 3 host does not log the changes that it receives, so they cannot be rechecked.
+        if self.remotes.clusters().format_level() < FormatLevel::V4 {
+            for shard in &mut shards {
+                shard.earlier_instance_ids.clear();
+            }
+        }
+        Ok(shards)
     }
 
     /// Tells a target that is partial that none of the runs here is lacking.
@@ -175,7 +183,7 @@ impl Check {
     ///
     /// A stored result must rest only on the instances that it names. A later instance can be lost
     /// in a restore, after which the target would still continue from a named one.
-    pub(crate) fn against_instances(mut self, ids: &[u64]) -> Self {
+    pub fn against_instances(mut self, ids: &[u64]) -> Self {
         self.instance_ids = ids.into();
         self
     }
