@@ -43,7 +43,7 @@ def bench(nodes: Nodes, port: int, shards: int, options: list[str]) -> None:
             pids = f"{pid},{nodes.processes[0].pid}"
             load = [servers.meridian(), "bench", "--address", cluster.address]
             # Java compiles the paths of each server only after they have run for a while.
-            subprocess.run([*load, "-w", "w2", "--duration", "30s"], check=True, stdout=subprocess.DEVNULL)
+            subprocess.run([*load, "-w", "w2", "--duration", "10s"], check=True, stdout=subprocess.DEVNULL)
             subprocess.run([*load, "-w", "w1,w2", "--pid", pids, *options], check=True)
 
 

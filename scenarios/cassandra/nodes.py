@@ -41,8 +41,7 @@ class Nodes:
     def __init__(self, folder: Path, port: int, version: str) -> None:
         self.folder, self.port, self.version = folder, port, version
         self.processes: list[subprocess.Popen] = []
-        # Optimising compilation pays only in long runs.
-        self.java_options = ["-Xmx1g", "-XX:TieredStopAtLevel=1"]
+        self.heap = "1g"
 
     @property
     def addresses(self) -> str:
@@ -79,7 +78,9 @@ class Nodes:
         servers.lacks(not jars.is_dir(), f"Cassandra's jars in {jars}; see need_cassandra in .ci/needs.sh")
         opens = [f"--add-opens={module}/{name}=ALL-UNNAMED" for module, names in OPENED_PACKAGES.items() for name in names.split()]
         command = [
-            str(TOOLS / JAVA[self.version] / "bin/java"), *self.java_options, "-XX:+UseSerialGC", *opens,
+            str(TOOLS / JAVA[self.version] / "bin/java"), f"-Xms{self.heap}", f"-Xmx{self.heap}", "-XX:+UseSerialGC", *opens,
+            # Java's optimising compiler would occupy a core for minutes.
+            "-XX:TieredStopAtLevel=1",
             f"-javaagent:{next(jars.glob('jamm-*.jar'))}", "-Djdk.attach.allowAttachSelf=true",
             f"-Dcassandra.config=file://{home}/cassandra.yaml", f"-Dcassandra.storagedir={home}",
             f"-Dlogback.configurationFile={home}/logback.xml", "-Dcassandra-foreground=yes",

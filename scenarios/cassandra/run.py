@@ -7,6 +7,9 @@ access          logins, permissions and TLS
 node-killed     a drill on three nodes, one of which is killed
 scale COMMAND   verification and a switchover after the command has deleted 200,000 runs
 bench           W1 and W2 on Meridian and on Temporal Server; further options go to `meridian bench`
+
+`.ci/run cassandra` installs what this needs. The COMMAND of `scale` is
+`cargo run -p schema-cassandra --features driver --example delete_runs`.
 """
 
 import argparse
@@ -50,7 +53,7 @@ def run(args: argparse.Namespace, nodes: Nodes) -> None:
     if args.command == "access":
         return checks.access(nodes, port)
     if args.command == "bench":
-        nodes.java_options = ["-Xms3g", "-Xmx3g"]
+        nodes.heap = "3g"
     settings = {"tombstone_failure_threshold": 2000} if args.command == "store" else {}
     with nodes.running(3 if args.command == "node-killed" else args.nodes, **settings):
         match args.command:
