@@ -78,7 +78,7 @@ def outcomes_on(server: str, arguments: argparse.Namespace) -> Outcomes:
         if arguments.suite == "go":
             return of_go(omes.run(tests, address, folder))
         if arguments.suite == "rust":
-            return sdk_core.run(tests, address, f"{PLAN['left_out']}|{PLAN['left_out_rust']}", folder)
+            return sdk_core.run(tests, address, PLAN["left_out"], folder)
         results = folder / "results"
         results.unlink(missing_ok=True)
         told = {"SERVER": address, "RESULTS": str(results)}
