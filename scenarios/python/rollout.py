@@ -127,7 +127,7 @@ async def run(binary: str, port: int) -> None:
         await first_version(west)
         await until(lambda: preflight_reports("no worker on the target: shop:v1 (1)"), "the preflight's warning")
         await workers.enter_async_context(worker(east, "v1"))
-        await until(lambda: preflight_reports("every version with pinned workflows has a worker"), "the preflight to pass")
+        await until(lambda: preflight_reports("every version in use has a worker"), "the preflight to pass")
         await roll_out(west, east, move)
     # The deployment is full, so a new version replaces the drained one.
     await Controller(west).create("v3")

@@ -119,6 +119,21 @@ fn the_later_failover_decides_the_routing() {
 }
 
 #[test]
+fn setting_the_same_version_after_a_failover_overrides_an_unreplicated_change() {
+    let set = |id, version| {
+        edit(&shop(), version, |e| {
+            e.set_current("shop", id, Caller::default())
+        })
+        .unwrap()
+    };
+    assert_eq!(set("a", 1).records(), shop().records());
+    assert_eq!(
+        target(&set("a", 2).merged(set("b", 1).records()), "w"),
+        Some(build("a"))
+    );
+}
+
+#[test]
 fn a_deletion_holds_unless_the_version_became_current() {
     let east = edit(&shop(), 2, |e| e.delete_version(&build("b"), None, false)).unwrap();
     assert!(east.merged(shop().records()).version(&build("b")).is_err());

@@ -103,7 +103,8 @@ impl<'a> DeploymentView<'a> {
         self.named(&self.state.current_build_id)
     }
 
-    pub(crate) fn ramping(self) -> Option<Version> {
+    /// Returns the ramping version, unless there is none or the ramp goes to unversioned workers.
+    pub fn ramping(self) -> Option<Version> {
         self.named(&self.state.ramping_build_id)
     }
 

@@ -26,6 +26,7 @@ impl Editor {
         let found = self.get(name)?;
         let previous = found.state.current_build_id.clone();
         if previous == build_id && found.state.last_modifier == caller.identity {
+            self.confirm(name);
             return Ok(());
         }
         check_change(found, build_id, caller)?;
@@ -64,6 +65,7 @@ impl Editor {
         let previous = found.state.ramping_build_id.clone();
         let is_same = previous == build_id && found.state.ramp_percentage == percentage;
         if is_same && found.state.last_modifier == caller.identity {
+            self.confirm(name);
             return Ok(());
         }
         check_change(found, build_id, caller)?;
@@ -101,6 +103,7 @@ impl Editor {
     ) -> Result<(), Error> {
         let found = self.get(name)?;
         if found.state.manager == manager && found.state.last_modifier == caller.identity {
+            self.confirm(name);
             return Ok(());
         }
         check_token(found, caller)?;
@@ -108,6 +111,15 @@ impl Editor {
         state.manager = manager.to_owned();
         state.last_modifier = caller.identity.to_owned();
         Ok(())
+    }
+
+    /// Makes a repeated request win against changes that the previous active cluster has not
+    /// replicated yet. Within one failover version it changes nothing, not even the conflict token.
+    fn confirm(&mut self, name: &str) {
+        let stamp = self.get(name).ok().and_then(|found| found.state.stamp);
+        if stamp.is_some_and(|stamp| stamp.failover_version < self.now.failover_version) {
+            self.state_mut(name);
+        }
     }
 
     /// Updates the times of the version that loses traffic and of the version that gains it.

@@ -1,4 +1,5 @@
-//! Checks that the target cluster has workers for every version that has open pinned workflows.
+//! Checks that the target cluster has workers for every version that is current, is ramping, or has
+//! open pinned workflows.
 //!
 //! The target counts its own replicas of the workflows, so the check works with the active cluster down.
 
@@ -71,13 +72,32 @@ async fn check(
             }
         }
     }
-    let finding = match stranded.is_empty() {
-        true => Finding::pass("every version with pinned workflows has a worker on the target"),
-        false => Finding::fail(
+    let routed = namespace
+        .deployments
+        .iter()
+        .flat_map(|d| [d.current(), d.ramping()])
+        .flatten();
+    let idle: Vec<_> = routed
+        .filter(|v| unserved.contains(v))
+        .map(|v| version::id(&v))
+        .collect();
+    let problems = [
+        ("pinned workflows", stranded),
+        ("current or ramping versions", idle),
+    ];
+    let problems: Vec<_> = (problems.iter())
+        .filter(|(_, versions)| !versions.is_empty())
+        .map(|(what, versions)| {
             format!(
-                "pinned workflows have no worker on the target: {}",
-                stranded.join(", ")
-            ),
+                "{what} have no worker on the target: {}",
+                versions.join(", ")
+            )
+        })
+        .collect();
+    let finding = match problems.is_empty() {
+        true => Finding::pass("every version in use has a worker on the target"),
+        false => Finding::fail(
+            problems.join("; "),
             "start workers of these versions against the target",
         ),
     };
