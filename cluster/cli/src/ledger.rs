@@ -19,7 +19,7 @@ use read::Coverage;
 pub enum LedgerCommand {
     /// Summarize the ledger: lost writes, repeated activities, reopened workflows, stale workers.
     ///
-    /// Exits with 3 if writes may be missing from the ledger. JSON output has every matching entry.
+    /// Exits with 3 unless this cluster can confirm that the ledger is complete. JSON output has every matching entry.
     Show {
         #[command(flatten)]
         query: Query,
@@ -80,6 +80,11 @@ pub(crate) async fn run(command: LedgerCommand) -> anyhow::Result<ExitCode> {
             let ledger = read::ledger(&mut query).await?;
             for coverage in ledger.failovers.iter().filter(|c| !c.is_complete()) {
                 tell!("warning: {}", coverage.headline());
+            }
+            if let Some(target) = &ledger.other_target {
+                tell!(
+                    "warning: only {target} knows whether the ledger of the last forced failover is complete"
+                );
             }
             match query.args.global.output {
                 Format::Json => Format::Json.print(&ledger.entries, |_| Vec::new())?,

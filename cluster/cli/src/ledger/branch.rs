@@ -51,7 +51,7 @@ pub(super) async fn run(
     let run = run.with_context(|| {
         format!(
             "cluster {} has no such run of workflow {workflow_id}. A losing branch is deleted with \
-             its run; `meridian ledger show` still lists its writes",
+             its run, but its entries in `meridian ledger show` are not",
             side.cluster
         )
     })?;

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use proto_messages::meridian::failover::v1::{
-    CoverageState, Disposition, GetLedgerRequest, LedgerCoverage, LedgerEntry, SideEffect,
+    CoverageState, Disposition, GetLedgerRequest, LedgerCoverage, LedgerEntry,
+    ListOperationsRequest, SideEffect,
 };
 use serde::Serialize;
 use tokio::time::Instant;
@@ -11,6 +12,7 @@ use tokio::time::Instant;
 use super::Query;
 use crate::{
     clusters,
+    connect::Server,
     loss_window::Window,
     output::{self, enum_name},
 };
@@ -22,6 +24,8 @@ pub(super) struct Ledger {
     pub namespace: String,
     pub cluster: String,
     pub failovers: Vec<Coverage>,
+    /// The target of the last forced failover, if it is another cluster.
+    pub other_target: Option<String>,
     pub entries: Vec<LedgerRow>,
 }
 
@@ -76,9 +80,13 @@ pub(super) async fn ledger(query: &mut Query) -> anyhow::Result<Ledger> {
         update_id: query.update_id.clone().unwrap_or_default(),
         next_page_token: String::new(),
     };
+    let cluster = clusters::current_name(&server).await?;
     let mut ledger = Ledger {
         namespace: request.namespace.clone(),
-        cluster: clusters::current_name(&server).await?,
+        other_target: last_target(&server, &request)
+            .await?
+            .filter(|target| *target != cluster),
+        cluster,
         failovers: Vec::new(),
         entries: Vec::new(),
     };
@@ -106,6 +114,25 @@ pub(super) async fn ledger(query: &mut Query) -> anyhow::Result<Ledger> {
             );
         }
     }
+}
+
+/// Returns the target of the newest forced failover that the request covers.
+async fn last_target(
+    server: &Server,
+    request: &GetLedgerRequest,
+) -> anyhow::Result<Option<String>> {
+    let list = ListOperationsRequest {
+        namespace: request.namespace.clone(),
+        ..Default::default()
+    };
+    let page = server.failover().list_operations(list).await;
+    let page = page.map_err(|status| server.failover_error("list the failovers", status))?;
+    let forced = page.into_inner().operations.into_iter().find(|operation| {
+        operation.failover_version != 0
+            && operation.switchover.is_none()
+            && (request.operation_id.is_empty() || operation.id == request.operation_id)
+    });
+    Ok(forced.and_then(|operation| Some(operation.request?.target_cluster)))
 }
 
 impl Coverage {

@@ -12,8 +12,10 @@ use crate::output;
 pub(super) struct LedgerReport {
     namespace: String,
     cluster: String,
-    /// False if an old active cluster has not delivered its writes, or a disposition is pending.
+    /// True only if this cluster can confirm that every write is accounted for.
     pub is_complete: bool,
+    /// The target of the last forced failover, if it is another cluster.
+    other_target: Option<String>,
     failovers: Vec<Coverage>,
     /// The number of writes, by disposition.
     counts: BTreeMap<String, usize>,
@@ -69,8 +71,11 @@ impl LedgerReport {
         Self {
             namespace: ledger.namespace,
             cluster: ledger.cluster,
-            is_complete: ledger.failovers.iter().all(Coverage::is_complete)
+            is_complete: !ledger.failovers.is_empty()
+                && ledger.other_target.is_none()
+                && ledger.failovers.iter().all(Coverage::is_complete)
                 && !ledger.entries.iter().any(is_pending),
+            other_target: ledger.other_target,
             failovers: ledger.failovers,
             counts,
             repeated_activities: activities.collect(),
@@ -95,7 +100,7 @@ impl LedgerReport {
             ),
             (true, false) => "no write arrived after a failover".to_owned(),
             (true, true) => {
-                "no entry matches; writes that were replicated before a failover have none"
+                "no entry matches; writes that were replicated before a failover have none, and some entries have no request ID"
                     .to_owned()
             }
         });
@@ -151,7 +156,11 @@ impl LedgerReport {
 
     fn coverage_lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
-        if self.failovers.is_empty() {
+        if let Some(target) = &self.other_target {
+            lines.push(format!(
+                "UNKNOWN whether the ledger is complete: point --address at {target}, the target of the last forced failover"
+            ));
+        } else if self.failovers.is_empty() {
             lines.push(format!(
                 "{} has no record of a forced failover of {} to it; only a failover's target knows \
                  whether the ledger is complete",
@@ -248,6 +257,7 @@ mod tests {
             namespace: "orders".into(),
             cluster: "east".into(),
             failovers: vec![coverage.into()],
+            other_target: None,
             entries: entries.iter().map(row).collect(),
         })
     }
@@ -272,6 +282,21 @@ mod tests {
         assert!(matches!(&report.repeated_activities[..], [one] if one.is_certain));
         assert_eq!(report.counts, [("superseded".to_owned(), 1)].into());
         assert!(report.is_complete);
+    }
+
+    #[test]
+    fn only_the_target_of_the_last_forced_failover_confirms_completeness() {
+        let earlier = || report(CoverageState::Complete, &[]).failovers;
+        for (failovers, other_target) in [(Vec::new(), None), (earlier(), Some("west".into()))] {
+            let report = LedgerReport::of(Ledger {
+                namespace: "orders".into(),
+                cluster: "east".into(),
+                failovers,
+                other_target,
+                entries: Vec::new(),
+            });
+            assert!(!report.is_complete, "{report:?}");
+        }
     }
 
     #[test]
