@@ -309,8 +309,12 @@ impl Default for Short {
 impl Drill {
     /// Reads and checks a file.
     pub fn read(path: &Path) -> anyhow::Result<Self> {
-        let text = built_in::read(path)
-            .with_context(|| format!("cannot read drill file {}", path.display()))?;
+        let text = built_in::read(path).with_context(|| {
+            format!(
+                "cannot read drill file {} (`meridian drill list` shows the built-in drills)",
+                path.display()
+            )
+        })?;
         Self::parse(&text).with_context(|| format!("invalid drill file {}", path.display()))
     }
 
