@@ -156,3 +156,28 @@ async def edge_workflow_reset_with_a_sticky_task(t: Steps) -> None:
     t.note("queue of the new run's task", task["history"]["events"][-2]["workflowTaskScheduledEventAttributes"]["taskQueue"])
     await respond(t, task, complete())
     t.note("events", await event_types(t))
+
+
+@case
+async def dead_tasks_do_not_use_up_a_rate_limit(t: Steps) -> None:
+    await t.start()
+    await t.turn(*(schedule(t, str(n)) for n in range(40)))
+    await t.terminate()
+    await t.start()
+    await t.turn(schedule(t, "live"))
+    await t.activity(taskQueueMetadata={"maxTasksPerSecond": 1}, wait=30)
+
+
+@case
+async def cron_chain_times_out(t: Steps) -> None:
+    await t.start(cronSchedule="@every 4s", workflowExecutionTimeout="6.5s")
+    await t.done(await t.quietly(), complete())
+    wait = {"waitNewEvent": True, "historyEventFilterType": "HISTORY_EVENT_FILTER_TYPE_CLOSE_EVENT"}
+    answer = await t.call("GetWorkflowExecutionHistory", quiet=True, **t.execution(), **wait)
+    t.note("close event", answer["history"]["events"][-1]["eventType"])
+
+
+@case
+async def run_ids_ignore_case(t: Steps) -> None:
+    run_id = await t.start()
+    await t.call("SignalWorkflowExecution", workflowExecution={"workflowId": t.name, "runId": run_id.upper()}, signalName="s")
