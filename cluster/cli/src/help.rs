@@ -48,6 +48,25 @@ Exit codes (the highest one applies):
 
 Runbook: docs/runbooks/switchover.md";
 
+pub(crate) const PLAN: &str = "\
+Point --address at the target cluster.
+
+Examples:
+  # Move everything to east, 50 namespaces at a time, and back
+  meridian plan create leave-west --address east:7233 --to east --all --wave-size 50
+  meridian plan run leave-west --address east:7233
+  meridian plan undo leave-west --address east:7233
+
+  # Move one tier, with forced failovers if its active cluster is down
+  meridian plan create tier-1 --address east:7233 --to east --select tier=1 --force-if-down
+
+Exit codes:
+  0  The request succeeded; a plan that the command waited for is done
+  1  The plan is invalid, the request failed, or the awaited plan was paused or aborted
+  4  The server at --address is unreachable; a running plan continues when it is back
+
+Reference: docs/reference/plans.md";
+
 pub(crate) const FAILOVER: &str = "\
 Examples (west is down, so --address is a frontend of east):
   # Print the expected loss without changing anything
@@ -175,7 +194,8 @@ mod tests {
     #[test]
     fn every_example_parses() {
         for help in [
-            SWITCHOVER, EVACUATE, FAILOVER, REJOIN, STATUS, VERIFY, REPLACED, LEDGER, REPAIR, DLQ,
+            SWITCHOVER, EVACUATE, PLAN, FAILOVER, REJOIN, STATUS, VERIFY, REPLACED, LEDGER, REPAIR,
+            DLQ,
         ] {
             let lines = help.lines().filter(|line| line.starts_with("  meridian "));
             let examples: Vec<&str> = lines.collect();

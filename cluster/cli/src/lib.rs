@@ -31,6 +31,7 @@ mod loss_window;
 mod namespaces;
 mod operations;
 mod output;
+mod plans;
 mod preflight;
 mod recovery;
 mod replaced;
@@ -78,6 +79,9 @@ pub enum Command {
     /// To start one, use `meridian namespace switchover` or `meridian namespace failover`.
     #[command(subcommand)]
     Failover(operations::FailoverCommand),
+    /// Move many namespaces in waves, with a plan that the target cluster stores and runs.
+    #[command(subcommand, after_help = help::PLAN)]
+    Plan(plans::PlanCommand),
     /// Show what became of the writes that a forced failover left behind.
     #[command(subcommand, after_help = help::LEDGER)]
     Ledger(ledger::LedgerCommand),
@@ -133,6 +137,7 @@ async fn run_command(command: Command) -> anyhow::Result<ExitCode> {
         Command::Namespace(command) => namespaces::run(command).await,
         Command::Preflight(args) => preflight::run(args).await,
         Command::Failover(command) => operations::run(command).await,
+        Command::Plan(command) => plans::run(command).await,
         Command::Ledger(command) => ledger::run(command).await,
         Command::Cluster(command) => clusters::run(command).await,
         Command::Replication(command) => status::run(command).await,

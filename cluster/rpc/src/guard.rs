@@ -75,6 +75,8 @@ pub fn is_failover_peer_call(service: &str, method: &str) -> bool {
             "CopyOperation",
             "CopyLedgerEntries",
             "GetDelivery",
+            "GetStreams",
+            "RequestSwitchover",
         ]
         .contains(&method)
 }

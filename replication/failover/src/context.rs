@@ -15,6 +15,7 @@ use tonic::{Extensions, Request, metadata::MetadataMap};
 use crate::{
     error::FailoverError,
     extension::{Extension, ExtensionDeps},
+    plan::store::PlanStore,
     preflight::polled_queues::PolledQueues,
     switchover::Switchovers,
     watermark::WatermarkStore,
@@ -33,6 +34,8 @@ pub struct FailoverDeps {
     pub queues: Arc<dyn QueueStore>,
     /// The entries of the ledger.
     pub ledger: LedgerStore,
+    /// The plans that this cluster coordinates.
+    pub plans: PlanStore,
     /// How far this cluster is as a standby.
     pub watermarks: WatermarkStore,
     /// The task queues that workers poll.
@@ -49,6 +52,8 @@ pub(crate) struct MoveContext {
     /// As stored when the request arrived.
     pub namespace: Arc<Namespace>,
     pub target: ClusterName,
+    /// A plan outlives its operator's credentials, so it may make only calls between clusters.
+    pub is_for_plan: bool,
     metadata: MetadataMap,
     extensions: Extensions,
 }
@@ -90,8 +95,26 @@ impl MoveContext {
             deps,
             namespace,
             target,
+            is_for_plan: false,
             metadata: origin::onward(request.metadata()),
             extensions: request.extensions().clone(),
+        })
+    }
+
+    /// A context that authenticates as this cluster, and names `actor` for the audit log.
+    pub fn for_plan(
+        deps: Arc<FailoverDeps>,
+        namespace: Arc<Namespace>,
+        target: &str,
+        actor: &Actor,
+    ) -> Result<Self, FailoverError> {
+        let token = deps.cluster().remotes.token();
+        let mut metadata = token.map_err(|error| FailoverError::Token(error.message().into()))?;
+        origin::tell(actor, &mut metadata);
+        let request = Request::from_parts(metadata, Extensions::new(), ());
+        Ok(Self {
+            is_for_plan: true,
+            ..Self::new(deps, &request, namespace, target)?
         })
     }
 

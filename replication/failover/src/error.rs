@@ -28,6 +28,16 @@ pub(crate) enum FailoverError {
     KeyReused(String),
     #[error("this cluster has no operation {0}; see `meridian failover list`")]
     OperationNotFound(String),
+    #[error(
+        "this cluster has no plan {0}; plans are stored in their target, see `meridian plan list`"
+    )]
+    PlanNotFound(String),
+    #[error("plan {0} already exists, and a plan runs only once; choose another name")]
+    PlanExists(String),
+    #[error("{0}")]
+    PlanState(String),
+    #[error("cannot read this cluster's token: {0}")]
+    Token(String),
     #[error(transparent)]
     Namespace(#[from] Refusal),
     #[error(transparent)]
@@ -40,10 +50,13 @@ impl From<FailoverError> for Status {
         let text = error.to_string();
         match error {
             Invalid(_) | NotAReplica { .. } | KeyReused(_) => status::invalid_argument(text),
-            LocalNamespace(_) | AlreadyActive(..) => status::failed_precondition(text),
-            OperationNotFound(_) => Status::not_found(text),
+            LocalNamespace(_) | AlreadyActive(..) | PlanState(_) => {
+                status::failed_precondition(text)
+            }
+            OperationNotFound(_) | PlanNotFound(_) => Status::not_found(text),
+            PlanExists(_) => Status::already_exists(text),
             Namespace(Refusal::NamespaceNotFound(name)) => status::namespace_not_found(&name),
-            Namespace(_) | Store(_) => status::unavailable(text),
+            Namespace(_) | Store(_) | Token(_) => status::unavailable(text),
         }
     }
 }

@@ -1,7 +1,8 @@
 //! Moves a namespace to another cluster.
 //!
 //! - [`Failovers`] is the gRPC service for preflight checks and for stored operations: switchovers
-//!   and forced failovers. It also serves the ledger of the writes that those left behind.
+//!   and forced failovers. It also serves the ledger of the writes that those left behind, and
+//!   runs plans, which move many namespaces.
 //! - [`Switchovers`] is the protocol that the active cluster runs. It pauses writes, waits until the
 //!   target has every run, and makes the target active.
 //! - [`Extension`] is the gRPC service for replication status, comparisons and that protocol.
@@ -18,6 +19,7 @@ mod extension;
 mod ledger;
 mod operation;
 mod peer;
+mod plan;
 mod preflight;
 mod records;
 mod service;
@@ -30,6 +32,7 @@ pub use context::{FailoverDeps, TargetCheck};
 pub use extension::{Extension, ExtensionDeps};
 pub use ledger::coverage::CoverageStore;
 pub use operation::log::OperationLog;
+pub use plan::store::PlanStore;
 pub use preflight::{
     finding::Finding, polled_queues::PolledQueues, worker_versions::worker_versions_check,
 };

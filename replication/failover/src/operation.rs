@@ -10,4 +10,4 @@ pub(crate) mod journal;
 pub(crate) mod log;
 mod loss_limits;
 mod planned;
-mod store;
+pub(crate) mod store;

@@ -55,6 +55,42 @@ impl<T: Message + Default> Records<T> {
         stored.await?.map_or(Ok(value), |value| self.decode(value))
     }
 
+    /// Changes an existing record by compare-and-set, unless `change` fails. Returns the new value.
+    pub async fn update<E>(
+        &self,
+        key: &str,
+        change: impl Fn(&mut T) -> Result<(), E>,
+    ) -> Result<Option<Result<T, E>>, StoreError> {
+        call(|| async {
+            let Some(stored) = self.store.record_get(self.collection, key).await? else {
+                return Ok(None);
+            };
+            let mut value = self.decode(stored.clone())?;
+            let changed = change(&mut value);
+            if changed.is_ok() && value.encode_to_vec() != stored {
+                self.set(key, Some(&stored), &value).await?;
+            }
+            Ok(Some(changed.map(|()| value)))
+        })
+        .await
+    }
+
+    /// Deletes the record if it has this value.
+    pub async fn delete_if(&self, key: &str, value: &T) -> Result<(), StoreError> {
+        let expected = value.encode_to_vec();
+        call(|| async {
+            match self
+                .store
+                .record_delete(self.collection, key, &expected)
+                .await
+            {
+                Err(StoreError::Conflict(_)) => Ok(()),
+                deleted => deleted,
+            }
+        })
+        .await
+    }
+
     pub async fn delete(&self, key: &str) -> Result<(), StoreError> {
         call(|| async {
             match self.store.record_get(self.collection, key).await? {

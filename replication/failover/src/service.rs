@@ -2,36 +2,46 @@
 
 use std::sync::Arc;
 
+use cluster_membership::Membership;
 use cluster_rpc::{
     guard::{check_speaks_for, not_shared},
     origin, status,
 };
+use cluster_runtime::Tasks;
 use namespaces::Namespace;
 use proto_ids::ClusterName;
-use proto_messages::meridian::failover::v1::*;
-use proto_services::meridian::failover::v1::failover_service_server::FailoverService;
+use proto_messages::meridian::{failover::v1::*, replication::v1::SwitchoverProgress};
+use proto_services::meridian::{
+    failover::v1::failover_service_server::FailoverService,
+    replication::v1::replication_extension_service_server::ReplicationExtensionService,
+};
 use replication_peer::{dlq::unavailable, ledger};
-use tonic::{Request, Response, Status, async_trait};
+use tonic::{Request, Response, Status, async_trait, codegen::BoxStream};
 
 use crate::{
     context::{FailoverDeps, MoveContext},
     error::FailoverError,
+    extension::switchover::SOURCE_VERSION_HEADER,
     ledger::query,
     operation::coordinator,
+    plan,
     preflight::{checks, facts, gather},
     watermark::source,
 };
 
 const PAGE_SIZE_MAX: usize = 50;
+const PLANS_PER_PAGE: usize = 20;
 const RUN_ID_BYTES_MAX: usize = 255;
 
 /// Serves preflight checks and failover operations.
 pub struct Failovers(Arc<FailoverDeps>);
 
 impl Failovers {
-    /// Creates the service.
-    pub fn new(deps: FailoverDeps) -> Arc<Self> {
-        Arc::new(Self(Arc::new(deps)))
+    /// Creates the service, and runs its plans until `tasks` stops.
+    pub fn start(deps: FailoverDeps, membership: Membership, tasks: &Tasks) -> Arc<Self> {
+        let deps = Arc::new(deps);
+        plan::coordinator::start(deps.clone(), membership, tasks);
+        Arc::new(Self(deps))
     }
 
     /// Returns the cached namespace, if the caller may access it.
@@ -195,6 +205,95 @@ impl FailoverService for Failovers {
         let accepted = query::accept(&self.0, &namespace, &message.operation_id, &actor);
         let coverage = Some(accepted.await?);
         Ok(Response::new(AcceptLedgerResponse { coverage }))
+    }
+
+    async fn create_plan(
+        &self,
+        request: Request<CreatePlanRequest>,
+    ) -> Result<Response<CreatePlanResponse>, Status> {
+        let actor = origin::actor(request.metadata(), request.extensions());
+        Ok(Response::new(
+            plan::control::create(&self.0, request.into_inner(), &actor).await?,
+        ))
+    }
+
+    async fn get_plan(
+        &self,
+        request: Request<GetPlanRequest>,
+    ) -> Result<Response<GetPlanResponse>, Status> {
+        let plan = Some(self.0.plans.get(&request.get_ref().name).await?);
+        Ok(Response::new(GetPlanResponse { plan }))
+    }
+
+    async fn list_plans(
+        &self,
+        request: Request<ListPlansRequest>,
+    ) -> Result<Response<ListPlansResponse>, Status> {
+        let after = &request.get_ref().next_page_token;
+        let mut plans = self.0.plans.list(after, PLANS_PER_PAGE).await?;
+        plans.iter_mut().for_each(|plan| plan.steps = Vec::new());
+        let last = plans.get(PLANS_PER_PAGE - 1);
+        Ok(Response::new(ListPlansResponse {
+            next_page_token: last.map(|last| last.name.clone()).unwrap_or_default(),
+            plans,
+        }))
+    }
+
+    async fn update_plan(
+        &self,
+        request: Request<UpdatePlanRequest>,
+    ) -> Result<Response<UpdatePlanResponse>, Status> {
+        let actor = origin::actor(request.metadata(), request.extensions());
+        let plan = Some(plan::control::update(&self.0, request.get_ref(), &actor).await?);
+        Ok(Response::new(UpdatePlanResponse { plan }))
+    }
+
+    async fn get_streams(
+        &self,
+        request: Request<GetStreamsRequest>,
+    ) -> Result<Response<GetStreamsResponse>, Status> {
+        let message = request.get_ref();
+        let namespace = self
+            .shared_namespace(&request, &message.namespace_id, &message.cluster_name)
+            .await?;
+        let target = ClusterName::new(&message.cluster_name);
+        Ok(Response::new(
+            gather::own_streams(&self.0, &namespace, &target).await,
+        ))
+    }
+
+    /// This grants no new power: a cluster can already make itself active in a namespace it shares.
+    async fn request_switchover(
+        &self,
+        request: Request<RequestSwitchoverRequest>,
+    ) -> Result<Response<BoxStream<SwitchoverProgress>>, Status> {
+        let message = request.get_ref();
+        let Some(mut switchover) = message.switchover.clone() else {
+            return Err(status::invalid_argument("switchover is not set"));
+        };
+        let cached = self
+            .shared_namespace(&request, &message.namespace_id, &switchover.to_cluster)
+            .await?;
+        let (own, expected) = (self.0.cluster(), message.source_version);
+        let stored = own
+            .manager
+            .get_by_id(&cached.id)
+            .await
+            .map_err(FailoverError::from)?;
+        if stored.failover_version.get() != expected
+            || !stored.is_active_in(&own.clusters.current_name())
+        {
+            return Err(status::failed_precondition(format!(
+                "{} is active in {} with version {}, but the request expects version {expected}",
+                stored.name, stored.active_cluster, stored.failover_version
+            )));
+        }
+        switchover.namespace = stored.name.to_string();
+        let mut request = request.map(|_| switchover);
+        request
+            .metadata_mut()
+            .insert(SOURCE_VERSION_HEADER, expected.into());
+        self.0.extension.switchover(request).await
     }
 
     async fn copy_ledger_entries(

@@ -44,6 +44,9 @@ const FLIP_RESERVE_MAX: Duration = Duration::from_millis(250);
 /// How much longer the stored deadline is than the promised pause, so that the flip's own write fits.
 const DEADLINE_SLACK: Duration = Duration::from_secs(1);
 
+/// The longest write pause that can be requested.
+pub(crate) const PAUSE_MAX: Duration = HANDOVER_MAX.saturating_sub(DEADLINE_SLACK);
+
 /// The dependencies of a switchover.
 #[derive(Clone)]
 pub struct Switchovers {
@@ -125,10 +128,9 @@ impl Switchovers {
         } else {
             max_pause
         };
-        if max_pause + DEADLINE_SLACK > HANDOVER_MAX {
+        if max_pause > PAUSE_MAX {
             return Err(status::invalid_argument(format!(
-                "max_pause is {max_pause:?}; the limit is {:?}",
-                HANDOVER_MAX.saturating_sub(DEADLINE_SLACK)
+                "max_pause is {max_pause:?}; the limit is {PAUSE_MAX:?}"
             )));
         }
         let run = Run {

@@ -15,8 +15,8 @@ use proto_services::meridian::{
     replication::v1::replication_extension_service_server::ReplicationExtensionServiceServer,
 };
 use replication_failover::{
-    CoverageStore, Extension, ExtensionDeps, FailoverDeps, Failovers, OperationLog, PolledQueues,
-    Switchovers,
+    CoverageStore, Extension, ExtensionDeps, FailoverDeps, Failovers, OperationLog, PlanStore,
+    PolledQueues, Switchovers,
     watermark::{WatermarkPoller, WatermarkStore},
     webhook::Webhook,
     worker_versions_check,
@@ -100,17 +100,20 @@ impl FailoverState {
             ReplicationExtensionServiceServer::from_arc(extension.clone()),
             INTERNAL_MESSAGE_BYTES_MAX
         ));
+        let deps = self.deps(context, extension);
+        let service = Failovers::start(deps, membership.clone(), &tasks.child("plans"));
         mount.add_service(tuned!(
-            FailoverServiceServer::from_arc(self.service(context, extension)),
+            FailoverServiceServer::from_arc(service),
             INTERNAL_MESSAGE_BYTES_MAX
         ));
     }
 
-    fn service(&self, context: &NodeContext, extension: Arc<Extension>) -> Arc<Failovers> {
+    fn deps(&self, context: &NodeContext, extension: Arc<Extension>) -> FailoverDeps {
         let certificates = context.certificates.in_use.clone();
-        Failovers::new(FailoverDeps {
+        FailoverDeps {
             extension,
             ledger: LedgerStore::new(context.store.record.clone()),
+            plans: PlanStore::new(context.store.record.clone()),
             queues: context.store.queue.clone(),
             watermarks: WatermarkStore::new(context.store.record.clone()),
             polled_queues: self.polled_queues.clone(),
@@ -119,7 +122,7 @@ impl FailoverState {
                 context.archive_check(),
                 worker_versions_check(self.polled_queues.clone(), context.store.visibility.clone()),
             ],
-        })
+        }
     }
 }
 

@@ -3,6 +3,7 @@
 mod clients;
 mod many;
 mod operations;
+mod plans;
 mod preflight;
 
 use std::{process::ExitCode, time::SystemTime};

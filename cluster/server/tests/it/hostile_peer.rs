@@ -115,6 +115,13 @@ fn about(descriptors: &DescriptorPool, path: &str, name: &str, id: &str, cluster
         (operation.namespace_id, operation.coordinator) = (id.into(), cluster.into());
         return request.encode_to_vec();
     }
+    if path.ends_with("/RequestSwitchover") {
+        let mut request =
+            proto_messages::meridian::failover::v1::RequestSwitchoverRequest::default();
+        request.switchover.get_or_insert_default().to_cluster = cluster.into();
+        request.namespace_id = id.into();
+        return request.encode_to_vec();
+    }
     if path.ends_with("/GetNamespace") {
         let attributes = Some(By::Id(id.into()));
         return admin::GetNamespaceRequest { attributes }.to_wire().to_vec();
@@ -129,6 +136,7 @@ fn about(descriptors: &DescriptorPool, path: &str, name: &str, id: &str, cluster
         "GetWriteProgress",
         "CopyLedgerEntries",
         "GetDelivery",
+        "GetStreams",
         "Tally",
     ]
     .contains(&method.name());
@@ -166,7 +174,7 @@ fn is_for_clusters(path: &str, rpc: &Rpc, shares: bool, is_authorized: bool) -> 
         ("GetAuditReplicationEntries" | "GetWriteProgress" | "Tally", _) => true,
         ("CompareRuns" | "GetHistoryDigests" | "GetNamespaceView" | "GetHandoff", _) => shares,
         ("GetVerification" | "GetClusterFacts" | "CopyOperation", _) => shares,
-        ("CopyLedgerEntries" | "GetDelivery", _) => shares,
+        ("CopyLedgerEntries" | "GetDelivery" | "GetStreams" | "RequestSwitchover", _) => shares,
         // An operator's command that is passed on.
         ("GetReplicationStatus", _) => !is_authorized,
         ("ListUnreplicated" | "CheckCompleteness" | "Switchover" | "Verify", _) => {

@@ -117,6 +117,10 @@ async fn run(context: MoveContext, request: StartOperationRequest, journal: Jour
         true => gather::with_comparison(&context).await,
         false => gather::without_comparison(&context).await,
     };
+    if is_forced && context.is_for_plan && evidence.source.probe.is_ok() {
+        let detail = format!("{active} responds again, so the plan does not force the failover");
+        return Conclusion(Outcome::Refused, detail);
+    }
     if let Some(refusal) = preflight(&evidence, &request, &journal) {
         return refusal;
     }
@@ -145,18 +149,15 @@ fn preflight(
 ) -> Option<Conclusion> {
     let report = checks::report(evidence, request.strict);
     let failures = checks::strict_failures(evidence, &report.checks).join(", ");
-    let count = |status| {
-        report
-            .checks
-            .iter()
-            .filter(|c| c.status() == status)
-            .count()
+    let names = |status| {
+        let checks = report.checks.iter().filter(|c| c.status() == status);
+        Vec::from_iter(checks.map(|c| c.name.as_str()))
     };
-    let summary = format!(
-        "{} checks passed, {} failed",
-        count(CheckStatus::Pass),
-        count(CheckStatus::Fail)
-    );
+    let (passed, failed) = (names(CheckStatus::Pass), names(CheckStatus::Fail));
+    let mut summary = format!("{} checks passed, {} failed", passed.len(), failed.len());
+    if !failed.is_empty() {
+        summary = format!("{summary}: {}", failed.join(", "));
+    }
     journal.edit(|operation| operation.preflight = Some(report));
     journal.step("preflight", summary);
     (request.strict && !failures.is_empty()).then(|| {

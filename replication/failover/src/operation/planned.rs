@@ -2,16 +2,18 @@
 
 use std::time::Duration;
 
+use cluster_rpc::origin;
 use futures::TryStreamExt;
 use proto_messages::{
     meridian::{
-        failover::v1::{Outcome, StartOperationRequest},
-        replication::v1::SwitchoverRequest,
+        failover::v1::{Outcome, RequestSwitchoverRequest, StartOperationRequest},
+        replication::v1::{SwitchoverProgress, SwitchoverRequest},
     },
     time,
 };
 use proto_services::meridian::replication::v1::replication_extension_service_server::ReplicationExtensionService;
-use tonic::{Code, Status, metadata::AsciiMetadataValue};
+use replication_peer::remotes;
+use tonic::{Code, Status, codegen::BoxStream};
 
 use super::journal::{Conclusion, Journal};
 use crate::{
@@ -65,20 +67,16 @@ async fn follow(
     request: &StartOperationRequest,
     journal: &Journal,
 ) -> Result<Conclusion, Status> {
-    let mut call = context.request(SwitchoverRequest {
+    let switchover = SwitchoverRequest {
         namespace: request.namespace.clone(),
         to_cluster: request.target_cluster.clone(),
         max_pause: request.max_pause,
         dry_run: request.dry_run,
         reason: request.reason.clone(),
         accept_unknown: request.accept_unknown,
-    });
-    let version = AsciiMetadataValue::from(context.namespace.failover_version.get());
-    call.metadata_mut().insert(SOURCE_VERSION_HEADER, version);
-    let (source, started) = (context.source(), context.deps.extension.switchover(call));
-    let mut messages = peer::within(START_TIMEOUT, source, started)
-        .await?
-        .into_inner();
+    };
+    let source = context.source();
+    let mut messages = peer::within(START_TIMEOUT, source, start(context, switchover)).await?;
     let max_pause = time::duration_from_proto(request.max_pause.as_ref());
     loop {
         let limit = match journal.has_step("hold") && !context.is_here(source) {
@@ -92,4 +90,27 @@ async fn follow(
             return Ok(conclusion);
         }
     }
+}
+
+async fn start(
+    context: &MoveContext,
+    switchover: SwitchoverRequest,
+) -> Result<BoxStream<SwitchoverProgress>, Status> {
+    let (source, source_version) = (context.source(), context.namespace.failover_version.get());
+    if context.is_for_plan && !context.is_here(source) {
+        let mut call = remotes::request(RequestSwitchoverRequest {
+            namespace_id: context.namespace.id.to_string(),
+            switchover: Some(switchover),
+            source_version,
+        });
+        origin::tell(&context.actor(), call.metadata_mut());
+        let mut client = peer::client(context.remotes(), source)?;
+        return Ok(Box::pin(
+            client.request_switchover(call).await?.into_inner(),
+        ));
+    }
+    let mut call = context.request(switchover);
+    call.metadata_mut()
+        .insert(SOURCE_VERSION_HEADER, source_version.into());
+    Ok(context.deps.extension.switchover(call).await?.into_inner())
 }

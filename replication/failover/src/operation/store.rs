@@ -133,7 +133,7 @@ impl OperationStore {
 }
 
 /// Returns an id that sorts by time.
-pub(super) fn new_id(now: Timestamp, random: u64) -> String {
+pub(crate) fn new_id(now: Timestamp, random: u64) -> String {
     format!("{:011x}{:08x}", now.millis().max(0), random as u32)
 }
 

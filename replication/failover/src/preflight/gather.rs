@@ -3,12 +3,18 @@
 
 use std::time::Duration;
 
-use namespaces::clusters::release;
+use namespaces::{Namespace, clusters::release};
 use proto_ids::{ClusterName, Release};
 use proto_messages::{
     meridian::{
-        failover::v1::{ClusterFacts, GetClusterFactsRequest, LossForecast},
-        replication::v1::{GetReplicationStatusRequest, GetShardReplicationStatusRequest},
+        failover::v1::{
+            ClusterFacts, GetClusterFactsRequest, GetStreamsRequest, GetStreamsResponse,
+            LossForecast,
+        },
+        replication::v1::{
+            GetReplicationStatusRequest, GetShardReplicationStatusRequest, NamespaceStatus,
+            ShardStatus,
+        },
     },
     time,
 };
@@ -20,7 +26,12 @@ use super::{
     evidence::{Evidence, Probe, Side, Streams},
     facts, loss,
 };
-use crate::{context::MoveContext, extension::passed_on, peer, settings::PROBE_TIMEOUT};
+use crate::{
+    context::{FailoverDeps, MoveContext},
+    extension::passed_on,
+    peer,
+    settings::PROBE_TIMEOUT,
+};
 
 /// The limit for a cluster that has passed the probe.
 const CALL_TIMEOUT: Duration = Duration::from_secs(4);
@@ -82,7 +93,7 @@ pub(crate) async fn without_comparison(context: &MoveContext) -> Evidence {
     }
 }
 
-async fn probe(context: &MoveContext, cluster: &ClusterName) -> Result<Probe, Status> {
+pub(crate) async fn probe(context: &MoveContext, cluster: &ClusterName) -> Result<Probe, Status> {
     let own = context.deps.cluster();
     if context.is_here(cluster) {
         return Ok(Probe {
@@ -152,38 +163,73 @@ async fn facts_of(
 }
 
 async fn streams(context: &MoveContext) -> Result<Streams, Status> {
-    let (own, source) = (context.deps.cluster(), context.source());
-    let remote_clusters = vec![context.target.to_string()];
-    let (shards, namespaces) = if context.is_here(source) {
-        let request = GetShardReplicationStatusRequest {
-            remote_clusters,
-            ..Default::default()
-        };
-        let status = own.shards.get_shard_replication_status(request).await;
-        (status.shards, status.namespaces)
+    let (own, source, namespace) = (
+        context.deps.cluster(),
+        context.source(),
+        &*context.namespace,
+    );
+    let streams = if context.is_here(source) {
+        own_streams(&context.deps, namespace, &context.target).await
+    } else if context.is_for_plan {
+        let request = remotes::request(GetStreamsRequest {
+            namespace_id: namespace.id.to_string(),
+            cluster_name: context.target.to_string(),
+        });
+        let mut client = peer::client(context.remotes(), source)?;
+        client.get_streams(request).await?.into_inner()
     } else {
         let request = passed_on(context.request(GetReplicationStatusRequest {
-            remote_clusters,
+            remote_clusters: vec![context.target.to_string()],
             by_namespace: true,
             ..Default::default()
         }));
         let mut client = context.deps.extension.client(source)?;
         let status = client.get_replication_status(request).await?.into_inner();
-        (status.shards, status.namespaces)
+        summarize(namespace, &status.shards, &status.namespaces)
     };
-    let lags = namespaces
-        .iter()
-        .filter(|status| status.namespace_id == context.namespace.id.as_str())
-        .map(|status| time::duration_from_proto(status.lag.as_ref()));
+    let connected = usize::try_from(streams.connected_shards).unwrap_or(0);
     Ok(Streams {
         shards: own
             .clusters
             .get(source)
-            .map_or(shards.len(), |c| c.shard_count as usize),
-        connected: shards
-            .iter()
-            .filter(|s| s.remotes.iter().any(|r| r.connected))
-            .count(),
-        lag: lags.max().unwrap_or_default(),
+            .map_or(connected, |c| c.shard_count as usize),
+        connected,
+        lag: time::duration_from_proto(streams.lag.as_ref()),
     })
+}
+
+/// The state of this cluster's streams to `target`.
+pub(crate) async fn own_streams(
+    deps: &FailoverDeps,
+    namespace: &Namespace,
+    target: &ClusterName,
+) -> GetStreamsResponse {
+    let request = GetShardReplicationStatusRequest {
+        remote_clusters: vec![target.to_string()],
+        ..Default::default()
+    };
+    let status = deps
+        .cluster()
+        .shards
+        .get_shard_replication_status(request)
+        .await;
+    summarize(namespace, &status.shards, &status.namespaces)
+}
+
+fn summarize(
+    namespace: &Namespace,
+    shards: &[ShardStatus],
+    namespaces: &[NamespaceStatus],
+) -> GetStreamsResponse {
+    let lags = namespaces
+        .iter()
+        .filter(|status| status.namespace_id == namespace.id.as_str())
+        .map(|status| time::duration_from_proto(status.lag.as_ref()));
+    let connected = shards
+        .iter()
+        .filter(|s| s.remotes.iter().any(|r| r.connected));
+    GetStreamsResponse {
+        connected_shards: connected.count() as i32,
+        lag: lags.max().map(time::duration_to_proto),
+    }
 }

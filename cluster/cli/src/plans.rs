@@ -1,0 +1,188 @@
+//! `meridian plan`: moves many namespaces in waves. The target cluster stores and runs the plan.
+
+mod create;
+mod file;
+mod report;
+
+use std::{process::ExitCode, time::Duration};
+
+use clap::{Args, Subcommand};
+use proto_messages::meridian::failover::v1::{
+    GetPlanRequest, ListPlansRequest, Plan, PlanAction, PlanState, UpdatePlanRequest,
+};
+use tokio::time::{Instant, sleep, timeout};
+use tonic::{Code, Status};
+
+use crate::{GlobalArgs, REFUSED, connect::Server};
+use report::{PlanRecord, Progress};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+const CALL_TIMEOUT: Duration = Duration::from_secs(25);
+/// How long a waiting command tolerates an unreachable server, such as one that restarts.
+const OUTAGE_MAX: Duration = Duration::from_secs(30);
+
+/// Commands on plans.
+#[derive(Clone, Debug, Subcommand)]
+pub enum PlanCommand {
+    /// Store a plan from a TOML file, from --all or from --select. Nothing moves until it is run.
+    Create(Box<create::CreateArgs>),
+    /// Start a plan and show its progress. The plan continues if this command is interrupted.
+    Run(StartArgs),
+    /// Show a plan and its namespaces.
+    Status {
+        /// Show progress until the plan stops, and exit with 1 unless it is done.
+        #[arg(long)]
+        wait: bool,
+        /// The plan.
+        #[command(flatten)]
+        args: PlanArgs,
+    },
+    /// List the plans of the cluster at --address.
+    List(GlobalArgs),
+    /// Start no further moves, and wait for those in progress.
+    Pause(PlanArgs),
+    /// Continue a paused plan, and retry its failed namespaces.
+    Resume {
+        /// Leave the failed namespaces where they are.
+        #[arg(long)]
+        skip_failed: bool,
+        /// The plan.
+        #[command(flatten)]
+        args: StartArgs,
+    },
+    /// End a plan permanently, and wait for the moves in progress. Moved namespaces stay moved.
+    Abort(PlanArgs),
+    /// Switch the namespaces that a plan moved back, with a new plan named NAME.undo.
+    ///
+    /// A namespace that has failed over since then is listed and stays where it is.
+    Undo(StartArgs),
+}
+
+/// One plan.
+#[derive(Clone, Debug, Args)]
+pub struct PlanArgs {
+    /// Name of the plan.
+    pub name: String,
+    /// Where and how.
+    #[command(flatten)]
+    pub global: GlobalArgs,
+}
+
+/// A plan to start.
+#[derive(Clone, Debug, Args)]
+pub struct StartArgs {
+    /// Return as soon as the plan is running.
+    #[arg(long)]
+    pub no_wait: bool,
+    /// The plan.
+    #[command(flatten)]
+    pub plan: PlanArgs,
+}
+
+pub(crate) async fn run(command: PlanCommand) -> anyhow::Result<ExitCode> {
+    let (action, skip_failed, wait, args) = match command {
+        PlanCommand::Create(args) => return create::run(*args).await,
+        PlanCommand::List(global) => return list(global).await,
+        PlanCommand::Status { wait, args } => (None, false, wait, args),
+        PlanCommand::Run(args) => (Some(PlanAction::Run), false, !args.no_wait, args.plan),
+        PlanCommand::Resume { skip_failed, args } => (
+            Some(PlanAction::Resume),
+            skip_failed,
+            !args.no_wait,
+            args.plan,
+        ),
+        PlanCommand::Undo(args) => (Some(PlanAction::Undo), false, !args.no_wait, args.plan),
+        PlanCommand::Pause(args) => (Some(PlanAction::Pause), false, true, args),
+        PlanCommand::Abort(args) => (Some(PlanAction::Abort), false, true, args),
+    };
+    let server = args.global.connect.connect().await?;
+    let mut plan = match action {
+        None => get(&server, &args.name)
+            .await
+            .map_err(|status| server.failover_error("read the plan", status))?,
+        Some(action) => {
+            let request = UpdatePlanRequest {
+                name: args.name,
+                action: action.into(),
+                skip_failed,
+            };
+            let response = server.failover().update_plan(request).await;
+            let response =
+                response.map_err(|status| server.failover_error("change the plan", status))?;
+            response.into_inner().plan.unwrap_or_default()
+        }
+    };
+    if wait {
+        plan = follow(&server, plan).await?;
+    }
+    let wants_done = wait && !matches!(action, Some(PlanAction::Pause | PlanAction::Abort));
+    let code = if wants_done && plan.state() != PlanState::Done {
+        REFUSED
+    } else {
+        0
+    };
+    let lines = if action.is_none() && !wait {
+        PlanRecord::full_lines
+    } else {
+        PlanRecord::summary_lines
+    };
+    args.global.output.print(&PlanRecord::from(plan), lines)?;
+    Ok(ExitCode::from(code))
+}
+
+async fn get(server: &Server, name: &str) -> Result<Plan, Status> {
+    let request = GetPlanRequest {
+        name: name.to_owned(),
+    };
+    match timeout(CALL_TIMEOUT, server.failover().get_plan(request)).await {
+        Ok(response) => Ok(response?.into_inner().plan.unwrap_or_default()),
+        Err(_) => Err(Status::unavailable("the server did not respond")),
+    }
+}
+
+/// Prints progress until the plan has stopped and no move is in progress.
+async fn follow(server: &Server, mut plan: Plan) -> anyhow::Result<Plan> {
+    let (mut progress, mut last_response) = (Progress::new(&plan), Instant::now());
+    while plan.state() == PlanState::Running || plan.counts.is_some_and(|counts| counts.moving != 0)
+    {
+        sleep(POLL_INTERVAL).await;
+        match get(server, &plan.name).await {
+            Ok(newer) => (plan, last_response) = (newer, Instant::now()),
+            Err(status)
+                if matches!(
+                    status.code(),
+                    Code::Unavailable | Code::Unknown | Code::Cancelled
+                ) && last_response.elapsed() < OUTAGE_MAX => {}
+            Err(status) => {
+                let error = server.failover_error("follow the plan", status);
+                return Err(error.context(format!(
+                    "plan {0} continues; see `meridian plan status {0}`",
+                    plan.name
+                )));
+            }
+        }
+        progress
+            .lines(&plan)
+            .iter()
+            .for_each(|line| tell!("{line}"));
+    }
+    Ok(plan)
+}
+
+async fn list(global: GlobalArgs) -> anyhow::Result<ExitCode> {
+    let server = global.connect.connect().await?;
+    let (mut plans, mut request) = (Vec::new(), ListPlansRequest::default());
+    loop {
+        let page = server.failover().list_plans(request.clone()).await;
+        let page = page
+            .map_err(|status| server.failover_error("list the plans", status))?
+            .into_inner();
+        plans.extend(page.plans.into_iter().map(PlanRecord::from));
+        if page.next_page_token.is_empty() {
+            break;
+        }
+        request.next_page_token = page.next_page_token;
+    }
+    global.output.print(&plans, |plans| report::table(plans))?;
+    Ok(ExitCode::SUCCESS)
+}

@@ -1,0 +1,326 @@
+//! Checks or moves one namespace of a plan. Safe to repeat, and to run twice at once.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use cluster_audit::Actor;
+use namespaces::{Namespace, Refusal};
+use proto_ids::{ClusterName, NamespaceId};
+use proto_messages::{
+    meridian::failover::v1::{
+        CheckResult, CheckStatus, Operation, OperationKind, Outcome, Plan, PlanOptions, PlanState,
+        PlanStep, PlanStepState, Severity, StartOperationRequest,
+    },
+    time,
+};
+use tokio::{
+    sync::Mutex,
+    time::{Instant, sleep},
+};
+
+use crate::{
+    context::{FailoverDeps, MoveContext},
+    error::FailoverError,
+    operation::coordinator,
+    peer,
+    preflight::gather,
+};
+
+/// The pauses between attempts. They outlast the reconnection of a cluster that has restarted.
+const BACKOFFS: [Duration; 3] = [
+    Duration::from_secs(1),
+    Duration::from_secs(2),
+    Duration::from_secs(4),
+];
+/// After this silence, an operation of an earlier coordinator is no longer awaited.
+const SILENCE_MAX: Duration = Duration::from_secs(4);
+const PROBE_AGE_MAX: Duration = Duration::from_secs(1);
+const DETAIL_BYTES_MAX: usize = 400;
+
+/// The state of a step's active cluster.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Source {
+    Up,
+    TooOld,
+    Down,
+}
+
+/// Recent probes, which the steps of a plan share.
+#[derive(Clone, Default)]
+pub(super) struct Probes(Arc<Mutex<BTreeMap<ClusterName, (Instant, Source)>>>);
+
+pub(super) struct StepRunner {
+    deps: Arc<FailoverDeps>,
+    probes: Probes,
+    plan_id: String,
+    options: PlanOptions,
+    actor: Actor,
+    /// False if the plan was stopped, and only the outcome of earlier operations is wanted.
+    may_start: bool,
+    step: PlanStep,
+}
+
+/// The result of one attempt.
+enum Attempt {
+    Ended(PlanStepState, String),
+    Failed(String),
+    /// An operation of an earlier coordinator did not move the namespace.
+    Superseded,
+}
+
+/// Whether an operation of the step has made its target active.
+pub(super) fn has_moved(step: &PlanStep, namespace: &Namespace) -> bool {
+    !step.operation_id.is_empty() && namespace.active_cluster.as_str() == step.target_cluster
+}
+
+impl StepRunner {
+    pub fn new(deps: Arc<FailoverDeps>, probes: Probes, plan: &Plan, step: PlanStep) -> Self {
+        let options = plan.options.clone().unwrap_or_default();
+        let why = match options.reason.as_str() {
+            "" => format!("plan {}", plan.name),
+            reason => format!("plan {}: {reason}", plan.name),
+        };
+        Self {
+            deps,
+            probes,
+            plan_id: plan.id.clone(),
+            options,
+            actor: Actor {
+                who: plan.actor.clone(),
+                why,
+                ..Default::default()
+            },
+            may_start: plan.state() == PlanState::Running,
+            step,
+        }
+    }
+
+    /// Checks a pending step, or moves a moving one. Returns the step in its next state.
+    pub async fn run(mut self) -> PlanStep {
+        let mut backoffs = BACKOFFS.into_iter();
+        let (state, mut detail) = loop {
+            let cause = match Box::pin(self.attempt()).await {
+                Ok(Attempt::Ended(state, detail)) => break (state, detail),
+                Ok(Attempt::Superseded) => continue,
+                Ok(Attempt::Failed(cause)) => cause,
+                Err(FailoverError::Namespace(Refusal::NamespaceNotFound(_))) => {
+                    break (PlanStepState::Skipped, "the namespace was deleted".into());
+                }
+                // Without the database, the step's failure could not be stored either.
+                Err(
+                    error @ (FailoverError::Store(_) | FailoverError::Namespace(Refusal::Store(_))),
+                ) => {
+                    tracing::warn!(namespace = self.step.namespace, %error, "retrying a step of a plan");
+                    sleep(BACKOFFS[0]).await;
+                    continue;
+                }
+                Err(error) => error.to_string(),
+            };
+            match backoffs.next() {
+                Some(backoff) => sleep(backoff).await,
+                None => break (PlanStepState::Failed, cause),
+            }
+        };
+        detail.truncate(detail.floor_char_boundary(DETAIL_BYTES_MAX));
+        PlanStep {
+            state: state.into(),
+            detail,
+            ..self.step
+        }
+    }
+
+    async fn attempt(&mut self) -> Result<Attempt, FailoverError> {
+        let is_move = self.step.state() == PlanStepState::Moving;
+        let key = format!("plan/{}/{}", self.plan_id, self.step.attempts);
+        let store = &self.deps.services().operations.store;
+        if is_move && let Some(id) = store.id_of_key(&self.step.namespace_id, &key).await? {
+            return Ok(match self.follow(&id).await? {
+                Attempt::Failed(_) => Attempt::Superseded,
+                ended => ended,
+            });
+        }
+        let namespace = self.namespace().await?;
+        if let Some(ended) = self.without_operation(&namespace) {
+            return Ok(ended);
+        }
+        let context = MoveContext::for_plan(
+            self.deps.clone(),
+            namespace,
+            &self.step.target_cluster,
+            &self.actor,
+        )?;
+        let mut request = match self.request(self.probes.source(&context).await) {
+            Ok(request) => request,
+            Err(cause) => return Ok(Attempt::Failed(cause)),
+        };
+        if !is_move {
+            request.dry_run = true;
+            return Ok(gate(&coordinator::start(context, request).await?));
+        }
+        request.idempotency_key = key;
+        let operation = coordinator::start(context, request).await?;
+        self.follow(&operation.id).await
+    }
+
+    async fn namespace(&self) -> Result<Arc<Namespace>, FailoverError> {
+        let id = NamespaceId::new(&self.step.namespace_id);
+        match self.deps.cluster().manager.get_by_id(&id).await? {
+            namespace if namespace.is_deleted() => {
+                Err(Refusal::NamespaceNotFound(id.to_string()).into())
+            }
+            namespace => Ok(namespace),
+        }
+    }
+
+    /// Ends the step if it must not start an operation.
+    fn without_operation(&mut self, namespace: &Namespace) -> Option<Attempt> {
+        let (active, version) = (&namespace.active_cluster, namespace.failover_version.get());
+        let (state, detail) = if has_moved(&self.step, namespace) {
+            self.step.failover_version = version;
+            (PlanStepState::Moved, String::new())
+        } else if active.as_str() == self.step.target_cluster {
+            (
+                PlanStepState::Skipped,
+                format!("already active in {active}"),
+            )
+        } else if version != self.step.source_version {
+            let expected = self.step.source_version;
+            let detail = format!(
+                "another failover made {active} active with version {version}, and the plan expects version {expected}"
+            );
+            (PlanStepState::Skipped, detail)
+        } else if !self.may_start {
+            (PlanStepState::Pending, String::new())
+        } else {
+            return None;
+        };
+        Some(Attempt::Ended(state, detail))
+    }
+
+    fn request(&self, source: Source) -> Result<StartOperationRequest, String> {
+        let (step, options) = (&self.step, &self.options);
+        let switchover = StartOperationRequest {
+            namespace: step.namespace.clone(),
+            target_cluster: step.target_cluster.clone(),
+            kind: OperationKind::Switchover.into(),
+            reason: self.actor.why.clone(),
+            expected_active_cluster: step.source_cluster.clone(),
+            strict: options.strict,
+            max_pause: options.max_pause,
+            accept_unknown: options.accept_unknown,
+            ..Default::default()
+        };
+        match source {
+            Source::Up => Ok(switchover),
+            Source::Down if options.force_if_down => Ok(StartOperationRequest {
+                kind: OperationKind::Forced.into(),
+                accept_loss_window: options.accept_loss_window,
+                accept_partial: options.accept_partial,
+                ..switchover
+            }),
+            Source::Down => Err(format!(
+                "{} does not respond. Resume the plan when it is back, or create a plan with --force-if-down",
+                step.source_cluster
+            )),
+            Source::TooOld => Err(format!(
+                "plans need Meridian 0.4.0 or later in {}; use `meridian cluster evacuate`",
+                step.source_cluster
+            )),
+        }
+    }
+
+    /// Waits for an operation of this step, and records it.
+    async fn follow(&mut self, id: &str) -> Result<Attempt, FailoverError> {
+        let log = &self.deps.services().operations;
+        let operation = loop {
+            let operation = log
+                .get(&self.step.namespace_id, id, Some(usize::MAX))
+                .await?;
+            let silence = operation
+                .update_time
+                .map(|at| self.deps.now().since(time::from_proto(&at)));
+            if operation.outcome() != Outcome::Running
+                || silence.is_some_and(|silence| SILENCE_MAX < silence)
+            {
+                break operation;
+            }
+        };
+        let namespace = self.namespace().await?;
+        let step = &mut self.step;
+        step.operation_id = id.to_owned();
+        step.is_forced = operation
+            .request
+            .is_some_and(|request| request.kind() == OperationKind::Forced);
+        step.pause = operation.switchover.and_then(|result| result.pause);
+        step.failover_version = match operation.outcome == i32::from(Outcome::Done) {
+            true => operation.failover_version,
+            false if has_moved(step, &namespace) => namespace.failover_version.get(),
+            false => {
+                step.attempts += 1;
+                return Ok(Attempt::Failed(operation.detail));
+            }
+        };
+        // The detail of an open operation says how to make the target confirm it.
+        let is_open = operation.outcome == i32::from(Outcome::Open)
+            && !namespace.is_active_in(&self.deps.cluster().clusters.current_name());
+        Ok(Attempt::Ended(
+            PlanStepState::Moved,
+            if is_open {
+                operation.detail
+            } else {
+                String::new()
+            },
+        ))
+    }
+}
+
+/// Judges a dry run.
+fn gate(operation: &Operation) -> Attempt {
+    let blocks = |check: &&CheckResult| {
+        check.severity() == Severity::Blocker && check.status() == CheckStatus::Fail
+    };
+    let blocker = operation
+        .preflight
+        .iter()
+        .flat_map(|report| &report.checks)
+        .find(blocks);
+    let is_forced = operation
+        .request
+        .as_ref()
+        .is_some_and(|request| request.kind() == OperationKind::Forced);
+    // A forced dry run reports an unknown loss without a detail if no limit forbids it.
+    let passed = operation.outcome() == Outcome::Ready
+        || is_forced && operation.outcome() == Outcome::LossUnknown && operation.detail.is_empty();
+    match blocker {
+        _ if !passed => Attempt::Failed(operation.detail.clone()),
+        // The loss limits decide whether a partial replica may be forced.
+        Some(check) if !is_forced => Attempt::Failed(format!(
+            "preflight check {} failed: {}. {}",
+            check.name, check.detail, check.remedy
+        )),
+        _ => Attempt::Ended(PlanStepState::Ready, String::new()),
+    }
+}
+
+impl Probes {
+    async fn source(&self, context: &MoveContext) -> Source {
+        let mut known = self.0.lock().await;
+        if let Some((_, source)) = known
+            .get(context.source())
+            .filter(|(at, _)| at.elapsed() < PROBE_AGE_MAX)
+        {
+            return *source;
+        }
+        let source = match gather::probe(context, context.source()).await {
+            Ok(probe)
+                if context.is_here(context.source())
+                    || peer::has_service(probe.release.as_ref()) =>
+            {
+                Source::Up
+            }
+            Ok(_) => Source::TooOld,
+            Err(_) => Source::Down,
+        };
+        known.insert(context.source().clone(), (Instant::now(), source));
+        source
+    }
+}
