@@ -12,11 +12,14 @@ use proto_ids::ClusterName;
 use proto_messages::meridian::failover::v1::{
     CoverageState, GetDeliveryRequest, LedgerCoverage, Operation, OperationKind,
 };
-use replication_peer::remotes::{self, Remotes};
+use replication_peer::{
+    releases,
+    remotes::{self, Remotes},
+};
 use schema_store::{StoreError, record::RecordStore};
 use tokio::sync::watch;
 
-use crate::{peer, records::Records};
+use crate::{peer, records::Records, watermark::WatermarkStore};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
@@ -31,6 +34,7 @@ pub struct CoverageStore {
     open: Records<LedgerCoverage>,
     /// A record here overrides one that an interrupted move left in `open`.
     closed: Records<LedgerCoverage>,
+    watermarks: WatermarkStore,
 }
 
 impl CoverageStore {
@@ -38,7 +42,8 @@ impl CoverageStore {
     pub fn new(store: Arc<dyn RecordStore>) -> Self {
         Self {
             open: Records::new(store.clone(), "ledger-coverage-open"),
-            closed: Records::new(store, "ledger-coverage-closed"),
+            closed: Records::new(store.clone(), "ledger-coverage-closed"),
+            watermarks: WatermarkStore::new(store),
         }
     }
 
@@ -63,11 +68,14 @@ impl CoverageStore {
             .preflight
             .as_ref()
             .and_then(|p| p.forecast.as_ref());
+        // The directory keeps the id from before the source's last recovery.
+        let last_seen = self.watermarks.read(clusters, &source.name).await?;
+        let last_seen = last_seen.map(|watermarks| watermarks.source_cluster_id);
         let coverage = LedgerCoverage {
             namespace_id: operation.namespace_id.clone(),
             operation_id: operation.id.clone(),
             source_cluster: source.name.to_string(),
-            source_cluster_id: source.cluster_id.clone(),
+            source_cluster_id: last_seen.unwrap_or_else(|| source.cluster_id.clone()),
             failover_version: operation.failover_version,
             failover_time: operation.start_time,
             window: forecast.and_then(|forecast| forecast.window),
@@ -210,11 +218,14 @@ async fn ask_source(
     let call = async { peer::client(remotes, source)?.get_delivery(request).await };
     let delivery = peer::within(CALL_TIMEOUT, source, call).await;
     let delivery = delivery.map(tonic::Response::into_inner).ok();
-    let listed_id = remotes.clusters().get(source).map(|c| c.cluster_id.clone());
-    let id = delivery
-        .as_ref()
-        .map(|d| d.cluster_id.clone())
-        .or(listed_id);
+    // A rebuilt cluster may not know the namespace, but still reports its id.
+    let id = match &delivery {
+        Some(delivery) => Some(delivery.cluster_id.clone()),
+        None => {
+            let described = peer::within(CALL_TIMEOUT, source, releases::describe(remotes, source));
+            described.await.ok().map(|described| described.cluster_id)
+        }
+    };
     if id.is_some_and(|id| {
         id != coverage.source_cluster_id && !coverage.source_cluster_id.is_empty()
     }) {

@@ -36,20 +36,17 @@ impl WatermarkStore {
         Ok(stored.and_then(|stored| window(&stored, namespace, now)))
     }
 
-    /// Returns the watermarks of `source`, unless either cluster has a new database since.
-    pub(super) async fn read(
+    /// Returns the watermarks of `source`, unless this cluster has a new database since. The poller
+    /// discards them when the source has one; the directory learns of that only from an operator.
+    pub(crate) async fn read(
         &self,
         clusters: &Clusters,
         source: &ClusterName,
     ) -> Result<Option<Watermarks>, StoreError> {
-        let Some(source) = clusters.get(source) else {
-            return Ok(None);
-        };
-        let stored = self.0.get(source.name.as_str()).await?.filter(|stored| {
-            stored.source_cluster_id == source.cluster_id
-                && stored.cluster_id == clusters.current().cluster_id
-        });
-        Ok(stored)
+        let stored = self.0.get(source.as_str()).await?;
+        Ok(stored.filter(|stored| {
+            clusters.get(source).is_some() && stored.cluster_id == clusters.current().cluster_id
+        }))
     }
 }
 

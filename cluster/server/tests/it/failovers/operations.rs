@@ -149,3 +149,24 @@ async fn a_late_announcement_does_not_undo_a_later_failover() {
     assert_eq!(announce().await, "west");
     stop([west, east]).await;
 }
+
+/// An automatic recovery gives a cluster a new id, which its peers' directories do not learn.
+#[tokio::test]
+async fn an_outdated_id_in_the_directory_affects_neither_the_loss_window_nor_the_ledger() {
+    let (west, east, _folders) = replicating_pair(&[]).await;
+    let directory = east.node.clusters();
+    let mut listed = namespaces::ClusterInfo::clone(&directory.get(&"west".into()).unwrap());
+    listed.cluster_id = "before-the-recovery".into();
+    directory.upsert(listed).await.unwrap();
+    expect(
+        &east,
+        0,
+        "namespace failover --to east --accept-loss-window 1h",
+    )
+    .await;
+    until("the ledger is complete", async || {
+        cli(&east, "ledger show").await.1["failovers"][0]["state"] == "complete"
+    })
+    .await;
+    stop([west, east]).await;
+}
