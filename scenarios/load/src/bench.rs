@@ -108,6 +108,7 @@ async fn measured(
 
 /// The measured part of a run: what is sampled at its two ends.
 struct Window {
+    created: std::time::Instant,
     recorder: Arc<Recorder>,
     progress: indicatif::ProgressBar,
     warmup: Duration,
@@ -129,6 +130,7 @@ impl Window {
     fn new(args: &BenchArgs, workload: Workload, recorder: Arc<Recorder>) -> Self {
         let progress = report::progress_bar(workload, args);
         Self {
+            created: std::time::Instant::now(),
             recorder,
             progress,
             warmup: args.warmup,

@@ -90,6 +90,7 @@ pub struct Recorder {
     histograms: [Mutex<Histogram<u64>>; Timed::ALL.len()],
     errors: Mutex<BTreeMap<(&'static str, String), u64>>,
     completed: AtomicU64,
+    completed_total: AtomicU64,
 }
 
 impl Recorder {
@@ -101,6 +102,7 @@ impl Recorder {
             histograms: Timed::ALL.map(|_| Mutex::new(blank.clone())),
             errors: Mutex::default(),
             completed: AtomicU64::new(0),
+            completed_total: AtomicU64::new(0),
         })
     }
 
@@ -137,6 +139,7 @@ impl Recorder {
 
     /// Counts a workflow that ended.
     pub fn completed(&self) {
+        self.completed_total.fetch_add(1, Ordering::Relaxed);
         if self.on.load(Ordering::Acquire) {
             self.completed.fetch_add(1, Ordering::Relaxed);
         }
@@ -145,6 +148,11 @@ impl Recorder {
     /// Workflows that ended so far while recording.
     pub fn completed_count(&self) -> u64 {
         self.completed.load(Ordering::Relaxed)
+    }
+
+    /// Workflows that ended so far, whether recording or not.
+    pub fn completed_total(&self) -> u64 {
+        self.completed_total.load(Ordering::Relaxed)
     }
 
     /// The summary of each step that has values.

@@ -2,6 +2,7 @@
 //! is a list of steps, each finished by what the history holds, so a worker needs nothing but history
 //! (or the counters it kept of it) to decide, on any cluster and after any failover.
 
+mod local;
 mod others;
 mod updates;
 
@@ -49,6 +50,9 @@ pub(crate) fn fails(input: Option<&Payloads>) -> i32 {
 pub enum Step {
     /// This many activities, one after the other.
     Activities(u32),
+    /// This many local activities. They finish within the workflow task, which continues with the
+    /// next step.
+    LocalActivities(u32),
     /// One timer of each length in milliseconds, all at once.
     Timers(Vec<u64>),
     /// Waits until this many signals have arrived since the start.
@@ -171,6 +175,7 @@ pub struct Progress {
     timers_due: HashMap<i64, i128>,
     updates: updates::Updates,
     others: others::Others,
+    local: local::LocalActivities,
     workflow_id: String,
     last_event: i64,
 }
@@ -181,6 +186,7 @@ impl Progress {
         self.last_event = event.event_id;
         self.updates.take(event);
         self.others.take(event);
+        self.local.take(event);
         let at = nanos(event.event_time.as_ref());
         match event.attributes.as_ref()? {
             Event::WorkflowExecutionStartedEventAttributes(a) => {
@@ -239,7 +245,10 @@ impl Progress {
             completed,
             are_open,
         } = self.updates.answer(requests, mark);
-        match self.next_commands(completed) {
+        let mut local_activities = 0;
+        let next = self.next_commands(completed, &mut local_activities);
+        commands.extend(self.local.missing_markers(local_activities));
+        match next {
             Some(next) => commands.extend(next),
             // An update that is accepted is owed a result first.
             None if are_open => {}
@@ -249,7 +258,12 @@ impl Progress {
     }
 
     /// The commands of the step that the run is at; absent when all steps are done.
-    fn next_commands(&self, updates_completed: u32) -> Option<Vec<Command>> {
+    /// Adds the local activities of the steps before it to `local_activities`.
+    fn next_commands(
+        &self,
+        updates_completed: u32,
+        local_activities: &mut u32,
+    ) -> Option<Vec<Command>> {
         let (mut activities, mut timers) = (0, 0);
         let (mut children, mut requests) = (0, 0);
         for (nth, step) in self.script.steps.iter().enumerate() {
@@ -270,6 +284,7 @@ impl Progress {
                         });
                     }
                 }
+                Step::LocalActivities(count) => *local_activities += count,
                 Step::Children { count, steps } => {
                     let before = children;
                     children += count;
@@ -429,9 +444,9 @@ pub fn nanos(at: Option<&prost_types::Timestamp>) -> i128 {
 mod tests {
     use proto_messages::temporal::api::history::v1::{
         ActivityTaskCompletedEventAttributes, ActivityTaskScheduledEventAttributes,
-        ActivityTaskTimedOutEventAttributes, TimerFiredEventAttributes,
-        TimerStartedEventAttributes, WorkflowExecutionSignaledEventAttributes,
-        WorkflowExecutionStartedEventAttributes,
+        ActivityTaskTimedOutEventAttributes, MarkerRecordedEventAttributes,
+        TimerFiredEventAttributes, TimerStartedEventAttributes,
+        WorkflowExecutionSignaledEventAttributes, WorkflowExecutionStartedEventAttributes,
     };
 
     use super::*;
@@ -523,6 +538,30 @@ mod tests {
             WorkflowExecutionSignaledEventAttributes::default(),
         ));
         assert_eq!(play.kinds(), [CommandType::CompleteWorkflowExecution]);
+    }
+
+    #[test]
+    fn recorded_local_activities_do_not_run_again() {
+        use CommandType::{CompleteWorkflowExecution, RecordMarker};
+        let mut play = Play::of(vec![
+            Step::LocalActivities(2),
+            Step::Signals(1),
+            Step::LocalActivities(1),
+        ]);
+        assert_eq!(play.kinds(), [RecordMarker, RecordMarker]);
+        for _ in 0..2 {
+            play.event(Event::MarkerRecordedEventAttributes(
+                MarkerRecordedEventAttributes {
+                    marker_name: "LocalActivity".into(),
+                    ..Default::default()
+                },
+            ));
+        }
+        assert!(play.kinds().is_empty(), "waits for the signal");
+        play.event(Event::WorkflowExecutionSignaledEventAttributes(
+            WorkflowExecutionSignaledEventAttributes::default(),
+        ));
+        assert_eq!(play.kinds(), [RecordMarker, CompleteWorkflowExecution]);
     }
 
     #[test]

@@ -76,6 +76,8 @@ pub enum WorkerEvent<'a> {
         started_event_id: i64,
         /// Whether the answer closed the run.
         closing: bool,
+        /// How many activities requested eager execution and were not returned in the response.
+        eager_declined: usize,
         /// How long the call took.
         took: Duration,
         /// The server's message.

@@ -127,6 +127,7 @@ impl WorkerObserver for Observer {
                 closing,
                 took,
                 outcome,
+                ..
             } => {
                 let op = Op::WorkflowTask {
                     started_event_id,

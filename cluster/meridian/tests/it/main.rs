@@ -3,6 +3,7 @@
 
 mod audit;
 mod backup;
+mod bench;
 mod bind;
 mod check;
 mod connection;

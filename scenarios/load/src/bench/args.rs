@@ -148,6 +148,12 @@ pub enum Workload {
     /// W3: sequential activities.
     #[value(name = "w3", alias = "sequence")]
     Sequence,
+    /// W3 with eager activities. Fails unless the server dispatches all of them eagerly.
+    #[value(name = "w3-eager")]
+    EagerSequence,
+    /// W3 with local activities, all in one workflow task.
+    #[value(name = "w3-local")]
+    LocalSequence,
     /// W5: signals to a waiting workflow.
     #[value(name = "w5", alias = "signals")]
     Signals,
@@ -181,6 +187,8 @@ impl Workload {
             Self::Simple => "W1 simple",
             Self::OneActivity => "W2 one activity",
             Self::Sequence => "W3 sequence",
+            Self::EagerSequence => "W3 eager",
+            Self::LocalSequence => "W3 local",
             Self::Signals => "W5 signals",
             Self::Updates => "W6 updates",
             Self::Queries => "W6 queries",
@@ -199,7 +207,8 @@ impl Workload {
             Self::Queries => vec![Step::Signals(1)],
             Self::Chain => vec![Step::Continue; args.runs.saturating_sub(1)],
             Self::OneActivity | Self::Breadth => vec![Step::Activities(1)],
-            Self::Sequence => vec![Step::Activities(args.activities)],
+            Self::Sequence | Self::EagerSequence => vec![Step::Activities(args.activities)],
+            Self::LocalSequence => vec![Step::LocalActivities(args.activities)],
             Self::Signals => vec![Step::Signals(args.signals)],
             Self::Updates => vec![Step::Updates(args.updates)],
             Self::Timers => vec![Step::Timers(args.timer_lengths())],
@@ -208,7 +217,7 @@ impl Workload {
         };
         Script {
             steps,
-            eager: args.eager,
+            eager: args.eager || self == Self::EagerSequence,
             result_bytes: args.result_bytes,
             ..Default::default()
         }

@@ -118,6 +118,12 @@ pub(super) async fn drive(
     }
     futures::future::join_all(workers.into_iter().map(Worker::stop)).await;
     window.progress.finish_and_clear();
+    let declined = drive.observer.eager_declined();
+    anyhow::ensure!(
+        workload != Workload::EagerSequence || declined == 0,
+        "the server did not dispatch {declined} activities eagerly, which w3-eager requires; \
+         enable system.enableActivityEagerExecution"
+    );
     Ok(Section::new(args, &window, &before, &after))
 }
 

@@ -2,7 +2,10 @@
 
 use std::{
     collections::HashMap,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
     time::{Duration, Instant},
 };
 
@@ -19,6 +22,7 @@ pub(super) struct Observer {
     starts: Mutex<HashMap<String, (Instant, Option<Instant>)>>,
     /// Whether runs count as done when their worker closes them, as nobody waits for their results.
     counts_runs: bool,
+    eager_declined: AtomicUsize,
 }
 
 impl Observer {
@@ -27,7 +31,13 @@ impl Observer {
             recorder,
             starts: Mutex::default(),
             counts_runs,
+            eager_declined: AtomicUsize::new(0),
         }
+    }
+
+    /// How many activities the server did not dispatch eagerly on request, including the warm-up.
+    pub(super) fn eager_declined(&self) -> usize {
+        self.eager_declined.load(Ordering::Relaxed)
     }
 
     /// Notes that a workflow is about to start.
@@ -66,10 +76,13 @@ impl WorkerObserver for Observer {
                 took,
                 outcome,
                 closing,
+                eager_declined,
                 ..
             } => match outcome {
                 Ok(()) => {
                     self.recorder.time(Timed::RespondRpc, took);
+                    self.eager_declined
+                        .fetch_add(eager_declined, Ordering::Relaxed);
                     if closing && self.counts_runs {
                         self.recorder.completed();
                     }

@@ -19,6 +19,10 @@ pub(super) struct Section {
     /// Workflows that ended in the measured part; for R1, writes seen on the other cluster.
     pub(super) workflows: u64,
     pub(super) per_second: f64,
+    /// Like `workflows`, but including the warm-up and the workflows that finished afterwards.
+    pub(super) total_workflows: u64,
+    /// The time that `total_workflows` took.
+    pub(super) total_seconds: f64,
     pub(super) steps: Vec<Summary>,
     pub(super) errors: Vec<Failures>,
     pub(super) processes: Vec<Process>,
@@ -75,6 +79,8 @@ impl Section {
             seconds,
             workflows,
             per_second: workflows as f64 / seconds,
+            total_workflows: window.recorder.completed_total(),
+            total_seconds: window.created.elapsed().as_secs_f64(),
             steps: window.recorder.summaries(),
             errors: window.recorder.errors(),
             processes,

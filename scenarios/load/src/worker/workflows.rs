@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use proto_ids::maps::HashMap;
 use proto_messages::{
     temporal::api::{
+        command::v1::{Command, command::Attributes},
         common::v1::WorkflowExecution,
         enums::v1::{CommandType, QueryResultType, TaskQueueKind},
         history::v1::HistoryEvent,
@@ -24,7 +25,7 @@ use proto_messages::{
     },
     time::duration_to_proto,
 };
-use tokio::time::Instant;
+use tokio::{task::JoinSet, time::Instant};
 use tonic::Status;
 
 use super::{Context, POLL_TIMEOUT, WorkerEvent, activities, pause_after};
@@ -64,7 +65,9 @@ pub(super) async fn poll_forever(context: Arc<Context>, sticky: bool) {
             ..Default::default()
         }
     };
+    let mut eager = JoinSet::new();
     loop {
+        while eager.try_join_next().is_some() {}
         let request = PollWorkflowTaskQueueRequest {
             namespace: context.options.namespace.clone(),
             task_queue: Some(queue.clone()),
@@ -82,7 +85,7 @@ pub(super) async fn poll_forever(context: Arc<Context>, sticky: bool) {
                 if task.task_token.is_empty() {
                     continue;
                 }
-                if let Err(status) = answer_all(&context, task).await {
+                if let Err(status) = answer_all(&context, task, &mut eager).await {
                     tracing::debug!(%status, "cannot respond to a workflow task");
                 }
             }
@@ -94,8 +97,13 @@ pub(super) async fn poll_forever(context: Arc<Context>, sticky: bool) {
     }
 }
 
-/// Answers a task and those that come back with its answer.
-async fn answer_all(context: &Context, task: PollWorkflowTaskQueueResponse) -> Result<(), Status> {
+/// Answers a task and those that come back with its answer. Eager activities run in `eager`, so
+/// that they do not occupy the poller, as in an SDK.
+async fn answer_all(
+    context: &Arc<Context>,
+    task: PollWorkflowTaskQueueResponse,
+    eager: &mut JoinSet<()>,
+) -> Result<(), Status> {
     let mut next = Some(task);
     while let Some(task) = next.take() {
         if task.query.is_some() {
@@ -103,7 +111,8 @@ async fn answer_all(context: &Context, task: PollWorkflowTaskQueueResponse) -> R
         }
         let answered = answer(context, task).await?;
         for activity in answered.activity_tasks {
-            activities::answer(context, activity).await;
+            let context = context.clone();
+            eager.spawn(async move { activities::answer(&context, activity).await });
         }
         next = answered.workflow_task.filter(|t| !t.task_token.is_empty());
     }
@@ -132,6 +141,7 @@ async fn answer(
             CommandType::CompleteWorkflowExecution | CommandType::ContinueAsNewWorkflowExecution
         )
     });
+    let eager_requested = answer.commands.iter().filter(|c| is_eager(c)).count();
     let request = RespondWorkflowTaskCompletedRequest {
         task_token: task.task_token,
         commands: answer.commands,
@@ -175,10 +185,20 @@ async fn answer(
         run_id: &execution.run_id,
         started_event_id: task.started_event_id,
         closing,
+        eager_declined: outcome.as_ref().map_or(0, |response| {
+            eager_requested.saturating_sub(response.get_ref().activity_tasks.len())
+        }),
         took: begun.elapsed(),
         outcome: outcome.as_ref().map(|_| ()),
     });
     Ok(outcome?.into_inner())
+}
+
+fn is_eager(command: &Command) -> bool {
+    matches!(
+        &command.attributes,
+        Some(Attributes::ScheduleActivityTaskCommandAttributes(a)) if a.request_eager_execution
+    )
 }
 
 /// The run's counters with this task's history taken in: continued from what is held when the history
