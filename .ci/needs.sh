@@ -80,7 +80,8 @@ need_python() { pip_install -r scenarios/python/requirements.txt; }
 # The cold cost includes `cargo doc` checking the third-party crates.
 cost linters 0 3
 need_linters() {
-  pip_install -r scenarios/webui/requirements.txt -r scenarios/deploy/requirements.txt ruff==0.17.5 mypy==2.4.1
+  pip_install -r scenarios/webui/requirements.txt -r scenarios/deploy/requirements.txt \
+    -r scenarios/comparison/requirements.txt ruff==0.17.5 mypy==2.4.1
   conda_install cargo-deny 0.19.0 cargo-deny
   conda_install shellcheck 0.11.0 shellcheck
 }

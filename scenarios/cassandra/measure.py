@@ -4,7 +4,6 @@ import json
 import re
 import subprocess
 import time
-from pathlib import Path
 
 from checks import ONE_REPLICA
 from nodes import Nodes, servers
@@ -17,15 +16,13 @@ TEMPORAL_QUOTAS = ["history.rps", "matching.rps", "history.persistenceMaxQPS", "
 
 def set_up_temporal(nodes: Nodes, keyspace: str) -> None:
     """Creates the tables from the schema in Temporal's Go module."""
-    locate = ["go", "mod", "download", "-json", "go.temporal.io/server"]
-    source = Path(json.loads(subprocess.check_output(locate, cwd=servers.HERE / "temporal"))["Dir"], "schema/cassandra/temporal")
-    major, minor = max(tuple(map(int, step.name[1:].split("."))) for step in source.glob("versioned/v*"))
+    source, version = servers.temporal_schema("cassandra/temporal")
     schema = re.sub(r"--.*", "", (source / "schema.cql").read_text())
     nodes.cql(
         f"CREATE KEYSPACE {keyspace} WITH {ONE_REPLICA}", f"USE {keyspace}",
         *(statement for statement in schema.split(";") if statement.strip()),
         "CREATE TABLE schema_version (keyspace_name text PRIMARY KEY, curr_version text)",
-        f"INSERT INTO schema_version (keyspace_name, curr_version) VALUES ('{keyspace}', '{major}.{minor}')",
+        f"INSERT INTO schema_version (keyspace_name, curr_version) VALUES ('{keyspace}', '{version}')",
     )
 
 

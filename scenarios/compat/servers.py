@@ -3,6 +3,7 @@
 import asyncio
 import functools
 import hashlib
+import importlib.util
 import json
 import os
 import shutil
@@ -24,21 +25,18 @@ def lacks(condition, what: str) -> None:
         sys.exit(f"This needs {what}.")
 
 
-def in_environment() -> None:
-    """Goes on in a virtual environment that has the SDK, without the user's Temporal profiles and variables."""
+def in_environment(requirements: Path = ROOT / "scenarios/python/requirements.txt", packages: tuple[str, ...] = ("temporalio",)) -> None:
+    """Continues in a virtual environment that has the packages, without the user's Temporal profiles and variables."""
     for name in [name for name in os.environ if name.startswith("TEMPORAL_") and name != "TEMPORAL_CLI"]:
         del os.environ[name]
     os.environ["TEMPORAL_CONFIG_FILE"] = os.devnull
     lacks(sys.version_info < (3, 11), f"Python 3.11 or newer, this is {sys.version.split()[0]}")
-    try:
-        import temporalio  # noqa: F401
-    except ImportError:
+    if missing := [package for package in packages if not importlib.util.find_spec(package)]:
         python = CACHE / "venv/bin/python"
-        lacks(Path(sys.executable) == python, "the package temporalio, which pip has not installed")
+        lacks(Path(sys.executable) == python, f"the package {missing[0]}; run `{python} -m pip install -r {requirements}`")
         if not python.exists():
             print("installing the Python SDK", file=sys.stderr)
             subprocess.run([sys.executable, "-m", "venv", str(CACHE / "venv")], check=True)
-        requirements = ROOT / "scenarios/python/requirements.txt"
         subprocess.run([python, "-m", "pip", "install", "--quiet", "-r", str(requirements)], check=True)
         os.execv(python, [str(python), *sys.argv])
 
@@ -58,6 +56,15 @@ def temporal_server(release: str = "1.32") -> str:
         flags = earlier_release(module, EARLIER[release]) if release in EARLIER else []
         subprocess.run(["go", "build", *flags, "-ldflags=-s -w", "-o", str(binary), "."], cwd=module, check=True)
     return str(binary)
+
+
+@functools.cache
+def temporal_schema(path: str) -> tuple[Path, str]:
+    """Returns the folder and the version of a database schema in Temporal's Go module."""
+    locate = ["go", "mod", "download", "-json", "go.temporal.io/server"]
+    source = Path(json.loads(subprocess.check_output(locate, cwd=HERE / "temporal"))["Dir"], "schema", path)
+    major, minor = max(tuple(map(int, step.name[1:].split("."))) for step in source.glob("versioned/v*"))
+    return source, f"{major}.{minor}"
 
 
 def earlier_release(module: Path, version: str) -> list[str]:

@@ -71,9 +71,10 @@ class Sqlite:
 class Postgres:
     """Databases on a PostgreSQL server that `postgres_server` runs."""
 
-    def __init__(self, programs: Path, port: int) -> None:
+    def __init__(self, programs: Path, port: int, pid: int) -> None:
         self.programs = programs
         self.port = port
+        self.pid = pid
 
     def create(self, cluster: str) -> dict[str, Any]:
         self._run("createdb", cluster)
@@ -84,6 +85,9 @@ class Postgres:
             "user": "meridian",
         }
 
+    def drop(self, cluster: str) -> None:
+        self._run("dropdb", "--force", cluster)
+
     def reject_visibility(self, cluster: str, prefix: str) -> None:
         self._add_trigger(cluster, "visibility", prefix, "RAISE check_violation")
 
@@ -91,7 +95,7 @@ class Postgres:
         self._add_trigger(cluster, "run", prefix, "PERFORM pg_sleep(3600)")
 
     def _add_trigger(self, cluster: str, table: str, prefix: str, statement: str) -> None:
-        self._execute(
+        self.execute(
             cluster,
             f"CREATE FUNCTION fault_{table}() RETURNS trigger LANGUAGE plpgsql"
             f" AS 'BEGIN {statement}; END';"
@@ -99,11 +103,11 @@ class Postgres:
             f" WHEN (new.workflow_id LIKE '{prefix}%') EXECUTE FUNCTION fault_{table}()",
         )
 
-    def _execute(self, cluster: str, sql: str) -> None:
+    def execute(self, cluster: str, sql: str) -> None:
         self._run("psql", "-c", f"SET client_min_messages = warning; {sql}", cluster)
 
     def dump(self, cluster: str) -> dict[str, str]:
-        self._execute(
+        self.execute(
             cluster,
             "SELECT pg_terminate_backend(pid) FROM pg_stat_activity"
             f" WHERE datname = '{cluster}' AND pid <> pg_backend_pid();"
@@ -136,6 +140,7 @@ def postgres_server(folder: Path, port: int) -> Iterator[Postgres]:
     run("initdb", "-A", "trust", "-U", "meridian", "--no-sync", "-E", "UTF8", "--no-locale")
     run("pg_ctl", "start", "-o", f"-p {port} -k {folder} -c listen_addresses=127.0.0.1")
     try:
-        yield Postgres(versions[-1], port)
+        pid = int((folder / "postgres/postmaster.pid").read_text().split()[0])
+        yield Postgres(versions[-1], port, pid)
     finally:
         run("pg_ctl", "stop", "-m", "immediate")

@@ -124,7 +124,7 @@ class Cluster:
         if self.is_temporal:
             store |= {"connectAddr": "localhost", "connectProtocol": "tcp", "maxConns": 1, "maxIdleConns": 1}
             store["connectAttributes"] = {"cache": "private", "setup": "true", "journal_mode": "wal", "synchronous": "0"}
-        self.configuration = {
+        self.configuration: dict = {
             "log": {"level": "warn"},
             "persistence": {
                 "numHistoryShards": shards, "defaultStore": "main", "visibilityStore": "main",
@@ -164,7 +164,7 @@ class Cluster:
             "TEMPORAL_TLS_SERVER_CA_CERT_PATH": authority, "TEMPORAL_TLS_CLIENT_CERT_PATH": certificate,
             "TEMPORAL_TLS_CLIENT_KEY_PATH": key}
 
-    def start(self, *, is_global: bool, printed: str = "") -> None:
+    def start(self, *, is_global: bool, printed: str = "", binary: Path | None = None) -> None:
         """Starts it. Only with global namespaces it can replicate. The sections of `printed`, which is YAML, replace its own."""
         self.configuration["clusterMetadata"]["enableGlobalNamespace"] = is_global
         self.configuration["dcRedirectionPolicy"] = {"policy": "all-apis-forwarding" if is_global else "noop"}
@@ -172,7 +172,7 @@ class Cluster:
         own = [f"{key}: {json.dumps(value)}\n" for key, value in self.configuration.items() if key not in replaced]
         file = self.folder / "configuration.yaml"
         file.write_text("".join([*own, printed]))
-        program = [servers.temporal_server(self.release)] if self.is_temporal else [servers.meridian(), "server"]
+        program = [servers.temporal_server(self.release)] if self.is_temporal else [str(binary or servers.meridian()), "server"]
         self.server = servers.started([*program, "--config", str(file)], self.log, self.port)
 
     def kill(self) -> None:

@@ -84,13 +84,10 @@ class Stack:
 
     def temporal_datastore(self, schema: str) -> dict:
         """Creates a database with one of the schemas in Temporal's Go module."""
-        locate = ["go", "mod", "download", "-json", "go.temporal.io/server"]
-        module = json.loads(subprocess.check_output(locate, cwd=servers.HERE / "temporal"))["Dir"]
-        source = Path(module, "schema/mysql/v8", schema)
-        major, minor = max(tuple(map(int, step.name[1:].split("."))) for step in source.glob("versioned/v*"))
+        source, version = servers.temporal_schema(f"mysql/v8/{schema}")
         sql = f"""CREATE DATABASE {schema}; GRANT ALL ON {schema}.* TO meridian; USE {schema};
             CREATE TABLE schema_version
-                SELECT 0 AS version_partition, '{schema}' AS db_name, '{major}.{minor}' AS curr_version;
+                SELECT 0 AS version_partition, '{schema}' AS db_name, '{version}' AS curr_version;
             {(source / "schema.sql").read_text()}"""
         client = ["mysql", "--no-defaults", "--user=root", f"--socket={self.folder}/data/socket"]
         subprocess.run(client, input=sql, text=True, check=True)
