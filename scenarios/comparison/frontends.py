@@ -71,6 +71,8 @@ async def measure_cluster(case: Case, setup: Setup, cluster: Cluster, pids: dict
     section = await bench(cluster, workload, case.seconds(setup.duration), "--in-flight", str(case.in_flight))
     if case.workload == LONE:
         latencies = {step["step"]: step["p50_ms"] for step in section["steps"]}
+        if "start to result" not in latencies:
+            raise CaseFailed("no workflow finished in time; raise --duration")
         return {"p50_ms": latencies["start to result"]}
     workflows = section["total_workflows"]
     await wait_until_listed(cluster, earlier + workflows)
@@ -116,12 +118,13 @@ async def bench(cluster: Cluster, workload: str, seconds: float, *options: str) 
     command = [servers.meridian(), "bench", "--address", cluster.address, "--namespace", NAMESPACE, "--output", "json"]
     command += ["--workload", workload, "--warmup", "0s", "--duration", f"{round(seconds * 1000)}ms", *options]
     result = await asyncio.to_thread(subprocess.run, command, capture_output=True, text=True, check=False)
-    # The generator warns on standard error about workflows that stayed open.
-    if result.returncode or result.stderr:
-        raise CaseFailed(f"meridian bench -w {workload}: {result.stderr.strip() or 'no workflow finished; raise --duration'}")
+    # The generator warns on standard error about workflows that stayed open. Its exit code is also 1 if all
+    # workflows finished after the duration, but the totals are valid then.
+    if result.stderr or not result.stdout:
+        raise CaseFailed(f"meridian bench -w {workload} exited with {result.returncode}: {result.stderr.strip()}")
     section: dict[str, Any] = json.loads(result.stdout)["sections"][0]
-    if section["errors"]:
-        raise CaseFailed(f"meridian bench -w {workload}: calls failed: {section['errors']}")
+    if section["errors"] or not section["total_workflows"]:
+        raise CaseFailed(f"meridian bench -w {workload}: {section['total_workflows']} finished; failed calls: {section['errors']}")
     return section
 
 
