@@ -29,6 +29,7 @@ mod acks;
 mod aside;
 mod behind;
 pub(crate) mod by_state;
+mod held;
 mod hydrate;
 mod lane;
 mod merge;
@@ -40,6 +41,8 @@ mod standalone;
 mod stream;
 
 pub use aside::UnsentRows;
+pub(crate) use held::HeldTask;
+pub use held::HeldTasks;
 pub use peer::{Inbound, Outbound, Peer};
 pub use settings::{
     ACK_EVERY, BY_STATE, IDLE_MESSAGE_EVERY, LOW_TASKS_PER_SECOND, MULTIPLE_BATCHES, STUCK_AFTER,

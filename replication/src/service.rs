@@ -26,7 +26,7 @@ use tonic::Status;
 use crate::{
     apply::{Applier, status},
     namespaces::Refresher,
-    sender::{Senders, ShardSource, UnsentRows},
+    sender::{HeldTasks, Senders, ShardSource, UnsentRows},
 };
 
 mod admin;
@@ -34,6 +34,7 @@ mod aside;
 mod change_log;
 mod checkpoints;
 mod compare;
+mod held;
 mod import;
 mod internal;
 mod pace;
@@ -67,6 +68,8 @@ pub struct HostDeps {
     pub replaced: ReplacedCopies,
     /// Receives the dispositions of late writes.
     pub ledger: LedgerStore,
+    /// Keeps the tasks of namespaces whose replication is paused.
+    pub held: HeldTasks,
     /// The time.
     pub clock: SharedClock,
     /// Live settings.
@@ -104,6 +107,7 @@ impl ReplicationHost {
             registry.clone(),
             clusters.current_name(),
             self.aside.clone(),
+            self.deps.held.clone(),
             self.deps.replaced.clone(),
             settings.clone(),
         )

@@ -11,6 +11,7 @@
 //! - [`dlq`]: the dead-letter queues of replication tasks.
 //! - [`replaced`]: the copies of runs that repairs replaced.
 //! - [`ledger`]: what became of the writes that forced failovers left behind.
+//! - [`pause`]: whether a namespace's replication is paused.
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
@@ -19,6 +20,7 @@ pub mod digest;
 pub mod dlq;
 pub mod last_task;
 pub mod ledger;
+pub mod pause;
 pub mod releases;
 pub mod remotes;
 pub mod replaced;

@@ -11,6 +11,7 @@ use replication_peer::replaced::ReplacedCopies;
 use super::{
     aside::UnsentRows,
     by_state::{self, Progress},
+    held::HeldTasks,
     hydrate,
     peer::Peer,
     settings::BY_STATE,
@@ -25,6 +26,7 @@ pub struct ShardSource {
     /// The cluster of this process.
     own: ClusterName,
     aside: UnsentRows,
+    held: HeldTasks,
     replaced: ReplacedCopies,
     settings: Settings,
     progress: Progress,
@@ -38,6 +40,7 @@ impl ShardSource {
         registry: Registry,
         own: ClusterName,
         aside: UnsentRows,
+        held: HeldTasks,
         replaced: ReplacedCopies,
         settings: Settings,
     ) -> Self {
@@ -46,6 +49,7 @@ impl ShardSource {
             own,
             registry,
             aside,
+            held,
             replaced,
             settings,
             progress: Progress::default(),
@@ -143,6 +147,11 @@ impl TaskSource for ShardSource {
         let Some(namespace) = namespace.filter(|n| n.lives_in(&cluster.into())) else {
             return Ok(None);
         };
+        if self.held.must_hold(&namespace) {
+            let held = Box::pin(self.held.put(self.shard.id(), row, cluster)).await;
+            held.map_err(|e| SourceError::Unavailable(format!("cannot hold the task: {e}")))?;
+            return Ok(None);
+        }
         let is_active = namespace.is_active_in(&self.own);
         if let Some(id) = row
             .run

@@ -66,9 +66,12 @@ impl ReplicationApplyService for ReplicationHost {
                 .then(|| standing::writes(&shard))
                 .flatten();
             let stands = standing::of(self, &shard, &request.remote_clusters, pages).await;
-            let (mut status, namespaces) = stands.map_err(status::shard)?;
+            let (mut status, mut namespaces) = stands.map_err(status::shard)?;
             status.buffered_events_known = writes.is_some();
             status.writes = writes.unwrap_or_default();
+            let clusters = &request.remote_clusters;
+            self.report_held(&shard, clusters, &mut status, &mut namespaces)
+                .await?;
             answer.shards.push(status);
             standing::merge(&mut answer.namespaces, namespaces);
         }

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use cluster_runtime::TaskKind;
 use cluster_shard::Executors;
 
-use super::{HostDeps, ReplicationHost, aside, pace, standing, stores::Stores};
+use super::{HostDeps, ReplicationHost, aside, held, pace, standing, stores::Stores};
 use crate::{
     apply::{Applier, ApplyDeps, LedgerExecutor, ReapplyExecutor, RepairLimiter},
     metrics::{Sending, Sent},
@@ -66,6 +66,10 @@ impl ReplicationHost {
         let (tried, meters) = (host.clone(), Sending::new(&host.deps.metrics));
         tasks.spawn_restarting(TaskKind::Background, "replication-set-aside", move || {
             aside::keep_trying(tried.clone(), meters.clone())
+        });
+        let releasing = host.clone();
+        tasks.spawn_restarting(TaskKind::Background, "held-task-release", move || {
+            held::release_forever(releasing.clone())
         });
         let expiring = host.clone();
         tasks.spawn_restarting(TaskKind::Background, "replaced-copy-expiry", move || {

@@ -53,6 +53,7 @@ use replication::{
     edge::{DlqService, DlqServiceDeps},
     namespaces::Refresher,
     puller::{PullerDeps, Pullers},
+    sender::HeldTasks,
     service::{HostDeps, ReplicationHost},
 };
 use replication_failover::{Extension, ExtensionDeps, OperationLog, Switchovers};
@@ -216,6 +217,7 @@ async fn cluster(
     let host = ReplicationHost::new(HostDeps {
         replaced: replaced.clone(),
         ledger: LedgerStore::new(store.record.clone()),
+        held: HeldTasks::new(store.record.clone(), clusters.clone(), env.clock.clone()),
         shards: shards.clone(),
         registry: registry.clone(),
         clusters: clusters.clone(),

@@ -42,6 +42,7 @@ use replication::{
     namespaces::{NamespacePullerDeps, Refresher},
     puller::{PullerDeps, Pullers},
     recovery::{RecoveryDeps, peer_check},
+    sender::HeldTasks,
     service::{HostDeps, ReplicationHost},
 };
 use replication_peer::{dlq::ReplicationDlq, ledger::LedgerStore, replaced::ReplacedCopies};
@@ -208,6 +209,11 @@ fn history(
     let host = ReplicationHost::new(HostDeps {
         replaced: ReplacedCopies::new(context.store.record.clone()),
         ledger: LedgerStore::new(context.store.record.clone()),
+        held: HeldTasks::new(
+            context.store.record.clone(),
+            context.clusters.clone(),
+            context.env.clock.clone(),
+        ),
         shards: shards.clone(),
         registry: context.registry.clone(),
         clusters: context.clusters.clone(),

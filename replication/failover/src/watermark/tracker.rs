@@ -1,6 +1,6 @@
 //! Turns the active cluster's samples into watermarks and write rates. Pure.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use proto_ids::Timestamp;
 use proto_messages::{
@@ -64,6 +64,7 @@ impl Tracker {
             });
         }
         let rates = self.next_rates(&progress);
+        let held = with_held_tasks(&progress.namespaces);
         self.pending.truncate(PENDING_MAX - 1);
         self.pending.push_back(Sample {
             last_task_ids: progress.shards.iter().map(|s| s.max_task_id).collect(),
@@ -73,7 +74,7 @@ impl Tracker {
             .pending
             .pop_front_if(|s| s.is_applied(&progress.shards, own_id))
         {
-            self.watermarks.namespaces = sample.namespaces;
+            self.advance(sample.namespaces, &held);
         }
         for namespace in &mut self.watermarks.namespaces {
             let rate = rates.get(&namespace.namespace_id);
@@ -82,6 +83,22 @@ impl Tracker {
         self.rates = Some(rates);
         self.watermarks.source_time = progress.time;
         self.watermarks.receive_time = Some(time::to_proto(request_time));
+    }
+
+    /// Takes the times of an acknowledged sample. Acknowledgements also cover held tasks, so a
+    /// namespace that had any in that sample, or has any now (`held`), keeps its watermark.
+    fn advance(&mut self, sample: Vec<NamespaceWatermark>, held: &BTreeSet<String>) {
+        let held_then = with_held_tasks(&sample);
+        let before = std::mem::take(&mut self.watermarks.namespaces);
+        let next = sample.into_iter().filter_map(|new| {
+            let id = &new.namespace_id;
+            if !held.contains(id) && !held_then.contains(id) {
+                return Some(new);
+            }
+            let old = before.iter().find(|old| old.namespace_id == *id)?;
+            (old.failover_version == new.failover_version).then(|| old.clone())
+        });
+        self.watermarks.namespaces = next.collect();
     }
 
     fn next_rates(&self, progress: &GetWriteProgressResponse) -> BTreeMap<String, Rate> {
@@ -107,6 +124,13 @@ impl Tracker {
         }
         rates
     }
+}
+
+/// Returns the namespaces that the source reports with time zero, because a pause holds their tasks.
+fn with_held_tasks(namespaces: &[NamespaceWatermark]) -> BTreeSet<String> {
+    let zero = Some(time::to_proto(Timestamp::ZERO));
+    let held = namespaces.iter().filter(|n| n.complete_through == zero);
+    held.map(|n| n.namespace_id.clone()).collect()
 }
 
 impl Sample {
@@ -192,6 +216,21 @@ mod tests {
             gap(&mut next.shards[1].remotes[0]);
             assert_eq!(observe(tracker, next), Some(1));
         }
+    }
+
+    #[test]
+    fn held_tasks_stop_the_watermark_although_they_are_acknowledged() {
+        let tracker = &mut Tracker::default();
+        let held = |second, shards| {
+            let mut sample = sample(second, shards);
+            sample.namespaces[0].complete_through = Some(time::to_proto(Timestamp::ZERO));
+            sample
+        };
+        observe(tracker, sample(1, [(5, 5); 2]));
+        assert_eq!(observe(tracker, sample(2, [(7, 5); 2])), Some(1));
+        assert_eq!(observe(tracker, held(3, [(8, 7); 2])), Some(1));
+        assert_eq!(observe(tracker, sample(4, [(9, 8); 2])), Some(1));
+        assert_eq!(observe(tracker, sample(5, [(9, 9); 2])), Some(5));
     }
 
     #[test]
