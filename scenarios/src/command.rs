@@ -12,6 +12,7 @@ use futures::future::LocalBoxFuture;
 
 use crate::{
     definition::{Drill, Store, built_in},
+    live::LiveArgs,
     report::{Report, Verdict},
     runner::{self, Options},
     simulate,
@@ -83,6 +84,8 @@ enum Verb {
         /// Worker program to run for each cluster instead of the built-in worker.
         #[arg(long)]
         worker: Option<String>,
+        #[command(flatten)]
+        live: Box<LiveArgs>,
     },
     /// Verify that simulated drills detect deliberately injected server bugs (mutants). Only
     /// builds with debug assertions have this command.
@@ -166,6 +169,7 @@ async fn run_drills(args: DrillArgs) -> anyhow::Result<ExitCode> {
             time,
             keep,
             worker,
+            live,
         } => {
             let options = Options {
                 short: short || simulate,
@@ -177,6 +181,13 @@ async fn run_drills(args: DrillArgs) -> anyhow::Result<ExitCode> {
                 keep,
                 worker,
             };
+            if live.live {
+                return run_live(&files, &live, &options, output).await;
+            }
+            anyhow::ensure!(
+                !live.connect.has_address(),
+                "--address requires --live; without it, a drill starts its own clusters"
+            );
             if simulate {
                 if !cfg!(tokio_unstable) {
                     eprintln!(
@@ -313,8 +324,39 @@ async fn run_all(
         }
         reports.push(report);
     }
+    conclude(&reports, output)
+}
+
+async fn run_live(
+    files: &[PathBuf],
+    live: &LiveArgs,
+    options: &Options,
+    output: Output,
+) -> anyhow::Result<ExitCode> {
+    let drills = files.iter().map(|file| Drill::read(file));
+    let drills = drills.collect::<Result<Vec<_>, _>>()?;
+    live.check(&drills)?;
+    if live.dry_run {
+        let plans = live.plan(&drills, options.short).await?;
+        match output {
+            Output::Json => println!("{}", serde_json::to_string_pretty(&plans)?),
+            Output::Table => plans.iter().for_each(|plan| println!("{}", plan.text())),
+        }
+        return Ok(ExitCode::SUCCESS);
+    }
+    let reports = live.run(&drills, options).await;
+    if output == Output::Table {
+        reports
+            .iter()
+            .for_each(|report| println!("{}", report.text()));
+    }
+    conclude(&reports, output)
+}
+
+/// Prints the reports if JSON is wanted, and returns the exit code of the worst verdict.
+fn conclude(reports: &[Report], output: Output) -> anyhow::Result<ExitCode> {
     if output == Output::Json {
-        println!("{}", serde_json::to_string_pretty(&reports)?);
+        println!("{}", serde_json::to_string_pretty(reports)?);
     }
     let worst = reports
         .iter()

@@ -3,6 +3,7 @@
 //! silently ignored would make every drill pass.
 
 pub(crate) mod built_in;
+mod live;
 mod span;
 mod step;
 mod store;
@@ -33,7 +34,7 @@ pub struct Drill {
     pub summary: String,
     /// Limits that the drill must meet to pass.
     pub limits: Limits,
-    /// The clusters to start.
+    /// The clusters to start. `--live` uses only `clusters`, as aliases of your two, and `retention`.
     #[serde(default)]
     pub world: World,
     /// The load that runs during the steps.
@@ -181,7 +182,7 @@ pub struct Workload {
     pub interventions_per_second: f64,
     /// Other operations per second across all clients, cycling through the kinds in `mix`.
     pub mix_per_second: f64,
-    /// Kinds of other operations. Empty means all except `caller`.
+    /// Kinds of other operations. Empty means all except `caller`, and with `--live` except `upsert`.
     pub mix: Vec<Kind>,
     /// Whether each client runs activities that heartbeat their progress and resume from it in the
     /// next attempt.

@@ -11,6 +11,7 @@ mod command;
 pub mod definition;
 mod fault;
 mod giant;
+mod live;
 pub mod oracle;
 mod reading;
 pub mod report;

@@ -40,7 +40,6 @@ use crate::{
     definition::{Drill, Loss},
     oracle::{Call, Op},
     workload::Side,
-    world::NAMESPACE,
 };
 
 /// Histories read at once from a cluster.
@@ -97,7 +96,7 @@ fn worked_on(calls: &[Call]) -> BTreeSet<RunKey> {
 /// How many runs a cluster counts for a list filter.
 pub(crate) async fn counted(side: &Side, filter: &str) -> Result<i64, Status> {
     let request = CountWorkflowExecutionsRequest {
-        namespace: NAMESPACE.to_owned(),
+        namespace: side.namespace(),
         query: filter.to_owned(),
     };
     let mut api = side.client.connections().api();
@@ -111,7 +110,7 @@ pub(crate) async fn listed(side: &Side, filter: &str) -> Result<BTreeSet<RunKey>
     let mut token = bytes::Bytes::new();
     loop {
         let request = ListWorkflowExecutionsRequest {
-            namespace: NAMESPACE.to_owned(),
+            namespace: side.namespace(),
             page_size: 500,
             next_page_token: token,
             query: filter.to_owned(),
@@ -169,7 +168,7 @@ pub(crate) async fn pending(side: &Side, read: &mut Histories) {
     let open = read.runs.iter().filter(|(_, events)| is_open(events));
     for (run, _) in open.take(EVIDENCE_MAX) {
         let request = DescribeWorkflowExecutionRequest {
-            namespace: NAMESPACE.to_owned(),
+            namespace: side.namespace(),
             execution: Some(execution(&run.0, &run.1)),
         };
         let mut api = side.client.connections().api();
@@ -205,11 +204,10 @@ pub(crate) async fn losing_branches(
 }
 
 async fn losing_branches_of(side: &Side, run: &RunKey) -> Result<Vec<LosingBranch>, Status> {
-    let mut admin = AdminServiceClient::new(side.client.connections().channel())
-        .max_decoding_message_size(ADMIN_BYTES_MAX);
+    let mut admin = side.admin().max_decoding_message_size(ADMIN_BYTES_MAX);
     let execution = Some(execution(&run.0, &run.1));
     let request = DescribeMutableStateRequest {
-        namespace: NAMESPACE.to_owned(),
+        namespace: side.namespace(),
         execution: execution.clone(),
         ..Default::default()
     };

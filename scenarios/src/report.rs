@@ -2,6 +2,9 @@
 //! browser for people, and as a few lines of text for the terminal.
 
 mod html;
+mod junit;
+mod live;
+mod objective;
 mod plot;
 
 use std::{collections::BTreeMap, fmt::Write, path::Path};
@@ -9,6 +12,9 @@ use std::{collections::BTreeMap, fmt::Write, path::Path};
 use anyhow::Context;
 use cluster_runtime::terminal::{escape, escape_block};
 use serde::Serialize;
+
+pub use live::{LiveCluster, LiveRun};
+pub use objective::Objective;
 
 use crate::{
     check::{Case, Judgement, Measured},
@@ -59,6 +65,10 @@ pub struct Report {
     pub reason: Option<String>,
     /// The measurements.
     pub measured: Measured,
+    /// The recovery objectives that the drill sets, with their measurements.
+    pub objectives: Vec<Objective>,
+    /// The operator and the clusters, if it ran with `--live`.
+    pub live: Option<LiveRun>,
     /// Every rule, and whether it held.
     pub judgements: Vec<Judgement>,
     /// Calls per second.
@@ -111,6 +121,7 @@ impl Report {
         }
         Self {
             begun_unix_seconds: timeline.clock().begun_unix_seconds(),
+            objectives: Objective::all(&drill.limits, &measured),
             measured,
             judgements,
             throughput: throughput(&case.calls),
@@ -140,6 +151,8 @@ impl Report {
             verdict,
             reason: None,
             measured: Measured::default(),
+            objectives: Vec::new(),
+            live: None,
             judgements: Vec::new(),
             throughput: Vec::new(),
             lag: Vec::new(),
@@ -151,11 +164,14 @@ impl Report {
         }
     }
 
-    /// Writes `report.json`, `report.html` and the drawing alone as `timeline.svg`.
+    /// Writes `report.json`, `report.html`, `junit.xml` and the drawing alone as `timeline.svg`.
     pub(crate) fn write(&self, dir: &Path) -> anyhow::Result<()> {
         let json = dir.join("report.json");
         std::fs::write(&json, serde_json::to_vec_pretty(self)?)
             .with_context(|| format!("cannot write {}", json.display()))?;
+        let junit = dir.join("junit.xml");
+        std::fs::write(&junit, junit::document(self))
+            .with_context(|| format!("cannot write {}", junit.display()))?;
         let svg = dir.join("timeline.svg");
         std::fs::write(&svg, plot::svg(self))
             .with_context(|| format!("cannot write {}", svg.display()))?;
@@ -194,6 +210,9 @@ impl Report {
         let mut text = format!("{} {}{form}", self.verdict.word(), escape(&self.drill));
         // A finding can quote the output of a command. Its lines stay apart from the verdicts.
         let indented = |text: &str| escape_block(text).replace('\n', "\n          ");
+        for (name, value) in self.live.iter().flat_map(LiveRun::facts) {
+            let _ = write!(text, "\n  {name:<34} {}", escape(&value));
+        }
         if let Some(reason) = &self.reason {
             let _ = write!(text, "\n  {}", indented(reason));
             return text;
@@ -339,6 +358,15 @@ mod tests {
         );
         let json = serde_json::to_value(&report).expect("json");
         assert_eq!(json["verdict"], "fail");
+        let junit = junit::document(&report);
+        assert!(
+            junit.contains(r#"tests="1" failures="1" errors="0""#),
+            "{junit}"
+        );
+        assert!(
+            junit.contains(r#"<failure message="2: broken">line &lt;one&gt;<"#),
+            "{junit}"
+        );
         assert_eq!(json["throughput"][2]["failed"], 1);
         assert_eq!(json["measured"]["rpo_ms"], serde_json::Value::Null);
     }
@@ -349,6 +377,10 @@ mod tests {
         report.drill = "a\nPASS b".into();
         report.judgements[0].finding = "c\u{1b}[31m".into();
         report.judgements[0].evidence = vec!["d\nPASS e".into()];
+        assert!(
+            !junit::document(&report).contains('\u{1b}'),
+            "XML forbids it"
+        );
         let text = report.text();
         let lines: Vec<_> = text.lines().map(str::trim).take(3).collect();
         assert_eq!(

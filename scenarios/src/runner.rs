@@ -79,20 +79,63 @@ pub(crate) async fn run(
             setting.or_insert(toml::Value::Boolean(true));
         }
     }
-    let dir = folder(&options.out, &drill.name)?;
-    let clock = RunClock::start(machine.wall());
-    let timeline = Timeline::new(clock);
-    let oracle = Oracle::new(clock, &dir.join("calls.jsonl"))?;
-    let progress = Progress::new(&drill, clock, oracle.clone(), options.quiet);
+    let recording = Recording::begin(&machine, &drill, &drill.name, options)?;
+    let (dir, progress) = (&recording.dir, &recording.progress);
     progress.say(&format!("starting {}", drill.world.clusters.join(" and ")));
-    let mut world = World::start(machine, &drill, &dir).await?;
+    let mut world = World::start(machine, &drill, dir).await?;
     world.set_up(&drill.world).await?;
+    let report = conduct(&mut world, &drill, &recording, options).await?;
+    world.stop().await;
+    report.write(dir)?;
+    if !options.keep {
+        remove_data(dir, &drill);
+    }
+    progress.finish(&report, dir);
+    Ok(report)
+}
+
+/// The folder, records and progress display of one run.
+pub(crate) struct Recording {
+    pub(crate) dir: PathBuf,
+    pub(crate) timeline: Timeline,
+    pub(crate) progress: Progress,
+    oracle: Oracle,
+}
+
+impl Recording {
+    /// Starts the run's clock, and empties the folder `name` below `options.out`.
+    pub(crate) fn begin(
+        machine: &Machine,
+        drill: &Drill,
+        name: &str,
+        options: &Options,
+    ) -> anyhow::Result<Self> {
+        let dir = folder(&options.out, name)?;
+        let clock = RunClock::start(machine.wall());
+        let oracle = Oracle::new(clock, &dir.join("calls.jsonl"))?;
+        Ok(Self {
+            progress: Progress::new(drill, clock, oracle.clone(), options.quiet),
+            timeline: Timeline::new(clock),
+            dir,
+            oracle,
+        })
+    }
+}
+
+/// Runs the workload, the steps and the checkers in a world whose namespace exists.
+pub(crate) async fn conduct(
+    world: &mut World,
+    drill: &Drill,
+    recording: &Recording,
+    options: &Options,
+) -> anyhow::Result<Report> {
+    let dir = &recording.dir;
     let mut course = Course {
-        sides: Side::all(&world),
-        drill: &drill,
-        oracle,
-        timeline,
-        progress,
+        sides: Side::all(world),
+        drill,
+        oracle: recording.oracle.clone(),
+        timeline: recording.timeline.clone(),
+        progress: &recording.progress,
         faults: Faults::default(),
         judgements: Vec::new(),
         troubles: options.troubles.clone(),
@@ -100,37 +143,31 @@ pub(crate) async fn run(
             Some(seed) => Random::seeded(seed),
             None => Random::system(),
         },
-        inspection: Inspection::begin(&world, &drill, clock),
+        inspection: Inspection::begin(world, drill, recording.timeline.clock()),
     };
-    let case = course.through(&mut world).await?;
+    let case = course.through(world).await?;
+    course.progress.say("running the checkers");
     course
         .judgements
         .push(lists::judge(&course.sides, &case).await);
     if let Some(inspection) = &course.inspection {
         course
             .judgements
-            .push(inspection.end(&world, &course.sides).await);
+            .push(inspection.end(world, &course.sides).await);
         course.judgements.extend(inspection.check_intact(&case)?);
     }
     course.check_ledger(&case).await;
     course.check_final_state(&case).await;
     course.check_verification(&case).await;
     course.check_replaced_runs().await;
-    save_metrics(&world, &dir).await?;
-    course.judge_branches(&world);
+    save_metrics(world, dir).await?;
+    course.judge_branches(world);
     let open = check::open_runs(&case);
     if !open.is_empty() {
         std::fs::write(dir.join("open-runs.txt"), open)
             .context("cannot write the list of open runs")?;
     }
-    let report = course.report(case, options.short);
-    world.stop().await;
-    report.write(&dir)?;
-    if !options.keep {
-        remove_data(&dir, &drill);
-    }
-    course.progress.finish(&report, &dir);
-    Ok(report)
+    Ok(course.report(case, options.short))
 }
 
 /// One run under way.
@@ -139,7 +176,7 @@ struct Course<'a> {
     sides: Vec<Side>,
     oracle: Oracle,
     timeline: Timeline,
-    progress: Progress,
+    progress: &'a Progress,
     faults: Faults,
     judgements: Vec<Judgement>,
     troubles: Vec<Trouble>,
@@ -183,6 +220,9 @@ impl Course<'_> {
         }
         self.progress.say("waiting for workflows to finish");
         world.links(world::Mode::Pass);
+        if self.faults.paused_ms.take().is_some() {
+            world::pause::set_end(&self.sides, world.machine.wall()).await?;
+        }
         if !workload.wind_down(WIND_DOWN).await {
             let text = format!(
                 "clients are still retrying calls after {} s",
@@ -190,7 +230,7 @@ impl Course<'_> {
             );
             self.judge_step("clients finish their calls", false, text);
         }
-        let ended = self.settle(world).await?;
+        let ended = self.settle().await?;
         workload.stop_workers().await;
         self.oracle.flush()?;
         Ok(ended)
@@ -224,7 +264,14 @@ impl Course<'_> {
             chance: &self.chance,
             step: nth,
         };
+        let acted_ms = self.timeline.clock().now_ms();
         let done = hands.act(action).await;
+        match action {
+            Action::PauseReplication { .. } => self.faults.paused_ms = Some(from_ms),
+            Action::ResumeReplication {} => self.faults.paused_ms = None,
+            Action::Failover { to, .. } => self.after_failover(to, acted_ms).await,
+            _ => {}
+        }
         if action.is_fault() {
             // From the fault's own end, so that a slow kill does not count as recovery time.
             self.faults.struck(self.timeline.clock().now_ms());
@@ -251,7 +298,7 @@ impl Course<'_> {
             .iter()
             .find(|s| s.cluster == to)
             .with_context(|| format!("there is no cluster {to:?}"))?;
-        let old = match world::describe(side.client.connections()).await {
+        let old = match world::describe(&side.client).await {
             Ok(d) => d.replication_config.unwrap_or_default().active_cluster_name,
             Err(status) => anyhow::bail!("{to} is not responding before the failover: {status}"),
         };
@@ -270,6 +317,25 @@ impl Course<'_> {
         self.excuse_destroyed_tail(nth, (&old, &side), from_ms)
             .await;
         Ok(())
+    }
+
+    /// Measures a failover that began at `start_ms` while the old active cluster kept serving. With
+    /// replication paused, the target is still missing every write that it missed then.
+    async fn after_failover(&mut self, to: &str, start_ms: u64) {
+        let Some(side) = self.sides.iter().find(|side| side.cluster == to) else {
+            return;
+        };
+        let is_rehearsal = side.is_live || self.faults.paused_ms.is_some();
+        if !is_rehearsal || self.faults.last_struck().is_some() {
+            return;
+        }
+        let end_ms = self.timeline.clock().now_ms();
+        if self.faults.is_first_failover() {
+            self.faults.rehearsed_ms = Some((start_ms, end_ms));
+        }
+        if self.faults.paused_ms.is_some() {
+            self.faults.rpo = Some(measure::lacking(side, &self.oracle.calls(), 0, end_ms).await);
+        }
     }
 
     /// The log line of a server that discards a branch that it had written to.

@@ -16,9 +16,15 @@ mod workers;
 use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
-use proto_services::temporal::{
-    api::operatorservice::v1::operator_service_client::OperatorServiceClient,
-    server::api::adminservice::v1::admin_service_client::AdminServiceClient,
+use proto_services::{
+    meridian::{
+        failover::v1::failover_service_client::FailoverServiceClient,
+        replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient,
+    },
+    temporal::{
+        api::operatorservice::v1::operator_service_client::OperatorServiceClient,
+        server::api::adminservice::v1::admin_service_client::AdminServiceClient,
+    },
 };
 use scenarios_load::{client::Client, connect::Api, script::ENDPOINT};
 use tokio::task::JoinSet;
@@ -37,7 +43,7 @@ use crate::{
     definition::{Drill, Kind},
     oracle::Oracle,
     timeline::Timeline,
-    world::{NAMESPACE, World, add_endpoint},
+    world::{World, add_endpoint},
 };
 
 /// The task queue of everything a drill runs.
@@ -48,19 +54,24 @@ pub(crate) const QUEUE: &str = "drill";
 pub(crate) struct Side {
     pub(crate) cluster: String,
     pub(crate) client: Client,
+    /// Whether the cluster is the user's own.
+    pub(crate) is_live: bool,
 }
 
 impl Side {
     /// The sides of a world, by cluster.
     pub(crate) fn all(world: &World) -> Vec<Self> {
-        world
-            .clusters
-            .iter()
-            .map(|c| Self {
-                cluster: c.name.clone(),
-                client: Client::new(c.connections(), NAMESPACE, QUEUE),
-            })
-            .collect()
+        let started = world.clusters.iter().map(|cluster| Self {
+            cluster: cluster.name.clone(),
+            client: cluster.client(),
+            is_live: false,
+        });
+        started.chain(world.live.iter().cloned()).collect()
+    }
+
+    /// Returns the name of the drill's namespace.
+    pub(crate) fn namespace(&self) -> String {
+        self.client.namespace().to_owned()
     }
 
     /// Returns a client of the workflow service.
@@ -70,12 +81,27 @@ impl Side {
 
     /// Returns a client of the operator service.
     pub(crate) fn operator(&self) -> OperatorServiceClient {
-        OperatorServiceClient::new(self.client.connections().channel())
+        let connections = self.client.connections();
+        OperatorServiceClient::new(connections.channel()).metadata(connections.metadata())
     }
 
     /// Returns a client of the admin service.
     pub(crate) fn admin(&self) -> AdminServiceClient {
-        AdminServiceClient::new(self.client.connections().channel())
+        let connections = self.client.connections();
+        AdminServiceClient::new(connections.channel()).metadata(connections.metadata())
+    }
+
+    /// Returns a client of the failover service.
+    pub(crate) fn failover(&self) -> FailoverServiceClient {
+        let connections = self.client.connections();
+        FailoverServiceClient::new(connections.channel()).metadata(connections.metadata())
+    }
+
+    /// Returns a client of the replication extension service.
+    pub(crate) fn extension(&self) -> ReplicationExtensionServiceClient {
+        let connections = self.client.connections();
+        ReplicationExtensionServiceClient::new(connections.channel())
+            .metadata(connections.metadata())
     }
 }
 
@@ -110,7 +136,7 @@ impl Workload {
             )
             .await?;
         }
-        let workers = Workers::start(drill, world, oracle)?;
+        let workers = Workers::start(drill, world, &sides, oracle)?;
         let traffic = Arc::new(Traffic::new(drill, sides.clone(), oracle.clone()));
         traffic.open_carts().await?;
         let loops = traffic.clone().run();

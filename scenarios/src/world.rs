@@ -8,6 +8,7 @@ mod cluster;
 mod config;
 mod machine;
 mod mysql;
+pub(crate) mod pause;
 mod ports;
 mod postgres;
 mod process;
@@ -25,19 +26,22 @@ pub(crate) use cluster::Cluster;
 pub(crate) use config::{VERSION_INCREMENT, live_settings};
 pub(crate) use machine::{Machine, not_simulated, only_simulated};
 pub(crate) use proxy::{Link, Mode};
-pub(crate) use setup::{add_endpoint, add_keyword, describe, fail_over, update_namespace};
+pub(crate) use setup::{
+    add_endpoint, add_keyword, describe, fail_over, named, update_namespace, wait_until_whole,
+};
 pub(crate) use tables::{Place, Value};
 
 use crate::{
     definition::{Drill, Store},
     giant::Giant,
+    workload::Side,
 };
 use cassandra::Cassandra;
 use mysql::Mysql;
 use postgres::Postgres;
 use tokens::Tokens;
 
-/// The namespace every drill works in.
+/// The namespace of every drill that starts its own clusters.
 pub(crate) const NAMESPACE: &str = "drill";
 
 /// A drill that cannot run here at all, which is not the same as one that fails.
@@ -56,6 +60,8 @@ impl std::error::Error for Skipped {}
 pub(crate) struct World {
     pub(crate) machine: Machine,
     pub(crate) clusters: Vec<Cluster>,
+    /// The user's clusters, in a live drill. `clusters` and `links` are then empty.
+    pub(crate) live: Vec<Side>,
     pub(crate) links: Vec<Link>,
     pub(crate) certificates: Option<Certificates>,
     pub(crate) tokens: Option<Tokens>,
@@ -140,6 +146,7 @@ impl World {
         let mut world = Self {
             machine,
             clusters,
+            live: Vec::new(),
             links,
             certificates,
             tokens,
@@ -158,6 +165,22 @@ impl World {
             cluster.wait_ready().await?;
         }
         Ok(world)
+    }
+
+    /// Returns the world of a live drill. It has no process, link or database that a step could reach.
+    pub(crate) fn of_live(machine: Machine, sides: Vec<Side>) -> Self {
+        Self {
+            machine,
+            clusters: Vec::new(),
+            live: sides,
+            links: Vec::new(),
+            certificates: None,
+            tokens: None,
+            poisoned: None,
+            giant: Giant::default(),
+            postgres: None,
+            mysql: None,
+        }
     }
 
     /// A cluster by its name.

@@ -20,7 +20,7 @@ use proto_services::{
 };
 use tonic::{
     metadata::{AsciiMetadataValue, MetadataMap},
-    transport::Channel,
+    transport::{Channel, Endpoint},
 };
 
 use crate::inside;
@@ -34,6 +34,9 @@ pub struct ConnectArgs {
     /// The address of a second cluster, which replaces `address`.
     #[arg(skip)]
     other_address: Option<String>,
+    /// The profile of a second cluster, which replaces the flags and variables.
+    #[arg(skip)]
+    other_profile: Option<String>,
     /// Reason to record in the audit log.
     #[arg(long, default_value = "")]
     pub reason: String,
@@ -59,23 +62,51 @@ pub(crate) struct Server {
 }
 
 impl ConnectArgs {
-    /// Connects, and makes sure that the server can be talked to.
-    pub(crate) async fn connect(&self) -> anyhow::Result<Server> {
+    /// Returns the address, and the options for it.
+    fn resolve(&self) -> anyhow::Result<(String, Profile)> {
         let mut profile = self.profile()?;
-        let address = match &self.other_address {
-            Some(other) => {
+        let address = match (&self.other_profile, &self.other_address) {
+            (Some(_), other) => other.as_ref().unwrap_or(&profile.address).clone(),
+            (None, Some(other)) => {
                 profile.clear_server_name();
                 other.clone()
             }
-            None => self
+            (None, None) => self
                 .address
                 .explicit()
                 .unwrap_or(&profile.address)
                 .to_owned(),
         };
         profile.metadata = self.with_caller(profile.metadata)?;
+        Ok((address, profile))
+    }
+
+    /// Checks that the server responds, for a caller that opens its own connections. Returns the
+    /// endpoint and the headers to send with every call.
+    pub async fn endpoint(&self) -> anyhow::Result<(Endpoint, MetadataMap)> {
+        let (address, profile) = self.resolve()?;
+        let first = profile.connect(&address).await?;
+        Ok((profile.endpoint_like(&first, &address)?, first.metadata))
+    }
+
+    /// Returns whether the command line has `--address`.
+    pub fn has_address(&self) -> bool {
+        self.address.explicit().is_some()
+    }
+
+    /// Returns the value of `--identity`, or its default.
+    pub fn caller(&self) -> String {
+        match self.identity.is_empty() {
+            true => inside::user(),
+            false => self.identity.clone(),
+        }
+    }
+
+    /// Connects, and makes sure that the server can be talked to.
+    pub(crate) async fn connect(&self) -> anyhow::Result<Server> {
+        let (address, profile) = self.resolve()?;
         let (channel, metadata) = match inside::channel(&address) {
-            Some(channel) => (channel, profile.metadata),
+            Some(channel) => (channel, inside::metadata().unwrap_or(profile.metadata)),
             None => {
                 let connection = profile.connect(&address).await?;
                 (connection.channel, connection.metadata)
@@ -89,9 +120,20 @@ impl ConnectArgs {
     }
 
     /// The same for the frontend of another cluster.
-    pub(crate) fn at(&self, address: &str) -> Self {
+    #[must_use]
+    pub fn at(&self, address: &str) -> Self {
         Self {
             other_address: Some(address.to_owned()),
+            ..self.clone()
+        }
+    }
+
+    /// The same for a cluster whose credentials are in a profile. `address` replaces the profile's.
+    #[must_use]
+    pub fn with_profile(&self, name: &str, address: Option<&str>) -> Self {
+        Self {
+            other_profile: Some(name.to_owned()),
+            other_address: address.map(str::to_owned),
             ..self.clone()
         }
     }
@@ -103,15 +145,17 @@ impl ConnectArgs {
     }
 
     fn profile(&self) -> anyhow::Result<Profile> {
-        Profile::load(&self.client, &inside::environment())
+        let other = self.other_profile.as_deref();
+        let other = other.map(|name| self.client.only_profile(name));
+        Profile::load(
+            other.as_ref().unwrap_or(&self.client),
+            &inside::environment(),
+        )
     }
 
     /// Adds the caller's identity and reason, for the audit log.
     fn with_caller(&self, mut metadata: MetadataMap) -> anyhow::Result<MetadataMap> {
-        let identity = match self.identity.is_empty() {
-            true => inside::user(),
-            false => self.identity.clone(),
-        };
+        let identity = self.caller();
         for (header, flag, text) in [
             (IDENTITY_HEADER, "identity", &identity),
             (REASON_HEADER, "reason", &self.reason),

@@ -7,12 +7,13 @@ use cluster_cli_connection::Environment;
 use cluster_runtime::terminal;
 use futures::future::LocalBoxFuture;
 use tokio::sync::mpsc::UnboundedSender;
-use tonic::transport::Channel;
+use tonic::{metadata::MetadataMap, transport::Channel};
 
 use crate::{Command, USAGE, code_of, output};
 
 tokio::task_local! {
     static INSIDE: Inside;
+    static METADATA: MetadataMap;
 }
 
 /// What a command has when it has no terminal.
@@ -55,6 +56,20 @@ pub fn run_inside(
         tell!("error: {}", output::explain(&error));
         ExitCode::from(code_of(&error))
     }))
+}
+
+/// Like [`run_inside`], but every call carries these headers, such as the caller's credentials.
+pub fn run_inside_as(
+    words: impl IntoIterator<Item = String>,
+    inside: Inside,
+    metadata: MetadataMap,
+) -> LocalBoxFuture<'static, ExitCode> {
+    Box::pin(METADATA.scope(metadata, run_inside(words, inside)))
+}
+
+/// Returns the headers that were passed to [`run_inside_as`].
+pub(crate) fn metadata() -> Option<MetadataMap> {
+    METADATA.try_with(Clone::clone).ok()
 }
 
 /// Prints lines of data, each escaped.

@@ -48,7 +48,7 @@ use cluster_runtime::terminal;
 use futures::future::LocalBoxFuture;
 
 pub use connect::ConnectArgs;
-pub use inside::{Inside, run_inside};
+pub use inside::{Inside, run_inside, run_inside_as};
 pub use output::Format;
 
 /// Where and how: options of every command that talks to a server.

@@ -181,6 +181,11 @@ impl Connections {
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
     }
 
+    /// The headers that clients of other services must send.
+    pub fn metadata(&self) -> MetadataMap {
+        self.shared.metadata.clone()
+    }
+
     /// The next channel in turn, for clients of other services.
     pub fn channel(&self) -> Channel {
         let channels = self.shared.channels.read();

@@ -10,7 +10,7 @@ mod entry;
 mod told;
 mod words;
 
-pub use entry::Step;
+pub use entry::{Line, Step};
 pub use words::{
     Certificates, Damage, Ends, Flow, Replacement, Share, SharedStart, StoreCalls, StoredRow,
     SwitchoverStep, Untrusted, Way,
@@ -160,6 +160,14 @@ pub enum Action {
         #[serde(default)]
         ends: Ends,
     },
+    /// Holds the namespace's replication tasks in every cluster, as if its replication lagged. Other
+    /// namespaces, and changes of the namespace's settings, still replicate.
+    PauseReplication {
+        /// Time after which replication resumes by itself, at most 5 minutes.
+        at_most: Span,
+    },
+    /// Ends `pause_replication`. The held tasks are then sent.
+    ResumeReplication {},
     /// Checks that a dry run of a forced failover counts the runs in which a third cluster is ahead
     /// of the target. The drill must have no concurrent writes, and no schedules, because
     /// visibility does not list their runs.
@@ -481,16 +489,6 @@ pub enum Action {
         /// How long to wait for the write.
         within: Span,
     },
-}
-
-/// A command of an operator, as in [`Action::Command`].
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Line {
-    /// Cluster that receives the command.
-    pub cluster: String,
-    /// Arguments after `meridian`, as in the `command` step.
-    pub line: String,
 }
 
 fn once() -> u32 {

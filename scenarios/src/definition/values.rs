@@ -4,11 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, ensure};
 
-use super::{Action, Drill, World};
+use super::{Action, Drill, Span, World};
 use crate::world::live_settings;
 
 const SERVICES: [&str; 4] = ["frontend", "history", "matching", "worker"];
 const SHARDS_MAX: u32 = 16_384;
+/// Half of the server's limit, which leaves room for clock differences.
+const PAUSE_MAX: Span = Span::seconds(300);
 
 impl Drill {
     /// Rejects live settings that the server would reject or ignore.
@@ -50,6 +52,10 @@ impl Drill {
             Action::StartBatch { per_second, .. } => ensure!(
                 *per_second >= 0.0 && per_second.is_finite(),
                 "`per_second` is {per_second}; use 0 or more"
+            ),
+            Action::PauseReplication { at_most } => ensure!(
+                *at_most <= PAUSE_MAX,
+                "`at_most` is {at_most}; use at most {PAUSE_MAX}"
             ),
             Action::HurtStore { fails, .. } => ensure!(
                 (0.0..=1.0).contains(fails),

@@ -1,4 +1,4 @@
-//! The operator's commands, as the operator types them: programs of their own, or, where servers are simulated, run
+//! The operator's commands, as the operator types them: programs of their own, or, where servers are simulated or live, run
 //! within this one.
 
 use std::{
@@ -7,7 +7,7 @@ use std::{
 };
 
 use anyhow::Context;
-use cluster_cli::{Inside, run_inside};
+use cluster_cli::{Inside, run_inside, run_inside_as};
 use futures::future::LocalBoxFuture;
 use tokio::{
     io::{AsyncBufReadExt, AsyncRead, BufReader},
@@ -20,7 +20,6 @@ use super::{Done, Hands};
 use crate::{
     definition::{Ends, Line, Span},
     timeline::Kind,
-    world::NAMESPACE,
 };
 
 /// How long an operator's command may take.
@@ -84,22 +83,30 @@ impl Hands<'_> {
     /// Types a command at a cluster that lives.
     pub(super) fn type_in(&self, at: &str, words: &[&str]) -> anyhow::Result<Typed> {
         let (said, lines) = mpsc::unbounded_channel();
-        let end: LocalBoxFuture<'static, _> = match self.world.machine.simulation() {
-            Some(_) => {
-                let machine = self.world.machine.clone();
-                let clusters = self.world.clusters.iter();
-                let others = clusters.map(|c| (c.name.clone(), c.connections().channel()));
-                let inside = Inside {
-                    others: others.collect(),
-                    channel: self.world.cluster(at)?.connections().channel(),
-                    said,
-                    now: Box::new(move || machine.wall()),
-                };
-                let ended = run_inside(words.iter().map(|word| (*word).to_owned()), inside);
-                Box::pin(async { Ok(number(ended.await)) })
-            }
-            None => Box::pin(run_program(self.program(at, words)?, said)),
+        let side = self.side(at)?;
+        if !side.is_live && self.world.machine.simulation().is_none() {
+            let end = Box::pin(run_program(self.program(at, words)?, said));
+            return Ok(Typed { end, lines });
+        }
+        let (machine, connections) = (self.world.machine.clone(), side.client.connections());
+        let others = self.world.clusters.iter();
+        let others = others.map(|c| (c.name.clone(), c.connections().channel()));
+        let inside = Inside {
+            others: others.collect(),
+            channel: connections.channel(),
+            said,
+            now: Box::new(move || machine.wall()),
         };
+        let words = words.iter().map(|word| (*word).to_owned());
+        let ended = match side.is_live {
+            true => {
+                // The command uses the channel, but its errors name the address.
+                let words = words.chain(["--address".to_owned(), connections.addresses()]);
+                run_inside_as(words, inside, connections.metadata())
+            }
+            false => run_inside(words, inside),
+        };
+        let end = Box::pin(async { Ok(number(ended.await)) });
         Ok(Typed { end, lines })
     }
 
@@ -138,7 +145,8 @@ impl Hands<'_> {
 
     /// The same, about the drill's namespace.
     pub(super) async fn run_on_namespace(&self, at: &str, words: &[&str]) -> anyhow::Result<Said> {
-        self.run(at, &[words, &["--namespace", NAMESPACE]].concat())
+        let namespace = self.side(at)?.client.namespace();
+        self.run(at, &[words, &["--namespace", namespace]].concat())
             .await
     }
 

@@ -76,7 +76,7 @@ impl Hands<'_> {
         let disk = world
             .disk()
             .ok_or_else(|| only_simulated("damaging rows"))?;
-        let described = world::describe(&world.connections()).await?;
+        let described = world::describe(&world.client()).await?;
         let namespace_id = described.namespace_info.unwrap_or_default().id;
         let active = described.replication_config.unwrap_or_default();
         let active = active.active_cluster_name;

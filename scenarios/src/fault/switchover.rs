@@ -9,10 +9,7 @@ use super::{
     Done, Hands,
     command::{COMMAND_MAX, Typed},
 };
-use crate::{
-    definition::{Action, Ends, Span, SwitchoverStep},
-    world::NAMESPACE,
-};
+use crate::definition::{Action, Ends, Span, SwitchoverStep};
 
 /// How long streams may take to stand again.
 const STREAMS_WITHIN: Duration = Duration::from_secs(40);
@@ -80,6 +77,7 @@ impl Hands<'_> {
     async fn attempt(&mut self, planned: Planned<'_>) -> anyhow::Result<Done> {
         let Planned { to, ask, ends, .. } = planned;
         let pause = format!("{}ms", planned.max_pause.get().as_millis());
+        let namespace = self.side(ask)?.namespace();
         let words = [
             "namespace",
             "switchover",
@@ -88,7 +86,7 @@ impl Hands<'_> {
             "--max-pause",
             &pause,
             "--namespace",
-            NAMESPACE,
+            &namespace,
         ];
         let Typed { end, mut lines } = self.type_in(ask, &words)?;
         let mut printed = Vec::new();

@@ -6,21 +6,20 @@ use prost::Message;
 use proto_messages::meridian::replication::v1::{
     GetReplacedCopyRequest, ListReplacedCopiesRequest, ReplacedCopy, ReplacedHistory,
 };
-use proto_services::meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient as Client;
 use tonic::Status;
 
-use super::{LosingBranch, NAMESPACE, READ_WITHIN, RunKey, Side, local};
+use super::{LosingBranch, READ_WITHIN, RunKey, Side, local};
 
 /// Returns the current branch of each replaced copy of these runs.
 pub(super) async fn branches(
     side: &Side,
     runs: &BTreeSet<RunKey>,
 ) -> Result<Vec<LosingBranch>, Status> {
-    let mut client = Client::new(side.client.connections().channel());
+    let mut client = side.extension();
     let mut branches = Vec::new();
     let mut next_page = (!runs.is_empty()).then(String::new);
     while let Some(page_token) = next_page {
-        let namespace = NAMESPACE.to_owned();
+        let namespace = side.namespace();
         let request = ListReplacedCopiesRequest {
             namespace,
             page_token,
@@ -33,7 +32,7 @@ pub(super) async fn branches(
             let execution = copy.execution.clone().unwrap_or_default();
             let run = (execution.workflow_id, execution.run_id);
             if runs.contains(&run) {
-                let batches = history(&mut client, &copy).await?.batches;
+                let batches = history(side, &copy).await?.batches;
                 branches.push(LosingBranch {
                     cluster: side.cluster.clone(),
                     run,
@@ -46,15 +45,16 @@ pub(super) async fn branches(
     Ok(branches)
 }
 
-async fn history(client: &mut Client, copy: &ReplacedCopy) -> Result<ReplacedHistory, Status> {
+async fn history(side: &Side, copy: &ReplacedCopy) -> Result<ReplacedHistory, Status> {
     let mut encoded = Vec::new();
     for part in 0..copy.part_count {
         let request = GetReplacedCopyRequest {
-            namespace: NAMESPACE.to_owned(),
+            namespace: side.namespace(),
             id: copy.id.clone(),
             part,
         };
-        let response = client
+        let response = side
+            .extension()
             .get_replaced_copy(local(request, READ_WITHIN))
             .await?;
         encoded.extend(response.into_inner().data);

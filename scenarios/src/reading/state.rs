@@ -33,7 +33,7 @@ use super::{READ_AT_ONCE, READ_WITHIN};
 use crate::{
     check::{ClusterState, RunKey},
     workload::Side,
-    world::{self, NAMESPACE},
+    world,
 };
 
 /// How often a rate-limited request is retried, and the backoff.
@@ -47,7 +47,7 @@ pub(crate) async fn cluster_state(
     task_queues: &BTreeSet<String>,
 ) -> Result<ClusterState, Status> {
     let request = ListSearchAttributesRequest {
-        namespace: NAMESPACE.to_owned(),
+        namespace: side.namespace(),
     };
     let attributes = read(request, async |r| {
         side.operator().list_search_attributes(r).await
@@ -59,7 +59,7 @@ pub(crate) async fn cluster_state(
             closed_operation(side, run)
         })
         .await?,
-        namespace: world::describe(side.client.connections()).await?,
+        namespace: world::describe(&side.client).await?,
         search_attributes: attributes.await?,
         rules: rules(side).await?,
         deployments: deployments(side).await?,
@@ -127,7 +127,7 @@ async fn all_pages<T>(
 
 async fn workflow(side: &Side, run: RunKey) -> Result<DescribeWorkflowExecutionResponse, Status> {
     let request = DescribeWorkflowExecutionRequest {
-        namespace: NAMESPACE.to_owned(),
+        namespace: side.namespace(),
         execution: Some(execution(&run.0, &run.1)),
     };
     read(request, async |r| {
@@ -139,7 +139,7 @@ async fn workflow(side: &Side, run: RunKey) -> Result<DescribeWorkflowExecutionR
 async fn activity_ids(side: &Side) -> Result<BTreeSet<RunKey>, Status> {
     let listed = all_pages(async |next_page_token| {
         let request = ListActivityExecutionsRequest {
-            namespace: NAMESPACE.to_owned(),
+            namespace: side.namespace(),
             next_page_token,
             ..Default::default()
         };
@@ -156,7 +156,7 @@ async fn activity(
     (activity_id, run_id): RunKey,
 ) -> Result<DescribeActivityExecutionResponse, Status> {
     let request = DescribeActivityExecutionRequest {
-        namespace: NAMESPACE.to_owned(),
+        namespace: side.namespace(),
         activity_id,
         run_id,
         include_input: true,
@@ -174,7 +174,7 @@ async fn activity(
 async fn operation_ids(side: &Side) -> Result<BTreeSet<RunKey>, Status> {
     let listed = all_pages(async |next_page_token| {
         let request = ListNexusOperationExecutionsRequest {
-            namespace: NAMESPACE.to_owned(),
+            namespace: side.namespace(),
             next_page_token,
             ..Default::default()
         };
@@ -199,7 +199,7 @@ async fn closed_operation(
     (operation_id, run_id): RunKey,
 ) -> Result<DescribeNexusOperationExecutionResponse, Status> {
     let request = PollNexusOperationExecutionRequest {
-        namespace: NAMESPACE.to_owned(),
+        namespace: side.namespace(),
         operation_id: operation_id.clone(),
         run_id: run_id.clone(),
         ..Default::default()
@@ -207,7 +207,7 @@ async fn closed_operation(
     let rpc = async |r| side.api().poll_nexus_operation_execution(r).await;
     read(request, rpc).await?;
     let request = DescribeNexusOperationExecutionRequest {
-        namespace: NAMESPACE.to_owned(),
+        namespace: side.namespace(),
         operation_id,
         run_id,
         include_outcome: true,
@@ -220,7 +220,7 @@ async fn closed_operation(
 async fn schedule_ids(side: &Side) -> Result<BTreeSet<String>, Status> {
     let listed = all_pages(async |next_page_token| {
         let request = ListSchedulesRequest {
-            namespace: NAMESPACE.to_owned(),
+            namespace: side.namespace(),
             next_page_token,
             ..Default::default()
         };
@@ -232,7 +232,7 @@ async fn schedule_ids(side: &Side) -> Result<BTreeSet<String>, Status> {
 
 async fn schedule(side: &Side, schedule_id: String) -> Result<DescribeScheduleResponse, Status> {
     let request = DescribeScheduleRequest {
-        namespace: NAMESPACE.to_owned(),
+        namespace: side.namespace(),
         schedule_id,
     };
     read(request, async |r| side.api().describe_schedule(r).await).await
@@ -241,7 +241,7 @@ async fn schedule(side: &Side, schedule_id: String) -> Result<DescribeScheduleRe
 async fn batch_ids(side: &Side) -> Result<BTreeSet<String>, Status> {
     let listed = all_pages(async |next_page_token| {
         let request = ListBatchOperationsRequest {
-            namespace: NAMESPACE.to_owned(),
+            namespace: side.namespace(),
             next_page_token,
             ..Default::default()
         };
@@ -253,7 +253,7 @@ async fn batch_ids(side: &Side) -> Result<BTreeSet<String>, Status> {
 
 async fn batch(side: &Side, job_id: String) -> Result<DescribeBatchOperationResponse, Status> {
     let request = DescribeBatchOperationRequest {
-        namespace: NAMESPACE.to_owned(),
+        namespace: side.namespace(),
         job_id,
     };
     read(request, async |r| {
@@ -264,7 +264,7 @@ async fn batch(side: &Side, job_id: String) -> Result<DescribeBatchOperationResp
 
 async fn task_queue(side: &Side, name: String) -> Result<TaskQueueConfig, Status> {
     let request = DescribeTaskQueueRequest {
-        namespace: NAMESPACE.to_owned(),
+        namespace: side.namespace(),
         task_queue: Some(TaskQueue {
             name,
             ..Default::default()
@@ -280,7 +280,7 @@ async fn task_queue(side: &Side, name: String) -> Result<TaskQueueConfig, Status
 async fn rules(side: &Side) -> Result<BTreeMap<String, WorkflowRule>, Status> {
     let listed = all_pages(async |next_page_token| {
         let request = ListWorkflowRulesRequest {
-            namespace: NAMESPACE.to_owned(),
+            namespace: side.namespace(),
             next_page_token,
         };
         let page = read(request, async |r| side.api().list_workflow_rules(r).await).await?;
@@ -298,7 +298,7 @@ async fn rules(side: &Side) -> Result<BTreeMap<String, WorkflowRule>, Status> {
 async fn deployments(side: &Side) -> Result<BTreeMap<String, WorkerDeploymentSummary>, Status> {
     let listed = all_pages(async |next_page_token| {
         let request = ListWorkerDeploymentsRequest {
-            namespace: NAMESPACE.to_owned(),
+            namespace: side.namespace(),
             next_page_token,
             ..Default::default()
         };
@@ -317,6 +317,10 @@ async fn deployments(side: &Side) -> Result<BTreeMap<String, WorkerDeploymentSum
 }
 
 async fn endpoints(side: &Side) -> Result<BTreeMap<String, Endpoint>, Status> {
+    // A live drill creates none, and those of the user need not be equal.
+    if side.is_live {
+        return Ok(BTreeMap::new());
+    }
     let listed = all_pages(async |next_page_token| {
         let request = ListNexusEndpointsRequest {
             next_page_token,

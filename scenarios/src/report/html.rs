@@ -38,12 +38,17 @@ pub(super) fn page(report: &Report) -> String {
         escape(&report.title),
         escape(&report.summary),
     );
+    objectives(&mut html, report);
+    live(&mut html, report);
     if let Some(reason) = &report.reason {
         let _ = write!(
             html,
             "<h2>Why it could not run</h2><pre>{}</pre>",
             escape(reason)
         );
+        if !report.timeline.is_empty() {
+            happened(&mut html, report);
+        }
         html.push_str("</body></html>");
         return html;
     }
@@ -63,6 +68,39 @@ fn begun(report: &Report) -> String {
         .and_then(|s| jiff::Timestamp::from_second(s).ok())
         .map(|t| format!(", {t}"))
         .unwrap_or_default()
+}
+
+fn objectives(html: &mut String, report: &Report) {
+    if report.objectives.is_empty() {
+        return;
+    }
+    html.push_str(
+        "<h2>Recovery objectives</h2><table><tr><th></th><th class=\"n\">Objective</th>\
+         <th class=\"n\">Measured</th><th class=\"n\">Result</th></tr>",
+    );
+    for objective in &report.objectives {
+        let (limit, measured) = objective.texts();
+        let (class, word) = match objective.met {
+            true => ("pass", "met"),
+            false => ("fail", "MISSED"),
+        };
+        let _ = write!(
+            html,
+            "<tr><td>{}</td><td class=\"n\">{limit}</td><td class=\"n\">{measured}</td>\
+             <td class=\"n\"><span class=\"badge {class}\">{word}</span></td></tr>",
+            objective.name
+        );
+    }
+    html.push_str("</table>");
+}
+
+fn live(html: &mut String, report: &Report) {
+    let Some(live) = &report.live else { return };
+    html.push_str("<h2>Live drill</h2><table>");
+    for (label, text) in live.facts() {
+        let _ = write!(html, "<tr><th>{label}</th><td>{}</td></tr>", escape(&text));
+    }
+    html.push_str("</table>");
 }
 
 fn measured(html: &mut String, report: &Report) {

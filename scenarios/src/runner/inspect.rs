@@ -67,6 +67,7 @@ impl Inspection {
                 leaps: drill.outlives_retention(),
             })
         };
+        world.machine.simulation()?;
         let disks: Option<Vec<_>> = world.clusters.iter().zip(1..).map(disk_of).collect();
         let disks = Arc::new(Disks {
             clock,

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use proto_messages::meridian::failover::v1::{GetLedgerRequest, LedgerEntry};
-use proto_services::meridian::failover::v1::failover_service_client::FailoverServiceClient;
 use tokio::time::{Instant, sleep};
 use tonic::Status;
 
@@ -12,7 +11,6 @@ use crate::{
     check::{self, Case},
     definition::{Action, Loss},
     workload::Side,
-    world::NAMESPACE,
 };
 
 /// The server writes an entry a few seconds after its event has arrived.
@@ -64,11 +62,11 @@ fn destroys_data(action: &Action) -> bool {
 }
 
 async fn read(side: &Side) -> Result<Vec<LedgerEntry>, Status> {
-    let mut client = FailoverServiceClient::new(side.client.connections().channel());
+    let mut client = side.failover();
     let (mut entries, mut next_page_token) = (Vec::new(), String::new());
     loop {
         let mut request = tonic::Request::new(GetLedgerRequest {
-            namespace: NAMESPACE.to_owned(),
+            namespace: side.namespace(),
             next_page_token,
             ..Default::default()
         });

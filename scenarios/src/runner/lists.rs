@@ -21,7 +21,7 @@ const EVERY: Duration = Duration::from_millis(500);
 /// Asks until all is right or the time is over.
 pub(super) async fn judge(sides: &[Side], case: &Case) -> Judgement {
     // Each filter finds the runs that have an event of its type.
-    let filters = [
+    let mut filters = vec![
         (String::new(), EventType::WorkflowExecutionStarted),
         (
             "ExecutionStatus = 'Completed'".to_owned(),
@@ -31,11 +31,12 @@ pub(super) async fn judge(sides: &[Side], case: &Case) -> Judgement {
             "ExecutionStatus = 'Terminated'".to_owned(),
             EventType::WorkflowExecutionTerminated,
         ),
-        (
-            format!("{SEARCH_ATTRIBUTE} IS NOT NULL"),
-            EventType::UpsertWorkflowSearchAttributes,
-        ),
     ];
+    // A live drill adds no search attribute.
+    if !sides.iter().any(|side| side.is_live) {
+        let filter = format!("{SEARCH_ATTRIBUTE} IS NOT NULL");
+        filters.push((filter, EventType::UpsertWorkflowSearchAttributes));
+    }
     let until = Instant::now() + BEHIND_MAX;
     loop {
         let mut against = Vec::new();

@@ -5,10 +5,9 @@ use std::time::Duration;
 use anyhow::Context;
 use cluster_runtime::retry;
 use proto_messages::{meridian::failover::v1::PreflightRequest, time};
-use proto_services::meridian::failover::v1::failover_service_client::FailoverServiceClient;
 
 use super::{Course, measure};
-use crate::{check, workload::Side, world::NAMESPACE};
+use crate::{check, workload::Side};
 
 /// Injected faults can make the standby's store fail for a while.
 const RETRY: retry::Policy = retry::Policy {
@@ -32,12 +31,12 @@ impl Course<'_> {
 
 async fn window_start_unix_ms(target: &Side) -> anyhow::Result<u64> {
     let mut request = tonic::Request::new(PreflightRequest {
-        namespace: NAMESPACE.to_owned(),
+        namespace: target.namespace(),
         target_cluster: target.cluster.clone(),
         strict: false,
     });
     request.set_timeout(Duration::from_secs(30));
-    let mut client = FailoverServiceClient::new(target.client.connections().channel());
+    let mut client = target.failover();
     let report = client.preflight(request).await?.into_inner().report;
     let start = report.and_then(|report| report.forecast?.window?.complete_through);
     let start = start.context("the target reports no loss window")?;

@@ -34,6 +34,11 @@ pub(super) struct Faults {
     pub(super) rpo: Option<Lacking>,
     /// Whether the disk of an active cluster was destroyed.
     pub(super) lost_disk: bool,
+    /// When the namespace's replication was paused, until it is resumed.
+    pub(super) paused_ms: Option<u64>,
+    /// The start and end of the first forced failover whose old active cluster kept serving. Until
+    /// its end, the target's acknowledgements can be those of forwarded calls.
+    pub(super) rehearsed_ms: Option<(u64, u64)>,
     struck: Vec<u64>,
     mended: Vec<u64>,
     /// Forced failovers: from whom, to whom, and the fault that led to it.
@@ -51,6 +56,11 @@ impl Faults {
 
     pub(super) fn last_struck(&self) -> Option<u64> {
         self.struck.last().copied()
+    }
+
+    /// Returns whether exactly one failover was forced so far.
+    pub(super) fn is_first_failover(&self) -> bool {
+        self.forced.len() == 1
     }
 
     pub(super) fn forced(&mut self, from: String, to: &str, fault_ms: u64) {
@@ -101,7 +111,8 @@ impl Faults {
     /// call before the fault was mended that failed or was slow.
     fn rto_ms(&self, calls: &[Call]) -> Option<u64> {
         if let Some((_, to, fault)) = self.forced.first() {
-            return first_write_after(calls, to, *fault);
+            let (start, end) = self.rehearsed_ms.unwrap_or((*fault, *fault));
+            return first_write_after(calls, to, end).map(|after| end - start + after);
         }
         let fault = *self.struck.first()?;
         let until = self

@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 use crate::{definition::Drill, oracle::Oracle, report::Report, timeline::RunClock};
 
 /// Progress on standard error; a live line only where that is a terminal.
-pub(super) struct Progress {
+pub(crate) struct Progress {
     bar: ProgressBar,
     clock: RunClock,
     oracle: Oracle,
@@ -41,7 +41,7 @@ impl Progress {
     }
 
     /// Prints a line with the time of the run and the calls so far.
-    pub(super) fn say(&self, text: &str) {
+    pub(crate) fn say(&self, text: &str) {
         if self.quiet {
             return;
         }
@@ -57,7 +57,7 @@ impl Progress {
         }
     }
 
-    pub(super) fn finish(&self, report: &Report, dir: &Path) {
+    pub(crate) fn finish(&self, report: &Report, dir: &Path) {
         self.say(&format!(
             "{}; report: {}",
             report.verdict.word(),

@@ -12,7 +12,7 @@ use crate::{
     oracle::Op,
     reading::{self, Convergence},
     workload::{FINISH, Side},
-    world::{self, World},
+    world,
 };
 
 /// How long open workflows may take before they are given what they may lack.
@@ -23,9 +23,9 @@ const GENERATIONS_MAX: usize = 10;
 
 impl Course<'_> {
     /// Gives open workflows what they wait for, waits until all have ended and both sides are equal.
-    pub(super) async fn settle(&mut self, world: &World) -> anyhow::Result<Case> {
+    pub(super) async fn settle(&mut self) -> anyhow::Result<Case> {
         self.progress.say("waiting for the clusters to converge");
-        let (final_version, active) = self.active_side(world).await?;
+        let (final_version, active) = self.active_side().await?;
         let mut read = reading::converge(&self.sides, &self.oracle.calls(), self.drill).await;
         let first_took = read.took;
         if self.drill.workload.all_rpcs {
@@ -97,28 +97,30 @@ impl Course<'_> {
 
     /// The active cluster by the newest record any cluster has. From here on only those count in which the namespace
     /// lives by its word. Returns the failover version and the cluster.
-    async fn active_side(&mut self, world: &World) -> anyhow::Result<(i64, String)> {
+    async fn active_side(&mut self) -> anyhow::Result<(i64, String)> {
         let mut newest = None;
-        for cluster in &world.clusters {
-            let described = match world::describe(&cluster.connections()).await {
+        for side in &self.sides {
+            let described = match world::describe(&side.client).await {
                 Err(status) if status.code() == tonic::Code::NotFound => continue,
                 described => described,
             };
             let described = described
-                .with_context(|| format!("cannot read the active cluster from {}", cluster.name))?;
+                .with_context(|| format!("cannot read the active cluster from {}", side.cluster))?;
             let named = described
                 .replication_config
                 .unwrap_or_default()
                 .active_cluster_name;
             // A namespace of one cluster may name nobody.
             let named = match named.is_empty() {
-                true => cluster.name.clone(),
+                true => side.cluster.clone(),
                 false => named,
             };
             newest = newest.max(Some((described.failover_version, named)));
         }
         let (version, active) = newest.context("the drill has no namespace")?;
-        let described = world::describe(&world.cluster(&active)?.connections()).await?;
+        let side = self.sides.iter().find(|side| side.cluster == active);
+        let side = side.with_context(|| format!("there is no cluster {active:?}"))?;
+        let described = world::describe(&side.client).await?;
         let homes = described.replication_config.unwrap_or_default().clusters;
         self.sides.retain(|side| {
             side.cluster == active || homes.iter().any(|home| home.cluster_name == side.cluster)

@@ -5,7 +5,6 @@ use std::time::Duration;
 use proto_messages::meridian::replication::v1::{
     GetVerificationRequest, ListReplacedCopiesRequest, ReplacedCopy, Verification,
 };
-use proto_services::meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient;
 use scenarios_load::{client::CALL_TIMEOUT, connect::timed};
 use tokio::time::Instant;
 use tonic::{Code, Status};
@@ -15,7 +14,6 @@ use crate::{
     check::{self, Case, Checker, Judgement},
     definition::Action,
     workload::Side,
-    world::NAMESPACE,
 };
 
 /// How long results may take to become current and to drop differences that were repaired.
@@ -76,6 +74,8 @@ fn keeps_stored_data(action: &Action) -> bool {
             Action::Run { .. }
                 | Action::Command { .. }
                 | Action::Failover { .. }
+                | Action::PauseReplication { .. }
+                | Action::ResumeReplication {}
                 | Action::Kill { .. }
                 | Action::Start { .. }
                 | Action::Restart { .. }
@@ -99,10 +99,10 @@ fn keeps_stored_data(action: &Action) -> bool {
 /// Returns the results of the directions that start at `side`.
 async fn results_of(side: &Side) -> Result<Vec<Verification>, Status> {
     let request = GetVerificationRequest {
-        namespace: NAMESPACE.to_owned(),
+        namespace: side.namespace(),
         local_only: true,
     };
-    let mut client = ReplicationExtensionServiceClient::new(side.client.connections().channel());
+    let mut client = side.extension();
     let response = client
         .get_verification(timed(request, CALL_TIMEOUT))
         .await?;
@@ -112,10 +112,10 @@ async fn results_of(side: &Side) -> Result<Vec<Verification>, Status> {
 /// Returns the first page of the copies that `side` has replaced.
 async fn replaced_copies(side: &Side) -> Result<Vec<ReplacedCopy>, Status> {
     let request = ListReplacedCopiesRequest {
-        namespace: NAMESPACE.to_owned(),
+        namespace: side.namespace(),
         ..Default::default()
     };
-    let mut client = ReplicationExtensionServiceClient::new(side.client.connections().channel());
+    let mut client = side.extension();
     let response = client.list_replaced_copies(timed(request, CALL_TIMEOUT));
     Ok(response.await?.into_inner().copies)
 }

@@ -277,10 +277,15 @@ impl Traffic {
         F: Future<Output = Result<T, Status>>,
     {
         let deadline = Instant::now() + PATIENCE;
+        // A standby cannot forward a call that only a client certificate authorizes.
+        let may_retry = |status: &Status| {
+            repeatable(status)
+                || self.sides[home].is_live && status.code() == Code::PermissionDenied
+        };
         let mut at = home;
         loop {
             match call(at).await {
-                Err(status) if repeatable(&status) && Instant::now() < deadline => {
+                Err(status) if may_retry(&status) && Instant::now() < deadline => {
                     at = self.elsewhere(home, at);
                 }
                 ended => return ended,

@@ -29,7 +29,7 @@ use tokio::time::Instant;
 use tonic::{Code, Status};
 
 use super::{Side, clients::Traffic};
-use crate::{oracle::Op, world::NAMESPACE};
+use crate::oracle::Op;
 
 /// Workflows at once, of each client.
 pub(super) const AT_ONCE: usize = 6;
@@ -97,7 +97,7 @@ impl<'a> Beats<'a> {
     fn new(traffic: &'a Traffic, home: usize, id: &'a str) -> Self {
         let connections = traffic.sides[home].client.connections().clone();
         Self {
-            client: Client::new(connections, NAMESPACE, id),
+            client: Client::new(connections, &traffic.sides[home].namespace(), id),
             traffic,
             home,
             id,
@@ -113,8 +113,13 @@ impl<'a> Beats<'a> {
     }
 
     async fn through(&self) {
-        let on_queue =
-            |side: &Side| Client::new(side.client.connections().clone(), NAMESPACE, self.id);
+        let on_queue = |side: &Side| {
+            Client::new(
+                side.client.connections().clone(),
+                &side.namespace(),
+                self.id,
+            )
+        };
         let input = Script::default().input(0);
         let started = self.traffic.start_by(self.home, self.id, &input, on_queue);
         if started.await.is_none() {
@@ -153,7 +158,7 @@ impl<'a> Beats<'a> {
 
     async fn try_answer(&self, command: &Command) -> Result<bool, Status> {
         let poll = PollWorkflowTaskQueueRequest {
-            namespace: NAMESPACE.to_owned(),
+            namespace: self.client.namespace().to_owned(),
             task_queue: Some(queue(self.id)),
             identity: "beats".to_owned(),
             ..Default::default()
@@ -165,7 +170,7 @@ impl<'a> Beats<'a> {
             return Ok(false);
         }
         let answer = RespondWorkflowTaskCompletedRequest {
-            namespace: NAMESPACE.to_owned(),
+            namespace: self.client.namespace().to_owned(),
             task_token: task.task_token,
             commands: vec![command.clone()],
             identity: "beats".to_owned(),
@@ -178,7 +183,7 @@ impl<'a> Beats<'a> {
     /// Takes the next attempt, reports, and falls silent or completes it. Whether it is completed.
     async fn attempt(&self, reported: &mut u64) -> bool {
         let poll = PollActivityTaskQueueRequest {
-            namespace: NAMESPACE.to_owned(),
+            namespace: self.client.namespace().to_owned(),
             task_queue: Some(queue(self.id)),
             identity: "beats".to_owned(),
             ..Default::default()
@@ -207,7 +212,7 @@ impl<'a> Beats<'a> {
         for _ in 0..REPORTS {
             *reported += 1;
             let report = RecordActivityTaskHeartbeatRequest {
-                namespace: NAMESPACE.to_owned(),
+                namespace: self.client.namespace().to_owned(),
                 task_token: task.task_token.clone(),
                 details: Some(number(*reported)),
                 identity: "beats".to_owned(),
@@ -229,7 +234,7 @@ impl<'a> Beats<'a> {
             return false;
         }
         let done = RespondActivityTaskCompletedRequest {
-            namespace: NAMESPACE.to_owned(),
+            namespace: self.client.namespace().to_owned(),
             task_token: task.task_token,
             identity: "beats".to_owned(),
             ..Default::default()

@@ -61,7 +61,7 @@ pub(super) async fn watch_role(
     let mut last = String::new();
     let mut every = tokio::time::interval(pace.role);
     while stop.run_until_cancelled(every.tick()).await.is_some() {
-        let now = match world::describe(side.client.connections()).await {
+        let now = match world::describe(&side.client).await {
             Ok(description) => {
                 let config = description.replication_config.unwrap_or_default();
                 let handover = config.state() == ReplicationState::Handover;

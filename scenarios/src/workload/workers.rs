@@ -7,7 +7,7 @@ use anyhow::Context;
 use scenarios_load::worker::{Worker, WorkerEvent, WorkerObserver, WorkerOptions};
 use tokio::process::{Child, Command};
 
-use super::QUEUE;
+use super::{QUEUE, Side};
 use crate::{
     definition::{Drill, Kind},
     oracle::{Op, Oracle},
@@ -24,15 +24,21 @@ pub(crate) struct Workers {
 }
 
 impl Workers {
-    pub(super) fn start(drill: &Drill, world: &World, oracle: &Oracle) -> anyhow::Result<Self> {
+    pub(super) fn start(
+        drill: &Drill,
+        world: &World,
+        sides: &[Side],
+        oracle: &Oracle,
+    ) -> anyhow::Result<Self> {
         let mut workers = Self {
             built_in: Vec::new(),
             programs: Vec::new(),
         };
         for name in drill.worker_sides() {
-            let cluster = world.cluster(name)?;
+            let side = sides.iter().find(|side| side.cluster == *name);
+            let side = side.with_context(|| format!("there is no cluster {name:?}"))?;
             if let Some((program, arguments)) = drill.workload.worker_command.split_first() {
-                let child = program_command(program, arguments, cluster, world)
+                let child = program_command(program, arguments, world.cluster(name)?, world)
                     .spawn()
                     .with_context(|| format!("cannot start the worker program {program}"))?;
                 workers.programs.push(child);
@@ -51,10 +57,10 @@ impl Workers {
                     } else {
                         0
                     },
-                    ..WorkerOptions::new(NAMESPACE, QUEUE, &format!("drill-worker-{name}"))
+                    ..WorkerOptions::new(&side.namespace(), QUEUE, &format!("drill-worker-{name}"))
                 };
                 workers.built_in.push(Worker::start(
-                    cluster.connections(),
+                    side.client.connections().clone(),
                     options,
                     Arc::new(observer),
                 ));

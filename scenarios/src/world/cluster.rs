@@ -4,7 +4,10 @@ use std::{collections::BTreeMap, net::SocketAddr, path::PathBuf, time::Duration}
 
 use anyhow::Context;
 use proto_messages::temporal::api::workflowservice::v1::GetSystemInfoRequest;
-use scenarios_load::connect::{Connections, Target, Tls, timed};
+use scenarios_load::{
+    client::Client,
+    connect::{Connections, Target, Tls, timed},
+};
 use scenarios_sim::{Disk, Simulation};
 use serde_json::{Value, json};
 use tokio::{
@@ -14,6 +17,7 @@ use tokio::{
 };
 
 use super::{
+    NAMESPACE,
     certificates::Files,
     config::{self, ServicePorts},
     machine::Machine,
@@ -21,7 +25,7 @@ use super::{
     process::Process,
     tables::Tables,
 };
-use crate::definition;
+use crate::{definition, workload::QUEUE};
 
 /// How long a cluster may take until its frontends answer.
 const READY: Duration = Duration::from_secs(60);
@@ -183,6 +187,11 @@ impl Cluster {
     /// The connections that clients, workers and observers of this cluster share.
     pub(crate) fn connections(&self) -> Connections {
         self.connections.clone()
+    }
+
+    /// Returns a client of the drill's namespace.
+    pub(crate) fn client(&self) -> Client {
+        Client::new(self.connections(), NAMESPACE, QUEUE)
     }
 
     /// Creates the schema in a database several processes share; an embedded one does it by itself.

@@ -21,9 +21,9 @@ use proto_messages::temporal::api::{
         UpdateNamespaceRequest,
     },
 };
-use proto_services::meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient;
 use proto_services::temporal::api::operatorservice::v1::operator_service_client::OperatorServiceClient;
 use scenarios_load::{
+    client::Client,
     connect::{Connections, local, timed},
     script::SEARCH_ATTRIBUTE,
 };
@@ -31,7 +31,10 @@ use tokio::time::Instant;
 use tonic::{Code, Status};
 
 use super::{NAMESPACE, World};
-use crate::definition::{self, Span};
+use crate::{
+    definition::{self, Span},
+    workload::Side,
+};
 
 /// How long setting up may take in all.
 const SETUP: Duration = Duration::from_secs(60);
@@ -45,16 +48,9 @@ impl World {
         self.connect().await?;
         self.register(drill).await?;
         self.wait_for_namespaces(drill.homes()).await?;
-        for cluster in self
-            .clusters
-            .iter()
-            .filter(|c| drill.homes().contains(&c.name))
-        {
-            wait_until_whole(&cluster.connections(), &cluster.name)
-                .await
-                .with_context(|| {
-                    format!("the namespace registration did not reach {}", cluster.name)
-                })?;
+        let sides = Side::all(self);
+        for side in sides.iter().filter(|s| drill.homes().contains(&s.cluster)) {
+            wait_until_whole(side).await?;
         }
         Ok(())
     }
@@ -64,7 +60,7 @@ impl World {
         self.connect().await?;
         for cluster in &self.clusters {
             let connections = cluster.connections();
-            let active = match describe(&connections).await {
+            let active = match describe(&cluster.client()).await {
                 Ok(known) => {
                     known
                         .replication_config
@@ -84,7 +80,7 @@ impl World {
     async fn wait_for_namespaces(&self, homes: &[String]) -> anyhow::Result<()> {
         let homes = self.clusters.iter().filter(|c| homes.contains(&c.name));
         for cluster in homes {
-            wait_for_namespace(&cluster.connections())
+            wait_for_namespace(&cluster.client())
                 .await
                 .with_context(|| {
                     format!("the namespace did not become available on {}", cluster.name)
@@ -199,14 +195,13 @@ pub(crate) async fn add_endpoint(
 }
 
 /// The namespace as the cluster itself describes it.
-pub(crate) async fn describe(
-    connections: &Connections,
-) -> Result<DescribeNamespaceResponse, Status> {
+pub(crate) async fn describe(client: &Client) -> Result<DescribeNamespaceResponse, Status> {
     let request = DescribeNamespaceRequest {
-        namespace: NAMESPACE.to_owned(),
+        namespace: client.namespace().to_owned(),
         ..Default::default()
     };
-    let answer = connections
+    let answer = client
+        .connections()
         .api()
         .describe_namespace(local(request, Duration::from_secs(2)))
         .await?;
@@ -253,7 +248,7 @@ pub(crate) async fn update_namespace(
     Ok(())
 }
 
-fn named(clusters: &[String]) -> Vec<ClusterReplicationConfig> {
+pub(crate) fn named(clusters: &[String]) -> Vec<ClusterReplicationConfig> {
     let named = clusters.iter().map(|name| ClusterReplicationConfig {
         cluster_name: name.clone(),
         ..Default::default()
@@ -266,26 +261,23 @@ fn retention(span: Span) -> prost_types::Duration {
 }
 
 /// Makes `to` active by `UpdateNamespace`, as the tools of Temporal do.
-pub(crate) async fn fail_over(connections: &Connections, to: &str) -> Result<(), Status> {
+pub(crate) async fn fail_over(to: &Side) -> Result<(), Status> {
     let request = UpdateNamespaceRequest {
-        namespace: NAMESPACE.to_owned(),
+        namespace: to.namespace(),
         replication_config: Some(NamespaceReplicationConfig {
-            active_cluster_name: to.to_owned(),
+            active_cluster_name: to.cluster.clone(),
             ..Default::default()
         }),
         ..Default::default()
     };
-    connections
-        .api()
-        .update_namespace(timed(request, CALL))
-        .await?;
+    to.api().update_namespace(timed(request, CALL)).await?;
     Ok(())
 }
 
-async fn wait_for_namespace(connections: &Connections) -> anyhow::Result<()> {
+async fn wait_for_namespace(client: &Client) -> anyhow::Result<()> {
     let begun = Instant::now();
     loop {
-        match describe(connections).await {
+        match describe(client).await {
             Ok(_) => return Ok(()),
             Err(status) if begun.elapsed() > SETUP => {
                 return Err(anyhow::Error::new(status).context("timed out"));
@@ -296,13 +288,13 @@ async fn wait_for_namespace(connections: &Connections) -> anyhow::Result<()> {
 }
 
 /// A cluster that has fetched the namespace before the news of its registration came takes itself for partial until then.
-async fn wait_until_whole(connections: &Connections, cluster: &str) -> anyhow::Result<()> {
+pub(crate) async fn wait_until_whole(side: &Side) -> anyhow::Result<()> {
     let request = GetNamespaceViewRequest {
-        namespace: NAMESPACE.to_owned(),
-        cluster: cluster.to_owned(),
+        namespace: side.namespace(),
+        cluster: side.cluster.clone(),
     };
     retry(async || {
-        let mut api = ReplicationExtensionServiceClient::new(connections.channel());
+        let mut api = side.extension();
         let view = api.get_namespace_view(timed(request.clone(), CALL)).await?;
         match view.into_inner().is_partial {
             true => Err(Status::unavailable(
@@ -312,6 +304,7 @@ async fn wait_until_whole(connections: &Connections, cluster: &str) -> anyhow::R
         }
     })
     .await
+    .with_context(|| format!("the namespace registration did not reach {}", side.cluster))
 }
 
 /// Repeats a call while clusters are still coming up. Done already counts as done.

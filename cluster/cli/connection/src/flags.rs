@@ -62,6 +62,27 @@ pub struct ClientFlags {
     pub(crate) tls_server_name: Option<Flag>,
 }
 
+impl ClientFlags {
+    /// Returns flags that select another profile of the same file, with no overrides.
+    #[must_use]
+    pub fn only_profile(&self, name: &str) -> Self {
+        Self {
+            profile: Some(Flag {
+                text: name.to_owned(),
+                is_explicit: true,
+            }),
+            disable_config_env: true,
+            api_key: None,
+            tls: None,
+            tls_ca_path: None,
+            tls_cert_path: None,
+            tls_key_path: None,
+            tls_server_name: None,
+            ..self.clone()
+        }
+    }
+}
+
 /// The value of a flag that a profile can also set.
 ///
 /// clap fills in the flag's variable or default, which `--help` shows. Only a value from the command

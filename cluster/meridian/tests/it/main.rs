@@ -12,6 +12,7 @@ mod environment;
 mod failover_bench;
 mod frozen;
 mod ledger;
+mod live_drills;
 mod older;
 mod postgres;
 mod process;

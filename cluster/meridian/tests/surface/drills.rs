@@ -15,7 +15,8 @@ const FORMAT_INTRODUCTION: &str = r#"# Drill format
 
 A drill is a TOML file that describes clusters, a workload, a sequence of steps, and the limits that must hold.
 `meridian drill check FILE` validates it; an unknown key is an error. See the [guide](../guides/drills.md) for how to
-run drills, and the [list of drills](drills.md) for examples.
+run drills, and the [list of drills](drills.md) for examples. With `--live`, only
+[some steps and keys](../guides/drills.md#drill-your-own-clusters) are allowed.
 
 ```toml
 name = "small"

@@ -30,6 +30,7 @@ const DOCUMENTS: &[Document] = &[
     ("dlq list",                  "$[]",          "Queue",    "cluster/cli/src/dead_letters.rs"),
     ("dlq read",                  "$[]",          "Entry",    "cluster/cli/src/dead_letters.rs"),
     ("drill run",                 "$[]",          "Report",   "scenarios/src/report.rs"),
+    ("drill run --dry-run",       "$[]",          "LivePlan", "scenarios/src/live/plan.rs"),
     ("drill run --simulate",      "$[]",          "Ended",    "scenarios/src/simulate.rs"),
     ("failover list",             "$[]",          "OperationRecord", "cluster/cli/src/operations.rs"),
     ("failover show",             "$",            "OperationRecord", "cluster/cli/src/operations.rs"),

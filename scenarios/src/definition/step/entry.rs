@@ -1,4 +1,4 @@
-//! One entry of a drill's `steps`.
+//! The entries of a drill's `steps`, and of a `run` step's `meanwhile`.
 
 use serde::{Deserialize, Deserializer, de::Error};
 
@@ -11,6 +11,16 @@ pub struct Step {
     pub say: Option<String>,
     /// The action.
     pub action: Action,
+}
+
+/// A command of an operator, as in [`Action::Command`].
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Line {
+    /// Cluster that receives the command.
+    pub cluster: String,
+    /// Arguments after `meridian`, as in the `command` step.
+    pub line: String,
 }
 
 impl Step {

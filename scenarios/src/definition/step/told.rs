@@ -1,6 +1,6 @@
 //! What steps are called, and whom they concern.
 
-use super::Action;
+use super::{Action, Flow};
 use crate::definition::World;
 
 impl Action {
@@ -70,6 +70,8 @@ impl Action {
             | Self::ExpectAttribute { .. }
             | Self::ExpectLogged { .. }
             | Self::Settings { .. }
+            | Self::PauseReplication { .. }
+            | Self::ResumeReplication {}
             | Self::RotateTokens {}
             | Self::Reconnect { .. }
             | Self::StopStore {}
@@ -271,6 +273,10 @@ impl Action {
                 None => "one cluster is active".to_owned(),
             },
             Self::Failover { to, .. } => format!("failover to {to}"),
+            Self::PauseReplication { at_most } => {
+                format!("pause the namespace's replication for at most {at_most}")
+            }
+            Self::ResumeReplication {} => "resume the namespace's replication".to_owned(),
             Self::ExpectThird { to, third, .. } => {
                 format!("the failover forecast counts the runs in which {third} is ahead of {to}")
             }
@@ -328,7 +334,10 @@ impl Action {
             Self::StopStore {} => "the database server crashes".to_owned(),
             Self::StartStore {} => "the database server restarts".to_owned(),
             Self::WaitConverged { .. } => "wait until the clusters converge".to_owned(),
-            Self::ExpectReplication { from, to, flow, .. } => format!("{from} to {to}: {flow:?}"),
+            Self::ExpectReplication { from, to, flow, .. } => match flow {
+                Flow::Arrives => format!("a write in {from} reaches {to}"),
+                Flow::Blocked => format!("a write in {from} does not reach {to}"),
+            },
         }
     }
 }

@@ -286,7 +286,7 @@ async fn start_and_stop_batch(caller: &Caller, id: &str, run: &str) -> Result<()
 /// Calls the admin RPCs that must not change what a workflow does.
 async fn administer(caller: &Caller, id: &str, run: &str) -> Result<(), Status> {
     caller.complete_workflow_task(id, Vec::new()).await?;
-    let namespace = world::describe(caller.side().client.connections()).await?;
+    let namespace = world::describe(&caller.side().client).await?;
     let request = RefreshWorkflowTasksRequest {
         namespace_id: namespace.namespace_info.unwrap_or_default().id,
         execution: Some(execution(id, run)),

@@ -1,0 +1,368 @@
+//! Live drills on two processes with mutual TLS and tokens, beside a namespace under load.
+
+use std::{path::Path, process::Stdio, time::Duration};
+
+use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD as BASE64};
+use proto_messages::temporal::api::workflowservice::v1::{
+    DescribeNamespaceRequest, DescribeNamespaceResponse,
+};
+use ring::signature::{Ed25519KeyPair, KeyPair};
+use scenarios_load::{
+    client::{Client, Whose},
+    connect::Connections,
+    script::Script,
+};
+use serde_json::{Value, json};
+use tokio::{
+    io::{AsyncBufReadExt, BufReader, Lines},
+    process::{Child, ChildStderr},
+};
+use tokio_util::sync::CancellationToken;
+use tonic::{
+    metadata::MetadataMap,
+    transport::{Certificate, ClientTlsConfig, Endpoint, Identity},
+};
+
+use crate::process::{Process, code_of, isolated, port};
+
+const CLUSTERS: [&str; 2] = ["west", "east"];
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Two connected clusters with the namespace `orders`. West is the master cluster.
+struct Pair {
+    dir: tempfile::TempDir,
+    ports: [u16; 2],
+    servers: Vec<Process>,
+    token: String,
+}
+
+/// A running `meridian drill run --live`.
+struct LiveDrill {
+    child: Child,
+    progress: Lines<BufReader<ChildStderr>>,
+}
+
+/// Writes the key set, and returns a token of the administrator `alice`.
+fn issue_token(dir: &Path) -> String {
+    let key = Ed25519KeyPair::from_seed_unchecked(&rand::random::<[u8; 32]>()).expect("a key");
+    let x = BASE64.encode(key.public_key());
+    let keys = json!({ "keys": [{ "kty": "OKP", "crv": "Ed25519", "kid": "k", "x": x }] });
+    std::fs::write(dir.join("keys.json"), keys.to_string()).expect("write the keys");
+    let header = json!({ "alg": "EdDSA", "kid": "k" });
+    let claims = json!({ "sub": "alice", "permissions": ["temporal-system:admin"] });
+    let signed = [header, claims].map(|part| BASE64.encode(part.to_string()));
+    let signed = signed.join(".");
+    format!("{signed}.{}", BASE64.encode(key.sign(signed.as_bytes())))
+}
+
+fn configuration(dir: &Path, name: &str, version: usize, grpc: u16) -> String {
+    let (dir, membership) = (dir.display(), port());
+    let tls = format!(
+        "{{ server: {{ certFile: certs/{name}.pem, keyFile: certs/{name}.key, \
+         clientCaFiles: [certs/ca.pem], requireClientAuth: true }}, \
+         client: {{ serverName: localhost, rootCaFiles: [certs/ca.pem] }} }}"
+    );
+    format!(
+        "
+persistence:
+  numHistoryShards: 2
+  datastores: {{ default: {{ sql: {{ pluginName: sqlite, databaseName: {name}.db }} }} }}
+global:
+  tls: {{ frontend: {tls}, remoteClusters: {{ 127.0.0.1: {tls} }} }}
+  authorization:
+    authorizer: default
+    claimMapper: default
+    jwtKeyProvider: {{ keySourceURIs: ['file://{dir}/keys.json'] }}
+services:
+  frontend: {{ rpc: {{ grpcPort: {grpc}, membershipPort: {membership}, bindOnIP: 127.0.0.1 }} }}
+dynamicConfigClient: {{ filepath: settings.yaml }}
+dcRedirectionPolicy: {{ policy: all-apis-forwarding }}
+clusterMetadata:
+  enableGlobalNamespace: true
+  failoverVersionIncrement: 10
+  currentClusterName: {name}
+  masterClusterName: west
+  clusterInformation:
+    {name}: {{ enabled: true, initialFailoverVersion: {version}, rpcAddress: '127.0.0.1:{grpc}' }}
+"
+    )
+}
+
+impl Pair {
+    async fn start() -> Self {
+        let dir = tempfile::tempdir().expect("a directory");
+        let mut pair = Self {
+            token: issue_token(dir.path()),
+            ports: [port(), port()],
+            servers: Vec::new(),
+            dir,
+        };
+        pair.succeed("certs issue --clusters west,east").await;
+        let (dir, mut profiles) = (pair.dir.path(), String::new());
+        // Otherwise a busy test machine makes the servers shed calls, whatever the drill does.
+        let settings = "system.overloadDelay: [{ value: 0s }]";
+        std::fs::write(dir.join("settings.yaml"), settings).expect("write the settings");
+        for (index, (name, grpc)) in CLUSTERS.into_iter().zip(pair.ports).enumerate() {
+            let file = format!("{name}.yaml");
+            let text = configuration(dir, name, index + 1, grpc);
+            std::fs::write(dir.join(&file), text).expect("write the configuration");
+            let arguments = ["server", "--config", &file];
+            pair.servers.push(Process::start_in(dir, &[], &arguments));
+            profiles += &format!(
+                "[profile.{name}]\naddress = '127.0.0.1:{grpc}'\napi_key = '{}'\n\
+                 tls = {{ server_name = '{name}', server_ca_cert_path = 'certs/ca.pem', \
+                 client_cert_path = 'certs/operator.pem', client_key_path = 'certs/operator.key' }}\n",
+                pair.token
+            );
+        }
+        std::fs::write(dir.join("profiles.toml"), profiles).expect("write the profiles");
+        for (index, name) in CLUSTERS.into_iter().enumerate() {
+            while pair
+                .run(&format!("namespace list --profile {name}"))
+                .await
+                .0
+                != 0
+            {
+                if !pair.servers[index].running() {
+                    panic!("{}", pair.servers.remove(index).kill().await);
+                }
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+        }
+        for (name, other) in CLUSTERS.into_iter().zip([pair.ports[1], pair.ports[0]]) {
+            let add =
+                format!("cluster upsert --frontend-address 127.0.0.1:{other} --profile {name}");
+            pair.succeed(&add).await;
+        }
+        pair.succeed("namespace register -n orders --clusters west,east --profile west")
+            .await;
+        pair
+    }
+
+    fn variables() -> [(&'static str, String); 1] {
+        [("TEMPORAL_CONFIG_FILE", "profiles.toml".to_owned())]
+    }
+
+    async fn run(&self, line: &str) -> (i32, String) {
+        let words: Vec<_> = line.split_whitespace().collect();
+        let (code, output, errors) = code_of(self.dir.path(), &Self::variables(), &words).await;
+        (code.expect("an exit code"), output + &errors)
+    }
+
+    async fn succeed(&self, line: &str) -> String {
+        let (code, text) = self.run(line).await;
+        assert_eq!(code, 0, "{line}: {text}");
+        text
+    }
+
+    fn drill(&self, arguments: &str) -> LiveDrill {
+        let mut child = isolated(env!("CARGO_BIN_EXE_meridian"))
+            .args(["drill", "run", "--live", "--output", "json"])
+            .args(arguments.split_whitespace())
+            .current_dir(self.dir.path())
+            .envs(Self::variables())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .kill_on_drop(true)
+            .spawn()
+            .expect("start the drill");
+        let progress = BufReader::new(child.stderr.take().expect("a pipe")).lines();
+        LiveDrill { child, progress }
+    }
+
+    /// Returns a client of `orders` in the cluster with this index.
+    fn orders(&self, index: usize) -> Client {
+        let read = |file| std::fs::read(self.dir.path().join("certs").join(file)).expect(file);
+        let tls = ClientTlsConfig::new()
+            .ca_certificate(Certificate::from_pem(read("ca.pem")))
+            .identity(Identity::from_pem(
+                read("operator.pem"),
+                read("operator.key"),
+            ));
+        let endpoint = Endpoint::from_shared(format!("https://127.0.0.1:{}", self.ports[index]));
+        let endpoint = endpoint
+            .and_then(|e| e.tls_config(tls))
+            .expect("an endpoint");
+        let mut metadata = MetadataMap::new();
+        let bearer = format!("Bearer {}", self.token).parse().expect("ASCII");
+        metadata.insert("authorization", bearer);
+        let connections = Connections::open_endpoints(vec![endpoint], 1, metadata);
+        Client::new(connections.expect("connections"), "orders", "orders")
+    }
+
+    async fn assert_no_canary(&self) {
+        for name in CLUSTERS {
+            let listed = self
+                .succeed(&format!("namespace list --profile {name}"))
+                .await;
+            // A deleted namespace has another name until its data is gone.
+            let is_canary = |line: &str| line.contains("canary-") && !line.contains("-deleted-");
+            assert!(!listed.lines().any(is_canary), "{listed}");
+            let dead_letters = self
+                .succeed(&format!("dlq list -o json --profile {name}"))
+                .await;
+            assert_eq!(dead_letters.trim(), "[]");
+        }
+    }
+}
+
+impl LiveDrill {
+    /// Waits for a line of progress.
+    async fn wait_for(&mut self, text: &str) {
+        loop {
+            let line = self.progress.next_line().await.expect("read the progress");
+            if line.expect("the drill ended early").contains(text) {
+                break;
+            }
+        }
+    }
+
+    async fn signal(&self, signal: &str) {
+        let kill = format!("kill -{signal} {}", self.child.id().expect("still running"));
+        let sent = isolated("sh").args(["-c", &kill]).status().await;
+        assert!(sent.expect("run kill").success());
+    }
+
+    /// Checks the exit code, and returns the report.
+    async fn report(self, code: i32) -> Value {
+        let (mut lines, mut progress) = (self.progress, String::new());
+        let read = async {
+            while let Ok(Some(line)) = lines.next_line().await {
+                progress += &format!("{line}\n");
+            }
+        };
+        let (output, ()) = tokio::join!(self.child.wait_with_output(), read);
+        let output = output.expect("wait for the drill");
+        let reports: Value = serde_json::from_slice(&output.stdout).expect(&progress);
+        let checks = &reports[0]["judgements"];
+        assert_eq!(output.status.code(), Some(code), "{progress}\n{checks:#}");
+        reports[0].clone()
+    }
+}
+
+async fn describe(client: &Client) -> DescribeNamespaceResponse {
+    let request = DescribeNamespaceRequest {
+        namespace: client.namespace().to_owned(),
+        ..Default::default()
+    };
+    let described = client.connections().api().describe_namespace(request).await;
+    described.expect("describe the namespace").into_inner()
+}
+
+/// Starts and signals workflows without retries until `stop`. Returns their ids.
+async fn load(client: &Client, stop: &CancellationToken) -> Vec<String> {
+    let (mut ids, input) = (Vec::new(), Script::default().input(0));
+    let mut every = tokio::time::interval(POLL_INTERVAL);
+    while stop.run_until_cancelled(every.tick()).await.is_some() {
+        let id = format!("order-{}", ids.len());
+        client.start(&id, &id, &input).await.expect("start");
+        client.signal(&id, "paid", &id).await.expect("signal");
+        ids.push(id);
+    }
+    ids
+}
+
+#[tokio::test]
+async fn both_drills_pass_and_leave_another_namespace_alone() {
+    let pair = Pair::start().await;
+    let (west, east, stop) = (pair.orders(0), pair.orders(1), CancellationToken::new());
+    let before = describe(&west).await;
+    let drills = async {
+        let also = format!("--also 127.0.0.1:{}", pair.ports[1]);
+        let switchover = pair.drill(&format!("live-switchover --short --profile west {also}"));
+        // The first cluster is not the master cluster here.
+        let failover = pair.drill("live-failover --short --profile east --also-profile west");
+        let reports = tokio::join!(switchover.report(0), failover.report(0));
+        stop.cancel();
+        reports
+    };
+    let ((switchover, failover), ids) = tokio::join!(drills, load(&west, &stop));
+
+    assert_eq!(describe(&west).await, before);
+    for id in &ids {
+        let events = west.history(id, "", Whose::Own).await.expect("a history");
+        assert_eq!(events.len(), 3, "{id} has only its start, task and signal");
+        while east
+            .history(id, "", Whose::Own)
+            .await
+            .map_or(0, |e| e.len())
+            != 3
+        {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+    pair.assert_no_canary().await;
+    assert_eq!(switchover["measured"]["rpo_writes"], 0);
+    assert!(failover["measured"]["rpo_writes"].as_u64() > Some(0));
+    let checks = failover["judgements"].as_array().expect("checks");
+    assert!(checks.iter().any(|check| check["checker"] == "ledger"));
+    for (report, first) in [(switchover, "west"), (failover, "east")] {
+        let live = &report["live"];
+        assert_eq!(live["clusters"][0]["name"], first);
+        assert_eq!(live["clusters"][1]["version"], env!("CARGO_PKG_VERSION"));
+        assert!(
+            live["actors"][0]
+                .as_str()
+                .expect("an actor")
+                .contains("alice")
+        );
+        assert_eq!(report["objectives"][1]["name"], "RTO");
+        let namespace = live["namespace"].as_str().expect("a name");
+        for file in ["report.html", "report.json", "junit.xml"] {
+            let path = pair
+                .dir
+                .path()
+                .join("drill-reports")
+                .join(namespace)
+                .join(file);
+            let text = std::fs::read_to_string(path).expect(file);
+            assert!(text.contains("alice") && text.contains("RPO"), "{file}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_drill_that_is_rejected_or_interrupted_leaves_nothing_or_says_what_is_left() {
+    let mut pair = Pair::start().await;
+    let both = "--profile west --also-profile east";
+    let namespaces = pair.succeed("namespace list --profile west").await;
+    let (code, text) = pair
+        .run(&format!(
+            "drill run live-failover active-killed --live {both}"
+        ))
+        .await;
+    assert_eq!(code, 1, "{text}");
+    assert!(text.contains("step 2 (kill -9 all of west)"), "{text}");
+    let plan = pair
+        .succeed(&format!("drill run live-failover --live --dry-run {both}"))
+        .await;
+    assert!(plan.contains("7. failover to east"), "{plan}");
+    assert_eq!(
+        pair.succeed("namespace list --profile west").await,
+        namespaces
+    );
+
+    // During the pause, and after the forced failover.
+    for (step, signal) in [("step 3 of", "INT"), ("step 6 of", "TERM")] {
+        let mut drill = pair.drill(&format!("live-failover --short {both}"));
+        drill.wait_for(step).await;
+        drill.signal(signal).await;
+        let report = drill.report(2).await;
+        assert_eq!(report["reason"], format!("interrupted by SIG{signal}"));
+        assert_eq!(report["live"]["left_behind"], Value::Null);
+        pair.assert_no_canary().await;
+    }
+
+    let mut drill = pair.drill(&format!("live-switchover {both}"));
+    drill.wait_for("step 1 of").await;
+    pair.servers.remove(1).kill().await;
+    drill.signal("INT").await;
+    let live = &drill.report(2).await["live"];
+    let (left, name) = (live["left_behind"].as_str(), live["namespace"].as_str());
+    let (left, name) = (left.expect("a remedy"), name.expect("a name"));
+    assert!(left.contains("cannot read it in east"), "{left}");
+    assert!(
+        left.contains(&format!("delete --namespace {name}")),
+        "{left}"
+    );
+}
