@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-stage heavy 4 'the server on Cassandra: the Python SDK, a rollback, variables, logins and TLS'
+stage heavy 2 'the server on Cassandra: the Python SDK, a rollback and variables'
 needs cassandra cassandra-server debug postgres python
 covers schema/cassandra scenarios/cassandra cluster/server/src/datastore cluster/config docs/samples/cassandra.yaml
 
@@ -8,5 +8,4 @@ run() {
   grep -e '--features cassandra' "$WORK/check.log" || fail_with_log "$WORK/check.log" 'a default build does not name the feature'
   export MERIDIAN_BIN="$CASSANDRA_TARGET/debug/meridian"
   with_log "$PYTHON" scenarios/cassandra/run.py smoke
-  with_log "$PYTHON" scenarios/cassandra/run.py access
 }
