@@ -80,7 +80,7 @@ need_python() { pip_install -r scenarios/python/requirements.txt; }
 # The cold cost includes `cargo doc` checking the third-party crates.
 cost linters 0 3
 need_linters() {
-  pip_install -r scenarios/webui/requirements.txt -r scenarios/deploy/requirements.txt \
+  pip_install -r scenarios/console/requirements.txt -r scenarios/deploy/requirements.txt \
     -r scenarios/comparison/requirements.txt ruff==0.17.5 mypy==2.4.1
   conda_install cargo-deny 0.19.0 cargo-deny
   conda_install shellcheck 0.11.0 shellcheck
@@ -142,12 +142,15 @@ need_object_stores() {
 cost temporal-cli 0 1
 need_temporal_cli() { conda_install temporalio-cli 1.7.0 temporal; }
 
-# The cold cost includes the Go build of the Web UI's server.
-cost browser 0 3
+cost browser 0 1
 need_browser() {
   { command -v chromium && command -v chromedriver; } >/dev/null || apt_install chromium chromium-driver
-  pip_install -r scenarios/webui/requirements.txt
+  pip_install -r scenarios/console/requirements.txt
 }
+
+# scenarios/webui/webui.py builds the Web UI's server itself; only the cost is declared here.
+cost webui-server 0 2
+need_webui_server() { :; }
 
 cost rust-sdk-tests 0 6
 need_rust_sdk_tests() { PYTHONPATH=scenarios/compat python3 -c 'import sdk_core; sdk_core.built()'; }

@@ -1,6 +1,9 @@
 //! A caller that is known.
 
-use std::{fmt, sync::Arc};
+use std::{
+    fmt,
+    sync::{Arc, OnceLock},
+};
 
 use cluster_audit::{Action, Actor, Proof};
 use cluster_rpc::{
@@ -9,7 +12,7 @@ use cluster_rpc::{
     status,
 };
 use proto_messages::meridian::authorization::v1::{Access as Asked, CheckAuthorizationRequest};
-use proto_rpcs::{ADMIN_SERVICE, Access, Rpc, Scope};
+use proto_rpcs::{ADMIN_SERVICE, Access, Rpc, Scope, http::FAILOVER_SERVICE};
 use tonic::Status;
 
 use crate::{
@@ -37,6 +40,18 @@ pub struct Caller {
     pub(crate) external: Option<Arc<External>>,
 }
 
+/// Receives the caller of a request that carries it in its extensions, even if the call is refused.
+/// It stays empty if the token is invalid, or if the port has no authorization.
+#[derive(Clone, Debug, Default)]
+pub struct CallerSlot(pub(crate) Arc<OnceLock<Caller>>);
+
+impl CallerSlot {
+    /// The caller, once the guard has identified it.
+    pub fn get(&self) -> Option<&Caller> {
+        self.0.get()
+    }
+}
+
 /// How clusters get to know one another: each is asked for its name before it has heard of the other.
 const INTRODUCTION: &str = "DescribeCluster";
 
@@ -51,12 +66,51 @@ const EXTENSION_BETWEEN_CLUSTERS: [&str; 6] = [
     "Tally",
 ];
 
-/// The row of a call by its path. Only administrators may call what has none: operators' commands on replication, and what
-/// is yet to come.
+/// The RPCs of Meridian's own services that `temporal-system:read` may call. `CheckCompleteness`
+/// resends runs on request, for which its handler calls [`Caller::check_admin`].
+const READ_ONLY: [(&str, &[&str]); 2] = [
+    (
+        EXTENSION,
+        &[
+            "CheckCompleteness",
+            "GetNamespaceView",
+            "GetReplicationStatus",
+            "GetVerification",
+            "ListUnreplicated",
+        ],
+    ),
+    (
+        FAILOVER_SERVICE,
+        &[
+            "GetClusterFacts",
+            "GetLedger",
+            "GetOperation",
+            "GetPlan",
+            "ListOperations",
+            "ListPlans",
+            "Preflight",
+        ],
+    ),
+];
+
+const READ_ONLY_ROW: Rpc = Rpc {
+    access: Access::ReadOnly,
+    ..proto_rpcs::UNKNOWN
+};
+
+fn is_read_only(service: &str, method: &str) -> bool {
+    let mut services = READ_ONLY.iter();
+    services.any(|(name, methods)| *name == service && methods.contains(&method))
+}
+
+/// The row of a call by its path. Only administrators may make a call that has none.
 pub(crate) fn row(service: &str, method: &str) -> &'static Rpc {
     let rows = proto_rpcs::SERVICES.iter().find(|s| s.name == service);
-    let row = rows.and_then(|s| s.rpcs.iter().find(|rpc| rpc.name == method));
-    row.unwrap_or(&proto_rpcs::UNKNOWN)
+    match rows.and_then(|s| s.rpcs.iter().find(|rpc| rpc.name == method)) {
+        Some(row) => row,
+        None if is_read_only(service, method) => &READ_ONLY_ROW,
+        None => &proto_rpcs::UNKNOWN,
+    }
 }
 
 fn service_of(rpc: &Rpc) -> &'static str {
@@ -96,6 +150,23 @@ impl Caller {
         };
         self.decide(service_of(rpc), &for_cluster, rpc.name, "")
             .await
+    }
+
+    /// Rejects the call unless the caller administers the cluster. For a read-only RPC whose request
+    /// asks for a change.
+    pub async fn check_admin(&self, service: &str, method: &str) -> Result<(), Status> {
+        self.decide(service, &proto_rpcs::UNKNOWN, method, "").await
+    }
+
+    /// Whether its roles rule out administrative calls. False with an external authorizer, which
+    /// decides each call itself.
+    pub fn is_read_only(&self) -> bool {
+        self.external.is_none() && !self.claims.allow(Scope::Cluster, Access::Admin, "")
+    }
+
+    /// Whether it is another cluster that calls for itself, and not with the token of a user.
+    fn is_cluster_itself(&self) -> bool {
+        self.is_cluster && (self.proof != Proof::Token || self.claims.cluster.is_some())
     }
 
     /// By its roles, or by the external authorizer where there is one.
@@ -155,6 +226,10 @@ impl Caller {
         let is_introduction = service == ADMIN_SERVICE.name && method == INTRODUCTION;
         if self.is_cluster && is_between || self.peer.is_some() && is_introduction {
             return Ok(());
+        }
+        // These RPCs name namespaces that the cluster may not share, so a read role is not enough.
+        if self.is_cluster_itself() && is_read_only(service, method) {
+            return self.check_admin(service, method).await;
         }
         let rpc = row(service, method);
         if rpc.scope == Scope::Cluster {

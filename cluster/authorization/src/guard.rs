@@ -15,7 +15,7 @@ use hyper::body::Body as HttpBody;
 use tonic::{Status, body::Body, service::Routes};
 use tower::{Layer, Service};
 
-use crate::{Authorization, Caller, Claims, caller::row, watch::Reason};
+use crate::{Authorization, Caller, CallerSlot, Claims, caller::row, watch::Reason};
 
 /// Anybody may ask whether the server is well, and what it can do: SDKs do before they know how to authenticate.
 const OPEN: [&str; 2] = [
@@ -50,6 +50,9 @@ impl Authorization {
             caller.peer = Some(peer.clone());
             parts.extensions.insert(peer.clone());
             *by_token = Some(peer);
+        }
+        if let Some(slot) = parts.extensions.get::<CallerSlot>() {
+            slot.0.get_or_init(|| caller.clone());
         }
         caller.check_path(service, method).await?;
         if caller.proof == Proof::Token {

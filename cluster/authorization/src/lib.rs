@@ -28,7 +28,7 @@ use cluster_runtime::{
 use regex::Regex;
 
 pub use self::{
-    caller::Caller,
+    caller::{Caller, CallerSlot},
     claims::{BadPattern, Claims, Pattern, Role},
     external::ExternalOptions,
     fetch::{BadSource, Source},

@@ -101,6 +101,9 @@ Examples:
   # Show both directions and compare runs; west is the active cluster
   meridian replication status --address west:7233
 
+  # Follow the lag during an outage
+  meridian replication status --address east:7233 --watch
+
   # Show lag only, as JSON
   meridian replication status --address west:7233 --streams-only --output json
 

@@ -22,13 +22,14 @@ use crate::{
     connect::Server,
     output,
     recovery::Recovery,
-    verification::{self, RunFinding, Verification, VerificationState},
+    verification::{self, ReadError, RunFinding, Verification, VerificationState},
 };
 
 mod comparisons;
 mod incoming;
 mod releases;
 mod repair;
+mod watch;
 
 use comparisons::Comparisons;
 use incoming::{Incoming, UnreachableActive};
@@ -61,6 +62,10 @@ pub enum ReplicationCommand {
             conflicts_with = "streams_only"
         )]
         timeout: Duration,
+        /// Show the streams and the stored verification results every 2 seconds, until Ctrl-C.
+        /// Compares no runs. With --output json, prints one document per line.
+        #[arg(long, conflicts_with = "timeout")]
+        watch: bool,
         /// Where and how.
         #[command(flatten)]
         global: GlobalArgs,
@@ -131,35 +136,19 @@ pub(crate) async fn run(command: ReplicationCommand) -> anyhow::Result<ExitCode>
         ReplicationCommand::Status {
             global,
             streams_only,
+            watch: true,
+            ..
+        } => return watch::run(global, streams_only).await,
+        ReplicationCommand::Status {
+            global,
+            streams_only,
             timeout,
+            ..
         } => (global, streams_only, timeout),
         ReplicationCommand::Repair(args) => return repair::run(args).await,
     };
     let server = global.connect.connect().await?;
-    let request = GetReplicationStatusRequest {
-        by_namespace: true,
-        include_peers: true,
-        ..Default::default()
-    };
-    let status = server.replication().get_replication_status(request).await;
-    let status = status.context(server.cannot("read the replication status"))?;
-    let warnings = status.metadata().get_all(WARNING_HEADER).iter();
-    let warnings = warnings.filter_map(|line| Some(line.to_str().ok()?.to_owned()));
-    let warnings = warnings.collect();
-    let mut status = status.into_inner();
-    let recoveries = Recovery::all(&status);
-    let peers = std::mem::take(&mut status.peers).into_iter();
-    let incoming = peers.map(|peer| Incoming::of(peer, &status.cluster));
-    let mut shown = Status {
-        cluster: status.cluster.clone(),
-        releases: releases::Releases::of(&status),
-        warnings,
-        recoveries,
-        old_copies: status.old_copies.clone(),
-        // Both fields of the response were added in 0.3.0.
-        incoming: (!status.releases.is_empty()).then(|| incoming.collect()),
-        ..Status::default()
-    };
+    let (mut shown, status) = Status::read(&server).await?;
     if !streams_only {
         shown.check_namespaces(&server, timeout).await?;
     }
@@ -178,6 +167,35 @@ pub(crate) async fn run(command: ReplicationCommand) -> anyhow::Result<ExitCode>
 }
 
 impl Status {
+    /// Reads the streams. Also returns the response, from which the caller fills `remotes`.
+    async fn read(server: &Server) -> anyhow::Result<(Self, GetReplicationStatusResponse)> {
+        let request = GetReplicationStatusRequest {
+            by_namespace: true,
+            include_peers: true,
+            ..Default::default()
+        };
+        let status = server.replication().get_replication_status(request).await;
+        let status = status.context(server.cannot("read the replication status"))?;
+        let warnings = status.metadata().get_all(WARNING_HEADER).iter();
+        let warnings = warnings.filter_map(|line| Some(line.to_str().ok()?.to_owned()));
+        let warnings = warnings.collect();
+        let mut status = status.into_inner();
+        let recoveries = Recovery::all(&status);
+        let peers = std::mem::take(&mut status.peers).into_iter();
+        let incoming = peers.map(|peer| Incoming::of(peer, &status.cluster));
+        let shown = Status {
+            cluster: status.cluster.clone(),
+            releases: releases::Releases::of(&status),
+            warnings,
+            recoveries,
+            old_copies: status.old_copies.clone(),
+            // Both fields of the response were added in 0.3.0.
+            incoming: (!status.releases.is_empty()).then(|| incoming.collect()),
+            ..Status::default()
+        };
+        Ok((shown, status))
+    }
+
     /// Compares the namespaces, and reads their verification results.
     async fn check_namespaces(&mut self, server: &Server, timeout: Duration) -> anyhow::Result<()> {
         let deadline = Instant::now() + timeout;
@@ -200,6 +218,15 @@ impl Status {
             verification::read(server, request)
         );
         self.namespaces = compared;
+        self.set_verifications(verifications);
+        if let Some(incoming) = &self.incoming {
+            self.unreachable_active_clusters =
+                incoming::unreachable_active(incoming, &namespaces, &self.cluster);
+        }
+        Ok(())
+    }
+
+    fn set_verifications(&mut self, verifications: Result<Vec<Verification>, ReadError>) {
         match verifications {
             Ok(verifications) => self.verifications = verifications,
             Err(error) => self.verification_error = Some(error.to_string()),
@@ -212,11 +239,6 @@ impl Status {
                 result.state = VerificationState::Stale;
             }
         }
-        if let Some(incoming) = &self.incoming {
-            self.unreachable_active_clusters =
-                incoming::unreachable_active(incoming, &namespaces, &self.cluster);
-        }
-        Ok(())
     }
 
     fn unreachable(&self) -> impl Iterator<Item = &str> {

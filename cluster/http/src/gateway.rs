@@ -75,6 +75,26 @@ impl Gateway {
         }
     }
 
+    /// Returns why the request's `Host` or `Origin` is not accepted.
+    pub fn refusal<B>(&self, request: &http::Request<B>) -> Option<&'static str> {
+        self.hosts.refusal(request)
+    }
+
+    /// Calls a unary RPC for an HTTP request with these headers and extensions, and so with its
+    /// credentials. Returns the response's metadata and its encoded message.
+    pub async fn call_encoded(
+        &self,
+        path: &str,
+        message: &[u8],
+        headers: &HeaderMap,
+        extensions: http::Extensions,
+    ) -> Result<(HeaderMap, Bytes), Status> {
+        let metadata = self.metadata(headers);
+        let response = self.send(path, message, metadata, extensions).await?;
+        let metadata = response.headers().clone();
+        Ok((metadata, unframed(response).await?))
+    }
+
     async fn answer<B>(self, request: http::Request<B>) -> http::Response<Body>
     where
         B: HttpBody<Data = Bytes>,
@@ -158,12 +178,21 @@ impl Gateway {
         metadata: HeaderMap,
         extensions: http::Extensions,
     ) -> Result<Bytes, Status> {
-        let length = message.encoded_len();
-        let mut bytes = BytesMut::with_capacity(FRAME + length);
+        let message = message.encode_to_vec();
+        unframed(self.send(path, &message, metadata, extensions).await?).await
+    }
+
+    async fn send(
+        &self,
+        path: &str,
+        message: &[u8],
+        metadata: HeaderMap,
+        extensions: http::Extensions,
+    ) -> Result<http::Response<Body>, Status> {
+        let mut bytes = BytesMut::with_capacity(FRAME + message.len());
         bytes.put_u8(0);
-        bytes.put_u32(u32::try_from(length).unwrap_or(u32::MAX));
-        let encoded = message.encode(&mut bytes);
-        encoded.map_err(|error| Status::internal(error.to_string()))?;
+        bytes.put_u32(u32::try_from(message.len()).unwrap_or(u32::MAX));
+        bytes.put_slice(message);
         let mut call = http::Request::new(Body::new(Full::new(bytes.freeze())));
         *call.method_mut() = Verb::POST;
         *call.version_mut() = http::Version::HTTP_2;
@@ -171,7 +200,7 @@ impl Gateway {
         *call.headers_mut() = metadata;
         *call.extensions_mut() = extensions;
         let answered = self.services.clone().oneshot(call).await;
-        unframed(answered.unwrap_or_else(|never| match never {})).await
+        Ok(answered.unwrap_or_else(|never| match never {}))
     }
 
     fn metadata(&self, given: &HeaderMap) -> HeaderMap {
@@ -293,7 +322,7 @@ fn told(status: &Status, form: Form) -> serde_json::Value {
 }
 
 /// As gRPC's gateways translate codes.
-fn http_status(code: Code) -> StatusCode {
+pub fn http_status(code: Code) -> StatusCode {
     // "Client closed request", which has no name of its own.
     let closed = || StatusCode::from_u16(499).unwrap_or(StatusCode::BAD_REQUEST);
     match code {

@@ -16,5 +16,5 @@ mod payload;
 mod request;
 mod route;
 
-pub use gateway::{BODY_BYTES_MAX, Gateway};
+pub use gateway::{BODY_BYTES_MAX, Gateway, http_status};
 pub use hosts::SETTINGS;

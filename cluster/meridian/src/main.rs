@@ -1,6 +1,8 @@
 //! The one binary: sub-commands of the server, the operator commands, drills and the bench. It parses
 //! arguments and calls one function.
 
+mod demo;
+
 use std::{io::Write, process::ExitCode, sync::LazyLock};
 
 use anyhow::Context;
@@ -145,7 +147,13 @@ fn main() -> ExitCode {
 async fn run(command: Command) -> anyhow::Result<ExitCode> {
     let env = || Env::system().with_release(release());
     match command {
-        Command::Up(args) => cluster_server::up(args, env()).await,
+        Command::Up(args) => {
+            let _workload = args
+                .demo
+                .then(|| demo::start(&args.frontends()))
+                .transpose()?;
+            cluster_server::up(args, env()).await
+        }
         Command::Server(args) => cluster_server::server(args, env()).await,
         Command::Schema(command) => cluster_server::schema(command).await,
         Command::Backup(args) => cluster_server::backup(args).await,

@@ -11,7 +11,7 @@ mod world;
 
 use std::{
     collections::BTreeSet,
-    net::{IpAddr, Ipv4Addr},
+    net::{IpAddr, Ipv4Addr, SocketAddr},
     path::PathBuf,
     process::ExitCode,
 };
@@ -28,7 +28,7 @@ use futures::future::LocalBoxFuture;
 use crate::{Node, NodeStore, commands::StopSignal, config::NodeConfig};
 
 /// The namespace everybody expects.
-const DEFAULT_NAMESPACE: &str = "default";
+pub const DEFAULT_NAMESPACE: &str = "default";
 
 /// Complete clusters on this machine.
 #[derive(Clone, Debug, Args)]
@@ -53,6 +53,9 @@ pub struct UpArgs {
     /// before.
     #[arg(long, value_parser = world::NAMES, conflicts_with = "processes")]
     pub only: Option<String>,
+    /// Run a small workload in the default namespace, so that the console has something to show.
+    #[arg(long, conflicts_with = "only")]
+    pub demo: bool,
     /// Stop when standard input is closed. Used by the parent process of `--processes`.
     #[arg(long, hide = true)]
     pub until_input_ends: bool,
@@ -75,6 +78,13 @@ pub struct UpArgs {
     /// Log filter, such as `info` or `debug`.
     #[arg(long, env = "RUST_LOG", default_value = "warn")]
     pub log: String,
+}
+
+impl UpArgs {
+    /// The addresses at which clients on this machine reach the clusters.
+    pub fn frontends(&self) -> Vec<SocketAddr> {
+        world::frontends(self)
+    }
 }
 
 /// Starts the clusters and runs until Ctrl-C.

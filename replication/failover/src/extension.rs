@@ -103,7 +103,7 @@ impl Extension {
         (!passed_on && !namespace.is_active_in(&here)).then(|| namespace.active_cluster.clone())
     }
 
-    fn is_from_other_cluster<T>(&self, request: &Request<T>) -> bool {
+    pub(crate) fn is_from_other_cluster<T>(&self, request: &Request<T>) -> bool {
         let peer = request.extensions().get::<AuthenticatedPeer>();
         let clusters = &self.0.switchovers.clusters;
         let other = peer.and_then(|peer| clusters.other_named(|name| peer.speaks_for(name)));
@@ -339,6 +339,7 @@ impl ReplicationExtensionService for Extension {
         &self,
         request: Request<CheckCompletenessRequest>,
     ) -> Result<Response<BoxStream<CheckCompletenessResponse>>, Status> {
+        Self::check_may_resend(&request).await?;
         let name = NamespaceName::new(&request.get_ref().namespace);
         let namespace = self.named(&request, name.as_str()).await?;
         let namespace = namespace.ok_or_else(|| status::namespace_not_found(name.as_str()))?;

@@ -1,6 +1,6 @@
 //! The gRPC edge of the failover service: access checks and validation.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use cluster_membership::Membership;
 use cluster_rpc::{
@@ -15,7 +15,7 @@ use proto_services::meridian::{
     failover::v1::failover_service_server::FailoverService,
     replication::v1::replication_extension_service_server::ReplicationExtensionService,
 };
-use replication_peer::{dlq::unavailable, ledger};
+use replication_peer::{dlq::unavailable, ledger, remotes};
 use tonic::{Request, Response, Status, async_trait, codegen::BoxStream};
 
 use crate::{
@@ -24,11 +24,14 @@ use crate::{
     extension::switchover::SOURCE_VERSION_HEADER,
     ledger::query,
     operation::coordinator,
-    plan,
+    peer, plan,
     preflight::{checks, facts, gather},
     watermark::source,
 };
 
+/// Makes `GetClusterFacts` return the facts of another cluster of the namespace.
+const CLUSTER_HEADER: &str = "meridian-cluster";
+const FACTS_TIMEOUT: Duration = Duration::from_secs(2);
 const PAGE_SIZE_MAX: usize = 50;
 const PLANS_PER_PAGE: usize = 20;
 const RUN_ID_BYTES_MAX: usize = 255;
@@ -67,6 +70,34 @@ impl Failovers {
         match namespace.lives_in(&ClusterName::new(cluster)) {
             true => Ok(namespace),
             false => Err(not_shared(cluster, namespace.name.as_str())),
+        }
+    }
+
+    /// Returns the other cluster whose facts an operator requests, if any.
+    fn other_cluster<T>(
+        &self,
+        request: &Request<T>,
+        namespace: &Namespace,
+    ) -> Result<Option<ClusterName>, Status> {
+        let clusters = &self.0.cluster().clusters;
+        let Some(name) = request.metadata().get(CLUSTER_HEADER) else {
+            return Ok(None);
+        };
+        let name = ClusterName::new(String::from_utf8_lossy(name.as_encoded_bytes()));
+        if name == clusters.current_name() {
+            return Ok(None);
+        }
+        if self.0.extension.is_from_other_cluster(request) {
+            return Err(Status::permission_denied(
+                "a cluster may not request the facts of a third cluster",
+            ));
+        }
+        let known = clusters.get(&name).filter(|_| namespace.lives_in(&name));
+        match known.is_some_and(|known| peer::has_service(known.release.as_ref())) {
+            true => Ok(Some(name)),
+            false => Err(status::failed_precondition(format!(
+                "{name} is not a cluster of this namespace that runs Meridian 0.4.0 or later"
+            ))),
         }
     }
 
@@ -153,6 +184,11 @@ impl FailoverService for Failovers {
     ) -> Result<Response<ClusterFacts>, Status> {
         let message = request.get_ref();
         let namespace = self.namespace(&request, &message.namespace).await?;
+        if let Some(cluster) = self.other_cluster(&request, &namespace)? {
+            let mut client = peer::client(&self.0.cluster().remotes, &cluster)?;
+            let call = client.get_cluster_facts(remotes::request(message.clone()));
+            return peer::within(FACTS_TIMEOUT, &cluster, call).await;
+        }
         Ok(Response::new(
             facts::collect(&self.0, &namespace, message.is_target).await,
         ))

@@ -2,16 +2,19 @@
 
 use std::time::Duration;
 
-use proto_messages::meridian::failover::v1::{
-    CoverageState, Disposition, GetLedgerRequest, LedgerCoverage, LedgerEntry,
-    ListOperationsRequest, SideEffect,
+use anyhow::Context;
+use proto_messages::{
+    meridian::failover::v1::{
+        CoverageState, Disposition, GetLedgerRequest, LedgerCoverage, LedgerEntry,
+        ListOperationsRequest, SideEffect,
+    },
+    temporal::api::workflowservice::v1::GetClusterInfoRequest,
 };
 use serde::Serialize;
 use tokio::time::Instant;
 
 use super::Query;
 use crate::{
-    clusters,
     connect::Server,
     loss_window::Window,
     output::{self, enum_name},
@@ -80,7 +83,13 @@ pub(super) async fn ledger(query: &mut Query) -> anyhow::Result<Ledger> {
         update_id: query.update_id.clone().unwrap_or_default(),
         next_page_token: String::new(),
     };
-    let cluster = clusters::current_name(&server).await?;
+    // Unlike the admin service, this call is open to readers.
+    let info = server
+        .workflow()
+        .get_cluster_info(GetClusterInfoRequest {})
+        .await;
+    let info = info.context(server.cannot("describe the cluster"))?;
+    let cluster = info.into_inner().cluster_name;
     let mut ledger = Ledger {
         namespace: request.namespace.clone(),
         other_target: last_target(&server, &request)

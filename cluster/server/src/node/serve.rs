@@ -7,6 +7,7 @@ use std::{
 
 use anyhow::Context;
 use cluster_authorization::Authorization;
+use cluster_console::{Console, ConsoleOptions};
 use cluster_frontend::Readiness;
 use cluster_http::Gateway;
 use cluster_membership::Role;
@@ -49,6 +50,7 @@ struct Http {
     callers: Callers,
     headers: Vec<String>,
     settings: Settings,
+    console: ConsoleOptions,
 }
 
 impl Listeners {
@@ -117,6 +119,17 @@ impl Listeners {
                 let tls = certificates.http.clone();
                 let token = context.authorization.iter().map(|a| a.header().to_owned());
                 let headers = http.headers.iter().cloned().chain(token);
+                let frontend = open.get(&Role::Frontend);
+                let console = ConsoleOptions {
+                    cluster: config.cluster.name.clone(),
+                    shard_count: config.cluster.shards,
+                    grpc_port: frontend.map_or(0, |(listener, _)| listener.address().port()),
+                    token_header: context
+                        .authorization
+                        .as_ref()
+                        .map(|a| a.header().to_owned()),
+                    env: context.env.clone(),
+                };
                 let listener = Listener::bind(network, http.at, tls, options).await;
                 let listener = listener
                     .with_context(|| taken(&config.cluster.name, Role::Frontend, http.at))?;
@@ -125,6 +138,7 @@ impl Listeners {
                     callers: callers_of(http.at, config.tls.frontend.as_ref(), authorized),
                     headers: headers.collect(),
                     settings: context.settings.clone(),
+                    console,
                 })
             }
             _ => None,
@@ -191,7 +205,9 @@ impl Listeners {
                 cluster_frontend::SERVER_VERSION,
             );
             let router = Routes::default().into_axum_router();
-            let routes = router.fallback_service(gateway).into();
+            let routes = router
+                .fallback_service(Console::new(gateway, http.console))
+                .into();
             http.listener.serve(tasks, "frontend-http", routes);
         }
     }

@@ -40,6 +40,12 @@ Go           client.Dial(client.Options{{HostPort: \"{first}\"}})
 TypeScript   await Connection.connect({{ address: '{first}' }})
 Web UI       docker run --rm --network host -e TEMPORAL_ADDRESS={first} {image}   then {page}"
     ));
+    lines.extend(consoles(args, configs));
+    if args.demo {
+        lines.push(format!(
+            "Demo         a few workflows a second run in the namespace {DEFAULT_NAMESPACE}"
+        ));
+    }
     let standby = clusters.iter().find(|c| !c.is_active);
     if let (Some(standby), [_, _, ..]) = (standby, clusters) {
         lines.push(format!(
@@ -54,6 +60,18 @@ Web UI       docker run --rm --network host -e TEMPORAL_ADDRESS={first} {image} 
     };
     lines.push(format!("\n{kept}; Ctrl-C drains and stops"));
     lines.join("\n")
+}
+
+/// The console of each cluster. It is disabled on a port that other machines can reach.
+fn consoles(args: &UpArgs, configs: &[NodeConfig]) -> Option<String> {
+    let pages = configs.iter().filter_map(|config| {
+        let (at, name) = (config.http.as_ref()?.at, &config.cluster.name);
+        Some(format!("http://{at}{} ({name})", cluster_console::ROOT))
+    });
+    let pages = Vec::from_iter(pages).join("   ");
+    args.bind
+        .is_loopback()
+        .then(|| format!("Console      {pages}"))
 }
 
 /// How an operator's commands reach the first cluster: by its frontend's port while only this machine can call that,

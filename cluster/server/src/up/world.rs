@@ -94,6 +94,13 @@ pub(super) fn configs(args: &UpArgs) -> anyhow::Result<Vec<NodeConfig>> {
         .collect()
 }
 
+/// The frontends to dial. Omits ports above 65535, which [`configs`] rejects.
+pub(super) fn frontends(args: &UpArgs) -> Vec<SocketAddr> {
+    let ports = (0..u16::from(args.clusters)).map(|n| args.port_base.checked_add(PORT_STEP * n));
+    let addresses = ports.flatten().map(|port| SocketAddr::new(args.bind, port));
+    addresses.map(reached).collect()
+}
+
 /// An address to dial for one that is listened on: nobody can dial "every address".
 pub(super) fn reached(at: SocketAddr) -> SocketAddr {
     match at.ip().is_unspecified() {

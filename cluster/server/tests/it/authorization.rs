@@ -140,8 +140,28 @@ pub async fn call(to: &Channel, path: &str, token: Option<&str>, message: &[u8])
     Status::from_header_map(response.headers()).unwrap_or_else(|| Status::ok(""))
 }
 
-/// Path and row of every RPC that a frontend serves: those of the table, and those of this server's own services, which have
-/// the row of administrators.
+/// The RPCs of Meridian's own services that a system reader may call.
+pub const FOR_READERS: [&str; 12] = [
+    "CheckCompleteness",
+    "GetClusterFacts",
+    "GetLedger",
+    "GetNamespaceView",
+    "GetOperation",
+    "GetPlan",
+    "GetReplicationStatus",
+    "GetVerification",
+    "ListOperations",
+    "ListPlans",
+    "ListUnreplicated",
+    "Preflight",
+];
+
+const READ_ONLY: Rpc = Rpc {
+    access: Access::ReadOnly,
+    ..UNKNOWN
+};
+
+/// Path and row of every RPC that a frontend serves: those of the table, and those of Meridian's own services.
 pub fn served(descriptors: &DescriptorPool) -> Vec<(String, &'static Rpc)> {
     let own = [
         "meridian.replication.v1.ReplicationExtensionService",
@@ -152,7 +172,13 @@ pub fn served(descriptors: &DescriptorPool) -> Vec<(String, &'static Rpc)> {
         .into_iter()
         .flat_map(|service| paths(descriptors, service));
     let rows = rows().filter(|(_, rpc)| rpc.is_served);
-    rows.chain(own.map(|path| (path, &UNKNOWN))).collect()
+    let own = own.map(
+        |path| match FOR_READERS.contains(&path.rsplit('/').next().unwrap()) {
+            true => (path, &READ_ONLY),
+            false => (path, &UNKNOWN),
+        },
+    );
+    rows.chain(own).collect()
 }
 
 fn rows() -> impl Iterator<Item = (String, &'static Rpc)> {
@@ -396,7 +422,7 @@ async fn a_replaced_key_ends_its_tokens_although_another_source_is_away() {
 
 /// Without client certificates a port that other machines reach serves operators, and nobody else, what is for operators.
 #[tokio::test]
-async fn on_a_port_for_everybody_operators_services_want_an_administrator() {
+async fn on_a_port_for_everybody_operators_services_want_a_system_role() {
     let (issuer, folder) = (Issuer::new(), tempfile::tempdir().unwrap());
     let authorization = options(&issuer, folder.path());
     let west = start("west", |config| {
@@ -405,17 +431,27 @@ async fn on_a_port_for_everybody_operators_services_want_an_administrator() {
         frontend.unwrap().grpc.set_ip([0, 0, 0, 0].into());
     })
     .await;
-    for (permissions, code) in [
-        (None, Code::PermissionDenied),
-        (Some("orders:admin"), Code::PermissionDenied),
-        (Some("temporal-system:write"), Code::PermissionDenied),
-        (Some("temporal-system:admin"), Code::Ok),
+    let denied = Code::PermissionDenied;
+    for (permissions, reading, administering) in [
+        (None, denied, denied),
+        (Some("orders:admin"), denied, denied),
+        (Some("temporal-system:write"), Code::Ok, denied),
+        (Some("temporal-system:admin"), Code::Ok, Code::Ok),
     ] {
         let token = permissions.map(|permission| issuer.with(&[permission]));
-        for path in [
-            "/temporal.server.api.adminservice.v1.AdminService/DescribeCluster",
-            "/meridian.replication.v1.ReplicationExtensionService/GetReplicationStatus",
-            "/meridian.audit.v1.AuditService/ListAuditEntries",
+        for (path, code) in [
+            (
+                "/temporal.server.api.adminservice.v1.AdminService/DescribeCluster",
+                administering,
+            ),
+            (
+                "/meridian.replication.v1.ReplicationExtensionService/GetReplicationStatus",
+                reading,
+            ),
+            (
+                "/meridian.audit.v1.AuditService/ListAuditEntries",
+                administering,
+            ),
         ] {
             let answer = call(&west.channel, path, token.as_deref(), &[]).await;
             assert_eq!(answer.code(), code, "{permissions:?} {path}: {answer:?}");

@@ -13,6 +13,7 @@ use cluster_runtime::Tasks;
 use cluster_server::Role;
 use prost::Message;
 use prost_reflect::{DescriptorPool, DynamicMessage, Value};
+use proto_messages::meridian::failover::v1::GetClusterFactsRequest;
 use proto_messages::{
     Wire,
     meridian::history::v1::{QueryToken, TaskToken},
@@ -51,7 +52,10 @@ use proto_messages::{
 use proto_rpcs::{ADMIN_SERVICE, Access, NEXUS_SERVICE, Rpc, Scope, WORKFLOW_SERVICE};
 use proto_services::{
     Caller,
-    meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient,
+    meridian::{
+        failover::v1::failover_service_client::FailoverServiceClient,
+        replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient,
+    },
     temporal::{
         api::{
             operatorservice::v1::operator_service_client::OperatorServiceClient,
@@ -64,7 +68,7 @@ use tonic::{Code, Request, Status, transport::Channel};
 
 use crate::{
     audit::stored,
-    authorization::{Issuer, call, not_refused_of_unserved, options, paths, served},
+    authorization::{FOR_READERS, Issuer, call, not_refused_of_unserved, options, paths, served},
     cluster::{Cluster, register, start, start_request, start_with_worker, stop, until},
     impostor::Impostor,
     peers::{channel, operators, secured, start_with},
@@ -266,6 +270,59 @@ async fn every_rpc_knows_the_certificates_and_tokens_of_clusters() {
         .await;
         stop([west, east, north]).await;
     }
+}
+
+#[tokio::test]
+async fn a_read_role_gives_a_cluster_no_further_rpc_of_meridian() {
+    let (issuer, folder) = (Issuer::new(), tempfile::tempdir().unwrap());
+    let dir = folder.path();
+    let descriptors = DescriptorPool::decode(proto_messages::DESCRIPTORS).unwrap();
+    let mut certificates = operators().certificates;
+    certificates.push(cluster_authorization::CertificateRule {
+        name: "east".parse().unwrap(),
+        permissions: vec!["temporal-system:read".to_owned()],
+    });
+    let authorization = Some(Options {
+        certificates,
+        ..options(&issuer, dir)
+    });
+    let mut west = start_with(dir, "west", authorization.clone()).await;
+    let east = start_with(dir, "east", authorization).await;
+    west.channel = channel(issue(dir, &Leaf::new("operator")).unwrap().mutual(), &west).await;
+    west.connect(&east).await;
+    register(&west, "orders", &["west", "east"]).await;
+    let id = id_of(&west, "orders").await;
+    let to = channel(issue(dir, &Leaf::new("east")).unwrap().mutual(), &west).await;
+    let own_token = issuer.with(&["east:replicate", "temporal-system:read"]);
+    let forwarded = issuer.with(&["temporal-system:read"]);
+    for (path, rpc) in served(&descriptors) {
+        if !FOR_READERS.contains(&path.rsplit('/').next().unwrap()) {
+            continue;
+        }
+        let request = about(&descriptors, &path, "orders", &id, "east");
+        let as_cluster = is_for_clusters(&path, rpc, true, true);
+        for (token, is_allowed) in [
+            (None, as_cluster),
+            (Some(own_token.as_str()), as_cluster),
+            (Some(forwarded.as_str()), true),
+        ] {
+            let response = call(&to, &path, token, &request).await;
+            let is_denied = response.code() == Code::PermissionDenied;
+            assert_eq!(is_denied, !is_allowed, "{path}: {response:?}");
+        }
+    }
+    let mut third = Request::new(GetClusterFactsRequest {
+        namespace: "orders".into(),
+        is_target: false,
+    });
+    third
+        .metadata_mut()
+        .insert("meridian-cluster", "east".parse().unwrap());
+    let refused = FailoverServiceClient::new(to)
+        .get_cluster_facts(third)
+        .await;
+    assert_eq!(refused.unwrap_err().code(), Code::PermissionDenied);
+    stop([west, east]).await;
 }
 
 #[tokio::test]

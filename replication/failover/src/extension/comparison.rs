@@ -1,5 +1,6 @@
 //! Chooses the cluster that runs a comparison.
 
+use cluster_authorization::Caller;
 use cluster_rpc::status;
 use namespaces::Namespace;
 use proto_ids::ClusterName;
@@ -7,6 +8,8 @@ use proto_messages::meridian::replication::v1::CheckCompletenessRequest;
 use tonic::{Request, Status};
 
 use super::{Extension, PASSED_ON};
+
+const SERVICE: &str = "meridian.replication.v1.ReplicationExtensionService";
 
 impl Extension {
     /// The cluster that has to make a comparison instead of this one.
@@ -33,5 +36,17 @@ impl Extension {
             return Err(status::namespace_not_active(name, here.as_str(), active));
         }
         Ok(Some(from))
+    }
+
+    /// Readers may compare runs, but only administrators may resend them.
+    pub(super) async fn check_may_resend(
+        request: &Request<CheckCompletenessRequest>,
+    ) -> Result<(), Status> {
+        match request.extensions().get::<Caller>() {
+            Some(caller) if request.get_ref().send_again => {
+                caller.check_admin(SERVICE, "CheckCompleteness").await
+            }
+            _ => Ok(()),
+        }
     }
 }

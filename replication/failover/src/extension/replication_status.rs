@@ -3,13 +3,16 @@
 use proto_ids::ClusterName;
 use proto_messages::meridian::replication::v1::{
     DatabaseRecovery, GetReplicationStatusRequest, GetReplicationStatusResponse,
-    GetShardReplicationStatusRequest, PeerStatus,
+    GetShardReplicationStatusRequest, PeerStatus, ShardStatus,
 };
 use replication_peer::releases;
 use tonic::Request;
 
 use super::{Extension, passed_on, peers};
 use crate::switchover::Switchovers;
+
+/// Asks for the write counters in `ShardStatus.writes`, which cost a second call to each history host.
+const INCLUDE_WRITES_HEADER: &str = "meridian-include-writes";
 
 impl Extension {
     pub(super) async fn replication_status(
@@ -68,6 +71,9 @@ impl Extension {
             let known = self.0.registry.by_id(&n.namespace_id.as_str().into());
             self.check_peer(request, known.as_deref()).is_ok()
         });
+        if request.metadata().contains_key(INCLUDE_WRITES_HEADER) {
+            self.add_writes(request, &mut status.shards).await;
+        }
         let mut dlq = self.0.dead_letters.count().await;
         if dlq.is_err() {
             // One broken connection does not mean that the database is down.
@@ -99,6 +105,30 @@ impl Extension {
             dead_letters_known: dlq.is_some(),
             dead_letters: dlq.unwrap_or_default(),
             ..Default::default()
+        }
+    }
+
+    /// Adds the write counters of the namespaces that the caller may see.
+    async fn add_writes(
+        &self,
+        request: &Request<GetReplicationStatusRequest>,
+        shards: &mut [ShardStatus],
+    ) {
+        let counters = GetShardReplicationStatusRequest {
+            streams_only: true,
+            ..Default::default()
+        };
+        let client = &self.0.switchovers.shards;
+        for mut counted in client.get_shard_replication_status(counters).await.shards {
+            let Some(shard) = shards.iter_mut().find(|s| s.shard_id == counted.shard_id) else {
+                continue;
+            };
+            counted.writes.retain(|writes| {
+                let known = self.0.registry.by_id(&writes.namespace_id.as_str().into());
+                known.is_some_and(|known| self.check_peer(request, Some(&known)).is_ok())
+            });
+            shard.writes = counted.writes;
+            shard.buffered_events_known = counted.buffered_events_known;
         }
     }
 

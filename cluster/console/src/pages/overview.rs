@@ -1,0 +1,217 @@
+//! The overview: the diagram, and a table of namespaces with the most urgent first.
+
+use maud::{Markup, html};
+use proto_messages::temporal::api::workflowservice::v1::ListNamespacesRequest;
+use tonic::Status;
+
+use crate::{
+    command::Command,
+    diagram::diagram,
+    format,
+    layout::{Page, Section},
+    readiness::{Namespace, Readiness, Replica},
+    snapshot::Snapshot,
+    topology::Health,
+    url::{self, ROOT},
+    visit::Visit,
+    widgets::{self, Icon, Tone},
+};
+
+const ROWS: usize = 50;
+const LIST_PAGE: i32 = 1_000;
+const WARNINGS_SHOWN: usize = 3;
+
+type Row<'a> = (&'a Namespace, Replica<'a>);
+
+pub(crate) async fn page(visit: &Visit) -> Result<Page, Status> {
+    let (snapshot, namespaces) = tokio::try_join!(Snapshot::read(visit, ""), list(visit))?;
+    let mut rows = Vec::from_iter(namespaces.iter().map(|n| (n, n.worst_replica(&snapshot))));
+    rows.sort_by_key(|(namespace, replica)| (replica.readiness, &namespace.name));
+    let body = html! {
+        (headline(visit, &snapshot, &rows))
+        div.notices { (outages(visit, &snapshot, &rows)) (warnings(&snapshot)) }
+        (diagram(&snapshot.topology, &namespaces))
+        (namespace_table(visit, &rows))
+        (Command::new(visit, "replication status").flag("--watch", true))
+    };
+    Ok(Page::new("Overview", Section::Overview, body).refreshed(snapshot.refresh()))
+}
+
+async fn list(visit: &Visit) -> Result<Vec<Namespace>, Status> {
+    let mut request = ListNamespacesRequest {
+        page_size: LIST_PAGE,
+        ..Default::default()
+    };
+    let mut all = Vec::new();
+    loop {
+        let page = visit.call(request.clone()).await?;
+        all.extend(page.namespaces.into_iter().map(Namespace::from));
+        if page.next_page_token.is_empty() {
+            return Ok(all);
+        }
+        request.next_page_token = page.next_page_token;
+    }
+}
+
+fn count(rows: &[Row], holds: impl Fn(Readiness) -> bool) -> usize {
+    rows.iter()
+        .filter(|(_, replica)| holds(replica.readiness))
+        .count()
+}
+
+/// Says in one sentence whether a failover is possible now.
+fn headline(visit: &Visit, snapshot: &Snapshot, rows: &[Row]) -> Markup {
+    let replicated = count(rows, |readiness| readiness != Readiness::NotReplicated);
+    let stranded = count(rows, |readiness| readiness == Readiness::ActiveDown);
+    let urgent = count(rows, Readiness::needs_attention);
+    let all = format::counted(replicated, "namespace");
+    let of = |part| match part == replicated {
+        true => all.clone(),
+        false => format!("{} of {all}", format::number(part)),
+    };
+    let (tone, text) = match () {
+        () if replicated == 0 => (Tone::Neutral, "No namespace is replicated".to_owned()),
+        () if 0 < stranded => (
+            Tone::Bad,
+            format!("The active cluster is down for {}", of(stranded)),
+        ),
+        () if !snapshot.is_complete => (Tone::Busy, "Waiting for the other clusters".to_owned()),
+        () if 0 < urgent => (
+            Tone::Warn,
+            format!("Not ready to fail over: {}", of(urgent)),
+        ),
+        () => (Tone::Good, "Ready to fail over".to_owned()),
+    };
+    let title = html! { span.headline.(tone.class()) { (tone.icon()) (text) } };
+    let actions = html! {
+        @if 0 < replicated && stranded == 0 && !visit.is_read_only() {
+            a.button href=(url::page("/plans/new", &[])) { "Move namespaces here" }
+        }
+    };
+    widgets::heading(&[], title, actions)
+}
+
+fn outages(visit: &Visit, snapshot: &Snapshot, rows: &[Row]) -> Markup {
+    let topology = &snapshot.topology;
+    let clusters = topology
+        .peers
+        .iter()
+        .map(|peer| &peer.cluster)
+        .chain([&topology.here]);
+    html! {
+        @for cluster in clusters {
+            @if let Health::Unreachable(cause) | Health::DatabaseDown(cause) = &cluster.health {
+                @let name = cluster.name.as_str();
+                @let is_active = rows.iter().any(|(n, _)| n.active == name && !n.standbys.is_empty());
+                @let title = match cluster.health {
+                    Health::Unreachable(_) => format!("{name} does not respond"),
+                    _ => format!("{name} cannot read its database"),
+                };
+                (widgets::notice(if is_active { Tone::Bad } else { Tone::Warn }, &title, html! {
+                    @if is_active && name != visit.cluster() {
+                        p { "Its newest writes may be missing here. If it is only cut off, it still accepts writes." }
+                    }
+                    p.muted { (widgets::sentence(cause)) }
+                    @if is_active && name != visit.cluster() && !visit.is_read_only() {
+                        a.button href=(url::page("/plans/new", &[("from", name), ("force_if_down", "on")])) {
+                            "Plan a failover of all its namespaces"
+                        }
+                    }
+                }))
+            }
+        }
+    }
+}
+
+fn warnings(snapshot: &Snapshot) -> Markup {
+    let (shown, more) = snapshot
+        .warnings
+        .split_at(snapshot.warnings.len().min(WARNINGS_SHOWN));
+    let body = html! {
+        @for warning in shown { p { (widgets::sentence(warning)) } }
+        @if !more.is_empty() { p.muted { "The command below the table prints " (format::number(more.len())) " more." } }
+    };
+    html! {
+        @if !shown.is_empty() {
+            (widgets::notice(Tone::Warn, &format::counted(snapshot.warnings.len(), "warning"), body))
+        }
+    }
+}
+
+fn namespace_table(visit: &Visit, all: &[Row]) -> Markup {
+    let (search, show) = (visit.param("q"), visit.param("show"));
+    let wanted = search.to_lowercase();
+    let rows = Vec::from_iter(all.iter().filter(|(namespace, replica)| {
+        namespace.name.to_lowercase().contains(&wanted)
+            && (show != "attention" || replica.readiness.needs_attention())
+    }));
+    let pages = rows.len().div_ceil(ROWS).max(1);
+    let page = visit.param("page").parse().unwrap_or(1).clamp(1, pages);
+    let address = |page: usize| {
+        url::page(
+            "",
+            &[("q", search), ("show", show), ("page", &page.to_string())],
+        )
+    };
+    let views = [
+        ("", "All", all.len()),
+        (
+            "attention",
+            "Not ready",
+            count(all, Readiness::needs_attention),
+        ),
+    ];
+    let controls = html! {
+        nav.segments aria-label="Filter by readiness" {
+            @for (value, name, count) in views {
+                a href=(url::page("", &[("q", search), ("show", value)])) aria-current=[(value == show).then_some("true")] {
+                    (name) " " span.muted { (format::number(count)) }
+                }
+            }
+        }
+        form role="search" action=(ROOT) data-filter {
+            input type="hidden" name="show" value=(show);
+            input #filter type="search" name="q" value=(search) placeholder="Filter by name  ( / )"
+                aria-label="Filter by name" autocomplete="off";
+        }
+    };
+    let shown = rows.iter().skip((page - 1) * ROWS).take(ROWS);
+    let columns = [
+        "Namespace",
+        "Readiness",
+        "Active",
+        "Standby",
+        "Lag",
+        "Data at risk",
+        "Verification",
+    ];
+    let body = html! {
+        @if all.is_empty() {
+            (widgets::empty(Icon::List, "No namespaces yet", "Create one with `meridian namespace register`."))
+        } @else if rows.is_empty() {
+            (widgets::empty(Icon::List, "No namespace matches", "Change the filter to see more."))
+        } @else {
+            (widgets::table(columns, shown.map(|row| cells(row))))
+        }
+        @if 1 < pages {
+            footer.pager {
+                span.muted { "Page " (page) " of " (pages) }
+                @if 1 < page { a.button href=(address(page - 1)) rel="prev" { "Previous" } }
+                @if page < pages { a.button href=(address(page + 1)) rel="next" { "Next" } }
+            }
+        }
+    };
+    html! { div.namespaces { (widgets::card("Namespaces", controls, body)) } }
+}
+
+fn cells((namespace, replica): &Row) -> [Markup; 7] {
+    [
+        html! { a.name href=(url::namespace(&namespace.name)) { (namespace.name) } },
+        replica.readiness.badge(),
+        html! { (namespace.active) },
+        html! { span.muted { @if namespace.standbys.is_empty() { "–" } (namespace.standbys.join(", ")) } },
+        replica.lag(),
+        replica.at_risk(),
+        replica.verified(),
+    ]
+}
