@@ -20,7 +20,10 @@ use prost::Message;
 use proto_ids::{EventId, FailoverVersion, RunId, RunKey, ShardId, Timestamp};
 use proto_messages::{
     meridian::{matching::v1::AddTaskRequest, replication::v1::DeadLetter},
-    temporal::api::common::v1::Memo,
+    temporal::{
+        api::common::v1::Memo,
+        server::api::{enums::v1::TaskType, persistence::v1::ReplicationTaskInfo},
+    },
 };
 use replication_peer::wire::run_key;
 use schema_store::{Store, visibility::VisibilityRecord};
@@ -63,6 +66,8 @@ struct Stored<'a> {
     letters: BTreeSet<RunKey>,
     /// Runs whose deletion a repair tells again.
     deleted: BTreeSet<RunKey>,
+    /// The tasks that a pause holds, by a key that ends with their target cluster.
+    held: BTreeMap<String, ReplicationTaskInfo>,
 }
 
 /// Returns what is wrong with what the clusters have stored of a namespace at this moment.
@@ -148,6 +153,13 @@ impl<'a> Stored<'a> {
                 letters.extend(letter.task.as_ref().map(run_key));
             }
         }
+        let mut held = BTreeMap::new();
+        let records = store
+            .record
+            .record_list("held-replication-tasks", "", None, usize::MAX);
+        for record in records.await? {
+            held.insert(record.key, ReplicationTaskInfo::decode(record.value)?);
+        }
         Ok(Some(Self {
             cluster,
             store,
@@ -156,6 +168,7 @@ impl<'a> Stored<'a> {
             backlog,
             letters,
             deleted,
+            held,
         }))
     }
 
@@ -326,7 +339,8 @@ impl<'a> Stored<'a> {
             let last = run.versions.current().last()?;
             let has_it = reader.has(&run.key, last.event_id, last.version);
             let is_kept = || all.iter().any(|s| s.keeps(&run.key, last.event_id, reader));
-            let is_kept = || reader.letters.contains(&run.key) || is_kept();
+            let is_held = || all.iter().any(|s| s.holds(&run.key, last.event_id, reader));
+            let is_kept = || reader.letters.contains(&run.key) || is_kept() || is_held();
             // It is from a backup, or its deletion is among the dead letters.
             let is_behind = self.cluster.is_incomplete || self.letters.contains(&run.key);
             let is_left_over = is_behind && reader.deleted.contains(&run.key);
@@ -361,13 +375,27 @@ impl<'a> Stored<'a> {
 
     /// Whether the run has yet to be deleted here, or others have yet to be told.
     fn deletes(&self, run: &RunKey) -> bool {
+        let is_held = self.held.values().any(|task| {
+            task.run_id == run.run_id.as_str()
+                && task.task_type() == TaskType::ReplicationDeleteExecution
+        });
         let mut tasks = self.shards.values().flat_map(|part| &part.tasks);
-        tasks.any(|task| {
-            task.run == *run
-                && matches!(
-                    task.task.kind,
-                    TaskKind::DeleteExecution | TaskKind::ReplicateDelete
-                )
+        is_held
+            || tasks.any(|task| {
+                task.run == *run
+                    && matches!(
+                        task.task.kind,
+                        TaskKind::DeleteExecution | TaskKind::ReplicateDelete
+                    )
+            })
+    }
+
+    /// Whether a pause holds a task that sends the event to a cluster.
+    fn holds(&self, run: &RunKey, event: EventId, reader: &Stored<'_>) -> bool {
+        self.held.iter().any(|(key, task)| {
+            key.rsplit('/').next() == Some(reader.cluster.name)
+                && task.run_id == run.run_id.as_str()
+                && (task.first_event_id..task.next_event_id).contains(&event.get())
         })
     }
 
