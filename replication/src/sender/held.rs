@@ -18,7 +18,7 @@ use schema_store::{StoreError, record::RecordStore};
 
 use super::hydrate;
 
-/// Keys are `SHARD/TASK_ID/RUN_ID/CLUSTER`. Values are `ReplicationTaskInfo`.
+/// Keys are `SHARD/TASK_ID/RUN_ID:FIRST_EVENT:NEXT_EVENT/CLUSTER`. Values are `ReplicationTaskInfo`.
 const COLLECTION: &str = "held-replication-tasks";
 const PAGE: usize = 1_000;
 
@@ -71,9 +71,13 @@ impl HeldTasks {
         row: &QueuedTask,
         cluster: &str,
     ) -> Result<(), StoreError> {
-        let (task_id, run_id) = (row.task_id.get(), &row.run.run_id);
-        let key = format!("{shard}/{task_id:020}/{run_id}/{cluster}");
-        let value = hydrate::raw(row).to_wire();
+        let raw = hydrate::raw(row);
+        // A new stream can merge more events into a task under the same id.
+        let key = format!(
+            "{shard}/{:020}/{}:{}:{}/{cluster}",
+            raw.task_id, raw.run_id, raw.first_event_id, raw.next_event_id
+        );
+        let value = raw.to_wire();
         let stored = self.store.record_set(COLLECTION, &key, None, value).await;
         let mut cache = self.cache.lock();
         cache.writes += 1;
