@@ -36,7 +36,7 @@ pub async fn update<T: Send + 'static>(
 ) -> Result<Updated<T>, UpdateError> {
     let ended = shard.update(key, decide).await;
     if let Err(UpdateError::Refused(Refusal::HistoryLimitExceeded(failure))) = &ended {
-        terminate_over_limit(shard, key, failure).await?;
+        Box::pin(terminate_over_limit(shard, key, failure)).await?;
     }
     ended
 }

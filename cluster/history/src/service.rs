@@ -55,17 +55,6 @@ impl HistoryService {
         }
         admitted
     }
-
-    async fn counted<T>(
-        &self,
-        rpc: &'static str,
-        call: impl Future<Output = Result<T, Status>>,
-    ) -> Result<Response<T>, Status> {
-        let serving = self.engine.meters.begin(rpc);
-        let answer = call.await;
-        serving.end(&answer);
-        answer.map(Response::new)
-    }
 }
 
 /// Each line: RPC, request, answer, and who serves it; `timeout` for those that need the caller's.
@@ -76,16 +65,21 @@ macro_rules! serve {
             $(async fn $method(&self, request: Request<$request>) -> Result<Response<$answer>, Status> {
                 self.admit(stringify!($method), &request.get_ref().namespace_id)?;
                 $(let $timeout = timeout_of(request.metadata());)?
-                let call = $call(&self.engine, request.into_inner() $(, $timeout)?);
-                self.counted(stringify!($method), call).await
+                // Not a helper that takes the future: that would hold and copy it twice.
+                let serving = self.engine.meters.begin(stringify!($method));
+                let answer = $call(&self.engine, request.into_inner() $(, $timeout)?).await;
+                serving.end(&answer);
+                answer.map(Response::new)
             })*
 
             async fn describe_shards(
                 &self,
                 request: Request<DescribeShardsRequest>,
             ) -> Result<Response<DescribeShardsResponse>, Status> {
-                let call = api::admin::describe_shards(&self.engine, request.into_inner());
-                self.counted("describe_shards", call).await
+                let serving = self.engine.meters.begin("describe_shards");
+                let answer = api::admin::describe_shards(&self.engine, request.into_inner()).await;
+                serving.end(&answer);
+                answer.map(Response::new)
             }
         }
     };

@@ -110,19 +110,25 @@ macro_rules! by_workflow {
     ($($method:ident($request:ident) -> $answer:ty, |$r:ident| $workflow:expr;)*) => {
         impl HistoryClient {$(
             #[doc = concat!("`", stringify!($method), "` at the owner of the workflow's shard.")]
-            pub async fn $method(&self, request: impl IntoRequest<$request>) -> Result<$answer, Status> {
-                let key = |$r: &$request| self.key(&$r.namespace_id, $workflow);
-                let call = self.0.route.call(key, request.into_request(), |target, request| {
-                    let $r: &$request = request.get_ref();
-                    trace::record_workflow(|| $workflow);
-                    async move {
-                        match target {
-                            Target::Local(service) => trace::local(Role::History, stringify!($method), service.$method(request)).await,
-                            Target::Remote(channel) => client(channel).$method(request).await,
+            pub fn $method(&self, request: impl IntoRequest<$request>) -> impl Future<Output = Result<$answer, Status>> {
+                // Requests and remote calls are boxed: every caller's future would otherwise be tens of kilobytes larger.
+                let request = Box::new(request.into_request());
+                async move {
+                    let key = |$r: &$request| self.key(&$r.namespace_id, $workflow);
+                    let call = self.0.route.call_copies(key, &request, |target, request| {
+                        let $r: &$request = request.get_ref();
+                        trace::record_workflow(|| $workflow);
+                        let request = Box::new(request);
+                        async move {
+                            let called = match &target {
+                                Target::Local(service) => trace::local(Role::History, stringify!($method), service.$method(*{ request })),
+                                Target::Remote(channel) => Box::pin(async { client(channel.clone()).$method(*request).await }),
+                            };
+                            called.await
                         }
-                    }
-                });
-                call.await.map(Response::into_inner)
+                    });
+                    call.await.map(Response::into_inner)
+                }
             }
         )*}
     };

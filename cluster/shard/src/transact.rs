@@ -93,14 +93,14 @@ impl Shard {
 
     /// Decides on one existing run; an empty run id means the current run. A refusal is returned when the
     /// state it was based on is durable.
-    pub async fn update<T>(
+    pub fn update<T>(
         &self,
         key: &RunKey,
         f: impl FnOnce(&mut MutableState, &DecisionContext<'_>) -> Result<(Transition, T), Refusal>,
-    ) -> Result<Updated<T>, UpdateError> {
+    ) -> impl Future<Output = Result<Updated<T>, UpdateError>> {
         let span = tracing::debug_span!("update", shard = %self.id(), namespace = %key.namespace_id,
             workflow_id = %key.workflow_id, run_id = %key.run_id);
-        self.update_in_span(key, f).instrument(span).await
+        self.update_in_span(key, f).instrument(span)
     }
 
     async fn update_in_span<T>(

@@ -112,9 +112,9 @@ pub async fn start(
     params.is_paced &= params.start.activity.is_none() && params.start.operation.is_none();
     let params_key = params.key.clone();
     let shard = engine.shard_of(&params_key).await?;
-    let mut started = run(engine, &shard, params).await?;
+    let mut started = run(engine, &shard, Box::new(params)).await?;
     if started.is_repeated && wants_eager {
-        started.task = answer::first_task(&shard, &params_key, &started.run_id).await?;
+        started.task = Box::pin(answer::first_task(&shard, &params_key, &started.run_id)).await?;
     }
     answer::started(&shard, &params_key, &namespace, started).await
 }
@@ -150,7 +150,7 @@ pub async fn signal_with_start(
     params.signal = Some(signal);
     let shard = engine.shard_of(&params.key).await?;
     let key = params.key.clone();
-    let started = run(engine, &shard, params).await?;
+    let started = run(engine, &shard, Box::new(params)).await?;
     let signal_link = api::link::to_request(
         &key,
         &started.run_id,
@@ -166,7 +166,7 @@ pub async fn signal_with_start(
     })
 }
 
-async fn run(engine: &Engine, shard: &Shard, params: StartParams) -> Result<Started, Status> {
+async fn run(engine: &Engine, shard: &Shard, params: Box<StartParams>) -> Result<Started, Status> {
     let key = params.key.clone();
     let schedule = &params.start.request.cron_schedule;
     if !schedule.is_empty() {
@@ -180,9 +180,9 @@ async fn run(engine: &Engine, shard: &Shard, params: StartParams) -> Result<Star
     ended.map_err(|e| error::status(e.into(), &key))
 }
 
-async fn decide(txn: &mut Txn, mut params: StartParams) -> Result<Started, HistoryError> {
+async fn decide(txn: &mut Txn, mut params: Box<StartParams>) -> Result<Started, HistoryError> {
     let Some(current) = txn.current().await? else {
-        return make(txn, params);
+        return make(txn, *params);
     };
     if let Some(started) = retried::find(txn, &params, &current).await? {
         return Ok(started);
@@ -197,18 +197,18 @@ async fn decide(txn: &mut Txn, mut params: StartParams) -> Result<Started, Histo
         );
     }
     match action {
-        StartAction::Create => make(txn, params),
+        StartAction::Create => make(txn, *params),
         StartAction::Deduplicate => Ok(Started::existing(&current, true)),
         StartAction::UseExisting if params.signal.is_some() => {
-            signal_existing(txn, params, &current).await
+            Box::pin(signal_existing(txn, *params, &current)).await
         }
         StartAction::UseExisting => attach(txn, &params, &current).await,
         StartAction::TerminateExisting => {
             params.key.run_id = change::new_run_id(&txn.decision_context().borrowed());
             end_existing(txn, &params, &current).await?;
-            make(txn, params)
+            make(txn, *params)
         }
-        StartAction::Reject(_) if orphan::end(txn, &params, &current).await? => make(txn, params),
+        StartAction::Reject(_) if orphan::end(txn, &params, &current).await? => make(txn, *params),
         StartAction::Reject(status) | StartAction::Later(status) => {
             Err(HistoryError::Status(*status))
         }

@@ -56,25 +56,26 @@ impl Timer {
 #[async_trait]
 impl Executor for Timer {
     async fn execute(&self, shard: &Shard, task: &QueuedTask, mode: ExecutionMode) -> Outcome {
+        // Rare tasks are boxed: this future is allocated and copied for every task.
         // Each cluster keeps closed runs as long as it was told and deletes its own copy.
         if task.task.kind == TaskKind::Retention {
-            return delete::expired(&self.deps, shard, task, mode).await;
+            return Box::pin(delete::expired(&self.deps, shard, task, mode)).await;
         }
         if (mode, &task.task.kind) == (ExecutionMode::Active, &TaskKind::WorkflowBackoff)
-            && let Some(outcome) = orphan::release(&self.deps, shard, task).await
+            && let Some(outcome) = Box::pin(orphan::release(&self.deps, shard, task)).await
         {
             return outcome;
         }
         match (mode, &task.task.kind) {
             (ExecutionMode::Active, TaskKind::Callback { id, attempt }) => {
-                callback::invoke(&self.deps, shard, task, id, *attempt).await
+                Box::pin(callback::invoke(&self.deps, shard, task, id, *attempt)).await
             }
             (
                 ExecutionMode::Active,
                 TaskKind::NexusCall {
                     scheduled_event_id, ..
                 },
-            ) => nexus::call(&self.deps, shard, task, *scheduled_event_id).await,
+            ) => Box::pin(nexus::call(&self.deps, shard, task, *scheduled_event_id)).await,
             (ExecutionMode::Active, kind) => {
                 let fire = Fire {
                     task: kind.clone(),

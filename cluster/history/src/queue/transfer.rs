@@ -35,17 +35,22 @@ pub struct Transfer(pub Arc<ExecutorDeps>, pub CompletionMeters);
 #[async_trait]
 impl Executor for Transfer {
     async fn execute(&self, shard: &Shard, task: &QueuedTask, mode: ExecutionMode) -> Outcome {
+        // Rare tasks are boxed, here and in `act`: this future is allocated and copied for every task.
         let outcome = match (&task.task.kind, mode) {
-            (TaskKind::DeleteExecution, _) => delete::requested(&self.0, shard, task, mode).await,
+            (TaskKind::DeleteExecution, _) => {
+                Box::pin(delete::requested(&self.0, shard, task, mode)).await
+            }
             (TaskKind::Close, ExecutionMode::Standby) => {
-                match close::look(shard, &task.run).await {
-                    Ok(Some(closed)) => verify_close(&self.0.history, &closed).await,
-                    Ok(None) => Outcome::Done,
-                    Err(outcome) => outcome,
-                }
+                Box::pin(self.verify_close(shard, task)).await
             }
             (TaskKind::StartChild { initiated_event_id }, ExecutionMode::Standby) => {
-                verify_child(&self.0.history, shard, task, *initiated_event_id).await
+                Box::pin(verify_child(
+                    &self.0.history,
+                    shard,
+                    task,
+                    *initiated_event_id,
+                ))
+                .await
             }
             (_, ExecutionMode::Standby) => verify(shard, task).await,
             (_, ExecutionMode::Active) => self.act(shard, task).await,
@@ -63,6 +68,14 @@ impl Executor for Transfer {
 }
 
 impl Transfer {
+    async fn verify_close(&self, shard: &Shard, task: &QueuedTask) -> Outcome {
+        match close::look(shard, &task.run).await {
+            Ok(Some(closed)) => verify_close(&self.0.history, &closed).await,
+            Ok(None) => Outcome::Done,
+            Err(outcome) => outcome,
+        }
+    }
+
     async fn act(&self, shard: &Shard, task: &QueuedTask) -> Outcome {
         let deps = &*self.0;
         match task.task.kind {
@@ -71,18 +84,32 @@ impl Transfer {
                 scheduled_event_id, ..
             } => activity::dispatch(deps, shard, task, scheduled_event_id).await,
             TaskKind::StartChild { initiated_event_id } => {
-                start_child::start(deps, shard, task, initiated_event_id).await
+                Box::pin(start_child::start(deps, shard, task, initiated_event_id)).await
             }
             TaskKind::SignalExternal { initiated_event_id } => {
-                signal_external::signal(deps, shard, task, initiated_event_id).await
+                Box::pin(signal_external::signal(
+                    deps,
+                    shard,
+                    task,
+                    initiated_event_id,
+                ))
+                .await
             }
             TaskKind::CancelExternal { initiated_event_id } => {
-                cancel_external::cancel(deps, shard, task, initiated_event_id).await
+                Box::pin(cancel_external::cancel(
+                    deps,
+                    shard,
+                    task,
+                    initiated_event_id,
+                ))
+                .await
             }
             TaskKind::ScheduleActions { event_id } => {
-                schedule::act(deps, shard, task, event_id).await
+                Box::pin(schedule::act(deps, shard, task, event_id)).await
             }
-            TaskKind::BatchStep { event_id } => batch::act(deps, shard, task, event_id).await,
+            TaskKind::BatchStep { event_id } => {
+                Box::pin(batch::act(deps, shard, task, event_id)).await
+            }
             TaskKind::Close => close::execute(deps, &self.1, shard, &task.run).await,
             ref kind => Outcome::PermanentFailure(format!("not a transfer task: {kind:?}")),
         }

@@ -143,7 +143,7 @@ impl UpdateWithStart<'_> {
                 Some(Err(refused)) => return Ok(Err(refused)),
                 None => {
                     params.update = Some(self.update.clone());
-                    decide(txn, params).await?
+                    decide(txn, Box::new(params)).await?
                 }
             };
             let run = RunKey {

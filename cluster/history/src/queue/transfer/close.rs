@@ -109,6 +109,10 @@ impl Closed {
         })
     }
 
+    fn concerns_others(&self) -> bool {
+        self.parent.is_some() || !self.children.is_empty() || self.scheduled_by.is_some()
+    }
+
     fn goes_on(&self) -> bool {
         self.status == WorkflowExecutionStatus::ContinuedAsNew
             || !self.new_run_id.is_empty()
@@ -138,7 +142,7 @@ async fn with_close_event(
     mut closed: Closed,
 ) -> Result<Option<Closed>, Outcome> {
     let (batch, id) = closed.close_event_ids;
-    if closed.parent.is_none() && closed.children.is_empty() && closed.scheduled_by.is_none() {
+    if !closed.concerns_others() {
         return Ok(None);
     }
     if closed.may_have_lost && Box::pin(displaced::is_superseded(shard, run)).await? {
@@ -211,7 +215,10 @@ pub async fn execute(
         Err(outcome) => return outcome,
     };
     let status = closed.is_workflow.then_some(closed.status);
-    let outcome = notify_all(deps, shard, run, closed).await;
+    let outcome = match closed.concerns_others() {
+        true => Box::pin(notify_all(deps, shard, run, closed)).await,
+        false => Outcome::Done,
+    };
     if let (Outcome::Done, Some(status)) = (&outcome, status)
         && let Some(namespace) = deps.registry.by_id(&run.namespace_id)
     {
