@@ -3,91 +3,17 @@
 //! rolls the transaction back and fails the statement, so that COMMIT is never reached. Which fence or guard
 //! it was is read afterwards, with the writing connection still held.
 
+mod statements;
+
 use proto_ids::{RunKey, ShardId};
 use schema_store::{
     CommitError,
     execution::{CommitBatch, Expected, LANE_COMMITS_KEPT, RowWrite, RunUpdate, ShardProgress},
 };
-use sqlx::SqliteConnection;
+use sqlx::{AssertSqlSafe, SqliteConnection};
 
 use super::{Backend, SQLITE_FULL, SQLITE_IOERR, code, rows::Rows};
 use crate::{place::ancestors_encode, pointers::Pointers, stats::Stats};
-
-/// The text: what every batch does, and what comes seldom. `$1` fences, `$2` guards of runs, `$3` guards of
-/// pointers, then what is written.
-/// (Numbered with `$`: the driver takes the gaps that `?N` leaves for parameters of their own.)
-macro_rules! commit {
-    ($seldom:literal) => {
-        concat!(
-            "BEGIN IMMEDIATE;
-    INSERT INTO broken SELECT 'fence' FROM jsonb_each($1) AS f LEFT JOIN shard AS s ON s.shard_id = f.value->>0
-        WHERE s.range_id IS NOT f.value->>1 LIMIT 1;
-    INSERT INTO broken SELECT 'guard' FROM jsonb_each($2) AS g LEFT JOIN run AS r
-        ON r.shard_id = g.value->>0 AND r.namespace_id = g.value->>1 AND r.workflow_id = g.value->>2
-            AND r.run_id = g.value->>3
-        WHERE r.version IS NOT g.value->>4 LIMIT 1;
-    INSERT INTO broken SELECT 'guard' FROM jsonb_each($3) AS g LEFT JOIN current_run AS c
-        ON c.shard_id = g.value->>0 AND c.namespace_id = g.value->>1 AND c.workflow_id = g.value->>2
-        WHERE c.run_id IS NOT g.value->>3 LIMIT 1;
-    DELETE FROM run_item WHERE (shard_id, namespace_id, workflow_id, run_id) IN
-        (SELECT value->>0, value->>1, value->>2, value->>3 FROM jsonb_each($4));
-    DELETE FROM run WHERE (shard_id, namespace_id, workflow_id, run_id) IN
-        (SELECT value->>0, value->>1, value->>2, value->>3 FROM jsonb_each($5));
-    INSERT INTO run (shard_id, namespace_id, workflow_id, run_id, version, hot, start)
-        SELECT value->>0, value->>1, value->>2, value->>3, value->>4, substr($7, value->>5, value->>6),
-            substr($7, value->>7, value->>8) FROM jsonb_each($6) WHERE true
-        ON CONFLICT DO UPDATE
-            SET version = excluded.version, hot = excluded.hot, start = coalesce(excluded.start, start);
-    DELETE FROM run_item WHERE (shard_id, namespace_id, workflow_id, run_id, kind, id) IN
-        (SELECT value->>0, value->>1, value->>2, value->>3, value->>4, value->>5 FROM jsonb_each($8));
-    INSERT INTO run_item (shard_id, namespace_id, workflow_id, run_id, kind, id, value)
-        SELECT value->>0, value->>1, value->>2, value->>3, value->>4, value->>5,
-            substr($10, value->>6, value->>7) FROM jsonb_each($9) WHERE true
-        ON CONFLICT DO UPDATE SET value = excluded.value;
-    DELETE FROM current_run WHERE (shard_id, namespace_id, workflow_id) IN
-        (SELECT value->>0, value->>1, value->>2 FROM jsonb_each($11));
-    INSERT INTO current_run (shard_id, namespace_id, workflow_id, run_id, request_id, status, last_write_version,
-            start_time, first_run_id)
-        SELECT value->>0, value->>1, value->>2, value->>3, value->>4, value->>5, value->>6, value->>7, value->>8
-            FROM jsonb_each($12) WHERE true
-        ON CONFLICT DO UPDATE SET run_id = excluded.run_id, request_id = excluded.request_id,
-            status = excluded.status, last_write_version = excluded.last_write_version,
-            start_time = excluded.start_time, first_run_id = excluded.first_run_id;
-    INSERT INTO history_branch (shard_id, tree_id, branch_id, ancestors)
-        SELECT value->>0, value->>1, value->>2, substr($14, value->>3, value->>4) FROM jsonb_each($13) WHERE true
-        ON CONFLICT DO UPDATE SET ancestors = excluded.ancestors;
-    INSERT INTO history_node (shard_id, tree_id, branch_id, node_id, next_node_id, data)
-        SELECT value->>0, value->>1, value->>2, value->>3, value->>4, substr($16, value->>5, value->>6)
-            FROM jsonb_each($15) WHERE true
-        ON CONFLICT DO UPDATE SET next_node_id = excluded.next_node_id, data = excluded.data;
-    INSERT INTO outbox (shard_id, last_task_id, first_task_id, data)
-        SELECT value->>0, value->>1, value->>2, substr($18, value->>3, value->>4) FROM jsonb_each($17) WHERE true
-        ON CONFLICT DO UPDATE SET first_task_id = excluded.first_task_id, data = excluded.data;
-    INSERT INTO timer (shard_id, fire_at, task_id, data)
-        SELECT value->>0, value->>1, value->>2, substr($20, value->>3, value->>4) FROM jsonb_each($19) WHERE true
-        ON CONFLICT DO UPDATE SET data = excluded.data;
-    INSERT INTO lane_commit (lane, slot, seq) VALUES ($21, $22, $23)
-        ON CONFLICT DO UPDATE SET seq = excluded.seq;",
-            $seldom,
-            "COMMIT;"
-        )
-    };
-}
-
-const COMMIT: &str = commit!("");
-
-/// With positions and trims. The shards exist: their fences were checked.
-const COMMIT_WITH_PROGRESS: &str = commit!(
-    "INSERT INTO shard (shard_id, range_id, owner, state, acquired_at)
-        SELECT value->>0, 0, '', substr($25, value->>1, value->>2), 0 FROM jsonb_each($24) WHERE true
-        ON CONFLICT DO UPDATE SET state = excluded.state;
-    DELETE FROM outbox WHERE (shard_id, last_task_id) IN
-        (SELECT o.shard_id, o.last_task_id FROM jsonb_each($26) AS p CROSS JOIN outbox AS o
-            WHERE o.shard_id = p.value->>0 AND o.last_task_id <= p.value->>1);
-    DELETE FROM timer WHERE (shard_id, fire_at, task_id) IN
-        (SELECT t.shard_id, t.fire_at, t.task_id FROM jsonb_each($27) AS p CROSS JOIN timer AS t
-            WHERE t.shard_id = p.value->>0 AND (t.fire_at, t.task_id) <= (p.value->>1, p.value->>2));"
-);
 
 const LOST_FENCES: &str = "SELECT f.value->>0 FROM jsonb_each($1) AS f LEFT JOIN shard AS s
     ON s.shard_id = f.value->>0 WHERE s.range_id IS NOT f.value->>1";
@@ -123,18 +49,14 @@ impl Backend {
         if values.all().iter().any(|rows| rows.has_zero) {
             return Err(CommitError::Refused("an ID contains a NUL byte".to_owned()));
         }
+        let transaction = statements::transaction(values.has_rows());
         let [fences, guards, pointer_guards] = [
             &mut values.fences,
             &mut values.guards,
             &mut values.pointer_guards,
         ]
         .map(|rows| std::mem::replace(rows, Rows::new()).finish().0);
-        let statement = if values.states.count == 0 {
-            COMMIT
-        } else {
-            COMMIT_WITH_PROGRESS
-        };
-        let query = sqlx::query(statement)
+        let query = sqlx::query(AssertSqlSafe(transaction))
             .bind(&fences)
             .bind(&guards)
             .bind(&pointer_guards);
@@ -252,6 +174,30 @@ impl Values {
             outbox_trims: Rows::new(),
             timer_trims: Rows::new(),
         }
+    }
+
+    /// In the order of the statements.
+    fn has_rows(&self) -> [bool; statements::KINDS] {
+        [
+            &self.fences,
+            &self.guards,
+            &self.pointer_guards,
+            &self.cleared,
+            &self.deleted,
+            &self.runs,
+            &self.items_deleted,
+            &self.items,
+            &self.pointers_deleted,
+            &self.pointers,
+            &self.branches,
+            &self.nodes,
+            &self.outbox,
+            &self.timers,
+            &self.states,
+            &self.outbox_trims,
+            &self.timer_trims,
+        ]
+        .map(|rows| rows.count != 0)
     }
 
     fn all(&self) -> [&Rows; 8] {
@@ -424,50 +370,4 @@ fn pointer<'a>(rows: &'a mut Rows, update: &RunUpdate) -> &'a mut Rows {
     let row = rows.row().int(i64::from(update.shard.get()));
     row.text(update.key.namespace_id.as_str())
         .text(update.key.workflow_id.as_str())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::{
-        migrate::{SQLITE, Wish},
-        sqlite::database::{Database, Tuning},
-    };
-
-    /// The tables grow without bound: a statement of the commit path that scans one would stall every shard.
-    #[tokio::test]
-    async fn no_statement_scans_a_table() {
-        let folder = tempfile::tempdir().expect("folder");
-        let tuning = Tuning {
-            path: folder.path().join("plan.db"),
-            readers: 1,
-            checkpoint_pages: 1000,
-            cache_kib: 1000,
-        };
-        let database = Database::open(&tuning, &Default::default())
-            .await
-            .expect("open");
-        database
-            .migrate(SQLITE, Wish::Upgrade)
-            .await
-            .expect("migrate");
-        let mut writer = database.writer().await;
-        let statements = COMMIT_WITH_PROGRESS.split(';').map(str::trim);
-        let mut seen = 0;
-        for statement in
-            statements.filter(|text| text.starts_with("INSERT") || text.starts_with("DELETE"))
-        {
-            let explain = sqlx::AssertSqlSafe(format!("EXPLAIN QUERY PLAN {statement}"));
-            let plan = sqlx::query_as(explain).fetch_all(&mut writer.conn);
-            let plan: Vec<(i64, i64, i64, String)> = plan.await.expect(statement);
-            for (.., step) in plan {
-                let is_scan = step.starts_with("SCAN")
-                    && !step.contains("VIRTUAL TABLE")
-                    && step != "SCAN broken";
-                assert!(!is_scan, "{step}: {statement}");
-            }
-            seen += 1;
-        }
-        assert_eq!(seen, 18);
-    }
 }

@@ -50,11 +50,18 @@ impl Rows {
     pub(super) fn text(&mut self, text: &str) -> &mut Self {
         self.comma();
         self.json.push('"');
+        let is_special = |byte: u8| (byte < 0x20) | (byte == b'"') | (byte == b'\\');
+        // Without an early exit, this check is vectorized.
+        let has_special = text
+            .bytes()
+            .fold(false, |found, byte| found | is_special(byte));
+        let searched = if has_special { text } else { "" };
         let mut plain_from = 0;
-        for (index, byte) in text.bytes().enumerate() {
-            if byte >= 0x20 && byte != b'"' && byte != b'\\' {
-                continue;
-            }
+        for (index, byte) in searched
+            .bytes()
+            .enumerate()
+            .filter(|(_, byte)| is_special(*byte))
+        {
             self.has_zero |= byte == 0;
             self.json.push_str(&text[plain_from..index]);
             let _ = write!(self.json, "\\u{byte:04x}");
