@@ -103,6 +103,14 @@ struct Entries {
 /// look at the result) finds them, later readers may load them again.
 const CLOSED_KEPT: usize = 512;
 
+impl Cached {
+    /// Adds a run. Most ids have one, and `push` alone would reserve kilobytes for three more.
+    pub(crate) fn add(&mut self, run: Slot) {
+        self.runs.reserve_exact(1);
+        self.runs.push(run);
+    }
+}
+
 impl Slot {
     fn bytes(&self) -> usize {
         // The struct, its strings and maps; the rest is close to its stored size.
@@ -150,6 +158,18 @@ impl Entry {
     /// Accounts for an entry of a shard that is lost.
     pub(crate) fn forget(&self, host: &Host) {
         Host::recount(&host.cache_bytes, self.bytes.swap(0, Ordering::Relaxed), 0);
+    }
+
+    /// The branches of the runs that are not replicated. A sender may still read the others.
+    fn local_branches(&self) -> Vec<String> {
+        let Ok(cached) = self.cached.try_lock() else {
+            return Vec::new();
+        };
+        let local = cached.runs.iter().filter(|run| run.checksum.is_none());
+        let histories = local.flat_map(|run| &run.mutable_state.versions.histories);
+        histories
+            .map(|history| history.branch.branch_id.to_string())
+            .collect()
     }
 
     pub(crate) fn run_key(&self, run_id: &RunId) -> RunKey {
@@ -205,11 +225,17 @@ impl Cache {
         entries.evict(host, looks);
     }
 
-    /// The entry has no open run any more: the ones closed longest ago go.
-    pub(crate) fn closed(&self, host: &Host, entry: &Arc<Entry>) {
+    /// The entry has no open run any more: the ones closed longest ago go. Returns the ids of their
+    /// branches whose events need not stay cached.
+    pub(crate) fn closed(&self, host: &Host, entry: &Arc<Entry>) -> Vec<String> {
         let mut entries = self.0.lock();
         entries.closed.push_back(Arc::downgrade(entry));
-        entries.evict_closed(host);
+        let evicted = entries.evict_closed(host);
+        drop(entries);
+        evicted
+            .iter()
+            .flat_map(|entry| entry.local_branches())
+            .collect()
     }
 
     /// Forgets everything.
@@ -240,22 +266,23 @@ impl Entries {
         }
     }
 
-    fn evict_closed(&mut self, host: &Host) {
+    fn evict_closed(&mut self, host: &Host) -> Vec<Arc<Entry>> {
+        let mut evicted = Vec::new();
         // One that is still in use gets to the end; a look at two others makes up for it.
         for _ in 0..3 {
             if self.closed.len() <= CLOSED_KEPT {
-                return;
+                break;
             }
-            let Some(next) = self.closed.pop_front() else {
-                return;
-            };
-            let Some(entry) = next.upgrade() else {
+            let entry = self.closed.pop_front().and_then(|next| next.upgrade());
+            let Some(entry) = entry.filter(|entry| entry.closed.load(Ordering::Relaxed)) else {
                 continue;
             };
-            if entry.closed.load(Ordering::Relaxed) && !self.remove_idle(host, &entry) {
-                self.closed.push_back(next);
+            match self.remove_idle(host, &entry) {
+                true => evicted.push(entry),
+                false => self.closed.push_back(Arc::downgrade(&entry)),
             }
         }
+        evicted
     }
 
     /// Removes the entry if it is not in use and no write of it waits.

@@ -236,7 +236,7 @@ impl Txn {
             .cached
             .runs
             .retain(|s| s.mutable_state.key.run_id != run_id);
-        self.locked.cached.runs.push(Slot {
+        self.locked.cached.add(Slot {
             mutable_state: ms,
             row: 0,
             write_behind: None,

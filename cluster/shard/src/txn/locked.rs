@@ -166,7 +166,7 @@ impl Locked {
             }
             ShardError::Corrupt(error.to_string())
         })?;
-        self.cached.runs.push(Slot {
+        self.cached.add(Slot {
             mutable_state: ms,
             row,
             write_behind: None,
@@ -221,7 +221,9 @@ impl Drop for Locked {
         if self.shard.is_lost() {
             self.entry.forget(host);
         } else if self.entry.account(host, &self.cached) {
-            self.shard.0.cache.closed(host, &self.entry);
+            for branch_id in self.shard.0.cache.closed(host, &self.entry) {
+                self.shard.0.event_cache.forget(host, &branch_id);
+            }
         }
     }
 }

@@ -117,6 +117,10 @@ impl EventCache {
         if let Some(branch) = self.by_id.remove(branch_id) {
             self.bytes -= branch.bytes;
         }
+        // Eviction also drops forgotten ids, but it runs only while the cache is full.
+        if 2 * self.by_id.len() + 64 < self.clock.len() {
+            self.clock.retain(|id| self.by_id.contains_key(id));
+        }
     }
 
     /// Evicts branches while the process holds too many bytes: those that were not used since the last look.
