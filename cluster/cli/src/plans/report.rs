@@ -29,6 +29,8 @@ pub(super) struct PlanRecord {
     start_time: Option<String>,
     end_time: Option<String>,
     elapsed_ms: Option<u64>,
+    /// Set while the plan waits between two waves.
+    next_wave_time: Option<String>,
     wave: u32,
     waves: u32,
     total: u32,
@@ -77,6 +79,7 @@ impl From<Plan> for PlanRecord {
             start_time: output::moment(plan.start_time.as_ref()),
             end_time: output::moment(plan.end_time.as_ref()),
             elapsed_ms: elapsed.map(|elapsed| elapsed.as_millis() as u64),
+            next_wave_time: output::moment(plan.next_wave_time.as_ref()),
             wave: plan.wave,
             waves: counts.waves,
             total: counts.total,
@@ -169,6 +172,9 @@ impl PlanRecord {
             "{}  plan {name}: {totals}",
             self.state.to_uppercase()
         ));
+        if let ("running", Some(time)) = (self.state.as_str(), &self.next_wave_time) {
+            lines.push(format!("the next wave starts at {time}"));
+        }
         match self.state.as_str() {
             "running" => lines.push(format!(
                 "wave {} of {}; follow it with `meridian plan status {name} --wait`",
@@ -187,8 +193,7 @@ impl PlanRecord {
         }
         if forced != 0 {
             lines.push(
-                "forced failovers can lose writes; see `meridian ledger show` for each namespace"
-                    .into(),
+                "forced failovers can lose writes; see `meridian ledger show -n NAMESPACE`".into(),
             );
         }
         lines

@@ -117,7 +117,7 @@ async fn run(context: MoveContext, request: StartOperationRequest, journal: Jour
         true => gather::with_comparison(&context).await,
         false => gather::without_comparison(&context).await,
     };
-    if is_forced && context.is_for_plan && evidence.source.probe.is_ok() {
+    if is_forced && context.is_for_plan && !evidence.source.is_down() {
         let detail = format!("{active} responds again, so the plan does not force the failover");
         return Conclusion(Outcome::Refused, detail);
     }

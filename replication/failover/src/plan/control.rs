@@ -173,6 +173,13 @@ fn apply(
             start(plan, actor);
         }
         (Resume, Paused) => {
+            if plan.undoes.is_empty() {
+                let failed = plan
+                    .steps
+                    .iter_mut()
+                    .filter(|step| step.state() == PlanStepState::Failed);
+                failed.for_each(|step| record_source(deps, step));
+            }
             plan.steps
                 .iter_mut()
                 .for_each(|step| reopen(step, request.skip_failed));
@@ -212,12 +219,14 @@ fn start(plan: &mut Plan, actor: &Actor) {
     }
 }
 
-/// A plan may be created long before it runs, and its namespaces may move in between.
+/// A namespace may move before the operator runs or retries its step. In the target, the step needs
+/// no version, and keeps the source for an undo.
 fn record_source(deps: &FailoverDeps, step: &mut PlanStep) {
     if let Some(namespace) = deps
         .services()
         .registry
         .by_id(&NamespaceId::new(&step.namespace_id))
+        && namespace.active_cluster.as_str() != step.target_cluster
     {
         step.source_cluster = namespace.active_cluster.to_string();
         step.source_version = namespace.failover_version.get();
@@ -274,7 +283,15 @@ async fn undo(deps: &FailoverDeps, plan: &Plan, actor: &Actor) -> Result<Plan, F
     (reverse.undoes, reverse.start_time) = (plan.name.clone(), reverse.create_time);
     start(&mut reverse, actor);
     deps.plans.activate(&reverse.name, deps.now()).await?;
-    Ok(deps.plans.insert(reverse).await?)
+    let name = deps.plans.insert(reverse).await?.name;
+    // A repeated undo retries the steps that failed.
+    let resume = UpdatePlanRequest {
+        action: PlanAction::Resume.into(),
+        ..Default::default()
+    };
+    deps.plans
+        .update(&name, |plan| apply(deps, plan, &resume, actor))
+        .await
 }
 
 /// Returns the failover version that the step wrote. Its operation may have taken effect after the

@@ -34,6 +34,8 @@ const BACKOFFS: [Duration; 3] = [
 /// After this silence, an operation of an earlier coordinator is no longer awaited.
 const SILENCE_MAX: Duration = Duration::from_secs(4);
 const PROBE_AGE_MAX: Duration = Duration::from_secs(1);
+/// A cluster counts as down only if two probes, this far apart, find it so.
+const OUTAGE_MIN: Duration = Duration::from_secs(2);
 const DETAIL_BYTES_MAX: usize = 400;
 
 /// The state of a step's active cluster.
@@ -56,6 +58,7 @@ pub(super) struct StepRunner {
     actor: Actor,
     /// False if the plan was stopped, and only the outcome of earlier operations is wanted.
     may_start: bool,
+    is_undo: bool,
     step: PlanStep,
 }
 
@@ -67,7 +70,7 @@ enum Attempt {
     Superseded,
 }
 
-/// Whether an operation of the step has made its target active.
+/// Whether the target is active after an operation of the step that may have caused that.
 pub(super) fn has_moved(step: &PlanStep, namespace: &Namespace) -> bool {
     !step.operation_id.is_empty() && namespace.active_cluster.as_str() == step.target_cluster
 }
@@ -89,6 +92,7 @@ impl StepRunner {
                 why,
                 ..Default::default()
             },
+            is_undo: !plan.undoes.is_empty(),
             may_start: plan.state() == PlanState::Running,
             step,
         }
@@ -187,7 +191,10 @@ impl StepRunner {
             let detail = format!(
                 "another failover made {active} active with version {version}, and the plan expects version {expected}"
             );
-            (PlanStepState::Skipped, detail)
+            match self.is_undo {
+                true => (PlanStepState::Skipped, detail),
+                false => (PlanStepState::Failed, detail),
+            }
         } else if !self.may_start {
             (PlanStepState::Pending, String::new())
         } else {
@@ -218,7 +225,7 @@ impl StepRunner {
                 ..switchover
             }),
             Source::Down => Err(format!(
-                "{} does not respond. Resume the plan when it is back, or create a plan with --force-if-down",
+                "{} does not respond, or cannot read its database. Resume the plan when it is back, or create a plan with --force-if-down",
                 step.source_cluster
             )),
             Source::TooOld => Err(format!(
@@ -244,6 +251,14 @@ impl StepRunner {
                 break operation;
             }
         };
+        // Such an operation changed nothing, even if another plan has moved the namespace meanwhile.
+        if matches!(
+            operation.outcome(),
+            Outcome::Refused | Outcome::RolledBack | Outcome::LossUnknown
+        ) {
+            self.step.attempts += 1;
+            return Ok(Attempt::Failed(operation.detail));
+        }
         let namespace = self.namespace().await?;
         let step = &mut self.step;
         step.operation_id = id.to_owned();
@@ -310,15 +325,25 @@ impl Probes {
         {
             return *source;
         }
-        let source = match gather::probe(context, context.source()).await {
-            Ok(probe)
-                if context.is_here(context.source())
-                    || peer::has_service(probe.release.as_ref()) =>
-            {
-                Source::Up
-            }
-            Ok(_) => Source::TooOld,
-            Err(_) => Source::Down,
+        let was_down = known
+            .get(context.source())
+            .is_some_and(|(_, source)| *source == Source::Down);
+        let mut side = Box::pin(gather::source(context)).await;
+        if side.is_down() && !was_down {
+            sleep(OUTAGE_MIN).await;
+            side = Box::pin(gather::source(context)).await;
+        }
+        let release = side
+            .probe
+            .as_ref()
+            .ok()
+            .and_then(|probe| probe.release.as_ref());
+        let source = if side.is_down() {
+            Source::Down
+        } else if context.is_here(context.source()) || peer::has_service(release) {
+            Source::Up
+        } else {
+            Source::TooOld
         };
         known.insert(context.source().clone(), (Instant::now(), source));
         source

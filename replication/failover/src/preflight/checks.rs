@@ -9,13 +9,16 @@ use proto_messages::{
     time,
 };
 
-use super::{evidence::Evidence, finding::Finding};
+use super::{
+    evidence::{Evidence, TARGET_DATABASE},
+    finding::Finding,
+};
 
 mod deployment;
 mod replication;
 
 pub(super) use deployment::{TASK_DLQ, WORKERS};
-pub(super) use replication::{REPLICATION_DLQ, TARGET_DATABASE};
+pub(super) use replication::REPLICATION_DLQ;
 
 const RUNS: &str = "runs";
 

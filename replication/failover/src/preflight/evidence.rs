@@ -4,9 +4,12 @@ use std::time::Duration;
 
 use proto_ids::{ClusterName, NamespaceName, Release, Timestamp};
 use proto_messages::meridian::failover::v1::{ClusterFacts, LossForecast};
-use tonic::Status;
+use tonic::{Code, Status};
 
 use super::finding::Finding;
+
+/// The check, and the key of the error, for a cluster that cannot read its database.
+pub(super) const TARGET_DATABASE: &str = "target-database";
 
 pub(crate) struct Evidence {
     pub namespace: NamespaceName,
@@ -43,6 +46,14 @@ pub(crate) struct Streams {
 }
 
 impl Side {
+    /// Whether the cluster does not respond, or cannot read its database.
+    pub fn is_down(&self) -> bool {
+        match &self.facts {
+            Ok(facts) => facts.errors.contains_key(TARGET_DATABASE),
+            Err(error) => self.probe.is_err() || error.code() == Code::Unavailable,
+        }
+    }
+
     /// Returns the facts, or the result of `check` if the facts that it needs are missing.
     pub fn facts_for(&self, check: &str) -> Result<&ClusterFacts, Finding> {
         let facts = self

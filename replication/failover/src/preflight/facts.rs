@@ -8,7 +8,10 @@ use proto_messages::{meridian::failover::v1::ClusterFacts, time};
 use replication_peer::dlq::NAMESPACE_DEAD_LETTERS;
 use schema_store::StoreError;
 
-use super::checks::{REPLICATION_DLQ, TARGET_DATABASE, TASK_DLQ, WORKERS};
+use super::{
+    checks::{REPLICATION_DLQ, TASK_DLQ, WORKERS},
+    evidence::TARGET_DATABASE,
+};
 use crate::{context::FailoverDeps, records::fingerprint};
 
 /// The dead-letter queues of namespace messages, and of transfer, timer and visibility tasks.

@@ -93,7 +93,17 @@ pub(crate) async fn without_comparison(context: &MoveContext) -> Evidence {
     }
 }
 
-pub(crate) async fn probe(context: &MoveContext, cluster: &ClusterName) -> Result<Probe, Status> {
+/// Collects only the active cluster's part.
+pub(crate) async fn source(context: &MoveContext) -> Side {
+    side(
+        context,
+        context.source(),
+        probe(context, context.source()).await,
+    )
+    .await
+}
+
+async fn probe(context: &MoveContext, cluster: &ClusterName) -> Result<Probe, Status> {
     let own = context.deps.cluster();
     if context.is_here(cluster) {
         return Ok(Probe {

@@ -202,3 +202,50 @@ async fn a_dead_source_pauses_a_plan_unless_it_may_force() {
     assert_eq!(roles(&east), ["east 2"; 4]);
     stop([east]).await;
 }
+
+#[tokio::test]
+async fn overlapping_plans_each_claim_only_their_own_moves() {
+    let (west, east, _folders) = fleet().await;
+    for name in ["p", "q"] {
+        plan(
+            &east,
+            0,
+            &format!("create {name} --to east --all --max-pause 25s"),
+        )
+        .await;
+    }
+    let (p, q) = tokio::join!(plan(&east, 0, "run p"), plan(&east, 0, "run q"));
+    let moved = |plan: &Value| plan["moved"].as_u64().unwrap();
+    assert_eq!(moved(&p) + moved(&q), 4, "{p:#}\n{q:#}");
+    assert_eq!(plan(&east, 0, "undo q").await["total"], moved(&q));
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn a_namespace_that_another_failover_left_in_the_source_pauses_the_plan() {
+    let (west, east, _folders) = fleet().await;
+    plan(
+        &east,
+        0,
+        "create p --to east --all --wave-size 3 --wait-between-waves 2s --max-pause 25s",
+    )
+    .await;
+    plan(&east, 0, "run p --no-wait").await;
+    plan(&east, 0, "pause p").await;
+    operate(
+        &west,
+        "namespace switchover -n orders --to east --max-pause 25s",
+    )
+    .await;
+    operate(
+        &east,
+        "namespace switchover -n orders --to west --max-pause 25s",
+    )
+    .await;
+    assert_eq!(
+        steps(&plan(&east, 1, "resume p").await)[3],
+        "2 orders failed"
+    );
+    assert_eq!(plan(&east, 0, "resume p").await["moved"], 4);
+    stop([west, east]).await;
+}

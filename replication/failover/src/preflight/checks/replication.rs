@@ -5,14 +5,13 @@ use replication_verify::completeness;
 
 use crate::{
     preflight::{
-        evidence::{Evidence, Side, Streams},
+        evidence::{Evidence, Side, Streams, TARGET_DATABASE},
         finding::Finding,
     },
     switchover::forecast::LAG_MAX,
 };
 
 pub(crate) const REPLICATION_DLQ: &str = "replication-dlq";
-pub(crate) const TARGET_DATABASE: &str = "target-database";
 
 const RESTORE_RUNBOOK: &str = "Follow docs/runbooks/restored-database.md";
 
