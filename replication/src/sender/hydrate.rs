@@ -32,7 +32,7 @@ use replication_peer::wire::{self, Checkpoint, state};
 use super::source::SourceError;
 
 /// Batches one row may stand for.
-const BATCHES_MAX: usize = 100;
+pub(super) const BATCHES_MAX: usize = 100;
 
 /// Bytes of one task, with room for what is around it on the way.
 const MESSAGE_BYTES_MAX: usize = INTERNAL_MESSAGE_BYTES_MAX - (64 << 10);

@@ -7,6 +7,8 @@ use cluster_core::TaskKind;
 use cluster_shard::QueuedTask;
 use proto_ids::maps::HashMap;
 
+use super::hydrate::BATCHES_MAX;
+
 /// Rows in one task.
 const ROWS_MAX: usize = 16;
 
@@ -48,11 +50,18 @@ fn joined(earlier: &QueuedTask, later: &QueuedTask) -> Option<TaskKind> {
         return None;
     };
     let mut both = later.task.kind.clone();
-    let TaskKind::ReplicateHistory { first_event_id, .. } = &mut both else {
+    let TaskKind::ReplicateHistory {
+        first_event_id,
+        next_event_id,
+        ..
+    } = &mut both
+    else {
         return None;
     };
     let follows = std::mem::replace(first_event_id, first) == between;
-    (follows && earlier.run == later.run && earlier.task.version == later.task.version)
+    // A row that was held during a pause can already stand for many batches, each of one event or more.
+    let fits = next_event_id.get() - first.get() <= BATCHES_MAX as i64;
+    (follows && fits && earlier.run == later.run && earlier.task.version == later.task.version)
         .then_some(both)
 }
 
@@ -113,5 +122,11 @@ mod tests {
             merged(&[("a1", 1, 1, 3), ("a2", 1, 3, 4), ("a1", 1, 3, 4)]).len(),
             3
         );
+    }
+
+    #[test]
+    fn a_merged_task_has_no_more_events_than_one_read_returns_batches() {
+        let rows = [("a", 1, 1, 61), ("a", 1, 61, 101), ("a", 1, 101, 103)];
+        assert_eq!(merged(&rows), [(0, 1, 101), (2, 101, 103)]);
     }
 }
