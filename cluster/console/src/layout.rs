@@ -161,6 +161,9 @@ pub(crate) fn error_page(status: &Status) -> Page {
             (icon)
             h1 { (title) }
             p { (widgets::sentence(&widgets::cause(status))) }
+            @if status.code() == Code::Unavailable {
+                p { "If this cluster or its database is down, open the console of another cluster." }
+            }
             a.button href=(ROOT) { "Go to the overview" }
         } }
     };

@@ -25,6 +25,9 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(90);
 /// How long it waits between attempts.
 pub(super) const BETWEEN: Duration = Duration::from_millis(100);
 
+/// All clients of a live drill together retry at most this often, so that they do not worsen an overload.
+const LIVE_RETRY_INTERVAL: Duration = Duration::from_millis(40);
+
 /// The signal that ends long-lived workflows.
 pub(crate) const FINISH: &str = "finish";
 
@@ -48,6 +51,7 @@ pub(crate) struct Traffic {
     pub(super) kinds: Vec<Kind>,
     heartbeats: bool,
     all_rpcs: bool,
+    live_retries: tokio::sync::Mutex<()>,
     /// How many schedules each client has.
     pub(super) schedules: u32,
 }
@@ -97,6 +101,7 @@ impl Traffic {
                 false => load.mix.clone(),
             },
             heartbeats: load.heartbeats,
+            live_retries: Default::default(),
             all_rpcs: load.all_rpcs,
             schedules: load.schedules,
         }
@@ -289,6 +294,10 @@ impl Traffic {
                     at = self.elsewhere(home, at);
                 }
                 ended => return ended,
+            }
+            if self.sides[home].is_live {
+                let _turn = self.live_retries.lock().await;
+                tokio::time::sleep(LIVE_RETRY_INTERVAL).await;
             }
             tokio::time::sleep(BETWEEN).await;
         }
