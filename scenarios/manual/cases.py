@@ -89,6 +89,8 @@ def forced_failover(page: Page, pair: Pair) -> None:
     west.wait_until_replicated()
     bounded = ("namespace", "failover", "--to", "east", "--dry-run", "--accept-loss-window", "1h")
     wait_for("east has a watermark", lambda: east.command(*bounded).returncode == 0)
+    west.cli("namespace", "register", "--namespace", "billing", "--clusters", "west,east")
+    wait_for("billing has a watermark", lambda: east.command(*bounded, "--namespace", "billing").returncode == 0)
     pair.kill(east)
     west.start_order("unreplicated")
     pair.kill(west)
@@ -107,6 +109,11 @@ def forced_failover(page: Page, pair: Pair) -> None:
     east.pay("replicated")
     east.wait_until_completed("replicated")
     require(not east.has_order("unreplicated"), "east has a workflow that was never replicated")
+
+    page.run("Fail over every namespace")
+    steps = east.cli("plan", "status", "west-down")["steps"]
+    require([(s["namespace"], s["forced"]) for s in steps] == [("billing", True)], f"the plan's steps are {steps}")
+    east.cli("namespace", "update", "--namespace", "billing", "--clusters", "east")
 
     page.run("If west never returns")
     require(east.namespace()["clusters"] == ["east"], "west is still in the namespace")
