@@ -33,7 +33,9 @@ pub use context::{PullStatus, PullerDeps};
 pub use dead_letters::RETRY_EVERY;
 pub(crate) use dead_letters::was_denied;
 pub use lanes::{Lanes, Mode};
-pub use settings::{APPLY_AT_ONCE, APPLY_ATTEMPTS_MAX, APPLY_TIMEOUT, LIFETIME, OUTSTANDING_MAX};
+pub use settings::{
+    APPLY_AT_ONCE, APPLY_ATTEMPTS_MAX, APPLY_TIMEOUT, COMPRESSION, LIFETIME, OUTSTANDING_MAX,
+};
 
 use reconnects::Reconnects;
 

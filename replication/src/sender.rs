@@ -27,6 +27,7 @@ use crate::metrics::Sending;
 
 mod acks;
 mod aside;
+mod batch;
 mod behind;
 pub(crate) mod by_state;
 mod held;
@@ -45,8 +46,8 @@ pub(crate) use held::HeldTask;
 pub use held::HeldTasks;
 pub use peer::{Inbound, Outbound, Peer};
 pub use settings::{
-    ACK_EVERY, BY_STATE, IDLE_MESSAGE_EVERY, LOW_TASKS_PER_SECOND, MULTIPLE_BATCHES, STUCK_AFTER,
-    TASKS_PER_SECOND, TIERED,
+    ACK_EVERY, BATCH_INTERVAL, BY_STATE, IDLE_MESSAGE_EVERY, LOW_TASKS_PER_SECOND,
+    MULTIPLE_BATCHES, STUCK_AFTER, TASKS_PER_SECOND, TIERED,
 };
 pub use shard::ShardSource;
 pub use source::{ReaderId, SourceError, TaskSource};
@@ -67,6 +68,7 @@ struct SenderInner {
     clusters: Clusters,
     meters: Sending,
     tasks: Tasks,
+    batch_timer: Arc<batch::BatchTimer>,
     open: Mutex<HashMap<StreamKey, Open>>,
 }
 
@@ -99,6 +101,7 @@ impl Senders {
             clusters,
             meters: Sending::new(metrics),
             tasks: tasks.child("replication-senders"),
+            batch_timer: Arc::default(),
             open: Mutex::default(),
         }))
     }
@@ -122,6 +125,7 @@ impl Senders {
             settings: self.0.settings.clone(),
             clusters: self.0.clusters.clone(),
             meters: self.0.meters.clone(),
+            batch_timer: self.0.batch_timer.clone(),
             lanes: lane::Lane::all(&self.0.settings),
         };
         let name = format!("send-{}-{}", key.server.shard, key.client.cluster);

@@ -85,7 +85,10 @@ impl ReplicationClient {
         match self.0.admin.find(&self.of_shard(shard.get())?)? {
             Target::Local(service) => service.stream_workflow_replication_messages(request).await,
             Target::Remote(channel) => {
-                let (metadata, extensions, inbound) = request.into_parts();
+                let (mut metadata, extensions, inbound) = request.into_parts();
+                // Compression is negotiated for each hop.
+                metadata.remove("grpc-accept-encoding");
+                metadata.remove("grpc-encoding");
                 // An inbound error ends the stream; the peer sees the stream end and opens another.
                 let inbound = futures::StreamExt::filter_map(inbound, |m| async { m.ok() });
                 let request = Request::from_parts(metadata, extensions, inbound);

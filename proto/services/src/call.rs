@@ -10,8 +10,13 @@ use bytes::{Buf, BufMut, Bytes};
 use proto_messages::{DecodeError, Wire};
 use tonic::{
     Status,
-    codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder},
+    codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder},
 };
+
+/// Each unary call allocates a buffer. Most messages need far less than tonic's 8 kB.
+fn unary_buffer() -> BufferSettings {
+    BufferSettings::new(1_024, 32 * 1_024)
+}
 
 /// Messages that are bytes already.
 #[derive(Clone, Copy, Debug, Default)]
@@ -40,6 +45,10 @@ impl Encoder for Raw {
         to.put(item);
         Ok(())
     }
+
+    fn buffer_settings(&self) -> BufferSettings {
+        unary_buffer()
+    }
 }
 
 impl Decoder for Raw {
@@ -49,6 +58,10 @@ impl Decoder for Raw {
     fn decode(&mut self, from: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
         // A slice of what was received, not a copy.
         Ok(Some(from.copy_to_bytes(from.remaining())))
+    }
+
+    fn buffer_settings(&self) -> BufferSettings {
+        unary_buffer()
     }
 }
 

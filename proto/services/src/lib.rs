@@ -22,6 +22,7 @@ include!(concat!(env!("OUT_DIR"), "/services.rs"));
 pub async fn stream_encoded_replication_messages(
     channel: tonic::transport::Channel,
     bytes_max: usize,
+    accept_gzip: bool,
     request: tonic::Request<
         impl futures_core::Stream<
             Item = proto_messages::temporal::server::api::adminservice::v1::StreamWorkflowReplicationMessagesRequest,
@@ -37,5 +38,8 @@ pub async fn stream_encoded_replication_messages(
     let path =
         "/temporal.server.api.adminservice.v1.AdminService/StreamWorkflowReplicationMessages";
     let mut caller = call::client::Caller::new(channel).max_decoding_message_size(bytes_max);
+    if accept_gzip {
+        caller = caller.accept_compressed(tonic::codec::CompressionEncoding::Gzip);
+    }
     caller.streaming(path, request).await
 }

@@ -34,7 +34,7 @@ use super::{
     Lanes,
     applying::Applying,
     received,
-    settings::{LIFETIME, OUTSTANDING_MAX},
+    settings::{COMPRESSION, LIFETIME, OUTSTANDING_MAX},
     stream::{Ended, PullStream, Waiting},
 };
 use crate::{sender, watermark::Reception};
@@ -76,8 +76,9 @@ impl PullStream {
         add_version_headers(&mut request);
         add_store(&mut request, self.deps.remotes.clusters());
         self.last_task.lock().to_headers(request.metadata_mut());
-        let opened =
-            stream_encoded_replication_messages(channel, INTERNAL_MESSAGE_BYTES_MAX, request);
+        let accept_gzip = self.deps.settings.get(&COMPRESSION);
+        let bytes_max = INTERNAL_MESSAGE_BYTES_MAX;
+        let opened = stream_encoded_replication_messages(channel, bytes_max, accept_gzip, request);
         let (headers, messages, _) = opened.await?.into_parts();
         // An old copy may write a second history under a version of the first. Asked only now, so that it is about who answered.
         let admitted = Box::pin(tally::check_together(&self.deps.remotes, &self.cluster));
@@ -93,7 +94,7 @@ impl PullStream {
         tokio::select! {
             biased;
             doubt = rejected => Err(Status::from(doubt).into()),
-            ended = Connection::new(self, acks).work(messages) => ended,
+            ended = Connection::new(self, acks).work(messages, accept_gzip) => ended,
         }
     }
 }
@@ -116,6 +117,7 @@ impl<'a> Connection<'a> {
     pub async fn work(
         mut self,
         mut messages: tonic::Streaming<EncodedReplicationResponse>,
+        accepts_gzip: bool,
     ) -> Result<std::convert::Infallible, Ended> {
         let settings = &self.stream.deps.settings;
         let mut tick = tokio::time::interval(settings.get(&sender::ACK_EVERY));
@@ -134,6 +136,10 @@ impl<'a> Connection<'a> {
             tokio::select! {
                 biased;
                 _ = tick.tick() => {
+                    // Compression is negotiated when a stream opens.
+                    if settings.get(&COMPRESSION) != accepts_gzip {
+                        return Err(Box::pin(self.recycle(messages)).await);
+                    }
                     self.ack()?;
                     if self.applying.len() == 0 {
                         tick.reset_after(tick.period() * IDLE_ACK_PERIODS);

@@ -39,3 +39,10 @@ pub static LIFETIME: Key<Duration> = Key::new(
     Duration::ZERO,
     "Age at which a replication stream is closed gracefully and reopened, so that proxies can drain. 0 means never.",
 ).if_not_positive(Duration::ZERO);
+
+/// Whether the receiver accepts compressed messages.
+pub static COMPRESSION: Key<bool> = Key::new(
+    "history.replicationCompression",
+    true,
+    "Whether this cluster accepts gzip on the replication streams that it opens. A change reopens them within seconds.",
+);

@@ -54,7 +54,7 @@ pub(super) enum Ended {
     Closed,
     #[error("timed out waiting for a message from the sender")]
     Silent,
-    #[error("the stream reached its maximum lifetime")]
+    #[error("the stream was renewed")]
     Recycled,
     #[error(transparent)]
     LaneError(#[from] super::lanes::LaneError),

@@ -46,6 +46,13 @@ pub static MULTIPLE_BATCHES: Key<bool> = Key::new(
     "Whether consecutive event batches of a run are sent to a Meridian cluster as one task, which it applies in one commit.",
 );
 
+/// How long new tasks may wait for others.
+pub static BATCH_INTERVAL: Key<Duration> = Key::new(
+    "history.replicationBatchInterval",
+    Duration::from_millis(20),
+    "Minimum interval between batches of replication tasks from one host to Meridian clusters. It saves CPU and bytes, and adds up to this much lag under load. 0 sends tasks at once; the maximum is 1s.",
+);
+
 /// Whether state is sent.
 pub static BY_STATE: Key<bool> = Key::new(
     "history.enableTransitionHistory",

@@ -1,7 +1,7 @@
 //! One stream's loops, one for each lane. Acknowledgements are read while messages are sent: neither may wait for the
 //! other, or a slow receiver would look dead.
 
-use std::{sync::Arc, time::Duration};
+use std::{pin::pin, sync::Arc, time::Duration};
 
 use cluster_runtime::{Settings, SharedClock, retry};
 use cluster_shard::{QueuedTask, reader_name};
@@ -27,12 +27,13 @@ use tonic::Status;
 
 use super::{
     ReaderId, SourceError, TaskSource,
+    batch::{Batch, BatchTimer},
     behind::Behind,
     hydrate,
     lane::Lane,
     merge::merge,
     peer::{Inbound, Outbound, Peer},
-    settings::{IDLE_MESSAGE_EVERY, MULTIPLE_BATCHES},
+    settings::{BATCH_INTERVAL, IDLE_MESSAGE_EVERY, MULTIPLE_BATCHES},
 };
 use crate::{metrics::Sending, watermark::Mark};
 
@@ -61,6 +62,7 @@ pub(super) struct SendStream {
     pub settings: Settings,
     pub clusters: Clusters,
     pub meters: Sending,
+    pub batch_timer: Arc<BatchTimer>,
     pub lanes: Vec<Lane>,
 }
 
@@ -223,6 +225,9 @@ impl SendStream {
                     if let Err(error) = grown {
                         return failed(error);
                     }
+                    if !self.peer.is_temporal {
+                        self.batch_timer.wait(self.settings.get(&BATCH_INTERVAL)).await;
+                    }
                     if let Err(end) = self.send_range(&mut sent, self.source.end()).await {
                         return end;
                     }
@@ -270,23 +275,35 @@ impl SendStream {
             (rows, left) = left.split_at(sent.behind.turn(&*self.source, times, most).await);
             // All are made before one is sent: one that is half made may hold the lock of its workflow, and sending waits for the peer.
             let tasks = join_all(rows.iter().map(|row| self.message(row))).await;
+            let mut batch = Batch::default();
             for (row, task) in rows.iter().zip(tasks) {
-                let Some(mut task) = task? else { continue };
+                let mut task = match task {
+                    Ok(Some(task)) => task,
+                    Ok(None) => continue,
+                    Err(end) => return self.flush(sent, &mut batch).await.and(Err(end)),
+                };
                 task.set_priority(sent.lane.priority);
-                sent.lane.turn(&self.settings).await;
-                self.send(
-                    sent,
-                    vec![task],
-                    Mark {
-                        id: row.task_id.next(),
-                        time: row.at,
-                    },
-                )
-                .await?;
+                if self.peer.is_temporal || !batch.has_room_for(&task) {
+                    self.flush(sent, &mut batch).await?;
+                }
+                let mut turn = pin!(sent.lane.turn(&self.settings));
+                if futures::poll!(&mut turn).is_pending() {
+                    self.flush(sent, &mut batch).await?;
+                    turn.await;
+                }
+                batch.push(row, task);
             }
+            self.flush(sent, &mut batch).await?;
         }
         sent.end = next;
         Ok(())
+    }
+
+    async fn flush(&self, sent: &mut Sent<'_>, batch: &mut Batch) -> Result<(), End> {
+        match batch.take() {
+            Some((tasks, high)) => self.send(sent, tasks, high).await,
+            None => Ok(()),
+        }
     }
 
     async fn send_mark(&self, sent: &mut Sent<'_>) -> Result<(), End> {

@@ -8,6 +8,7 @@ use cluster_runtime::{ManualClock, Random};
 use cluster_shard::{AckRefused, QueuedTask, Reader};
 use namespaces::{ClusterInfo, rules::OwnCluster};
 use proto_ids::{RunKey, TaskId, Timestamp};
+use proto_messages::temporal::api::common::v1::DataBlob;
 use proto_messages::temporal::server::api::{
     adminservice::v1::{
         StreamWorkflowReplicationMessagesRequest,
@@ -22,6 +23,8 @@ use tokio::sync::watch;
 use tonic::Status;
 
 use super::*;
+
+mod batches;
 
 struct Queue {
     rows: Mutex<BTreeMap<i64, QueuedTask>>,
@@ -112,6 +115,14 @@ impl TaskSource for Queue {
                 tokio::time::sleep(Duration::from_millis(1)).await;
                 Ok(Some(ReplicationTask::default()))
             }
+            "large" => Ok(Some(ReplicationTask {
+                source_task_id: row.task_id.get(),
+                data: Some(DataBlob {
+                    data: vec![0; 40_000].into(),
+                    ..Default::default()
+                }),
+                ..Default::default()
+            })),
             "stuck" => Err(SourceError::Stuck("no history".to_owned())),
             _ => Ok(Some(ReplicationTask {
                 source_task_id: row.task_id.get(),
@@ -336,14 +347,14 @@ async fn old_rows_yield_to_clients_but_go_faster_than_they_were_written() {
         rows.get_mut(&id).unwrap().at = Timestamp::from_millis(id - 8_000);
     }
     let (mut client, began) = (world.open(1), tokio::time::Instant::now());
-    while client.next().await.0 != [4_100] {}
+    while !client.next().await.0.contains(&4_100) {}
     assert_eq!(
         began.elapsed().as_millis() / 100,
         32,
         "four seconds of rows"
     );
     world.queue.is_busy.send_replace(false);
-    while client.next().await.0 != [8_000] {}
+    while !client.next().await.0.contains(&8_000) {}
     assert_eq!(began.elapsed().as_millis() / 100, 32, "the rest at once");
 
     world.queue.is_busy.send_replace(true);
@@ -360,8 +371,7 @@ async fn a_client_that_comes_back_goes_on_where_it_was() {
     }
     world.queue.acked.lock().insert(READER.to_owned(), 6.into());
     let mut client = world.open(1);
-    assert_eq!(client.next().await, (vec![6], 7));
-    assert_eq!(client.next().await, (vec![8], 9));
+    assert_eq!(client.next().await, (vec![6, 8], 9));
     client
         .ack(SyncReplicationState {
             inclusive_low_watermark: 9,

@@ -43,6 +43,7 @@ use crate::{
 /// A stream, read by hand.
 pub struct Stream {
     messages: Streaming<StreamWorkflowReplicationMessagesResponse>,
+    unread: std::collections::VecDeque<ReplicationTask>,
     _acks: mpsc::Sender<StreamWorkflowReplicationMessagesRequest>,
 }
 
@@ -94,6 +95,7 @@ impl Stream {
         let opened = admin.stream_workflow_replication_messages(request).await;
         Self {
             messages: opened.unwrap().into_inner(),
+            unread: Default::default(),
             _acks: acks,
         }
     }
@@ -108,11 +110,12 @@ impl Stream {
     async fn next_of_any_type(&mut self) -> ReplicationTask {
         let next = async {
             loop {
-                let message = self.messages.message().await.unwrap().unwrap();
-                let Sent::Messages(mut message) = message.attributes.unwrap();
-                if let Some(task) = message.replication_tasks.pop() {
+                if let Some(task) = self.unread.pop_front() {
                     return task;
                 }
+                let message = self.messages.message().await.unwrap().unwrap();
+                let Sent::Messages(message) = message.attributes.unwrap();
+                self.unread.extend(message.replication_tasks);
             }
         };
         let task = tokio::time::timeout(std::time::Duration::from_secs(20), next).await;
@@ -202,14 +205,9 @@ async fn rows_become_tasks_by_what_their_run_is_when_they_are_sent() {
     // Its start is stored, with its row, at the latest with the next event.
     west.signal("wf", RUN, "go").await;
     let mut stream = Stream::open(&world).await;
-    let mut tasks = Vec::new();
     let activity = loop {
-        let message = stream.messages.message().await.unwrap().unwrap();
-        let Sent::Messages(message) = message.attributes.unwrap();
-        tasks.extend(message.replication_tasks);
-        if let Some(Attributes::SyncActivityTaskAttributes(a)) =
-            tasks.last().and_then(|t| t.attributes.clone())
-        {
+        let task = stream.next_of_any_type().await;
+        if let Some(Attributes::SyncActivityTaskAttributes(a)) = task.attributes {
             break a;
         }
     };

@@ -49,6 +49,7 @@ type Message = Result<StreamWorkflowReplicationMessagesResponse, Status>;
 /// One stream as the sender has it.
 struct Opened {
     key: StreamKey,
+    accepts_gzip: bool,
     out: mpsc::Sender<Message>,
     acks: Streaming<StreamWorkflowReplicationMessagesRequest>,
 }
@@ -65,6 +66,7 @@ impl AdminService for Sender {
         let (out, messages) = mpsc::channel(16);
         let opened = Opened {
             key,
+            accepts_gzip: request.metadata().contains_key("grpc-accept-encoding"),
             out,
             acks: request.into_inner(),
         };
@@ -285,6 +287,21 @@ async fn a_broken_stream_is_opened_again_and_repeats_are_applied_again() {
     again.send(vec![task(4, "a")], 5).await;
     again.acked(5).await;
     assert_eq!(*world.applier.order.lock(), [3, 3, 4]);
+}
+
+#[tokio::test]
+async fn turning_compression_off_reopens_the_stream_without_it() {
+    let settings = Settings::new();
+    let mut world = world_with(settings.clone()).await;
+    let mut stream = world.opened.recv().await.unwrap();
+    assert!(stream.accepts_gzip);
+    stream.send(vec![task(3, "a")], 4).await;
+    stream.acked(4).await;
+
+    let off = Settings::of([(replication::puller::COMPRESSION.name(), false)]);
+    settings.publish(off.published());
+    let reopened = tokio::time::timeout(Duration::from_secs(60), world.opened.recv());
+    assert!(!reopened.await.unwrap().unwrap().accepts_gzip);
 }
 
 #[tokio::test]

@@ -133,7 +133,19 @@ impl Client {
         request_id: &str,
         input: &Payloads,
     ) -> Result<String, Status> {
+        self.start_after(None, workflow_id, request_id, input).await
+    }
+
+    /// Starts a workflow whose first task waits for `delay`.
+    pub(crate) async fn start_after(
+        &self,
+        delay: Option<Duration>,
+        workflow_id: &str,
+        request_id: &str,
+        input: &Payloads,
+    ) -> Result<String, Status> {
         let request = StartWorkflowExecutionRequest {
+            workflow_start_delay: delay.map(proto_messages::time::duration_to_proto),
             namespace: self.namespace.clone(),
             workflow_id: workflow_id.to_owned(),
             workflow_type: Some(workflow_type()),

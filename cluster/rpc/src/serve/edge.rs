@@ -19,6 +19,7 @@ use crate::{status::cut, trace};
 
 const TOO_LARGE: &str = "Error, decoded message length too large: found ";
 const TOO_LARGE_UNPACKED: &str = "Error decompressing: size limit, of ";
+const REPLICATION_STREAM: &str = "/StreamWorkflowReplicationMessages";
 
 /// A service behind the edge.
 #[derive(Clone, Debug)]
@@ -44,9 +45,11 @@ where
     }
 
     fn call(&mut self, mut request: http::Request<B>) -> Self::Future {
-        // Answers are packed only for those who pack their requests: most who could unpack are near, and
-        // packing small answers costs more than sending them.
-        if !request.headers().contains_key("grpc-encoding") {
+        // Most clients that accept gzip are nearby, where it costs more than it saves. So responses are
+        // compressed only for compressed requests, and for replication, which crosses regions.
+        if !request.headers().contains_key("grpc-encoding")
+            && !request.uri().path().ends_with(REPLICATION_STREAM)
+        {
             request.headers_mut().remove("grpc-accept-encoding");
         }
         let span = trace::accept(&mut request);

@@ -40,7 +40,7 @@ use tonic::transport::Channel;
 pub const BEING_SERVED: &str = "service_pending_requests";
 /// The clusters, in the order of their failover versions.
 const NAMES: [&str; 3] = ["west", "east", "north"];
-const SHARDS: i32 = 4;
+pub const SHARDS: i32 = 4;
 
 pub struct Cluster {
     pub name: &'static str,

@@ -10,6 +10,7 @@ mod batches;
 mod calls;
 mod cluster;
 mod completion_pages;
+mod compression;
 mod console;
 mod deletion;
 mod failing_over;

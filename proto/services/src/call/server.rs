@@ -8,6 +8,7 @@ pub(crate) use std::{
 };
 
 use futures_core::future::BoxFuture;
+use http::{HeaderMap, HeaderValue};
 use proto_messages::Wire;
 pub(crate) use tonic::{
     Request, Response, Status, Streaming, async_trait,
@@ -17,16 +18,21 @@ pub(crate) use tonic::{
     server::NamedService,
 };
 use tonic::{
-    codec::EnabledCompressionEncodings,
-    server::{Grpc, ServerStreamingService, StreamingService},
+    codec::{CompressionEncoding::Gzip, Decoder, EnabledCompressionEncodings},
+    codegen::tokio_stream::StreamExt,
+    metadata::MetadataValue,
 };
 
-use super::Streamed;
+use super::{Streamed, unreadable_request};
 
 mod budget;
+mod response;
 mod unary;
 
 pub(crate) use unary::unary;
+
+const ENCODING: &str = "grpc-encoding";
+const ACCEPT_ENCODING: &str = "grpc-accept-encoding";
 
 /// The HTTP answer to come.
 pub(crate) type Answer = BoxFuture<'static, Result<http::Response<Body>, Infallible>>;
@@ -42,10 +48,42 @@ pub(crate) struct Limits {
 }
 
 impl Limits {
-    fn grpc<C: tonic::codec::Codec>(self, codec: C) -> Grpc<C> {
-        Grpc::new(codec)
-            .apply_compression_config(self.accept, self.send)
-            .apply_max_message_size_config(self.decoded, None)
+    /// Whether both sides allow a gzip response to the request with these headers.
+    fn may_compress(self, headers: &HeaderMap) -> bool {
+        let accepted = headers.get(ACCEPT_ENCODING);
+        let accepted = accepted.and_then(|all| all.to_str().ok());
+        self.send.is_enabled(Gzip)
+            && accepted.is_some_and(|all| all.split(',').any(|one| one.trim() == "gzip"))
+    }
+
+    /// Returns the request with its body as a stream of messages.
+    fn open<D: Decoder<Error = Status> + Send + 'static>(
+        self,
+        decoder: D,
+        request: http::Request<Body>,
+    ) -> Result<Request<Streaming<D::Item>>, Status> {
+        let encoding = encoding_of(request.headers(), self)?;
+        let open = |body| Streaming::new_request(decoder, body, encoding, self.decoded);
+        Ok(Request::from_http(request.map(open)))
+    }
+}
+
+/// How the request is packed. Of one that is packed otherwise, gRPC wants its sender to be told what would do.
+fn encoding_of(headers: &HeaderMap, limits: Limits) -> Result<Option<CompressionEncoding>, Status> {
+    let unpacks = limits.accept.is_enabled(Gzip);
+    match headers.get(ENCODING).map(HeaderValue::as_bytes) {
+        None | Some(b"identity") => Ok(None),
+        Some(b"gzip") if unpacks => Ok(Some(Gzip)),
+        Some(other) => {
+            let other = String::from_utf8_lossy(other);
+            let mut refusal = Status::unimplemented(format!(
+                "Content is compressed with `{other}` which isn't supported"
+            ));
+            let known =
+                MetadataValue::from_static(if unpacks { "gzip,identity" } else { "identity" });
+            refusal.metadata_mut().insert(ACCEPT_ENCODING, known);
+            Err(refusal)
+        }
     }
 }
 
@@ -64,85 +102,39 @@ pub(crate) fn no_such_method(path: &str) -> Answer {
     Box::pin(ready(Ok(status.into_http())))
 }
 
-/// A handler of one request, used once.
-struct Once<H>(Option<H>);
-
-impl<H> Once<H> {
-    fn new(handler: H) -> Self {
-        Self(Some(handler))
-    }
-
-    fn run<R, A>(&mut self, request: R) -> Called<A>
-    where
-        H: FnOnce(R) -> Called<A>,
-        A: Send + 'static,
-    {
-        match self.0.take() {
-            Some(handler) => handler(request),
-            None => Box::pin(ready(Err(Status::internal(
-                "a request was dispatched twice",
-            )))),
-        }
-    }
-}
-
 /// One message in, many out.
-pub(crate) fn server_streaming<Q, A, H>(
+pub(crate) fn server_streaming<Q: Wire, A: Wire>(
     limits: Limits,
     request: http::Request<Body>,
-    handler: H,
-) -> Answer
-where
-    Q: Wire,
-    A: Wire,
-    H: FnOnce(Request<Q>) -> Called<BoxStream<A>> + Send + 'static,
-{
-    struct Served<H>(Once<H>);
-    impl<Q, A, H> ServerStreamingService<Q> for Served<H>
-    where
-        A: Wire,
-        H: FnOnce(Request<Q>) -> Called<BoxStream<A>>,
-    {
-        type Response = A;
-        type ResponseStream = BoxStream<A>;
-        type Future = Called<BoxStream<A>>;
-
-        fn call(&mut self, request: Request<Q>) -> Self::Future {
-            self.0.run(request)
-        }
-    }
-    Box::pin(async move {
-        let mut grpc = limits.grpc(Streamed::<A, Q>::requests());
-        let served = Served(Once::new(handler));
-        Ok(grpc.server_streaming(served, request).await)
+    handler: impl FnOnce(Request<Q>) -> Called<BoxStream<A>> + Send + 'static,
+) -> Answer {
+    streamed(limits.may_compress(request.headers()), async move {
+        let (metadata, extensions, message) = unary::read(limits, request).await?.into_parts();
+        let message = Q::from_wire(message).map_err(unreadable_request)?;
+        handler(Request::from_parts(metadata, extensions, message)).await
     })
 }
 
 /// Many in, many out.
-pub(crate) fn streaming<Q, A, H>(limits: Limits, request: http::Request<Body>, handler: H) -> Answer
-where
-    Q: Wire,
-    A: Wire,
-    H: FnOnce(Request<Streaming<Q>>) -> Called<BoxStream<A>> + Send + 'static,
-{
-    struct Served<H>(Once<H>);
-    impl<Q, A, H> StreamingService<Q> for Served<H>
-    where
-        A: Wire,
-        H: FnOnce(Request<Streaming<Q>>) -> Called<BoxStream<A>>,
-    {
-        type Response = A;
-        type ResponseStream = BoxStream<A>;
-        type Future = Called<BoxStream<A>>;
+pub(crate) fn streaming<Q: Wire, A: Wire>(
+    limits: Limits,
+    request: http::Request<Body>,
+    handler: impl FnOnce(Request<Streaming<Q>>) -> Called<BoxStream<A>> + Send + 'static,
+) -> Answer {
+    streamed(limits.may_compress(request.headers()), async move {
+        handler(limits.open(Streamed::<A, Q>::requests(), request)?).await
+    })
+}
 
-        fn call(&mut self, request: Request<Streaming<Q>>) -> Self::Future {
-            self.0.run(request)
-        }
-    }
+fn streamed<A: Wire>(
+    use_gzip: bool,
+    call: impl Future<Output = Result<Response<BoxStream<A>>, Status>> + Send + 'static,
+) -> Answer {
     Box::pin(async move {
-        let mut grpc = limits.grpc(Streamed::<A, Q>::requests());
-        let served = Served(Once::new(handler));
-        Ok(grpc.streaming(served, request).await)
+        Ok(call.await.map_or_else(Status::into_http, |answer| {
+            let encode = |message: Result<A, Status>| Ok(message?.to_wire());
+            response::write(answer.map(|messages| messages.map(encode)), use_gzip)
+        }))
     })
 }
 

@@ -175,6 +175,9 @@ pub enum Workload {
     /// W11: one activity, in many namespaces and task queues; compare with W2 and --no-sticky.
     #[value(name = "w11", alias = "breadth")]
     Breadth,
+    /// Only starts runs, with a start delay of a year. Each stays open with a stored timer.
+    #[value(name = "sleepers")]
+    Sleepers,
     /// R1: time until a write is visible on the standby cluster.
     #[value(name = "r1", alias = "replication")]
     ReplicationLag,
@@ -196,6 +199,7 @@ impl Workload {
             Self::Chain => "W8 chain",
             Self::Schedules => "W8 schedules",
             Self::Breadth => "W11 breadth",
+            Self::Sleepers => "Sleepers",
             Self::ReplicationLag => "R1 replication lag",
         }
     }
@@ -203,7 +207,7 @@ impl Workload {
     /// The script of its workflows.
     pub(super) fn script(self, args: &BenchArgs) -> Script {
         let steps = match self {
-            Self::Simple | Self::Schedules => vec![],
+            Self::Simple | Self::Schedules | Self::Sleepers => vec![],
             Self::Queries => vec![Step::Signals(1)],
             Self::Chain => vec![Step::Continue; args.runs.saturating_sub(1)],
             Self::OneActivity | Self::Breadth => vec![Step::Activities(1)],

@@ -31,6 +31,9 @@ const OUTSTANDING_MAX: usize = 20_000;
 /// How long workflows in flight may take after the measured part.
 const DRAIN: Duration = Duration::from_secs(10);
 
+/// The start delay of the workload `sleepers`.
+const SLEEP: Duration = Duration::from_secs(365 * 86_400);
+
 /// State that all starters share.
 struct Drive {
     /// One for each task queue; workflows go to them in turn.
@@ -38,6 +41,8 @@ struct Drive {
     observer: Arc<Observer>,
     recorder: Arc<Recorder>,
     input: Payloads,
+    /// If set, a workflow counts once it is started.
+    start_delay: Option<Duration>,
     signals: u32,
     updates: u32,
     queries: u32,
@@ -71,6 +76,7 @@ pub(super) async fn drive(
         observer,
         recorder: window.recorder.clone(),
         input: workload.script(args).input(args.input_bytes),
+        start_delay: (workload == Workload::Sleepers).then_some(SLEEP),
         signals: only_in(Workload::Signals, args.signals) + only_in(Workload::Queries, 1),
         updates: only_in(Workload::Updates, args.updates),
         queries: only_in(Workload::Queries, args.queries),
@@ -188,18 +194,23 @@ impl Drive {
         let id = format!("{}-{n}", self.prefix);
         self.observer.starting(&id, intended);
         let client = &self.clients[n as usize % self.clients.len()];
-        let started = client.start(&id, &id, &self.input).await;
+        let started = (client.start_after(self.start_delay, &id, &id, &self.input)).await;
         let mut run = match started {
             Ok(run) => run,
             Err(status) => {
-                self.observer.not_started(&id);
+                self.observer.forget(&id);
                 self.recorder
                     .failed("StartWorkflowExecution", status.code());
                 return false;
             }
         };
-        self.observer.started(&id);
         self.recorder.time(Timed::StartRpc, intended.elapsed());
+        if self.start_delay.is_some() {
+            self.observer.forget(&id);
+            self.recorder.completed();
+            return true;
+        }
+        self.observer.started(&id);
         if !self.feed(client, &id).await {
             return false;
         }

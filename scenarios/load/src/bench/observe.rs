@@ -55,7 +55,7 @@ impl Observer {
     }
 
     /// Forgets a workflow that did not start.
-    pub(super) fn not_started(&self, workflow_id: &str) {
+    pub(super) fn forget(&self, workflow_id: &str) {
         self.starts.lock().remove(workflow_id);
     }
 }
