@@ -5,6 +5,8 @@ import asyncio
 import contextlib
 import math
 import os
+import signal
+import socket
 import subprocess
 import sys
 import tempfile
@@ -48,6 +50,16 @@ def executable(text: str) -> Path:
     if not (Path(text).is_file() and os.access(text, os.X_OK)):
         raise argparse.ArgumentTypeError(f"{text} is not an executable file")
     return Path(text).resolve()
+
+
+def prepare_process(port_base: int) -> None:
+    """Exits if a port is taken, since the load would go to that server. Makes SIGTERM clean up as Ctrl-C does."""
+    for port in range(port_base, port_base + 21):
+        try:
+            socket.create_server(("127.0.0.1", port)).close()
+        except (OSError, OverflowError) as error:
+            sys.exit(f"error: cannot use port {port}: {error}; choose another --port-base")
+    signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))
 
 
 def parse_arguments() -> tuple[argparse.Namespace, list[Case]]:
@@ -103,6 +115,7 @@ def run_case(case: Case, setup: frontends.Setup) -> Run:
 
 def main() -> int:
     arguments, cases = parse_arguments()
+    prepare_process(arguments.port_base)
     arguments.output.mkdir(parents=True, exist_ok=True)
     binaries = prepare(arguments, {case.server for case in cases})
     conditions = {SERVERS[name]: subprocess.check_output([binary, "--version"], text=True).strip() for name, binary in binaries.items()}
