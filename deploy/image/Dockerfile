@@ -6,6 +6,7 @@
 ARG ROOTFS=compiled
 
 FROM docker.io/library/rust:1.95-bookworm AS compiled
+RUN rustup component add llvm-tools
 WORKDIR /source
 COPY . .
 RUN cargo xtask dist --image --out /

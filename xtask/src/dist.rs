@@ -8,6 +8,8 @@ use std::{
 
 use anyhow::{Context, ensure};
 
+mod binary;
+
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const CA_BUNDLE: &str = "etc/ssl/certs/ca-certificates.crt";
 const COMPLETIONS: [(&str, &str); 3] = [
@@ -23,6 +25,9 @@ pub struct Arguments {
     /// Package this binary instead of building one with all features.
     #[arg(long)]
     binary: Option<PathBuf>,
+    /// Skip profile-guided optimisation, which compiles everything twice.
+    #[arg(long, conflicts_with = "binary")]
+    no_pgo: bool,
     /// Output directory.
     #[arg(long, default_value = "target/packages")]
     out: PathBuf,
@@ -37,7 +42,7 @@ pub fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
         Some(path) => path
             .canonicalize()
             .with_context(|| format!("cannot find {}", path.display()))?,
-        None => build(root)?,
+        None => binary::build(root, !arguments.no_pgo)?,
     };
     let out = &arguments.out;
     let staging = out.join(if arguments.image {
@@ -62,20 +67,6 @@ pub fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     write_tarball(&staging, out)?;
     write_deb(root, &staging, out)?;
     Ok(fs::remove_dir_all(staging)?)
-}
-
-fn build(root: &Path) -> anyhow::Result<PathBuf> {
-    let arguments = "build --locked --profile dist --package meridian --all-features";
-    output(
-        Command::new(env!("CARGO"))
-            .args(arguments.split(' '))
-            .current_dir(root),
-    )?;
-    let metadata = cargo_metadata::MetadataCommand::new()
-        .current_dir(root)
-        .no_deps()
-        .exec()?;
-    Ok(metadata.target_directory.join("dist/meridian").into())
 }
 
 fn stage_support_files(root: &Path, binary: &Path, prefix: &Path) -> anyhow::Result<()> {
