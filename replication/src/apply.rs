@@ -300,13 +300,9 @@ impl Applier {
                     if let Some(late) = late {
                         late.stage(txn, work, absorbed.batches, &here).await?;
                     }
-                    // A third cluster sends its events to the active cluster itself.
-                    let active = &txn.namespace().active_cluster;
-                    if absorbed.events > 0 && [&here.name, &at.source].contains(&active) {
-                        reapply_task::stage(txn, &work.key.run_id, &absorbed.lost, &here).await?;
-                        for lost in &absorbed.displaced {
-                            reapply_task::stage(txn, &lost.run_id, &lost.events, &here).await?;
-                        }
+                    if absorbed.events > 0 {
+                        reapply_task::stage_absorbed(txn, at, &work.key.run_id, &absorbed, &here)
+                            .await?;
                     }
                     Ok(Some(absorbed))
                 },

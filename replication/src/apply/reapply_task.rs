@@ -16,6 +16,7 @@ use tokio::sync::Semaphore;
 use tonic::{Code, Status};
 
 use super::{
+    absorb::Absorbed,
     context::{Applier, ApplyTarget, LocalCluster},
     error::ApplyError,
     rebuild, status,
@@ -35,6 +36,32 @@ pub(crate) struct ReapplyExecutor {
     applier: Applier,
     timers: Arc<dyn Executor>,
     running: Semaphore,
+}
+
+/// Stages tasks for the events that lost in this transaction.
+///
+/// If a standby learns of the loss from another standby, it stages only its own events. The active
+/// cluster gets the others from their writers. Its stream is not enough for these either: it may
+/// have received them as a standby, before a second failover.
+pub(super) async fn stage_absorbed(
+    txn: &mut Txn,
+    at: &ApplyTarget,
+    run_id: &RunId,
+    absorbed: &Absorbed,
+    here: &LocalCluster,
+) -> Result<(), ApplyError> {
+    let involves_active = [&here.name, &at.source].contains(&&txn.namespace().active_cluster);
+    let displaced = (absorbed.displaced.iter()).map(|lost| (&lost.run_id, &lost.events));
+    let all: Vec<_> = [(run_id, &absorbed.lost)]
+        .into_iter()
+        .chain(displaced)
+        .collect();
+    for (run_id, lost) in all {
+        let is_due = |event: &&HistoryEvent| involves_active || here.wrote(event.version.into());
+        let lost: Vec<_> = lost.iter().filter(is_due).cloned().collect();
+        stage(txn, run_id, &lost, here).await?;
+    }
+    Ok(())
 }
 
 /// Stages one task for each branch of the run that has some of the `lost` events.

@@ -76,6 +76,28 @@ async fn a_standby_retries_its_losing_events_with_whichever_cluster_is_active() 
     }
 }
 
+/// The active cluster may have received these events as a standby, and then has no task for them.
+#[tokio::test]
+async fn a_standby_retries_its_own_events_that_lost_to_another_standby() {
+    let world = World::new(1, 1).await;
+    let (west, east) = (&world.west, &world.east);
+    west.start("wf", RUN).await;
+    deliver(west, east).await;
+    east.registry.set(vec![namespace("east", 2)]);
+    east.signal("wf", RUN, "order").await;
+    west.registry.set(vec![namespace("west", 11)]);
+    west.signal("wf", RUN, "ship").await;
+    let task = Stream::all(west, east).await.pop().unwrap();
+    let mut third = namespace("north", 13);
+    third.clusters.push("north".into());
+    east.registry.set(vec![third]);
+    assert_eq!(apply(&world, &task).await.unwrap(), Applied::Applied);
+
+    reload_and_run_tasks(east).await;
+    world.fail_over("west", 21);
+    assert_eq!(wait_for_signals(west, 2).await, ["ship", "order"]);
+}
+
 #[tokio::test]
 async fn the_active_cluster_retries_losing_events_that_it_fetched_for_a_gap() {
     let world = World::new(1, 1).await;
