@@ -11,7 +11,7 @@ from pathlib import Path
 from statistics import median
 from typing import Any
 
-from run import prepare_process, executable, positive, run_and_exit
+from run import executable, positive, prepare_process, run_and_exit
 
 # isort: split
 import builds
