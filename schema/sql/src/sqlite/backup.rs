@@ -49,6 +49,7 @@ pub(crate) async fn checkpoint(options: &Options) -> Result<(), StoreError> {
             )));
         }
     }
+    super::lock::mark_clean_stop(&options.path);
     Ok(())
 }
 

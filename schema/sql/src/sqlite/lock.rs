@@ -90,6 +90,17 @@ impl Drop for FileLock {
     }
 }
 
+/// Marks this process's stop as clean, so that the next start does not read every page. The lock
+/// stays held. A server's store is still referenced when the process exits, so `Drop` does not run.
+pub(super) fn mark_clean_stop(database: &Path) {
+    let path = lock_path(database);
+    let owner = std::fs::read_to_string(&path).unwrap_or_default();
+    if owner.trim() == std::process::id().to_string() {
+        // A failure only makes the next start slower.
+        let _ = std::fs::write(path, "");
+    }
+}
+
 fn lock_path(database: &Path) -> PathBuf {
     let mut path = database.to_path_buf().into_os_string();
     path.push(".lock");

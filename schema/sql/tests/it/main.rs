@@ -11,6 +11,7 @@ mod relay;
 mod rollback;
 mod server;
 mod sqlite;
+mod stopping;
 mod tls;
 
 use proto_ids::{RunKey, ShardId, TaskId, Timestamp};
