@@ -51,11 +51,11 @@ test_sdk() { with_clippy cargo test --locked --manifest-path scenarios/sdk/Cargo
 cost sdk 0 5
 need_sdk() { test_sdk --no-run 2>&1 | tee "$WORK/sdk.log"; }
 
-# Most of the two optimised builds happens while other stages wait; the costs are the remainder.
-cost release 2 5
+# The two optimised builds start while other stages wait, `assertions` first; the costs are the remainder.
+cost release 4 8
 need_release() { build_optimised "$RELEASE_BIN"; }
 
-cost assertions 2 3
+cost assertions 1 4
 need_assertions() { build_optimised "$ASSERTIONS_BIN" --config .ci/assertions.toml; }
 
 cost postgres 0 1
@@ -158,9 +158,14 @@ need_rust_sdk_tests() { PYTHONPATH=scenarios/compat python3 -c 'import sdk_core;
 cost omes 0 2
 need_omes() { PYTHONPATH=scenarios/compat python3 -c 'import omes; omes.built()'; }
 
-# scenarios/upgrade/run.py builds the released binaries itself; only the cost is declared here.
-cost releases 0 11
-need_releases() { :; }
+# build_releases SLICE: builds these releases of scenarios/upgrade/releases.py.
+build_releases() { PYTHONPATH=scenarios/upgrade python3 -c "from releases import RELEASES; [r.binary() for r in RELEASES[$1]]"; }
+
+cost last-release 0 6
+need_last_release() { build_releases -1:; }
+
+cost older-releases 0 9
+need_older_releases() { build_releases :-1; }
 
 cost iproute 0 0
 need_iproute() { command -v ip >/dev/null || apt_install iproute2; }

@@ -1,11 +1,20 @@
 # shellcheck shell=bash disable=SC2034 # .ci/run and namerefs read the arrays
-# Reads the declarations in .ci/stages/ and selects the stages of the default run.
+# Reads the declarations in .ci/stages/ and chooses the heavy stages of the default run.
+# Declarations are in minutes, and everything else is in seconds.
 
-# Minutes that the default run may take with full caches, and on a new machine.
-BUDGET_WARM=60
-BUDGET_COLD=80
+# A heavy stage starts only if it should end within the budget, and is stopped at the deadline.
+BUDGET=$((75 * 60))
+DEADLINE=$((80 * 60))
+# The limit for the core stages on a new machine.
+CORE_BUDGET=$((65 * 60))
+# Every heavy stage gets its turn within this many runs on a warm machine.
+ROTATION=4
 # A file counts as changed if a commit touched it within this many seconds before HEAD.
 RECENT_SECONDS=$((4 * 3600))
+
+# What this machine has done: `needs/NEED` exists once the need is cached, and `passes/STAGE` holds
+# the time and the duration of the last pass.
+RECORD="$CACHE/record"
 
 STAGES=()
 declare -A KIND MINUTES ABOUT NEEDS COVERS OVERLAPS COST_WARM COST_COLD
@@ -56,19 +65,55 @@ needs_of() {
   for name in "$@"; do echo "${NEEDS[$name]:-}"; done | xargs -r -n 1 | sort -u
 }
 
-# estimate warm|cold STAGE...: minutes for the stages and their needs. A shared need counts once.
-estimate() {
-  local -n costs="COST_${1^^}"
-  local total=0 name
-  shift
-  for name in "$@"; do total=$((total + ${MINUTES[$name]})); done
-  for name in $(needs_of "$@"); do total=$((total + ${costs[$name]})); done
-  echo "$total"
+record_need() { mkdir -p "$RECORD/needs" && : >"$RECORD/needs/$1"; }
+# record_pass STAGE TIME DURATION; the duration excludes the stage's needs.
+record_pass() { mkdir -p "$RECORD/passes" && echo "$2 $3" >"$RECORD/passes/$1"; }
+
+declare -A PASSED_AT DURATION STARTED PREPARED
+# Starts a run. A measured duration counts up to twice the declared one, so that one slow pass
+# cannot exclude a stage from all later runs.
+load_record() {
+  local name time took
+  STARTED=() PREPARED=()
+  for name in "${STAGES[@]}"; do
+    time='' took=''
+    [ ! -s "$RECORD/passes/$name" ] || read -r time took <"$RECORD/passes/$name"
+    : "${took:=$((MINUTES[$name] * 60))}"
+    PASSED_AT[$name]=${time:-0}
+    DURATION[$name]=$((took < MINUTES[$name] * 120 ? took : MINUTES[$name] * 120))
+  done
 }
 
-fits_budget() {
-  [ "$(estimate warm "$@")" -le "$BUDGET_WARM" ] && [ "$(estimate cold "$@")" -le "$BUDGET_COLD" ]
+# Excludes the stage from later choices, and its needs from later estimates.
+mark_started() {
+  local need
+  STARTED[$1]=1
+  for need in ${NEEDS[$1]:-}; do PREPARED[$need]=1; done
 }
+
+# estimate STAGE...: sets ESTIMATE to the time that the stages and their needs still take in this run.
+estimate() {
+  local name need
+  local -A stages=() counted=()
+  ESTIMATE=0
+  for name in "$@"; do
+    [ -z "${STARTED[$name]:-}${stages[$name]:-}" ] || continue
+    stages[$name]=1
+    ESTIMATE=$((ESTIMATE + DURATION[$name]))
+    for need in ${NEEDS[$name]:-}; do
+      [ -z "${PREPARED[$need]:-}${counted[$need]:-}" ] || continue
+      counted[$need]=1
+      if [ -e "$RECORD/needs/$need" ]; then
+        ESTIMATE=$((ESTIMATE + ${COST_WARM[$need]} * 60))
+      else
+        ESTIMATE=$((ESTIMATE + ${COST_COLD[$need]} * 60))
+      fi
+    done
+  done
+}
+
+# fits NOW STAGE...
+fits() { estimate "${@:2}" && [ $(($1 + ESTIMATE)) -le "$BUDGET" ]; }
 
 changed_recently() {
   local since paths
@@ -77,49 +122,76 @@ changed_recently() {
   [ -n "$(git log -1 --format=%h --since="@$since" -- "${paths[@]}")" ]
 }
 
-# Prints the heavy stages by priority: those with recent changes first. The number of commits rotates
-# the order within both groups, so every stage gets its turn even if all files change all the time.
-heavy_by_priority() {
-  local heavy start name changed=() unchanged=()
+commit_count() { git rev-list --count HEAD; }
+
+# Sets three lists of heavy stages, each with the oldest pass first:
+#   BY_AGE    all of them. The number of commits rotates those that never passed on this machine.
+#   COVERING  those whose files changed.
+#   DUE       the oldest, up to one run's share of the rotation. Empty until a heavy stage has passed.
+rank_heavy_stages() {
+  local heavy start name total=0 share=0
+  BY_AGE=() COVERING=() DUE=()
   mapfile -t heavy < <(of_kind heavy)
   [ ${#heavy[@]} -gt 0 ] || return 0
-  start=$(($(git rev-list --count HEAD) % ${#heavy[@]}))
-  for name in "${heavy[@]:start}" "${heavy[@]:0:start}"; do
-    if changed_recently "$name"; then changed+=("$name"); else unchanged+=("$name"); fi
+  start=$(($(commit_count) % ${#heavy[@]}))
+  mapfile -t BY_AGE < <(
+    for name in "${heavy[@]:start}" "${heavy[@]:0:start}"; do echo "${PASSED_AT[$name]} $name"; done |
+      sort --stable --numeric-sort --key=1,1 | cut -d ' ' -f 2
+  )
+  for name in "${BY_AGE[@]}"; do
+    total=$((total + DURATION[$name]))
+    if changed_recently "$name"; then COVERING+=("$name"); fi
   done
-  printf '%s\n' "${changed[@]}" "${unchanged[@]}"
+  [ "${PASSED_AT[${BY_AGE[-1]}]}" -gt 0 ] || return 0
+  for name in "${BY_AGE[@]}"; do
+    [ $((share * ROTATION)) -lt "$total" ] || break
+    DUE+=("$name")
+    share=$((share + DURATION[$name]))
+  done
 }
 
-# The selection depends only on the commit, never on the state of the caches.
-default_stages() {
-  local chosen name
-  mapfile -t chosen < <(of_kind core)
-  for name in $(heavy_by_priority); do
-    if fits_budget "${chosen[@]}" "$name"; then chosen+=("$name"); fi
+# choose_next NOW: sets NEXT to the heavy stage to run now. Fails if no stage fits the budget.
+# Covering stages go first, as long as they leave enough time for the due stages.
+choose_next() {
+  for NEXT in "${COVERING[@]}"; do
+    if [ -z "${STARTED[$NEXT]:-}" ] && fits "$1" "$NEXT" "${DUE[@]}"; then return; fi
   done
-  in_order "${chosen[@]}"
+  for NEXT in "${DUE[@]}" "${COVERING[@]}" "${BY_AGE[@]}"; do
+    if [ -z "${STARTED[$NEXT]:-}" ] && fits "$1" "$NEXT"; then return; fi
+  done
+  return 1
 }
 
-# Fails if a stage could never be part of a default run.
+# The default run. `$1 STAGE` runs a stage, and `$2` names the variable that holds the elapsed time.
+default_run() {
+  local name
+  for name in $(of_kind core); do
+    "$1" "$name"
+    mark_started "$name"
+  done
+  rank_heavy_stages
+  while choose_next "${!2}"; do
+    "$1" "$NEXT"
+    mark_started "$NEXT"
+  done
+}
+
+# Advances CLOCK instead of running the stage.
+forecast_stage() { estimate "$1" && CLOCK=$((CLOCK + ESTIMATE)); }
+
 list_stages() {
-  local core chosen name runs status=0 format='%-16s %-6s %7s  %-8s %s\n'
-  mapfile -t core < <(of_kind core)
-  mapfile -t chosen < <(default_stages)
+  local name runs format='%-16s %-6s %7s  %-8s %-16s  %s\n' passed
+  CLOCK=0
+  default_run forecast_stage CLOCK
   # shellcheck disable=SC2059 # the header and the rows share the format
-  printf "$format" STAGE KIND MINUTES DEFAULT CHECKS
+  printf "$format" STAGE KIND MINUTES DEFAULT 'LAST PASS' CHECKS
   for name in "${STAGES[@]}"; do
-    runs=no
-    [[ " ${chosen[*]} " != *" $name "* ]] || runs=yes
+    runs=no passed=never
+    [ -z "${STARTED[$name]:-}" ] || runs=yes
+    [ "${PASSED_AT[$name]}" -eq 0 ] || printf -v passed '%(%F %R)T' "${PASSED_AT[$name]}"
     # shellcheck disable=SC2059
-    printf "$format" "$name" "${KIND[$name]}" "${MINUTES[$name]}" "$runs" "${ABOUT[$name]}"
+    printf "$format" "$name" "${KIND[$name]}" $(((DURATION[$name] + 59) / 60)) "$runs" "$passed" "${ABOUT[$name]}"
   done
-  printf '\nWith builds and installs, the default run takes about %d minutes warm (budget %d) and %d cold (budget %d).\n' \
-    "$(estimate warm "${chosen[@]}")" "$BUDGET_WARM" "$(estimate cold "${chosen[@]}")" "$BUDGET_COLD"
-  fits_budget "${core[@]}" || { echo 'error: the core stages exceed the budget' >&2 && return 1; }
-  for name in $(of_kind heavy); do
-    fits_budget "${core[@]}" "$name" && continue
-    echo "error: stage $name does not fit the budget beside the core stages; split or shorten it" >&2
-    status=1
-  done
-  return "$status"
+  printf '\nWith builds and installs, the default run should take %d of its %d minutes on this machine.\n' \
+    $((CLOCK / 60)) $((BUDGET / 60))
 }

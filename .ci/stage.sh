@@ -69,7 +69,10 @@ trap '[ -z "$UP_PID" ] || { kill -TERM "$UP_PID" && wait "$UP_PID"; } 2>/dev/nul
 
 prepare() {
   local need
-  for need in "$@"; do "need_${need//-/_}"; done
+  for need in "$@"; do
+    "need_${need//-/_}"
+    record_need "$need"
+  done
 }
 
 if [ "$1" = --prepare ]; then
@@ -80,5 +83,7 @@ else
   source "$CI_DIR"/stages/[0-9][0-9]-"$STAGE".sh
   read -ra stage_needs <<<"${NEEDS[$STAGE]:-}"
   prepare "${stage_needs[@]}"
+  SECONDS=0
   run
+  record_pass "$STAGE" "$EPOCHSECONDS" "$SECONDS"
 fi

@@ -12,7 +12,7 @@ lint_rustdoc() { RUSTDOCFLAGS='-D warnings' cargo doc --workspace --no-deps --lo
 lint_links() { "$PYTHON" scenarios/manual/links.py; }
 lint_ruff() { new_files '*.py' | xargs -r "$PYTHON" -m ruff check --no-cache --target-version py311; }
 lint_shellcheck() { new_files '*.sh' .ci/run | xargs shellcheck --external-sources; }
-lint_runner() { bash .ci/tests/runner.sh && bash .ci/tests/quick.sh && bash .ci/run list; }
+lint_runner() { bash .ci/tests/planner.sh && bash .ci/tests/runner.sh && bash .ci/tests/quick.sh && bash .ci/run list; }
 
 # One call for each folder, because scripts in different folders share names such as run.py.
 lint_mypy() {

@@ -34,17 +34,25 @@ check() {
   done
 }
 
-add_stage 10-base core 40 'stat --format="mtime %y" .ci/run; [ ! -e stray ]; touch stray'
+add_stage 10-base core 70 'stat --format="mtime %y" .ci/run; [ ! -e stray ]; touch stray'
 add_stage 20-a heavy 15 true 'covers a.txt'
 add_stage 21-b heavy 15 true 'covers b.txt'
 commit
-# Only one heavy stage fits the budget. They alternate, whether both changed or neither.
-check 0 '' 'stages: base b$' '^did not run: a$'
-mtime=$(grep -o '^mtime [^+]*' "$HOME/out")
+# Stage a outlasts the deadline of this copy, and stage b does not fit its budget.
+add_stage 20-a heavy 0 'sleep 60' 'covers a.txt'
+echo 'BUDGET=8 DEADLINE=9' >>.ci/plan.sh
 commit
-check 0 '' 'stages: base a$' '^did not run: b$' "^$mtime"
-touch a.txt && commit
-check 0 '' 'stages: base a$'
+check 0 '' '^base .*passed' '^a .*out of time$' '^did not run: b$'
+mtime=$(grep -o '^mtime [^+]*' "$HOME/out")
+check 0 list '^base .* yes +20[0-9-]+ ' '^a .* never '
+cp "$ci/plan.sh" .ci/
+add_stage 20-a heavy 15 true 'covers a.txt'
+
+# The real clock decides: the core stage takes far less than its declared minutes. Changed files go first.
+commit
+touch b.txt && commit
+check 0 '' '^did not run: none$' "^$mtime"
+[ "$(grep -oE '^== [ab]: passed' "$HOME/out" | xargs)" = '== b: passed == a: passed' ]
 check 0 all '^did not run: none$'
 check 0 b '^did not run: base a$'
 check 2 c "unknown stage 'c'"
@@ -57,9 +65,13 @@ check 1 a '^error: failed: false;'
 add_stage 20-a heavy 15 'start_up sh -c "echo Ctrl-C; exec sleep 60"; false' && commit
 check 1 a '^failed: a '
 
-check 0 list '^base +core +40 +yes'
-add_stage 22-long heavy 21 true
-check 1 list 'stage long does not fit'
-add_stage 22-long heavy 1 true 'cost slow 0 40; needs slow'
-check 1 list 'stage long does not fit'
+# A failure before the deadline fails the default run.
+check 1 '' '^failed: a '
+
+# A stage does not wait for a background build that it does not need.
+echo 'need_release() { sleep 600; }' >>.ci/needs.sh
+add_stage 09-waits core 1 true overlaps_builds
+add_stage 20-a heavy 99 true 'needs release' && commit
+rm -r "$HOME/.cache/meridian/record"
+check 0 '' '^building in the background: release$' '^did not run: a$' '^total +0\.'
 echo 'the runner passed its tests'

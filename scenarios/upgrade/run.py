@@ -56,6 +56,7 @@ def run_test(name: str, binary: Path, port: int) -> bool:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("tests", nargs="*", metavar="TEST", help=f"any of {', '.join(TESTS)}; all by default")
+    parser.add_argument("--from", dest="source", choices=["last", "older"], help="only tests of the last release, or of the others")
     parser.add_argument("--port", type=int, default=27000, help="the first of 200 ports; a multiple of 100")
     arguments = parser.parse_args()
     if unknown := [name for name in arguments.tests if name not in TESTS]:
@@ -66,6 +67,10 @@ def main() -> int:
     if not binary.exists():
         sys.exit(f"{binary} does not exist; run `cargo build`, or set MERIDIAN_BIN")
     names = arguments.tests or list(TESTS)
+    if arguments.source:
+        names = [name for name in names if (TESTS[name][1] == RELEASES[-1]) == (arguments.source == "last")]
+    if not names:
+        parser.error("--from excludes every named test")
     for name in names:
         TESTS[name][1].binary()
     results = [run_test(name, binary, arguments.port) for name in names]
