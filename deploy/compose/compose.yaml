@@ -1,4 +1,4 @@
-# Two replicating clusters for development, each with PostgreSQL and Temporal's Web UI.
+# Two replicating clusters for development, each with PostgreSQL and Temporal's Web UI, behind HAProxy.
 # See docs/guides/containers.md.
 name: meridian
 
@@ -84,6 +84,15 @@ services:
     image: temporalio/ui
     environment: { TEMPORAL_ADDRESS: "east:7233" }
     ports: ["127.0.0.1:8180:8080"]
+
+  # Sends clients to the cluster in which the namespace is active.
+  balancer:
+    image: haproxy:2.6
+    restart: on-failure
+    cap_drop: [ALL]
+    environment: { NAMESPACE: "${NAMESPACE:-orders}" }
+    volumes: [../haproxy/haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro]
+    ports: ["127.0.0.1:7433:7233"]
 
   # docker compose run --rm operator replication status
   operator:

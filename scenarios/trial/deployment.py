@@ -1,0 +1,190 @@
+"""Two clusters on PostgreSQL with one process for each service, their links, and HAProxy."""
+
+import asyncio
+import json
+import os
+import subprocess
+from collections.abc import AsyncIterator, Mapping, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager
+from pathlib import Path
+from typing import Any
+
+from temporalio.client import Client, TLSConfig
+
+from scenarios.frozen.stores import Postgres, postgres_server
+from scenarios.interop.link import Link
+from scenarios.upgrade.servers import NAMESPACE, SERVICES, Host, command, succeed, until
+
+ROOT = Path(__file__).resolve().parents[2]
+SHARDS = 64
+PORT_COUNT = 300
+# Offsets from a host's first port, from a cluster's first port, and from the trial's first port.
+METRICS_OFFSET = 8
+LINK_OFFSET = 50
+BALANCER_OFFSET, POSTGRES_OFFSET = 200, 201
+
+
+class Cluster:
+    """Four processes. `link` carries the peer's connections to this cluster."""
+
+    def __init__(self, name: str, binary: Path, folder: Path, port: int, postgres: Postgres) -> None:
+        self.name = name
+        self.binary = binary
+        self.certificates = folder / "certs"
+        self.address = f"127.0.0.1:{port}"
+        self.health_port = port + METRICS_OFFSET
+        self.link = Link(port)
+        self.link_port = port + LINK_OFFSET
+        datastore = {**postgres.create(name), "maxConns": 8}
+        self.hosts = [Host(folder, name, port + 10 * n, datastore, [service]) for n, service in enumerate(SERVICES)]
+        for host in self.hosts:
+            self._extend_config(host)
+
+    def _extend_config(self, host: Host) -> None:
+        ca = [str(self.certificates / "ca.pem")]
+        own = {"certFile": f"{self.certificates}/{self.name}.pem", "keyFile": f"{self.certificates}/{self.name}.key"}
+        server = {"server": {**own, "clientCaFiles": ca, "requireClientAuth": True}}
+        client = {"client": {**own, "rootCaFiles": ca}}
+        config = json.loads(host.config.read_text())
+        config["persistence"]["numHistoryShards"] = SHARDS
+        config["global"] = {
+            "metrics": {"prometheus": {"listenAddress": f"127.0.0.1:{host.port + METRICS_OFFSET}"}},
+            "tls": {"frontend": server, "internode": server | client, "remoteClusters": {"*": client}},
+        }
+        host.config.write_text(json.dumps(config))
+
+    async def schema(self, action: str) -> None:
+        await succeed(self.binary, "schema", action, "--config", self.hosts[0].config)
+
+    async def start(self) -> None:
+        await asyncio.gather(*(host.start(self.binary) for host in self.hosts))
+
+    async def stop(self) -> None:
+        await asyncio.gather(*(host.stop() for host in self.hosts))
+
+    def kill(self) -> None:
+        for host in self.hosts:
+            host.kill()
+
+    def send_signal(self, number: int) -> None:
+        for host in self.hosts:
+            assert host.process is not None
+            host.process.send_signal(number)
+
+    async def cli(self, words: str) -> Any:
+        """Runs a command that must succeed, and returns its JSON output."""
+        return json.loads(await succeed(self.binary, *self._arguments(words)) or "null")
+
+    async def retry_cli(self, words: str) -> None:
+        """Repeats a command until it succeeds, as the runbooks' `until` loops do."""
+        output = ""
+
+        async def succeeds() -> bool:
+            nonlocal output
+            result = await command(self.binary, *self._arguments(words))
+            output = result.stdout + result.stderr
+            return result.returncode == 0
+
+        try:
+            await until(f"`meridian {words}` succeeds in {self.name}", succeeds)
+        except TimeoutError as error:
+            raise TimeoutError(f"{error}; its last output:\n{output}") from None
+
+    def _arguments(self, words: str) -> list[str]:
+        files = {"ca": "ca.pem", "cert": "operator.pem", "key": "operator.key"}
+        tls = [f"--tls-{flag}-path={self.certificates / name}" for flag, name in files.items()]
+        return [*words.split(), "--address", self.address, *tls, "--output", "json"]
+
+
+class Deployment:
+    """The clusters in their current roles, and the processes that end with the trial."""
+
+    def __init__(self, stack: AsyncExitStack, binary: Path, folder: Path, port: int) -> None:
+        self.stack = stack
+        self.binary = binary
+        self.folder = folder
+        self.address = f"127.0.0.1:{port + BALANCER_OFFSET}"
+        self.postgres = stack.enter_context(postgres_server(folder, port + POSTGRES_OFFSET))
+        self.active = Cluster("west", binary, folder, port, self.postgres)
+        self.standby = Cluster("east", binary, folder, port + 100, self.postgres)
+        self.clusters = (self.active, self.standby)
+        self.processes: dict[str, subprocess.Popen[bytes]] = {}
+
+    async def start(self) -> None:
+        await succeed(self.binary, "certs", "issue", "--dir", self.folder / "certs", "--clusters", "west,east")
+        for cluster in self.clusters:
+            self.stack.callback(cluster.kill)
+            relay = await asyncio.start_server(cluster.link.serve, "127.0.0.1", cluster.link_port)
+            self.stack.callback(relay.close)
+            await cluster.schema("setup")
+        await asyncio.gather(*(cluster.start() for cluster in self.clusters))
+        for cluster, peer in (self.clusters, self.clusters[::-1]):
+            await cluster.retry_cli(f"cluster upsert --frontend-address 127.0.0.1:{peer.link_port}")
+        await self.active.retry_cli(f"namespace register -n {NAMESPACE} --clusters west,east --active-cluster west")
+        self._start_balancer()
+        await self.active.retry_cli("replication status")
+
+    def _start_balancer(self) -> None:
+        # The socket's path is relative because its length is limited.
+        variables = {"NAMESPACE": NAMESPACE, "LISTEN_ADDRESS": self.address, "ADMIN_SOCKET": "unix@haproxy.sock"}
+        for cluster in self.clusters:
+            variables[f"{cluster.name.upper()}_ADDRESS"] = cluster.address
+            variables[f"{cluster.name.upper()}_HEALTH_PORT"] = str(cluster.health_port)
+        self.spawn("haproxy", ["haproxy", "-f", ROOT / "deploy/haproxy/haproxy.cfg"], variables)
+
+    def spawn(self, name: str, line: Sequence[str | Path], variables: Mapping[str, str] | None = None) -> None:
+        """Starts a process that must run until the trial ends."""
+        env = {"PATH": os.environ["PATH"], **(variables or {})}
+        with (self.folder / f"{name}.log").open("ab") as log:
+            process = self.processes[name] = subprocess.Popen(line, cwd=self.folder, env=env, stdout=log, stderr=log)
+        self.stack.callback(process.wait)
+        self.stack.callback(process.kill)
+
+    def require_running(self) -> None:
+        hosts = {host.name: host.process for cluster in self.clusters for host in cluster.hosts}
+        for name, process in (hosts | self.processes).items():
+            if process is not None and process.poll() is not None:
+                raise RuntimeError(f"{name} exited with {process.returncode}; see {name}.log")
+
+    async def connect(self, address: str) -> Client:
+        ca, certificate, key = ((self.folder / "certs" / name).read_bytes() for name in ("ca.pem", "operator.pem", "operator.key"))
+        tls = TLSConfig(server_root_ca_cert=ca, client_cert=certificate, client_private_key=key)
+        return await Client.connect(address, namespace=NAMESPACE, tls=tls, lazy=True)
+
+    async def balancer_command(self, line: str) -> str:
+        reader, writer = await asyncio.open_unix_connection(self.folder / "haproxy.sock")
+        writer.write(f"{line}\n".encode())
+        response = await reader.read()
+        writer.close()
+        return response.decode()
+
+    async def wait_for_balancer(self, *clusters: Cluster) -> None:
+        """Waits until exactly these clusters have passed HAProxy's last check."""
+        names = {cluster.name for cluster in clusters}
+
+        async def matches() -> bool:
+            rows = [row.split(",") for row in (await self.balancer_command("show stat -1 4 -1")).split("\n")[1:] if row]
+            status, check_status = 17, 36
+            return names == {row[1] for row in rows if row[status] == "UP" and row[check_status].endswith("L7OK")}
+
+        await until(f"HAProxy reports {sorted(names)} as active", matches)
+
+    def stall_links(self) -> None:
+        """Holds back all data between the clusters, without closing a connection."""
+        for cluster in self.clusters:
+            cluster.link.delay = 3600
+
+    def reset_links(self) -> None:
+        """Drops the data in flight with its connections, and lets new connections through."""
+        for cluster in self.clusters:
+            cluster.link.cut()
+            cluster.link.delay = 0
+            cluster.link.heal()
+
+
+@asynccontextmanager
+async def deploy(binary: Path, folder: Path, port: int) -> AsyncIterator[Deployment]:
+    async with AsyncExitStack() as stack:
+        deployment = Deployment(stack, binary, folder, port)
+        await deployment.start()
+        yield deployment

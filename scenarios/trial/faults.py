@@ -1,0 +1,124 @@
+"""The faults, each with the operator's response from its runbook."""
+
+import asyncio
+import signal
+
+from deployment import Deployment
+from temporalio.api.workflowservice.v1 import GetClusterInfoRequest
+
+from scenarios.upgrade.servers import NAMESPACE, succeed
+
+
+class Fault:
+    """One failure of the active cluster. The trial calls the methods in the order of this class."""
+
+    def __init__(self, deployment: Deployment) -> None:
+        self.deployment = deployment
+        self.failed = deployment.active
+        self.peer = deployment.standby
+
+    async def prepare(self) -> None:
+        """Runs while the standby is up to date, before replication starts to lag."""
+
+    async def inject(self) -> None:
+        """Causes the failure, and returns when the operator can fail over."""
+        raise NotImplementedError
+
+    async def fail_over(self) -> None:
+        """Returns when the failed cluster's lost writes can no longer reach a client."""
+        await self.peer.cli(f"namespace failover -n {NAMESPACE} --to {self.peer.name}")
+        self.deployment.active, self.deployment.standby = self.peer, self.failed
+
+    async def rejoin(self) -> None:
+        """Brings the other cluster back as the standby."""
+        raise NotImplementedError
+
+
+class Kill(Fault):
+    async def inject(self) -> None:
+        self.failed.kill()
+        self.deployment.reset_links()
+
+    async def rejoin(self) -> None:
+        await self.failed.start()
+
+
+class Freeze(Fault):
+    async def inject(self) -> None:
+        self.failed.send_signal(signal.SIGSTOP)
+        self.deployment.reset_links()
+
+    async def rejoin(self) -> None:
+        self.failed.send_signal(signal.SIGCONT)
+
+
+class Partition(Fault):
+    """The clusters lose each other, but HAProxy reaches both, so both report that they are active."""
+
+    async def inject(self) -> None:
+        """The links stay stalled."""
+
+    async def fail_over(self) -> None:
+        server = f"temporal/{self.failed.name}"
+        await self.deployment.balancer_command(f"disable server {server}; shutdown sessions server {server}")
+        await super().fail_over()
+
+    async def rejoin(self) -> None:
+        await self.deployment.balancer_command(f"enable server temporal/{self.failed.name}")
+        await self.deployment.wait_for_balancer(self.failed, self.peer)
+        # A new connection must still reach the new active cluster.
+        client = await self.deployment.connect(self.deployment.address)
+        reached = await client.workflow_service.get_cluster_info(GetClusterInfoRequest(), retry=True)
+        if reached.cluster_name != self.peer.name:
+            raise RuntimeError(f"HAProxy sent a client back to {reached.cluster_name}")
+        self.deployment.reset_links()
+
+
+class Restore(Fault):
+    """The active cluster's database is restored from a backup, and the peer takes over."""
+
+    async def prepare(self) -> None:
+        await self._run_postgres("pg_dump", "--format=custom", "--compress=0", f"--file={self.deployment.folder}/backup")
+
+    async def inject(self) -> None:
+        await self._restore()
+        self.deployment.reset_links()
+        await self.failed.start()
+
+    async def rejoin(self) -> None:
+        await self.peer.retry_cli(f"replication repair -n {NAMESPACE} --to {self.failed.name}")
+
+    async def _restore(self) -> None:
+        await self.failed.stop()
+        await asyncio.to_thread(self.deployment.postgres.drop, self.failed.name)
+        await asyncio.to_thread(self.deployment.postgres.create, self.failed.name)
+        await self._run_postgres("pg_restore", "--single-transaction", f"{self.deployment.folder}/backup")
+        await self.failed.schema("restored")
+
+    async def _run_postgres(self, program: str, *arguments: str) -> None:
+        postgres = self.deployment.postgres
+        database = f"--dbname=postgresql://meridian@127.0.0.1:{postgres.port}/{self.failed.name}"
+        await succeed(postgres.programs / program, database, *arguments)
+
+
+class RestoreAlone(Restore):
+    """The peer is unreachable, so the restored cluster resumes on its backup."""
+
+    async def inject(self) -> None:
+        await self._restore()
+        await self.failed.start()
+
+    async def fail_over(self) -> None:
+        await self.failed.cli(f"namespace failover -n {NAMESPACE} --to {self.failed.name} --accept-unknown")
+
+    async def rejoin(self) -> None:
+        self.deployment.reset_links()
+
+
+FAULTS: dict[str, type[Fault]] = {
+    "kill": Kill,
+    "freeze": Freeze,
+    "partition": Partition,
+    "restore": Restore,
+    "restore-alone": RestoreAlone,
+}

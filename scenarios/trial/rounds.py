@@ -1,0 +1,221 @@
+"""One round of the trial: load, replication lag, a fault, the failover, the rejoin, and the checks."""
+
+import asyncio
+import contextlib
+import itertools
+import json
+import sys
+import time
+from collections.abc import AsyncIterator, Coroutine
+from dataclasses import asdict, dataclass
+from typing import Any
+
+from checker import CLOSE, History, Violation, check, count_lost_events
+from clients import (
+    NO_FORWARDING,
+    RecordingClient,
+    WorkflowMissing,
+    follow_history,
+    read_history,
+)
+from deployment import Deployment
+from faults import FAULTS
+from google.protobuf.json_format import MessageToDict
+from temporalio.api.enums.v1 import EventType, PendingActivityState
+from temporalio.client import (
+    Client,
+    WorkflowQueryFailedError,
+    WorkflowUpdateFailedError,
+)
+from workload import CACHED, CASES, ScriptedAccount, send_random_traffic
+
+from scenarios.upgrade.servers import NAMESPACE, until
+
+RANDOM_CLIENTS = 3
+PROBE_INTERVAL_SECONDS = 0.25
+PROBE_START_SECONDS = 1
+
+
+@dataclass
+class Outcome:
+    fault: str
+    seconds: float
+    workflows: int
+    runs_with_lost_events: int
+    failover_command_seconds: float
+    recovery_from_fault_seconds: float
+    recovery_from_command_seconds: float
+    violations: list[Violation]
+
+
+@contextlib.asynccontextmanager
+async def in_background(*coroutines: Coroutine[Any, Any, Any]) -> AsyncIterator[list[asyncio.Task[Any]]]:
+    """Cancels the yielded tasks at the end of the block, and raises the first error of any."""
+    tasks = [asyncio.create_task(coroutine) for coroutine in coroutines]
+    try:
+        yield tasks
+    finally:
+        for task in tasks:
+            task.cancel()
+        results = await asyncio.gather(*tasks, return_exceptions=True)
+    for result in results:
+        if isinstance(result, Exception):
+            raise result
+
+
+class Round:
+    def __init__(self, deployment: Deployment, client: Client, number: int, fault: str, hang_seconds: float) -> None:
+        self.deployment = deployment
+        self.client = RecordingClient(client)
+        self.fault_name = fault
+        self.fault = FAULTS[fault](deployment)
+        self.name = f"{number}-{fault}"
+        self.hang_seconds = hang_seconds
+        gates = deployment.folder / "gates"
+        self.accounts = [ScriptedAccount(self.client, gates, f"{self.name}-{name}", case) for name, case in CASES.items()]
+        self.violations: list[Violation] = []
+        self.began = time.monotonic()
+
+    async def run(self) -> Outcome:
+        self._progress("starting the accounts")
+        await self._run_phase("replicated")
+        await self._wait_until_replicated()
+        version = (await self.deployment.active.cli(f"namespace describe -n {NAMESPACE}"))["failover_version"]
+        traffic = (self._guard(f"{self.name}-random{n}", send_random_traffic(self.client, f"{self.name}-random{n}")) for n in range(RANDOM_CLIENTS))
+        async with in_background(*traffic):
+            await asyncio.gather(self.fault.prepare(), asyncio.sleep(1))
+            self._progress("stalling replication")
+            self.deployment.stall_links()
+            await self._run_phase("lost")
+            before = await self._read_histories([account.workflow_id for account in self.accounts])
+            self._progress("injecting the fault")
+            injected = time.monotonic()
+            await self.fault.inject()
+            self._progress("failing over")
+            commanded = time.monotonic()
+            async with in_background(self._measure_recovery(version)) as (recovery,):
+                await self.fault.fail_over()
+                failed_over = time.monotonic()
+                recovered = await recovery
+            self._progress("continuing the accounts")
+            await self._run_phase("recovered")
+            self._progress("rejoining")
+            await self.fault.rejoin()
+        await self.deployment.active.retry_cli("replication status")
+        self._progress("closing the accounts")
+        histories = await self._close_accounts()
+        self.deployment.require_running()
+        self.violations += check(histories, self.client.calls, failed_over)
+        diverged = sum(count_lost_events(history, histories[name]) > 0 for name, history in before.items())
+        if not diverged:
+            self.violations.append(Violation("vacuous", self.name, "no run lost an event, so the round proves nothing"))
+        self._save(before, histories, failed_over)
+        return Outcome(
+            fault=self.fault_name,
+            seconds=round(time.monotonic() - self.began, 1),
+            workflows=sum(map(bool, histories.values())),
+            runs_with_lost_events=diverged,
+            failover_command_seconds=round(failed_over - commanded, 2),
+            recovery_from_fault_seconds=round(recovered - injected, 2),
+            recovery_from_command_seconds=round(recovered - commanded, 2),
+            violations=self.violations,
+        )
+
+    def _progress(self, message: str) -> None:
+        print(f"{self.name} {time.monotonic() - self.began:5.1f} s  {message}", file=sys.stderr)
+
+    async def _guard(self, workflow_id: str, requests: Coroutine[Any, Any, None]) -> None:
+        try:
+            await requests
+        except (WorkflowMissing, WorkflowQueryFailedError, WorkflowUpdateFailedError) as error:
+            self.violations.append(Violation("failed-call", workflow_id, f"{error!r}, caused by {error.__cause__!r}"))
+
+    async def _run_phase(self, phase: str) -> None:
+        async def run_account(account: ScriptedAccount) -> None:
+            try:
+                await asyncio.wait_for(self._guard(account.workflow_id, account.run_phase(phase)), self.hang_seconds)
+            except TimeoutError:
+                detail = f"step {account.step} of phase {phase} did not finish within {self.hang_seconds:g} s"
+                self.violations.append(Violation("hang", account.workflow_id, detail))
+
+        await asyncio.gather(*map(run_account, self.accounts))
+
+    async def _wait_until_replicated(self) -> None:
+        standby = await self.deployment.connect(self.deployment.standby.address)
+        missing = await self._read_histories([account.workflow_id for account in self.accounts])
+
+        async def is_replicated() -> bool:
+            for workflow_id, history in list(missing.items()):
+                if count_lost_events(history, await read_history(standby, workflow_id)):
+                    return False
+                # An activity's start is not an event.
+                description = await standby.get_workflow_handle(workflow_id).describe(rpc_metadata=NO_FORWARDING)
+                activities = description.raw_description.pending_activities
+                if any(activity.state != PendingActivityState.PENDING_ACTIVITY_STATE_STARTED for activity in activities):
+                    return False
+                del missing[workflow_id]
+            return True
+
+        await until("the standby has every account", is_replicated)
+
+    async def _measure_recovery(self, old_version: int) -> float:
+        """Returns the time at which the first workflow completed under a higher failover version."""
+        completions: list[float] = []
+
+        async def probe(workflow_id: str) -> None:
+            try:
+                # Starts that queued up during the outage would delay each other.
+                await asyncio.wait_for(self.client.start(workflow_id, CACHED, ["charge:probe", CLOSE]), PROBE_START_SECONDS)
+            except TimeoutError:
+                return
+            last = (await follow_history(self.client.client, workflow_id, lambda _: False))[-1]
+            if last.version > old_version and last.event_type == EventType.EVENT_TYPE_WORKFLOW_EXECUTION_COMPLETED:
+                completions.append(time.monotonic())
+
+        # The probes overlap, because the fault can delay one probe by a whole timeout.
+        deadline = time.monotonic() + 2 * self.hang_seconds
+        async with in_background() as probes:
+            while not completions:
+                if time.monotonic() > deadline:
+                    raise TimeoutError(f"no workflow completed within {2 * self.hang_seconds:g} s of the failover command")
+                probes.append(asyncio.create_task(probe(f"{self.name}-probe{len(probes)}")))
+                await asyncio.sleep(PROBE_INTERVAL_SECONDS)
+        return completions[0]
+
+    async def _read_histories(self, workflow_ids: list[str]) -> dict[str, History]:
+        active = await self.deployment.connect(self.deployment.active.address)
+        histories = await asyncio.gather(*(read_history(active, workflow_id) for workflow_id in workflow_ids))
+        return dict(zip(workflow_ids, histories, strict=True))
+
+    async def _close_accounts(self) -> dict[str, History]:
+        """Returns the final history of every workflow that a client tried to start, and of their children."""
+        for account in self.accounts:
+            account.release_all()
+        starts = {call.workflow_id: call for call in self.client.calls if call.method == "start"}
+
+        async def close(workflow_id: str) -> None:
+            with contextlib.suppress(WorkflowMissing, TimeoutError):
+                async with asyncio.timeout(self.hang_seconds):
+                    await self.client.signal(workflow_id, CLOSE)
+                    await follow_history(self.client.client, workflow_id, lambda _: False)
+
+        await asyncio.gather(*map(close, starts))
+        histories = await self._read_histories(list(starts))
+        for account in self.accounts:
+            if not histories[account.workflow_id]:
+                self.violations.append(Violation("lost-write", account.workflow_id, "the replicated workflow is missing"))
+        events = itertools.chain.from_iterable(histories.values())
+        children = [event.child_workflow_execution_completed_event_attributes.workflow_execution.workflow_id for event in events]
+        return histories | await self._read_histories([child for child in children if child])
+
+    def _save(self, before: dict[str, History], final: dict[str, History], failed_over: float) -> None:
+        def to_json(histories: dict[str, History]) -> dict[str, Any]:
+            return {name: [MessageToDict(event) for event in history] for name, history in histories.items()}
+
+        evidence = {
+            "failed_over": failed_over,
+            "calls": [asdict(call) for call in self.client.calls],
+            "histories_before_fault": to_json(before),
+            "histories": to_json(final),
+        }
+        (self.deployment.folder / f"round-{self.name}.json").write_text(json.dumps(evidence, indent=1))

@@ -1,0 +1,154 @@
+"""Checks that an application gets correct results through failovers, without restarting its workers.
+
+Tests the binary in MERIDIAN_BIN. Needs PostgreSQL, HAProxy and the packages of
+scenarios/python/requirements.txt. See docs/internals/application-trial.md.
+"""
+
+import argparse
+import asyncio
+import json
+import os
+import shutil
+import signal
+import sys
+import tempfile
+import time
+import traceback
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+
+sys.path.append(str(Path(__file__).resolve().parents[2]))
+
+from checker import Violation
+from deployment import PORT_COUNT, ROOT, deploy
+from faults import FAULTS
+from rounds import Outcome, Round
+from workers import BUILDERS, PROGRAMS
+from workload import CACHE_SIZES
+
+from scenarios.manual.processes import is_listening
+from scenarios.python.program import run_and_exit
+
+SHORT_FAULTS = ["kill", "restore-alone"]
+RECOVERY_TARGET_SECONDS = 5
+
+
+@dataclass
+class Trial:
+    """One deployment and its rounds. `folder` is set if the logs and histories were kept."""
+
+    sdk: str
+    passed: bool = False
+    seconds: float = 0
+    rounds: list[Outcome] = field(default_factory=list)
+    error: str | None = None
+    folder: str | None = None
+
+
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--sdk", choices=BUILDERS, default="python", help="the workers' SDK (default: python)")
+    faults = parser.add_mutually_exclusive_group()
+    faults.add_argument("--fault", choices=FAULTS, nargs="+", action="extend", help="the faults, in order (default: all)")
+    faults.add_argument("--short", action="store_true", help=f"only the faults {' and '.join(SHORT_FAULTS)}")
+    parser.add_argument("--repeat", type=int, default=1, metavar="N", help="run N trials, and stop at the first failure")
+    parser.add_argument(
+        "--enforce-recovery",
+        action="store_true",
+        help=f"fail if no workflow completes within {RECOVERY_TARGET_SECONDS} s of a failover command",
+    )
+    parser.add_argument("--hang-after", type=float, default=45, metavar="SECONDS", help="the limit for each phase of a workflow (default: 45)")
+    parser.add_argument("--port", type=int, default=23000, help=f"the first of {PORT_COUNT} ports; a multiple of 100 (default: 23000)")
+    parser.add_argument("--keep", action="store_true", help="keep the logs and histories of trials that pass")
+    parser.add_argument("--output", choices=["text", "json"], default="text", help="the format of the report")
+    arguments = parser.parse_args()
+    if arguments.repeat < 1 or arguments.hang_after <= 0:
+        parser.error("--repeat and --hang-after must be positive")
+    if arguments.port % 100 != 0 or not 1024 < arguments.port < 65536 - PORT_COUNT:
+        parser.error("--port must be a multiple of 100 from 1100 to 65200")
+    arguments.fault = arguments.fault or (SHORT_FAULTS if arguments.short else list(FAULTS))
+    return arguments
+
+
+def require_environment(arguments: argparse.Namespace, binary: Path) -> None:
+    if not binary.is_file():
+        sys.exit(f"{binary} does not exist; run `cargo build`, or set MERIDIAN_BIN")
+    for program in ["haproxy", *PROGRAMS[arguments.sdk]]:
+        if not shutil.which(program):
+            sys.exit(f"{program} is not on the PATH; install it")
+    for port in filter(is_listening, range(arguments.port, arguments.port + PORT_COUNT)):
+        sys.exit(f"port {port} is in use; choose another range with --port")
+
+
+async def run_rounds(trial: Trial, arguments: argparse.Namespace, binary: Path, worker: list[str], folder: Path) -> None:
+    # SIGTERM stops the servers as Ctrl-C does.
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, signal.raise_signal, signal.SIGINT)
+    async with deploy(binary, folder, arguments.port) as deployment:
+        await deployment.wait_for_balancer(deployment.active)
+        (folder / "gates").mkdir()
+        for task_queue, cache_size in CACHE_SIZES.items():
+            deployment.spawn(f"worker-{task_queue}", [*worker, deployment.address, "certs", "gates", task_queue, str(cache_size)])
+        client = await deployment.connect(deployment.address)
+        for number, fault in enumerate(arguments.fault, 1):
+            outcome = await Round(deployment, client, number, fault, arguments.hang_after).run()
+            if arguments.enforce_recovery and outcome.recovery_from_command_seconds > RECOVERY_TARGET_SECONDS:
+                outcome.violations.append(Violation("slow-recovery", f"{number}-{fault}", f"the target is {RECOVERY_TARGET_SECONDS} s"))
+            trial.rounds.append(outcome)
+
+
+def run_trial(arguments: argparse.Namespace, binary: Path, worker: list[str]) -> Trial:
+    trial = Trial(arguments.sdk)
+    folder = Path(tempfile.mkdtemp(prefix="meridian-trial-"))
+    print(f"starting two clusters in {folder}", file=sys.stderr)
+    began = time.monotonic()
+    try:
+        asyncio.run(run_rounds(trial, arguments, binary, worker, folder))
+    except (Exception, KeyboardInterrupt) as error:  # noqa: BLE001 - the report includes the rounds that finished
+        traceback.print_exc()
+        trial.error = f"{type(error).__name__}: {error}"
+    trial.seconds = round(time.monotonic() - began, 1)
+    trial.passed = trial.error is None and not any(outcome.violations for outcome in trial.rounds)
+    if trial.passed and not arguments.keep:
+        shutil.rmtree(folder)
+    else:
+        trial.folder = str(folder)
+    return trial
+
+
+def print_trial(trial: Trial) -> None:
+    for outcome in trial.rounds:
+        print(
+            f"{outcome.fault}: {'FAILED' if outcome.violations else 'passed'}; {outcome.workflows} workflows,"
+            f" {outcome.runs_with_lost_events} lost events; recovered {outcome.recovery_from_fault_seconds:.1f} s after the fault"
+            f" and {outcome.recovery_from_command_seconds:.1f} s after the failover command (target: {RECOVERY_TARGET_SECONDS} s)"
+        )
+        for violation in outcome.violations:
+            print(f"  {violation.kind} {violation.workflow_id}: {violation.detail}")
+    if trial.error:
+        print(trial.error)
+    kept = f"; logs and histories are in {trial.folder}" if trial.folder else ""
+    print(f"the trial with {trial.sdk} workers {'passed' if trial.passed else 'FAILED'} in {trial.seconds:.0f} s{kept}", flush=True)
+
+
+def main() -> int:
+    arguments = parse_arguments()
+    binary = Path(os.environ.get("MERIDIAN_BIN", ROOT / "target/debug/meridian")).resolve()
+    require_environment(arguments, binary)
+    trials: list[Trial] = []
+    with tempfile.TemporaryDirectory(prefix="meridian-trial-worker-") as build:
+        worker = BUILDERS[arguments.sdk](Path(build))
+        while len(trials) < arguments.repeat and all(trial.passed for trial in trials):
+            trials.append(run_trial(arguments, binary, worker))
+            if arguments.output == "text":
+                print_trial(trials[-1])
+    passed = sum(trial.passed for trial in trials)
+    if arguments.output == "json":
+        report = {"passed": passed == len(trials), "recovery_target_seconds": RECOVERY_TARGET_SECONDS}
+        print(json.dumps({**report, "trials": [asdict(trial) for trial in trials]}, indent=2))
+    else:
+        print(f"{passed} passed, {len(trials) - passed} failed")
+    return 0 if passed == len(trials) else 1
+
+
+if __name__ == "__main__":
+    run_and_exit(main)
