@@ -21,6 +21,8 @@ package_of() {
   case $folder in
     *.md | scenarios/sdk/*) return ;;
     schema/migrations/*) folder=schema/sql ;;
+    proto/internal/meridian/failover/*) folder=proto/failover ;;
+    proto/internal/*/replication/* | proto/internal/*/adminservice/*) folder=proto/replication ;;
     proto/internal/*) folder=proto/messages ;;
   esac
   until [ -f "$folder/Cargo.toml" ]; do folder=$(dirname "$folder"); done

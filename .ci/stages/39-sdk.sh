@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 stage heavy 1 'scenarios/sdk: workflows and drills with the official Rust SDK'
 needs debug sdk
-covers scenarios/sdk proto/descriptors
+covers scenarios/sdk proto/codegen
 
 run() {
   MERIDIAN_BIN=$DEBUG_BIN test_sdk

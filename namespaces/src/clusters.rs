@@ -7,7 +7,7 @@ use arc_swap::ArcSwap;
 use bytes::Bytes;
 use cluster_runtime::{Key, Random, Settings, TaskKind, Tasks};
 use proto_ids::{ClusterName, FailoverVersion, FormatLevel, Release};
-use proto_messages::temporal::server::api::adminservice::v1::DescribeClusterResponse;
+use proto_replication::temporal::server::api::adminservice::v1::DescribeClusterResponse;
 use schema_store::{StoreError, cluster::ClusterStore};
 use tokio::sync::watch;
 

@@ -10,9 +10,11 @@ use std::{fmt, sync::Arc, time::Duration};
 use cluster_audit::{AuditLog, Begun};
 use cluster_runtime::Env;
 use proto_ids::{ClusterName, NamespaceId, NamespaceName, Timestamp};
-use proto_messages::temporal::{
-    api::{rules::v1::WorkflowRule, workflowservice::v1::UpdateTaskQueueConfigRequest},
-    server::api::replication::v1::{NamespaceTaskAttributes, TaskQueueUserDataAttributes},
+use proto_messages::temporal::api::{
+    rules::v1::WorkflowRule, workflowservice::v1::UpdateTaskQueueConfigRequest,
+};
+use proto_replication::temporal::server::api::replication::v1::{
+    NamespaceTaskAttributes, TaskQueueUserDataAttributes,
 };
 use schema_store::{
     StoreError,

@@ -14,15 +14,12 @@ use proto_messages::{
                 ClusterReplicationConfig, FailoverStatus, NamespaceReplicationConfig,
             },
         },
-        server::api::{
-            enums::v1::{NamespaceOperation, ReplicationTaskType},
-            replication::v1::{
-                NamespaceTaskAttributes, ReplicationMessages, ReplicationTask,
-                replication_task::Attributes,
-            },
-        },
+        server::api::enums::v1::{NamespaceOperation, ReplicationTaskType},
     },
     time,
+};
+use proto_replication::temporal::server::api::replication::v1::{
+    NamespaceTaskAttributes, ReplicationMessages, ReplicationTask, replication_task::Attributes,
 };
 use schema_store::{StoreError, namespace::QueueMessage, queue::QueueStore};
 

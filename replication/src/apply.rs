@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use cluster_shard::Txn;
 use proto_ids::{ClusterName, EventId, RunKey};
-use proto_messages::{
+use proto_replication::{
     meridian::replication::v1::{ApplyRequest, ApplyResponse, Outcome},
     temporal::server::api::replication::v1::SyncActivityTaskAttributes,
 };

@@ -12,12 +12,12 @@ use namespaces::{Changed, Manager, Refusal};
 use proto_ids::{ClusterName, NamespaceId, maps::HashMap};
 use proto_messages::Wire;
 use proto_messages::temporal::api::enums::v1::{NamespaceState, ReplicationState};
-use proto_messages::temporal::server::api::{
+use proto_messages::temporal::server::api::enums::v1::NamespaceOperation;
+use proto_replication::temporal::server::api::{
     adminservice::v1::{
         GetNamespaceReplicationMessagesRequest, GetNamespaceRequest, GetNamespaceResponse,
         get_namespace_request::Attributes as By,
     },
-    enums::v1::NamespaceOperation,
     replication::v1::{
         NamespaceTaskAttributes, ReplicationMessages, ReplicationTask, TaskQueueUserDataAttributes,
         replication_task::Attributes,

@@ -16,7 +16,7 @@ use namespaces::{
     rules::{ReplicationChange, Update},
 };
 use proto_ids::{ClusterName, NamespaceId};
-use proto_messages::meridian::replication::v1::CheckCompletenessRequest;
+use proto_replication::meridian::replication::v1::CheckCompletenessRequest;
 use replication_peer::{
     remotes::{Remotes, request},
     tally,

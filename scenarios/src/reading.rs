@@ -12,18 +12,16 @@ use std::{
 use futures::{StreamExt, stream};
 use proto_messages::{
     Wire,
-    temporal::{
-        api::{
-            history::v1::{History, HistoryEvent},
-            workflowservice::v1::{
-                CountWorkflowExecutionsRequest, DescribeWorkflowExecutionRequest,
-                ListWorkflowExecutionsRequest,
-            },
-        },
-        server::api::adminservice::v1::{
-            DescribeMutableStateRequest, GetWorkflowExecutionRawHistoryV2Request,
+    temporal::api::{
+        history::v1::{History, HistoryEvent},
+        workflowservice::v1::{
+            CountWorkflowExecutionsRequest, DescribeWorkflowExecutionRequest,
+            ListWorkflowExecutionsRequest,
         },
     },
+};
+use proto_replication::temporal::server::api::adminservice::v1::{
+    DescribeMutableStateRequest, GetWorkflowExecutionRawHistoryV2Request,
 };
 use proto_services::temporal::server::api::adminservice::v1::admin_service_client::AdminServiceClient;
 use scenarios_load::{

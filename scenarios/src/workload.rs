@@ -16,11 +16,9 @@ mod workers;
 use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
+use proto_failover_service::meridian::failover::v1::failover_service_client::FailoverServiceClient;
 use proto_services::{
-    meridian::{
-        failover::v1::failover_service_client::FailoverServiceClient,
-        replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient,
-    },
+    meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient,
     temporal::{
         api::operatorservice::v1::operator_service_client::OperatorServiceClient,
         server::api::adminservice::v1::admin_service_client::AdminServiceClient,

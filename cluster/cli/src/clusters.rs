@@ -6,10 +6,10 @@ use anyhow::Context;
 use clap::{Args, Subcommand};
 use proto_messages::temporal::{
     api::operatorservice::v1::{AddOrUpdateRemoteClusterRequest, RemoveRemoteClusterRequest},
-    server::api::{
-        adminservice::v1::{DescribeClusterRequest, ListClustersRequest},
-        persistence::v1::ClusterMetadata,
-    },
+    server::api::persistence::v1::ClusterMetadata,
+};
+use proto_replication::temporal::server::api::adminservice::v1::{
+    DescribeClusterRequest, ListClustersRequest,
 };
 use serde::Serialize;
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cluster_runtime::terminal::counted;
-use proto_messages::meridian::replication::v1::{
+use proto_replication::meridian::replication::v1::{
     CheckCompletenessRequest, Completeness, run_difference::Kind,
 };
 use serde::Serialize;

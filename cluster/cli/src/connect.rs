@@ -4,10 +4,10 @@ use anyhow::Context;
 use clap::Args;
 use cluster_audit_entry::{IDENTITY_HEADER, REASON_HEADER};
 use cluster_cli_connection::{ClientFlags, DEFAULT_ADDRESS, Flag, Profile};
+use proto_failover_service::meridian::failover::v1::failover_service_client::FailoverServiceClient;
 use proto_services::{
     meridian::{
         audit::v1::audit_service_client::AuditServiceClient,
-        failover::v1::failover_service_client::FailoverServiceClient,
         replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient,
     },
     temporal::{

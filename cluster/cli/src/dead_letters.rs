@@ -8,13 +8,13 @@ use clap::{Args, Subcommand, ValueEnum};
 use cluster_runtime::terminal::shell_option;
 use proto_messages::Wire;
 use proto_messages::temporal::server::api::{
-    adminservice::v1::{
-        DescribeDlqJobRequest, DescribeDlqJobResponse, GetDlqMessagesRequest, GetDlqTasksRequest,
-        ListQueuesRequest, MergeDlqMessagesRequest, MergeDlqTasksRequest, PurgeDlqMessagesRequest,
-        PurgeDlqTasksRequest,
-    },
     common::v1::{HistoryDlqKey, HistoryDlqTaskMetadata},
     enums::v1::{DeadLetterQueueType, DlqOperationState},
+};
+use proto_replication::temporal::server::api::adminservice::v1::{
+    DescribeDlqJobRequest, DescribeDlqJobResponse, GetDlqMessagesRequest, GetDlqTasksRequest,
+    ListQueuesRequest, MergeDlqMessagesRequest, MergeDlqTasksRequest, PurgeDlqMessagesRequest,
+    PurgeDlqTasksRequest,
 };
 use serde::Serialize;
 

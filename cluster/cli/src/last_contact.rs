@@ -2,7 +2,7 @@
 
 use std::{fmt, time::Duration};
 
-use proto_messages::meridian::replication::v1::{GetReplicationStatusRequest, PeerStatus};
+use proto_replication::meridian::replication::v1::{GetReplicationStatusRequest, PeerStatus};
 use serde::Serialize;
 
 use crate::{connect::Server, output};

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
-use proto_messages::meridian::failover::v1::AcceptLedgerRequest;
+use proto_failover::meridian::failover::v1::AcceptLedgerRequest;
 
 use crate::{Format, UNKNOWN, inside, namespaces::OneArgs};
 

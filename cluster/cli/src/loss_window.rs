@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cluster_runtime::terminal::counted;
-use proto_messages::meridian::failover::v1::LossWindow;
+use proto_failover::meridian::failover::v1::LossWindow;
 use serde::Serialize;
 
 use crate::output;

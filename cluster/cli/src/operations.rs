@@ -5,7 +5,7 @@ pub(crate) mod follow;
 use std::process::ExitCode;
 
 use clap::Subcommand;
-use proto_messages::meridian::failover::v1::{
+use proto_failover::meridian::failover::v1::{
     GetOperationRequest, ListOperationsRequest, Operation,
 };
 use serde::Serialize;

@@ -7,7 +7,7 @@ mod report;
 use std::{process::ExitCode, time::Duration};
 
 use clap::{Args, Subcommand};
-use proto_messages::meridian::failover::v1::{
+use proto_failover::meridian::failover::v1::{
     GetPlanRequest, ListPlansRequest, Plan, PlanAction, PlanState, UpdatePlanRequest,
 };
 use tokio::time::{Instant, sleep, timeout};

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, process::ExitCode};
 
 use clap::Args;
 use cluster_cli_connection::{DEFAULT_NAMESPACE, Flag};
-use proto_messages::meridian::failover::v1::{PreflightReport, PreflightRequest};
+use proto_failover::meridian::failover::v1::{PreflightReport, PreflightRequest};
 use serde::Serialize;
 
 use crate::{

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use proto_messages::meridian::replication::v1::{
+use proto_replication::meridian::replication::v1::{
     DatabaseRecovery, GetReplicationStatusRequest, GetReplicationStatusResponse,
 };
 use serde::Serialize;

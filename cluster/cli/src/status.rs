@@ -9,7 +9,7 @@ use std::{
 
 use anyhow::Context;
 use clap::Subcommand;
-use proto_messages::meridian::replication::v1::{
+use proto_replication::meridian::replication::v1::{
     GetReplicationStatusRequest, GetReplicationStatusResponse, GetVerificationRequest,
 };
 use proto_services::WARNING_HEADER;
@@ -491,7 +491,7 @@ fn summary(status: GetReplicationStatusResponse, complete: &BTreeSet<String>) ->
 
 #[cfg(test)]
 mod tests {
-    use proto_messages::meridian::replication::v1::{RemoteStatus, ShardStatus};
+    use proto_replication::meridian::replication::v1::{RemoteStatus, ShardStatus};
 
     use super::*;
 

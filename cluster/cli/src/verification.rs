@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use cluster_runtime::terminal::{counted, shell_option};
-use proto_messages::meridian::replication::v1::{self as api, GetVerificationRequest};
+use proto_replication::meridian::replication::v1::{self as api, GetVerificationRequest};
 use serde::Serialize;
 use tonic::{Code, Status};
 

@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, fmt, process::ExitCode};
 
 use cluster_runtime::terminal::counted;
-use proto_messages::meridian::replication::v1::GetVerificationRequest;
+use proto_replication::meridian::replication::v1::GetVerificationRequest;
 use serde::Serialize;
 
 use crate::{

@@ -6,7 +6,7 @@
 use std::cell::Cell;
 
 use futures::{StreamExt, stream};
-use proto_messages::meridian::failover::v1::{Operation, Outcome, StartOperationRequest};
+use proto_failover::meridian::failover::v1::{Operation, Outcome, StartOperationRequest};
 use serde::Serialize;
 
 use crate::{

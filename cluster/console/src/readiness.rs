@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use maud::{Markup, html};
-use proto_messages::{
-    meridian::replication::v1::{Verification, verification::State},
-    temporal::api::{enums::v1::ReplicationState, workflowservice::v1::DescribeNamespaceResponse},
+use proto_messages::temporal::api::{
+    enums::v1::ReplicationState, workflowservice::v1::DescribeNamespaceResponse,
 };
+use proto_replication::meridian::replication::v1::{Verification, verification::State};
 
 use crate::{
     format,

@@ -1,9 +1,11 @@
 //! The unary RPCs that the console calls.
 
+use proto_failover::meridian::failover::v1 as failover;
 use proto_messages::{
-    Wire,
-    meridian::{audit::v1 as audit, failover::v1 as failover, replication::v1 as replication},
-    temporal::{api::workflowservice::v1 as workflow, server::api::adminservice::v1 as admin},
+    Wire, meridian::audit::v1 as audit, temporal::api::workflowservice::v1 as workflow,
+};
+use proto_replication::{
+    meridian::replication::v1 as replication, temporal::server::api::adminservice::v1 as admin,
 };
 
 /// A request that knows its gRPC path and its response.

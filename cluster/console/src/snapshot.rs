@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use proto_messages::meridian::replication::v1::{
+use proto_replication::meridian::replication::v1::{
     GetReplicationStatusRequest, GetVerificationRequest, Verification,
 };
 use proto_services::WARNING_HEADER;

@@ -2,11 +2,9 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use proto_messages::{
-    meridian::replication::v1::{
-        GetReplicationStatusResponse, NamespaceStatus, PeerStatus, ShardStatus,
-    },
-    time,
+use proto_messages::time;
+use proto_replication::meridian::replication::v1::{
+    GetReplicationStatusResponse, NamespaceStatus, PeerStatus, ShardStatus,
 };
 
 /// This cluster and its peers.
@@ -263,7 +261,7 @@ impl Link {
 
 #[cfg(test)]
 mod tests {
-    use proto_messages::meridian::replication::v1::RemoteStatus;
+    use proto_replication::meridian::replication::v1::RemoteStatus;
 
     use super::*;
 

@@ -8,10 +8,9 @@ use cluster_http::Gateway;
 use cluster_runtime::Env;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, header, request::Parts, uri::Authority};
 use proto_ids::Timestamp;
-use proto_messages::{
-    Wire,
-    meridian::replication::v1::{GetReplicationStatusRequest, GetReplicationStatusResponse},
-    time,
+use proto_messages::{Wire, time};
+use proto_replication::meridian::replication::v1::{
+    GetReplicationStatusRequest, GetReplicationStatusResponse,
 };
 use tonic::Status;
 

@@ -10,16 +10,11 @@ use cluster_rpc::{
     status,
 };
 use proto_ids::{NamespaceId, ShardId};
-use proto_messages::{
-    Wire,
-    temporal::server::api::{
-        adminservice::v1::{
-            AddTasksRequest, AddTasksResponse, GetNamespaceReplicationMessagesRequest,
-            GetNamespaceReplicationMessagesResponse, StreamWorkflowReplicationMessagesRequest,
-            StreamWorkflowReplicationMessagesResponse,
-        },
-        persistence::v1::ReplicationTaskInfo,
-    },
+use proto_messages::{Wire, temporal::server::api::persistence::v1::ReplicationTaskInfo};
+use proto_replication::temporal::server::api::adminservice::v1::{
+    AddTasksRequest, AddTasksResponse, GetNamespaceReplicationMessagesRequest,
+    GetNamespaceReplicationMessagesResponse, StreamWorkflowReplicationMessagesRequest,
+    StreamWorkflowReplicationMessagesResponse,
 };
 use proto_services::{
     Rpc, temporal::server::api::adminservice::v1::admin_service_server::AdminService,

@@ -13,9 +13,10 @@ use proto_messages::{
     },
     temporal::{
         api::{common::v1::WorkflowExecution, operatorservice::v1 as operator},
-        server::api::{adminservice::v1 as admin, common::v1::HistoryDlqKey},
+        server::api::common::v1::HistoryDlqKey,
     },
 };
+use proto_replication::temporal::server::api::adminservice::v1 as admin;
 use proto_services::{Rpc, meridian::audit::v1::audit_service_server::AuditService};
 use tonic::{Request, Response, Status, async_trait};
 

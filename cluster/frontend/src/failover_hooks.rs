@@ -5,13 +5,11 @@ use std::{any::Any, sync::Arc};
 use async_trait::async_trait;
 use cluster_audit::Actor;
 use namespaces::Namespace;
-use proto_messages::{
-    meridian::failover::v1::TaskQueueFacts,
-    temporal::api::{
-        enums::v1::{TaskQueueKind, TaskQueueType},
-        workflowservice::v1::{
-            PollActivityTaskQueueRequest, PollNexusTaskQueueRequest, PollWorkflowTaskQueueRequest,
-        },
+use proto_failover::meridian::failover::v1::TaskQueueFacts;
+use proto_messages::temporal::api::{
+    enums::v1::{TaskQueueKind, TaskQueueType},
+    workflowservice::v1::{
+        PollActivityTaskQueueRequest, PollNexusTaskQueueRequest, PollWorkflowTaskQueueRequest,
     },
 };
 

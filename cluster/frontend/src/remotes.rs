@@ -3,7 +3,7 @@
 use cluster_rpc::{Channels, ClusterToken, nexus::Remote, status};
 use namespaces::Clusters;
 use proto_ids::ClusterName;
-use proto_messages::temporal::server::api::adminservice::v1::{
+use proto_replication::temporal::server::api::adminservice::v1::{
     DescribeClusterRequest, DescribeClusterResponse,
 };
 use proto_services::temporal::server::api::adminservice::v1::admin_service_client::AdminServiceClient;

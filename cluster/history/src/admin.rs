@@ -7,11 +7,10 @@ use cluster_shard::{Removal, Shard, ShardError, Shards};
 use namespaces::{Clusters, Registry};
 use proto_ids::{RunKey, ShardId, TaskId, Timestamp};
 use proto_messages::{
-    temporal::server::api::{
-        adminservice::v1::*, health::v1::ServiceHealthDetail, namespace::v1::NamespaceCacheInfo,
-    },
+    temporal::server::api::{health::v1::ServiceHealthDetail, namespace::v1::NamespaceCacheInfo},
     time,
 };
+use proto_replication::temporal::server::api::adminservice::v1::*;
 use proto_services::temporal::server::api::adminservice::v1::admin_service_server::AdminService;
 use tonic::{Request, Response, Status};
 

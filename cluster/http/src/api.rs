@@ -19,7 +19,7 @@ pub(crate) struct Api {
 
 static API: LazyLock<Api> = LazyLock::new(|| {
     // The build has read them before.
-    let pool = DescriptorPool::decode(proto_messages::DESCRIPTORS).unwrap_or_default();
+    let pool = DescriptorPool::decode(proto_failover::DESCRIPTORS).unwrap_or_default();
     let services = [
         WORKFLOW_SERVICE.name,
         OPERATOR_SERVICE.name,

@@ -6,10 +6,8 @@ use std::sync::Arc;
 
 use cluster_membership::{Member, Membership, Role};
 use proto_ids::{NamespaceId, ShardId, WorkflowId};
-use proto_messages::{
-    meridian::replication::v1::*,
-    temporal::{api::common::v1::WorkflowExecution, server::api::adminservice::v1::*},
-};
+use proto_messages::temporal::api::common::v1::WorkflowExecution;
+use proto_replication::{meridian::replication::v1::*, temporal::server::api::adminservice::v1::*};
 use proto_services::{
     meridian::replication::v1::{
         replication_apply_service_client::ReplicationApplyServiceClient,

@@ -20,8 +20,9 @@ use cluster_runtime::{
 use namespaces::Clusters;
 use parking_lot::Mutex;
 use prometheus::IntGaugeVec;
+use proto_failover::meridian::failover::v1::CertificateFacts;
 use proto_ids::{Timestamp, maps::HashMap};
-use proto_messages::{meridian::failover::v1::CertificateFacts, time};
+use proto_messages::time;
 use tokio::time::Instant;
 
 use crate::config::{ANY, Expiration, TlsConfig, TlsGroup, TlsServer};

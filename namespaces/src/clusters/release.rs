@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use proto_ids::{ClusterName, FormatLevel, Release};
-use proto_messages::temporal::server::api::adminservice::v1::DescribeClusterResponse;
+use proto_replication::temporal::server::api::adminservice::v1::DescribeClusterResponse;
 
 use super::{ClusterInfo, Clusters};
 use crate::{error::Refusal, namespace::Namespace};

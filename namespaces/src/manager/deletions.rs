@@ -1,7 +1,7 @@
 //! Applies other clusters' deletions, and keeps tombstones of deleted global namespaces.
 
 use proto_ids::ClusterName;
-use proto_messages::temporal::server::api::replication::v1::NamespaceTaskAttributes;
+use proto_replication::temporal::server::api::replication::v1::NamespaceTaskAttributes;
 
 use super::{Changed, Manager, Request, Write, read};
 use crate::{

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use proto_ids::{ClusterName, NamespaceId};
-use proto_messages::temporal::server::api::{
-    enums::v1::NamespaceOperation,
-    replication::v1::{NamespaceTaskAttributes, TaskQueueUserDataAttributes},
+use proto_messages::temporal::server::api::enums::v1::NamespaceOperation;
+use proto_replication::temporal::server::api::replication::v1::{
+    NamespaceTaskAttributes, TaskQueueUserDataAttributes,
 };
 
 use super::{Changed, Manager, Request, Write, read};

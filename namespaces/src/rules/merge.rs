@@ -12,10 +12,11 @@ use proto_messages::{
             namespace::v1::{NamespaceConfig, NamespaceInfo},
             replication::v1::NamespaceReplicationConfig,
         },
-        server::api::{enums::v1::NamespaceOperation, replication::v1::NamespaceTaskAttributes},
+        server::api::enums::v1::NamespaceOperation,
     },
     time,
 };
+use proto_replication::temporal::server::api::replication::v1::NamespaceTaskAttributes;
 
 use crate::{
     error::Refusal,

@@ -15,8 +15,9 @@ use proto_messages::temporal::{
         namespace::v1::NamespaceInfo,
         replication::v1::{ClusterReplicationConfig, NamespaceReplicationConfig},
     },
-    server::api::{enums::v1::NamespaceOperation, replication::v1::NamespaceTaskAttributes},
+    server::api::enums::v1::NamespaceOperation,
 };
+use proto_replication::temporal::server::api::replication::v1::NamespaceTaskAttributes;
 
 use crate::{
     error::Refusal,

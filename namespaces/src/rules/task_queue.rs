@@ -9,18 +9,19 @@ use prost::Message;
 use proto_ids::{ClusterName, Timestamp};
 use proto_messages::{
     meridian::record::v1::{ConfiguredTaskQueue, ConfiguredTaskQueues},
-    temporal::api::{
-        taskqueue::v1::{ConfigMetadata, RateLimitConfig, TaskQueueConfig},
-        workflowservice::v1::{
-            UpdateTaskQueueConfigRequest, update_task_queue_config_request::RateLimitUpdate,
+    temporal::{
+        api::{
+            taskqueue::v1::{ConfigMetadata, RateLimitConfig, TaskQueueConfig},
+            workflowservice::v1::{
+                UpdateTaskQueueConfigRequest, update_task_queue_config_request::RateLimitUpdate,
+            },
         },
-    },
-    temporal::server::api::{
-        clock::v1::HybridLogicalClock,
-        replication::v1::{NamespaceTaskAttributes, TaskQueueUserDataAttributes},
-        taskqueue::v1::TaskQueueUserData,
+        server::api::{clock::v1::HybridLogicalClock, taskqueue::v1::TaskQueueUserData},
     },
     time,
+};
+use proto_replication::temporal::server::api::replication::v1::{
+    NamespaceTaskAttributes, TaskQueueUserDataAttributes,
 };
 
 use crate::{

@@ -1,7 +1,7 @@
 //! A global namespace is deleted in all its clusters, and its name can be registered again.
 
 use proto_ids::{FormatLevel, NamespaceId, Release};
-use proto_messages::temporal::server::api::replication::v1::NamespaceTaskAttributes;
+use proto_replication::temporal::server::api::replication::v1::NamespaceTaskAttributes;
 
 use super::*;
 

@@ -18,13 +18,11 @@ use namespaces::{
     clusters::key::{KeyStep, change_key},
     rules::{EndpointChange, OwnCluster, Registration, ReplicationChange, Update},
 };
-use proto_messages::temporal::{
-    api::nexus::v1::{
-        EndpointSpec, EndpointTarget,
-        endpoint_target::{Variant, Worker},
-    },
-    server::api::replication::v1::replication_task::Attributes,
+use proto_messages::temporal::api::nexus::v1::{
+    EndpointSpec, EndpointTarget,
+    endpoint_target::{Variant, Worker},
 };
+use proto_replication::temporal::server::api::replication::v1::replication_task::Attributes;
 use schema_store::Store;
 
 struct Cluster {

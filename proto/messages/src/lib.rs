@@ -1,7 +1,11 @@
 //! Message types on the wire: Temporal's public API (generated from the published descriptors) under
-//! [`temporal::api`], the messages a peer cluster sees under `temporal::server::api`, and this
-//! project's own under [`meridian`]. Prost and bytes only; no rule lives here.
+//! [`temporal::api`], Temporal's stored records under `temporal::server::api`, and this
+//! project's own under [`meridian`]. Prost and bytes only; no rule lives here. The messages between
+//! clusters are in `proto-replication` and `proto-failover`.
 #![allow(clippy::all, missing_docs)]
+
+// Generated code names this crate the same way in every layer.
+extern crate self as proto_messages;
 
 #[macro_use]
 mod wire;
@@ -20,7 +24,7 @@ mod token;
 pub use external::ExternalPayloads;
 pub use names::camel;
 pub use prost::DecodeError;
-pub use wire::Wire;
+pub use wire::{Wire, encode};
 
 include!(concat!(env!("OUT_DIR"), "/api.rs"));
 

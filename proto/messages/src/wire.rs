@@ -16,16 +16,18 @@ pub trait Wire: Message + Default + 'static {
     fn wire_len(&self) -> usize;
 }
 
-pub(crate) fn encode<M: Message>(message: &M) -> Bytes {
+#[doc(hidden)]
+pub fn encode<M: Message>(message: &M) -> Bytes {
     let mut buffer = BytesMut::with_capacity(message.encoded_len());
     message.encode_raw(&mut buffer);
     buffer.freeze()
 }
 
 /// Implements [`Wire`] for a message. Whatever a method takes or answers has it from the generator.
+#[macro_export]
 macro_rules! wire {
     ($message:ty) => {
-        impl crate::Wire for $message {
+        impl $crate::Wire for $message {
             #[inline(never)]
             fn from_wire(bytes: ::bytes::Bytes) -> Result<Self, ::prost::DecodeError> {
                 ::prost::Message::decode(bytes)
@@ -33,7 +35,7 @@ macro_rules! wire {
 
             #[inline(never)]
             fn to_wire(&self) -> ::bytes::Bytes {
-                crate::wire::encode(self)
+                $crate::encode(self)
             }
 
             #[inline(never)]
@@ -50,8 +52,4 @@ wire!(crate::temporal::api::history::v1::History);
 wire!(crate::temporal::api::history::v1::HistoryEvent);
 wire!(crate::temporal::server::api::persistence::v1::ReplicationTaskInfo);
 wire!(crate::temporal::server::api::persistence::v1::WorkflowMutableState);
-wire!(crate::temporal::server::api::replication::v1::ReplicationTask);
 wire!(crate::meridian::record::v1::VerificationRecord);
-wire!(crate::meridian::replication::v1::DeadLetter);
-wire!(crate::meridian::replication::v1::EncodedReplicationResponse);
-wire!(crate::meridian::replication::v1::EncodedReplicationTask);

@@ -1,8 +1,8 @@
 //! The way of a call through gRPC, once for all methods: messages cross it as bytes, and are encoded and decoded
-//! at its ends, where `proto-messages` knows how.
+//! at its ends, where the message crates know how.
 
-pub(crate) mod client;
-pub(crate) mod server;
+pub mod client;
+pub mod server;
 
 use std::marker::PhantomData;
 

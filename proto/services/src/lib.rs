@@ -2,7 +2,11 @@
 //! internal history and matching services. An RPC that is not implemented answers UNIMPLEMENTED.
 #![allow(clippy::all, missing_docs)]
 
-mod call;
+// Generated code names this crate the same way here and in `proto-failover-service`.
+extern crate self as proto_services;
+
+#[doc(hidden)]
+pub mod call;
 mod rpc;
 pub mod transport;
 
@@ -16,7 +20,20 @@ pub const WARNING_HEADER: &str = "meridian-warning";
 #[derive(Clone, Debug)]
 pub struct Trailers(pub tonic::metadata::MetadataMap);
 
-include!(concat!(env!("OUT_DIR"), "/services.rs"));
+/// Includes the output of `proto_codegen::generate_services` at the root of a crate.
+#[macro_export]
+macro_rules! include_services {
+    () => {
+        include!(concat!(env!("OUT_DIR"), "/services.rs"));
+
+        static ALLOCATIONS: $crate::call::server::budget::Allocations = {
+            use $crate::call::server::budget::*;
+            include!(concat!(env!("OUT_DIR"), "/allocations.rs"))
+        };
+    };
+}
+
+include_services!();
 
 /// Opens a replication stream as its receiver reads it: tasks stay encoded, and each is decoded by itself.
 pub async fn stream_encoded_replication_messages(
@@ -25,13 +42,13 @@ pub async fn stream_encoded_replication_messages(
     accept_gzip: bool,
     request: tonic::Request<
         impl futures_core::Stream<
-            Item = proto_messages::temporal::server::api::adminservice::v1::StreamWorkflowReplicationMessagesRequest,
+            Item = proto_replication::temporal::server::api::adminservice::v1::StreamWorkflowReplicationMessagesRequest,
         > + Send
         + 'static,
     >,
 ) -> Result<
     tonic::Response<
-        tonic::Streaming<proto_messages::meridian::replication::v1::EncodedReplicationResponse>,
+        tonic::Streaming<proto_replication::meridian::replication::v1::EncodedReplicationResponse>,
     >,
     tonic::Status,
 > {

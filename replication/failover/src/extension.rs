@@ -14,10 +14,8 @@ use cluster_rpc::{
 use cluster_runtime::task::{TaskKind, Tasks};
 use namespaces::{Namespace, Registry};
 use proto_ids::{ClusterName, NamespaceId, NamespaceName, ShardId};
-use proto_messages::{
-    meridian::replication::v1::*, temporal::api::workflowservice::v1::DescribeNamespaceRequest,
-    time,
-};
+use proto_messages::{temporal::api::workflowservice::v1::DescribeNamespaceRequest, time};
+use proto_replication::meridian::replication::v1::*;
 use proto_services::{
     WARNING_HEADER,
     meridian::replication::v1::{

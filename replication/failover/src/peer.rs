@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use cluster_rpc::INTERNAL_MESSAGE_BYTES_MAX;
+use proto_failover_service::meridian::failover::v1::failover_service_client::FailoverServiceClient;
 use proto_ids::{ClusterName, FormatLevel, Release};
-use proto_services::meridian::failover::v1::failover_service_client::FailoverServiceClient;
 use replication_peer::remotes::Remotes;
 use tonic::Status;
 

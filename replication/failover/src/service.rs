@@ -9,12 +9,11 @@ use cluster_rpc::{
 };
 use cluster_runtime::Tasks;
 use namespaces::Namespace;
+use proto_failover::meridian::failover::v1::*;
+use proto_failover_service::meridian::failover::v1::failover_service_server::FailoverService;
 use proto_ids::ClusterName;
-use proto_messages::meridian::{failover::v1::*, replication::v1::SwitchoverProgress};
-use proto_services::meridian::{
-    failover::v1::failover_service_server::FailoverService,
-    replication::v1::replication_extension_service_server::ReplicationExtensionService,
-};
+use proto_replication::meridian::replication::v1::SwitchoverProgress;
+use proto_services::meridian::replication::v1::replication_extension_service_server::ReplicationExtensionService;
 use replication_peer::{dlq::unavailable, ledger, remotes};
 use tonic::{Request, Response, Status, async_trait, codegen::BoxStream};
 

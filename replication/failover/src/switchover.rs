@@ -20,12 +20,10 @@ use namespaces::{
     rules::{HANDOVER_MAX, ReplicationChange, Update},
 };
 use proto_ids::{ClusterName, NamespaceName, Timestamp};
-use proto_messages::{
-    meridian::replication::v1::{
-        SwitchoverProgress, SwitchoverRequest, SwitchoverResult, UnfreezeNamespaceRequest,
-        switchover_progress::Step,
-    },
-    time,
+use proto_messages::time;
+use proto_replication::meridian::replication::v1::{
+    SwitchoverProgress, SwitchoverRequest, SwitchoverResult, UnfreezeNamespaceRequest,
+    switchover_progress::Step,
 };
 use replication_peer::remotes::Remotes;
 use replication_verify::{completeness::Check, results::VerificationStore};

@@ -2,14 +2,12 @@
 //!
 //! The caller reads the runs. This module compares the event with what the winning side wrote.
 
+use proto_failover::meridian::failover::v1::{Disposition, LedgerEntry, SideEffect};
 use proto_ids::RunId;
-use proto_messages::{
-    meridian::failover::v1::{Disposition, LedgerEntry, SideEffect},
-    temporal::api::{
-        enums::v1::WorkflowTaskFailedCause,
-        history::v1::{
-            ActivityTaskScheduledEventAttributes, HistoryEvent, history_event::Attributes as A,
-        },
+use proto_messages::temporal::api::{
+    enums::v1::WorkflowTaskFailedCause,
+    history::v1::{
+        ActivityTaskScheduledEventAttributes, HistoryEvent, history_event::Attributes as A,
     },
 };
 

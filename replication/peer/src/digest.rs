@@ -12,11 +12,11 @@ use prost::Message;
 use prost_types::FileDescriptorSet;
 use proto_messages::{
     Wire,
-    meridian::replication::v1::HistoryDigest,
     temporal::{
         api::history::v1::HistoryEvent, server::api::persistence::v1::WorkflowMutableState,
     },
 };
+use proto_replication::meridian::replication::v1::HistoryDigest;
 use xxhash_rust::xxh3::xxh3_128_with_seed;
 
 mod run_state;

@@ -14,14 +14,18 @@ use prometheus::IntGaugeVec;
 use proto_ids::ClusterName;
 use proto_messages::{
     Wire,
+    temporal::server::api::{
+        common::v1::{HistoryDlqKey, HistoryDlqTask, HistoryDlqTaskMetadata, HistoryTask},
+        enums::v1::ReplicationTaskType,
+    },
+};
+use proto_replication::{
     meridian::replication::v1::{DeadLetter, DeadLetterStatus},
     temporal::server::api::{
         adminservice::v1::{
             GetDlqTasksRequest, GetDlqTasksResponse, ListQueuesResponse,
             list_queues_response::QueueInfo,
         },
-        common::v1::{HistoryDlqKey, HistoryDlqTask, HistoryDlqTaskMetadata, HistoryTask},
-        enums::v1::ReplicationTaskType,
         replication::v1::ReplicationTask,
     },
 };

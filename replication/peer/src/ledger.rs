@@ -8,9 +8,9 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use namespaces::Namespace;
 use prost::Message;
+use proto_failover::meridian::failover::v1::{CopyLedgerEntriesRequest, Disposition, LedgerEntry};
+use proto_failover_service::meridian::failover::v1::failover_service_client::FailoverServiceClient;
 use proto_ids::{FormatLevel, NamespaceId};
-use proto_messages::meridian::failover::v1::{CopyLedgerEntriesRequest, Disposition, LedgerEntry};
-use proto_services::meridian::failover::v1::failover_service_client::FailoverServiceClient;
 use schema_store::{StoreError, record::RecordStore};
 use tonic::Status;
 

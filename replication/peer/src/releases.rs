@@ -6,7 +6,7 @@ use cluster_membership::{HostEntry, Roster};
 use cluster_runtime::{TaskKind, Tasks};
 use namespaces::{ClusterInfo, Clusters, clusters::release};
 use proto_ids::{ClusterName, Release};
-use proto_messages::{
+use proto_replication::{
     meridian::replication::v1::{self as api, ClusterRelease, HostRelease},
     temporal::server::api::adminservice::v1::{DescribeClusterRequest, DescribeClusterResponse},
 };

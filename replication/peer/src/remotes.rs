@@ -7,7 +7,7 @@ use cluster_rpc::{Channels, ClusterToken, INTERNAL_MESSAGE_BYTES_MAX};
 use cluster_runtime::{Key, Settings};
 use namespaces::{ClusterInfo, Clusters};
 use proto_ids::{ClusterName, NamespaceId};
-use proto_messages::meridian::replication::v1::CompareRunsRequest;
+use proto_replication::meridian::replication::v1::CompareRunsRequest;
 use proto_services::{
     meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient,
     temporal::{

@@ -9,11 +9,8 @@ use bytes::Bytes;
 use namespaces::{Namespace, Registry};
 use prost::Message;
 use proto_ids::{NamespaceId, RunKey, Timestamp};
-use proto_messages::{
-    meridian::replication::v1::{ReplacedCopy, ReplacedHistory},
-    temporal::api::common::v1::WorkflowExecution,
-    time,
-};
+use proto_messages::{temporal::api::common::v1::WorkflowExecution, time};
+use proto_replication::meridian::replication::v1::{ReplacedCopy, ReplacedHistory};
 use schema_store::{StoreError, record::RecordStore};
 
 /// Keys are `NAMESPACE_ID/COPY_ID`. A copy's id starts with its run id.

@@ -13,7 +13,7 @@
 use std::{sync::Arc, time::Duration};
 
 use proto_ids::ClusterName;
-use proto_messages::meridian::replication::v1::{TallyRequest, TallyResponse};
+use proto_replication::meridian::replication::v1::{TallyRequest, TallyResponse};
 use tokio::time::Instant;
 use tonic::Status;
 

@@ -7,12 +7,8 @@ use cluster_core::{
 };
 use cluster_shard::Txn;
 use proto_ids::{EventId, RunId, Timestamp};
-use proto_messages::{
-    temporal::{
-        api::common::v1::RetryPolicy, server::api::replication::v1::SyncActivityTaskAttributes,
-    },
-    time,
-};
+use proto_messages::{temporal::api::common::v1::RetryPolicy, time};
+use proto_replication::temporal::server::api::replication::v1::SyncActivityTaskAttributes;
 use replication_ndc::{Admission, activity};
 use replication_peer::wire;
 

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use cluster_core::{EventBatch, VersionItem};
 use namespaces::{Namespace, SYSTEM_NAMESPACE_ID};
 use proto_ids::{ClusterName, FailoverVersion, NamespaceId};
-use proto_messages::temporal::server::api::replication::v1::{
+use proto_replication::temporal::server::api::replication::v1::{
     ReplicationTask, SyncActivityTaskAttributes,
 };
 use replication_peer::wire::{IncomingHistory, IncomingTask, Kind};

@@ -19,13 +19,13 @@ use proto_ids::{
 };
 use proto_messages::{
     Wire,
-    temporal::{
-        api::{
-            common::v1::WorkflowExecution,
-            history::v1::{HistoryEvent, history_event::Attributes},
-        },
-        server::api::adminservice::v1::{DescribeMutableStateRequest, ReapplyEventsRequest},
+    temporal::api::{
+        common::v1::WorkflowExecution,
+        history::v1::{HistoryEvent, history_event::Attributes},
     },
+};
+use proto_replication::temporal::server::api::adminservice::v1::{
+    DescribeMutableStateRequest, ReapplyEventsRequest,
 };
 use replication_ndc::{Reappliable, Source, target::Relation};
 use replication_peer::{remotes::request, wire};

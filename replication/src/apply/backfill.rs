@@ -8,11 +8,9 @@ use cluster_core::{EventBatch, VersionItem};
 use cluster_shard::{ReadError, Shard};
 use namespaces::Namespace;
 use proto_ids::{ClusterName, RunKey};
-use proto_messages::temporal::{
-    api::common::v1::WorkflowExecution,
-    server::api::adminservice::v1::{
-        GetWorkflowExecutionRawHistoryV2Request, GetWorkflowExecutionRawHistoryV2Response,
-    },
+use proto_messages::temporal::api::common::v1::WorkflowExecution;
+use proto_replication::temporal::server::api::adminservice::v1::{
+    GetWorkflowExecutionRawHistoryV2Request, GetWorkflowExecutionRawHistoryV2Response,
 };
 use replication_ndc::Missing;
 use replication_peer::{

@@ -14,14 +14,18 @@ use proto_ids::{
 };
 use proto_messages::{
     Wire,
-    meridian::replication::v1::Outcome,
     temporal::{
         api::common::v1::WorkflowExecution,
         server::api::{
-            adminservice::v1::{AddTasksRequest, DescribeMutableStateRequest, add_tasks_request},
             enums::v1::TaskType,
             persistence::v1::{ReplicationTaskInfo, WorkflowMutableState},
         },
+    },
+};
+use proto_replication::{
+    meridian::replication::v1::Outcome,
+    temporal::server::api::adminservice::v1::{
+        AddTasksRequest, DescribeMutableStateRequest, add_tasks_request,
     },
 };
 use replication_ndc::runs::survives_deletion;

@@ -9,8 +9,8 @@ use async_trait::async_trait;
 use cluster_core::{EventBatch, MutableState, Task, TaskKind, VersionItem};
 use cluster_shard::{ExecutionMode, Executor, Outcome, QueuedTask, Shard, Txn};
 use namespaces::Namespace;
+use proto_failover::meridian::failover::v1::{Disposition, LedgerEntry};
 use proto_ids::{FailoverVersion, FormatLevel, RunId, RunKey, Timestamp};
-use proto_messages::meridian::failover::v1::{Disposition, LedgerEntry};
 use replication_ndc::{
     branch,
     ledger::{Delivery, LateEvent, Place, ended_activity},

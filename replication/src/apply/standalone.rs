@@ -7,12 +7,10 @@ use cluster_core::{
 };
 use cluster_shard::{ReadError, Txn};
 use proto_ids::{ClusterName, RunKey};
-use proto_messages::{
+use proto_messages::{standalone::ARCHETYPE, temporal::api::common::v1::WorkflowExecution};
+use proto_replication::{
     meridian::replication::v1::Outcome,
-    standalone::ARCHETYPE,
-    temporal::{
-        api::common::v1::WorkflowExecution, server::api::adminservice::v1::SyncWorkflowStateRequest,
-    },
+    temporal::server::api::adminservice::v1::SyncWorkflowStateRequest,
 };
 use replication_peer::{
     remotes::request,

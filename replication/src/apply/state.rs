@@ -3,7 +3,7 @@
 use cluster_core::{Durability, Transition};
 use cluster_shard::Txn;
 use proto_ids::RunKey;
-use proto_messages::meridian::replication::v1::Outcome;
+use proto_replication::meridian::replication::v1::Outcome;
 use replication_ndc::{Missing, branch};
 use replication_peer::wire::IncomingState;
 use tonic::Status;

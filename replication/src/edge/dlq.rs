@@ -11,10 +11,12 @@ use cluster_runtime::Settings;
 use cluster_shard::TaskDlq;
 use proto_messages::Wire;
 use proto_messages::temporal::server::api::{
-    adminservice::v1::{list_queues_response::QueueInfo, *},
     common::v1::{HistoryDlqKey, HistoryDlqTaskMetadata},
     enums::v1::{DeadLetterQueueType, DlqOperationState, DlqOperationType},
     persistence::v1 as persistence,
+};
+use proto_replication::temporal::server::api::{
+    adminservice::v1::{list_queues_response::QueueInfo, *},
     replication::v1::{ReplicationTaskInfo, replication_task::Attributes},
 };
 use proto_services::temporal::server::api::adminservice::v1::admin_service_server::AdminService;

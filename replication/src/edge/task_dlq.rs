@@ -5,11 +5,11 @@
 use cluster_rpc::ReplicationClient;
 use cluster_shard::{DlqEntry, TaskDlq};
 use proto_messages::{
-    temporal::server::api::{
-        adminservice::v1::{AddTasksRequest, GetDlqTasksResponse, add_tasks_request},
-        common::v1::{HistoryDlqTask, HistoryDlqTaskMetadata, HistoryTask},
-    },
+    temporal::server::api::common::v1::{HistoryDlqTask, HistoryDlqTaskMetadata, HistoryTask},
     time,
+};
+use proto_replication::temporal::server::api::adminservice::v1::{
+    AddTasksRequest, GetDlqTasksResponse, add_tasks_request,
 };
 use replication_peer::{dlq::Replayed, wire};
 use schema_store::StoreError;

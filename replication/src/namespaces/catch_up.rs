@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures::future::try_join_all;
 use namespaces::{Namespace, Refusal};
 use proto_ids::{ClusterName, NamespaceId};
-use proto_messages::temporal::server::api::replication::v1::replication_task::Attributes;
+use proto_replication::temporal::server::api::replication::v1::replication_task::Attributes;
 use tonic::Status;
 
 use super::{Refreshed, Refresher, UNKNOWN, fetch};

@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, time::Duration};
 use namespaces::{Changed, Manager, Refusal};
 use parking_lot::Mutex;
 use proto_ids::ClusterName;
-use proto_messages::temporal::server::api::replication::v1::NamespaceTaskAttributes;
+use proto_replication::temporal::server::api::replication::v1::NamespaceTaskAttributes;
 use tokio::time::Instant;
 
 /// How long after its first occurrence a collision is retried.

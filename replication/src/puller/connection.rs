@@ -8,7 +8,7 @@ use proto_ids::{
     TaskId,
     mutant::{self, Mutant},
 };
-use proto_messages::{
+use proto_replication::{
     meridian::replication::v1::{EncodedReplicationMessages, EncodedReplicationResponse},
     temporal::server::api::{
         adminservice::v1::{

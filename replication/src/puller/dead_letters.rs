@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cluster_membership::Role;
 use cluster_runtime::Key;
-use proto_messages::meridian::replication::v1::DeadLetter;
+use proto_replication::meridian::replication::v1::DeadLetter;
 use replication_peer::remotes;
 use tonic::Code;
 

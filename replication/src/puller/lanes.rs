@@ -4,11 +4,11 @@
 
 use proto_ids::{TaskId, Timestamp};
 use proto_messages::{
-    temporal::server::api::{
-        enums::v1::{ReplicationFlowControlCommand, TaskPriority},
-        replication::v1::{ReplicationState, SyncReplicationState, WorkflowReplicationMessages},
-    },
+    temporal::server::api::enums::v1::{ReplicationFlowControlCommand, TaskPriority},
     time,
+};
+use proto_replication::temporal::server::api::replication::v1::{
+    ReplicationState, SyncReplicationState, WorkflowReplicationMessages,
 };
 
 use crate::watermark::{Disorder, Mark, Reception, Watermark};
@@ -156,7 +156,7 @@ impl Lanes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto_messages::temporal::server::api::replication::v1::ReplicationTask;
+    use proto_replication::temporal::server::api::replication::v1::ReplicationTask;
 
     fn message(priority: i32, tasks: &[i64], high: i64) -> WorkflowReplicationMessages {
         WorkflowReplicationMessages {

@@ -2,8 +2,8 @@
 //! stops neither the others nor the stream. A message of more tasks than anybody has to send at once is none.
 
 use bytes::Bytes;
-use proto_messages::{
-    Wire,
+use proto_messages::Wire;
+use proto_replication::{
     meridian::replication::v1::{EncodedReplicationMessages, EncodedReplicationTask},
     temporal::server::api::replication::v1::{ReplicationTask, WorkflowReplicationMessages},
 };
@@ -67,11 +67,10 @@ fn task(bytes: Bytes) -> Result<(ReplicationTask, Option<Undecoded>), Unusable> 
 #[cfg(test)]
 mod tests {
     use proto_messages::temporal::{
-        api::failure::v1::Failure,
-        server::api::{
-            persistence::v1::ReplicationTaskInfo,
-            replication::v1::{SyncActivityTaskAttributes, replication_task::Attributes},
-        },
+        api::failure::v1::Failure, server::api::persistence::v1::ReplicationTaskInfo,
+    };
+    use proto_replication::temporal::server::api::replication::v1::{
+        SyncActivityTaskAttributes, replication_task::Attributes,
     };
 
     use super::*;

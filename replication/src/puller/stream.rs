@@ -10,10 +10,10 @@ use cluster_rpc::status::summary;
 use cluster_runtime::retry;
 use parking_lot::Mutex;
 use proto_ids::{ClusterName, NamespaceId, Timestamp, WorkflowId};
-use proto_messages::{
+use proto_messages::{temporal::server::api::common::v1::HistoryDlqKey, time};
+use proto_replication::{
     meridian::replication::v1::{ApplyRequest, ApplyResponse, DeadLetter, Outcome},
-    temporal::server::api::{common::v1::HistoryDlqKey, replication::v1::ReplicationTask},
-    time,
+    temporal::server::api::replication::v1::ReplicationTask,
 };
 use replication_peer::{dlq, last_task::LastTask, route::StreamKey, wire};
 use tonic::{Code, Request, Status};

@@ -7,7 +7,7 @@ use proto_ids::{
     TaskId,
     mutant::{self, Mutant},
 };
-use proto_messages::temporal::server::api::{
+use proto_replication::temporal::server::api::{
     adminservice::v1::stream_workflow_replication_messages_request::Attributes as Ack,
     replication::v1::SyncReplicationState,
 };

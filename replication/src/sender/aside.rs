@@ -12,12 +12,11 @@ use cluster_shard::QueuedTask;
 use parking_lot::Mutex;
 use proto_ids::{ClusterName, ShardId, TaskId, Timestamp, maps::HashMap};
 use proto_messages::{
-    meridian::replication::v1::DeadLetter,
-    temporal::server::api::{
-        common::v1::HistoryDlqKey, persistence::v1::ReplicationTaskInfo,
-        replication::v1::ReplicationTask,
-    },
+    temporal::server::api::{common::v1::HistoryDlqKey, persistence::v1::ReplicationTaskInfo},
     time,
+};
+use proto_replication::{
+    meridian::replication::v1::DeadLetter, temporal::server::api::replication::v1::ReplicationTask,
 };
 use replication_peer::dlq::{CATEGORY, DlqEntry, PAGE_MAX, ReplicationDlq};
 use schema_store::StoreError;

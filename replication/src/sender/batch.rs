@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use cluster_shard::QueuedTask;
 use parking_lot::Mutex;
-use proto_messages::{Wire, temporal::server::api::replication::v1::ReplicationTask};
+use proto_messages::Wire;
+use proto_replication::temporal::server::api::replication::v1::ReplicationTask;
 use tokio::time::Instant;
 
 use crate::watermark::Mark;

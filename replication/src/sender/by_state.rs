@@ -18,17 +18,21 @@ use parking_lot::Mutex;
 use proto_ids::{EventId, RunId, RunKey, TaskId, maps::HashMap};
 use proto_messages::{
     Wire,
-    meridian::replication::v1::RunState,
-    temporal::api::history::v1::History,
-    temporal::server::api::{
-        enums::v1::ReplicationTaskType,
-        history::v1::VersionHistories,
-        persistence::v1::{ReplicationTaskInfo, VersionedTransition, WorkflowMutableState},
-        replication::v1::{
-            NewRunInfo, ReplicationTask, SyncVersionedTransitionTaskAttributes,
-            VerifyVersionedTransitionTaskAttributes, VersionedTransitionArtifact,
-            replication_task::Attributes,
+    temporal::{
+        api::history::v1::History,
+        server::api::{
+            enums::v1::ReplicationTaskType,
+            history::v1::VersionHistories,
+            persistence::v1::{ReplicationTaskInfo, VersionedTransition, WorkflowMutableState},
         },
+    },
+};
+use proto_replication::{
+    meridian::replication::v1::RunState,
+    temporal::server::api::replication::v1::{
+        NewRunInfo, ReplicationTask, SyncVersionedTransitionTaskAttributes,
+        VerifyVersionedTransitionTaskAttributes, VersionedTransitionArtifact,
+        replication_task::Attributes,
     },
 };
 use replication_ndc::branch;

@@ -13,18 +13,20 @@ use cluster_shard::{HistoryBatch, QueuedTask, ReadError, Shard};
 use proto_ids::{EventId, RunId, RunKey};
 use proto_messages::{
     Wire,
-    meridian::replication::v1::{ActivityChanges, RunState},
     temporal::server::api::{
         enums::v1::{ReplicationTaskType, TaskType},
         persistence::v1::ReplicationTaskInfo,
-        replication::v1::{
-            HistoryTaskAttributes, ReplicationTask, SyncActivityTaskAttributes,
-            SyncWorkflowStateTaskAttributes, VerifyVersionedTransitionTaskAttributes,
-            replication_task::Attributes,
-        },
         workflow::v1::BaseExecutionInfo,
     },
     time,
+};
+use proto_replication::{
+    meridian::replication::v1::{ActivityChanges, RunState},
+    temporal::server::api::replication::v1::{
+        HistoryTaskAttributes, ReplicationTask, SyncActivityTaskAttributes,
+        SyncWorkflowStateTaskAttributes, VerifyVersionedTransitionTaskAttributes,
+        replication_task::Attributes,
+    },
 };
 use replication_ndc::branch;
 use replication_peer::wire::{self, Checkpoint, state};

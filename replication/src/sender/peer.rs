@@ -1,7 +1,7 @@
 //! The cluster at the other end of a stream, and the messages exchanged with it.
 
 use proto_ids::ClusterName;
-use proto_messages::temporal::server::api::adminservice::v1::{
+use proto_replication::temporal::server::api::adminservice::v1::{
     StreamWorkflowReplicationMessagesRequest, StreamWorkflowReplicationMessagesResponse,
 };
 use tonic::Status;

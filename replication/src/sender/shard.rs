@@ -5,7 +5,7 @@ use cluster_runtime::Settings;
 use cluster_shard::{AckRefused, QueuedTask, Reader, Shard, ShardError};
 use namespaces::{Namespace, Registry};
 use proto_ids::{ClusterName, ShardId, TaskId};
-use proto_messages::temporal::server::api::replication::v1::ReplicationTask;
+use proto_replication::temporal::server::api::replication::v1::ReplicationTask;
 use replication_peer::replaced::ReplacedCopies;
 
 use super::{

@@ -4,7 +4,7 @@
 use async_trait::async_trait;
 use cluster_shard::{AckRefused, QueuedTask, Reader};
 use proto_ids::{ShardId, TaskId};
-use proto_messages::temporal::server::api::replication::v1::ReplicationTask;
+use proto_replication::temporal::server::api::replication::v1::ReplicationTask;
 
 /// Why a shard's queue could not be read.
 #[derive(Debug, thiserror::Error)]

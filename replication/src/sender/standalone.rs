@@ -8,11 +8,11 @@ use proto_messages::{
     temporal::server::api::{
         enums::v1::{ReplicationTaskType, TaskType},
         persistence::v1::ReplicationTaskInfo,
-        replication::v1::{
-            ReplicationTask, SyncVersionedTransitionTaskAttributes, VersionedTransitionArtifact,
-            replication_task::Attributes,
-        },
     },
+};
+use proto_replication::temporal::server::api::replication::v1::{
+    ReplicationTask, SyncVersionedTransitionTaskAttributes, VersionedTransitionArtifact,
+    replication_task::Attributes,
 };
 use replication_peer::wire;
 

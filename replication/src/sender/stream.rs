@@ -11,15 +11,13 @@ use futures::{
 };
 use namespaces::Clusters;
 use proto_ids::{ShardId, TaskId, Timestamp};
-use proto_messages::{
-    temporal::server::api::{
-        adminservice::v1::{
-            StreamWorkflowReplicationMessagesResponse,
-            stream_workflow_replication_messages_response::Attributes,
-        },
-        replication::v1::{ReplicationTask, WorkflowReplicationMessages},
+use proto_messages::time;
+use proto_replication::temporal::server::api::{
+    adminservice::v1::{
+        StreamWorkflowReplicationMessagesResponse,
+        stream_workflow_replication_messages_response::Attributes,
     },
-    time,
+    replication::v1::{ReplicationTask, WorkflowReplicationMessages},
 };
 use replication_peer::{remotes, route::StreamKey};
 use tokio::{sync::mpsc, time::Instant};

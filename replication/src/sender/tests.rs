@@ -9,13 +9,15 @@ use cluster_shard::{AckRefused, QueuedTask, Reader};
 use namespaces::{ClusterInfo, rules::OwnCluster};
 use proto_ids::{RunKey, TaskId, Timestamp};
 use proto_messages::temporal::api::common::v1::DataBlob;
-use proto_messages::temporal::server::api::{
+use proto_messages::temporal::server::api::enums::v1::ReplicationFlowControlCommand::{
+    Pause, Resume,
+};
+use proto_replication::temporal::server::api::{
     adminservice::v1::{
         StreamWorkflowReplicationMessagesRequest,
         stream_workflow_replication_messages_request::Attributes as Ack,
         stream_workflow_replication_messages_response::Attributes,
     },
-    enums::v1::ReplicationFlowControlCommand::{Pause, Resume},
     replication::v1::{ReplicationState, ReplicationTask, SyncReplicationState},
 };
 use replication_peer::route::End;

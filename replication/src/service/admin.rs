@@ -7,7 +7,6 @@ use cluster_rpc::status as statuses;
 use proto_ids::TaskId;
 use proto_messages::{
     temporal::server::api::{
-        adminservice::v1::*,
         enums::v1::TaskType,
         persistence::v1::{
             QueueReaderState, QueueSliceRange, QueueSliceScope, QueueState, ShardInfo, TaskKey,
@@ -15,6 +14,7 @@ use proto_messages::{
     },
     time,
 };
+use proto_replication::temporal::server::api::adminservice::v1::*;
 use proto_services::temporal::server::api::adminservice::v1::admin_service_server::AdminService;
 use replication_peer::{
     dlq::CATEGORY,

@@ -9,13 +9,11 @@ use std::{
 use cluster_shard::{LogPage, LogPosition, LogRead, LoggedNamespaces, Shard};
 use namespaces::ClusterInfo;
 use proto_ids::{ClusterName, NamespaceId, RunKey};
-use proto_messages::{
-    meridian::replication::v1::{
-        ChangeLogPosition, ListChangedRunsRequest, ListChangedRunsResponse,
-        ListShardRunKeysRequest, ListShardRunKeysResponse, PollShardChangesRequest,
-        PollShardChangesResponse, RunCountChange, ShardChanges, ShardProgress, ShardRunKey,
-    },
-    time,
+use proto_messages::time;
+use proto_replication::meridian::replication::v1::{
+    ChangeLogPosition, ListChangedRunsRequest, ListChangedRunsResponse, ListShardRunKeysRequest,
+    ListShardRunKeysResponse, PollShardChangesRequest, PollShardChangesResponse, RunCountChange,
+    ShardChanges, ShardProgress, ShardRunKey,
 };
 use tonic::Status;
 

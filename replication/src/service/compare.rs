@@ -3,7 +3,7 @@
 
 use cluster_shard::Shard;
 use proto_ids::{ClusterName, NamespaceId, RunKey};
-use proto_messages::meridian::replication::v1::{
+use proto_replication::meridian::replication::v1::{
     ListChangedRunsRequest, ListChangedRunsResponse, ListShardRunsRequest, ListShardRunsResponse,
     RunStanding,
 };

@@ -13,11 +13,8 @@ use cluster_core::{Task, TaskKind};
 use cluster_shard::{QueuedTask, Shard};
 use futures::{StreamExt, TryStreamExt, future::try_join_all, stream};
 use proto_ids::{ClusterName, NamespaceId, RunKey, ShardId, TaskId, Timestamp};
-use proto_messages::{
-    meridian::replication::v1::{NamespaceStatus, NamespaceWrites, ShardStatus},
-    temporal::server::api::enums::v1::TaskType,
-    time,
-};
+use proto_messages::{temporal::server::api::enums::v1::TaskType, time};
+use proto_replication::meridian::replication::v1::{NamespaceStatus, NamespaceWrites, ShardStatus};
 use replication_peer::dlq::unavailable;
 use tonic::{Code, Status};
 

@@ -2,9 +2,8 @@
 //! the last call: a run that had half of its history would be worked on. So an import is as large as one request may be.
 
 use bytes::Bytes;
-use proto_messages::{
-    Wire, temporal::server::api::adminservice::v1::ImportWorkflowExecutionRequest,
-};
+use proto_messages::Wire;
+use proto_replication::temporal::server::api::adminservice::v1::ImportWorkflowExecutionRequest;
 use replication_ndc::branch;
 use replication_peer::wire;
 use tonic::Status;

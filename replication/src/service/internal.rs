@@ -3,21 +3,17 @@
 use std::time::Duration;
 
 use proto_ids::{ClusterName, NamespaceId, RunKey, ShardId, TaskId, maps::HashMap};
-use proto_messages::{
-    meridian::replication::v1::{
-        ApplyRequest, ApplyResponse, CompareRunsResponse, CompareShardRunsRequest,
-        FlushBufferedEventsRequest, FlushBufferedEventsResponse, FreezeNamespaceRequest,
-        FreezeNamespaceResponse, GetHistoryDigestsResponse, GetShardHistoryDigestsRequest,
-        GetShardReplicationStatusRequest, GetShardReplicationStatusResponse,
-        ListChangedRunsRequest, ListChangedRunsResponse, ListShardRunKeysRequest,
-        ListShardRunKeysResponse, ListShardRunsRequest, ListShardRunsResponse,
-        ListShardUnreplicatedRequest, ListShardUnreplicatedResponse, PollShardChangesRequest,
-        PollShardChangesResponse, RepairRunRequest, RepairRunResponse, RepeatDeletionsRequest,
-        RepeatDeletionsResponse, UnfreezeNamespaceRequest, UnfreezeNamespaceResponse,
-        UnreplicatedRun,
-    },
-    temporal::api::common::v1::WorkflowExecution,
-    time,
+use proto_messages::{temporal::api::common::v1::WorkflowExecution, time};
+use proto_replication::meridian::replication::v1::{
+    ApplyRequest, ApplyResponse, CompareRunsResponse, CompareShardRunsRequest,
+    FlushBufferedEventsRequest, FlushBufferedEventsResponse, FreezeNamespaceRequest,
+    FreezeNamespaceResponse, GetHistoryDigestsResponse, GetShardHistoryDigestsRequest,
+    GetShardReplicationStatusRequest, GetShardReplicationStatusResponse, ListChangedRunsRequest,
+    ListChangedRunsResponse, ListShardRunKeysRequest, ListShardRunKeysResponse,
+    ListShardRunsRequest, ListShardRunsResponse, ListShardUnreplicatedRequest,
+    ListShardUnreplicatedResponse, PollShardChangesRequest, PollShardChangesResponse,
+    RepairRunRequest, RepairRunResponse, RepeatDeletionsRequest, RepeatDeletionsResponse,
+    UnfreezeNamespaceRequest, UnfreezeNamespaceResponse, UnreplicatedRun,
 };
 use proto_services::meridian::replication::v1::replication_apply_service_server::ReplicationApplyService;
 use tonic::{Request, Response, Status};

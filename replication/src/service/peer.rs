@@ -8,7 +8,7 @@ use std::time::Duration;
 use cluster_shard::Shard;
 use futures::future::BoxFuture;
 use proto_ids::{ClusterName, TaskId};
-use proto_messages::temporal::server::api::adminservice::v1::DescribeClusterRequest;
+use proto_replication::temporal::server::api::adminservice::v1::DescribeClusterRequest;
 use replication_peer::{
     remotes::{self, CLIENT_STORE},
     route::{self, StreamKey},

@@ -7,16 +7,16 @@ use prost::Message;
 use proto_ids::{EventId, RunKey};
 use proto_messages::{
     meridian::history::v1::HistoryToken,
-    meridian::replication::v1::{HistoryDigest, RunState},
     temporal::{
         api::common::v1::{DataBlob, WorkflowExecution},
-        server::api::{
-            adminservice::v1::{
-                GetWorkflowExecutionRawHistoryRequest, GetWorkflowExecutionRawHistoryResponse,
-                GetWorkflowExecutionRawHistoryV2Request, GetWorkflowExecutionRawHistoryV2Response,
-            },
-            history::v1::VersionHistory,
-        },
+        server::api::history::v1::VersionHistory,
+    },
+};
+use proto_replication::{
+    meridian::replication::v1::{HistoryDigest, RunState},
+    temporal::server::api::adminservice::v1::{
+        GetWorkflowExecutionRawHistoryRequest, GetWorkflowExecutionRawHistoryResponse,
+        GetWorkflowExecutionRawHistoryV2Request, GetWorkflowExecutionRawHistoryV2Response,
     },
 };
 use replication_peer::{

@@ -7,17 +7,18 @@ use cluster_core::{
 use cluster_shard::{DlqEntry, QueuedTask, ShardError, TaskDlq, Txn, TxnError};
 use proto_ids::{RunId, RunKey, TaskId};
 use proto_messages::temporal::server::api::{
+    enums::v1::TaskType, persistence::v1::ReplicationTaskInfo,
+};
+use proto_messages::{Wire, standalone, time};
+use proto_replication::temporal::server::api::{
     adminservice::v1::{
         AddTasksRequest, DescribeMutableStateRequest, DescribeMutableStateResponse,
         GenerateLastHistoryReplicationTasksRequest, GenerateLastHistoryReplicationTasksResponse,
         ReapplyEventsRequest, RefreshWorkflowTasksRequest, SyncWorkflowStateRequest,
         SyncWorkflowStateResponse,
     },
-    enums::v1::TaskType,
-    persistence::v1::ReplicationTaskInfo,
     replication::v1::VersionedTransitionArtifact,
 };
-use proto_messages::{Wire, standalone, time};
 use replication_ndc::branch;
 use replication_peer::{
     dlq::CATEGORY,

@@ -11,11 +11,9 @@ use std::{
 use cluster_core::{Task, TaskKind};
 use cluster_shard::{Shard, ShardError};
 use proto_ids::{ClusterName, NamespaceId, TaskId, Timestamp};
-use proto_messages::{
-    meridian::replication::v1::{
-        FrozenNamespace, NamespaceStatus, NamespaceWrites, RemoteStatus, ShardStatus,
-    },
-    time,
+use proto_messages::time;
+use proto_replication::meridian::replication::v1::{
+    FrozenNamespace, NamespaceStatus, NamespaceWrites, RemoteStatus, ShardStatus,
 };
 
 use super::ReplicationHost;

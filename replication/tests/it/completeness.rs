@@ -7,17 +7,20 @@ use cluster_shard::{CurrentChange, Txn};
 use namespaces::Namespace;
 use proto_ids::RunKey;
 use proto_messages::{
-    meridian::replication::v1::{
-        DeadLetter, FreezeNamespaceRequest, GetShardReplicationStatusRequest, run_difference::Kind,
-    },
     temporal::{
         api::{
             common::v1::WorkflowType, taskqueue::v1::TaskQueue,
             workflowservice::v1::StartWorkflowExecutionRequest,
         },
-        server::api::{persistence::v1::ReplicationTaskInfo, replication::v1::ReplicationTask},
+        server::api::persistence::v1::ReplicationTaskInfo,
     },
     time,
+};
+use proto_replication::{
+    meridian::replication::v1::{
+        DeadLetter, FreezeNamespaceRequest, GetShardReplicationStatusRequest, run_difference::Kind,
+    },
+    temporal::server::api::replication::v1::ReplicationTask,
 };
 use replication_verify::completeness::{self, ComparisonError};
 use tokio::time::Instant;
@@ -328,7 +331,7 @@ async fn what_belongs_to_a_hold_needs_one() {
     let refused = world.west.client.freeze_namespace(request).await;
     assert_eq!(refused.unwrap_err().code(), tonic::Code::FailedPrecondition);
     world.west.start("wf", &run(1)).await;
-    let request = proto_messages::meridian::replication::v1::FlushBufferedEventsRequest {
+    let request = proto_replication::meridian::replication::v1::FlushBufferedEventsRequest {
         shard_id: 1,
         namespace_id: NAMESPACE.to_owned(),
         executions: vec![],

@@ -10,15 +10,13 @@ use cluster_core::{
     },
 };
 use cluster_shard::{ShardError, Txn};
-use proto_messages::{
+use proto_messages::temporal::api::{
+    common::v1::WorkflowExecution, history::v1::history_event,
+    workflowservice::v1::RespondWorkflowTaskCompletedRequest,
+};
+use proto_replication::{
     meridian::replication::v1::{Outcome, RepairRunRequest},
-    temporal::{
-        api::{
-            common::v1::WorkflowExecution, history::v1::history_event,
-            workflowservice::v1::RespondWorkflowTaskCompletedRequest,
-        },
-        server::api::replication::v1::replication_task::Attributes,
-    },
+    temporal::server::api::replication::v1::replication_task::Attributes,
 };
 use replication_peer::wire;
 use schema_store::memory::{RowDamage, RunRow};

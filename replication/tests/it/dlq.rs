@@ -1,13 +1,11 @@
 //! Dead letters as an operator's tools see them: this cluster's own tasks beside those of replication.
 
 use cluster_shard::DlqEntry;
-use proto_messages::meridian::replication::v1::DeadLetter;
-use proto_messages::temporal::server::api::{
-    adminservice::v1::{
-        DescribeDlqJobRequest, DescribeDlqJobResponse, GetDlqTasksRequest, ListQueuesRequest,
-        MergeDlqTasksRequest, PurgeDlqTasksRequest,
-    },
-    common::v1::{HistoryDlqKey, HistoryDlqTaskMetadata},
+use proto_messages::temporal::server::api::common::v1::{HistoryDlqKey, HistoryDlqTaskMetadata};
+use proto_replication::meridian::replication::v1::DeadLetter;
+use proto_replication::temporal::server::api::adminservice::v1::{
+    DescribeDlqJobRequest, DescribeDlqJobResponse, GetDlqTasksRequest, ListQueuesRequest,
+    MergeDlqTasksRequest, PurgeDlqTasksRequest,
 };
 use proto_services::temporal::server::api::adminservice::v1::admin_service_server::AdminService;
 use tonic::{Code, Request};

@@ -2,22 +2,19 @@
 
 use cluster_core::component::close::Terminate;
 use cluster_runtime::Settings;
-use proto_messages::{
+use proto_messages::temporal::{
+    api::{
+        common::v1::WorkflowExecution,
+        enums::v1::{EventType as E, VersioningBehavior},
+        history::v1::{HistoryEvent, history_event::Attributes as A},
+    },
+    server::api::{enums::v1::ReplicationTaskType as Type, history::v1::VersionHistoryItem},
+};
+use proto_replication::{
     meridian::replication::v1::Outcome,
-    temporal::{
-        api::{
-            common::v1::WorkflowExecution,
-            enums::v1::{EventType as E, VersioningBehavior},
-            history::v1::{HistoryEvent, history_event::Attributes as A},
-        },
-        server::api::{
-            adminservice::v1::SyncWorkflowStateRequest,
-            enums::v1::ReplicationTaskType as Type,
-            history::v1::VersionHistoryItem,
-            replication::v1::{
-                HistoryTaskAttributes, ReplicationTask, replication_task::Attributes,
-            },
-        },
+    temporal::server::api::{
+        adminservice::v1::SyncWorkflowStateRequest,
+        replication::v1::{HistoryTaskAttributes, ReplicationTask, replication_task::Attributes},
     },
 };
 use replication::sender::BY_STATE;

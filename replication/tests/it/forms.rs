@@ -6,21 +6,21 @@ use cluster_core::{
 };
 use cluster_runtime::Settings;
 use namespaces::Namespace;
-use proto_messages::{
+use proto_messages::temporal::{
+    api::{common::v1::WorkflowExecution, enums::v1::NamespaceState},
+    server::api::enums::v1::ReplicationTaskType as Type,
+};
+use proto_replication::{
     meridian::replication::v1::{ApplyRequest, Outcome},
-    temporal::{
-        api::{common::v1::WorkflowExecution, enums::v1::NamespaceState},
-        server::api::{
-            adminservice::v1::{
-                StreamWorkflowReplicationMessagesRequest,
-                StreamWorkflowReplicationMessagesResponse, SyncWorkflowStateRequest,
-                stream_workflow_replication_messages_response::Attributes as Sent,
-            },
-            enums::v1::ReplicationTaskType as Type,
-            replication::v1::{
-                ReplicationTask, SyncVersionedTransitionTaskAttributes,
-                replication_task::Attributes, versioned_transition_artifact::StateAttributes,
-            },
+    temporal::server::api::{
+        adminservice::v1::{
+            StreamWorkflowReplicationMessagesRequest, StreamWorkflowReplicationMessagesResponse,
+            SyncWorkflowStateRequest,
+            stream_workflow_replication_messages_response::Attributes as Sent,
+        },
+        replication::v1::{
+            ReplicationTask, SyncVersionedTransitionTaskAttributes, replication_task::Attributes,
+            versioned_transition_artifact::StateAttributes,
         },
     },
 };

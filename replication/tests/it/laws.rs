@@ -17,21 +17,19 @@ use cluster_core::{
 use cluster_runtime::Settings;
 use proptest::prelude::*;
 use prost::Name;
-use proto_messages::{
-    meridian::replication::v1::ApplyRequest,
-    temporal::api::{
-        command::v1::{Command, command::Attributes as CommandAttributes},
-        common::v1::{
-            Callback,
-            callback::{Nexus, Variant},
-        },
-        enums::v1::{CommandType, EventType},
-        history::v1::history_event::Attributes,
-        protocol::v1::Message,
-        update::v1::{Acceptance, Input, Meta, Outcome, Response},
-        workflowservice::v1::RespondWorkflowTaskCompletedRequest,
+use proto_messages::temporal::api::{
+    command::v1::{Command, command::Attributes as CommandAttributes},
+    common::v1::{
+        Callback,
+        callback::{Nexus, Variant},
     },
+    enums::v1::{CommandType, EventType},
+    history::v1::history_event::Attributes,
+    protocol::v1::Message,
+    update::v1::{Acceptance, Input, Meta, Outcome, Response},
+    workflowservice::v1::RespondWorkflowTaskCompletedRequest,
 };
+use proto_replication::meridian::replication::v1::ApplyRequest;
 use replication::sender::{BY_STATE, MULTIPLE_BATCHES};
 use replication_peer::{digest::same, wire};
 

@@ -13,10 +13,7 @@ use cluster_core::{
     },
 };
 use proto_messages::{
-    meridian::{
-        record::v1::{self as stored, ActionStarted, ScheduleReported},
-        replication::v1::ApplyRequest,
-    },
+    meridian::record::v1::{self as stored, ActionStarted, ScheduleReported},
     schedule,
     temporal::api::{
         command::v1::command::Attributes,
@@ -31,6 +28,7 @@ use proto_messages::{
         workflowservice::v1::{DescribeActivityExecutionRequest, StartWorkflowExecutionRequest},
     },
 };
+use proto_replication::meridian::replication::v1::ApplyRequest;
 
 use crate::{
     forms::Stream,

@@ -10,16 +10,17 @@ use cluster_runtime::{
 };
 use namespaces::{ClusterInfo, Clusters};
 use parking_lot::Mutex;
-use proto_messages::{
+use proto_messages::temporal::{
+    api::failure::v1::Failure, server::api::persistence::v1::ReplicationTaskInfo,
+};
+use proto_replication::{
     meridian::replication::v1::{ApplyRequest, ApplyResponse, Outcome},
-    temporal::api::failure::v1::Failure,
     temporal::server::api::{
         adminservice::v1::{
             StreamWorkflowReplicationMessagesRequest, StreamWorkflowReplicationMessagesResponse,
             stream_workflow_replication_messages_request::Attributes as Ack,
             stream_workflow_replication_messages_response::Attributes,
         },
-        persistence::v1::ReplicationTaskInfo,
         replication::v1::{
             ReplicationTask, SyncActivityTaskAttributes, WorkflowReplicationMessages,
             replication_task,
@@ -438,7 +439,7 @@ async fn dead_letters_are_tried_again_unless_their_sender_had_no_right() {
         (1, "PermissionDenied: not shared"),
         (2, "DataLoss: mended since"),
     ] {
-        let letter = proto_messages::meridian::replication::v1::DeadLetter {
+        let letter = proto_replication::meridian::replication::v1::DeadLetter {
             source_cluster: "east".into(),
             shard_id: 1,
             task: Some(task(id, "free")),

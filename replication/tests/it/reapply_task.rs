@@ -5,7 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use cluster_shard::{ExecutionMode, Executor, Executors, Outcome, QueuedTask, Shard};
 use namespaces::Namespace;
-use proto_messages::meridian::replication::v1::Outcome as Applied;
+use proto_replication::meridian::replication::v1::Outcome as Applied;
 
 use crate::{
     forms::{Stream, apply},

@@ -10,7 +10,6 @@ use cluster_core::{
 };
 use proto_messages::{
     Wire,
-    meridian::replication::v1::{ApplyRequest, GetShardReplicationStatusRequest},
     temporal::{
         api::{
             command::v1::{
@@ -21,12 +20,12 @@ use proto_messages::{
             enums::v1::{CommandType, WorkflowExecutionStatus},
             history::v1::{HistoryEvent, history_event::Attributes},
         },
-        server::api::{
-            adminservice::v1::{AddTasksRequest, add_tasks_request},
-            enums::v1::TaskType,
-            persistence::v1::ReplicationTaskInfo,
-        },
+        server::api::{enums::v1::TaskType, persistence::v1::ReplicationTaskInfo},
     },
+};
+use proto_replication::{
+    meridian::replication::v1::{ApplyRequest, GetShardReplicationStatusRequest},
+    temporal::server::api::adminservice::v1::{AddTasksRequest, add_tasks_request},
 };
 
 use crate::{

@@ -1,7 +1,7 @@
 //! An active cluster that gets a lost run back never exposes a part of its history.
 
 use cluster_core::component::close::Terminate;
-use proto_messages::{
+use proto_replication::{
     meridian::replication::v1::ApplyRequest,
     temporal::server::api::replication::v1::ReplicationTask,
 };

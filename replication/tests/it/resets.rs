@@ -5,7 +5,7 @@ use std::time::Duration;
 use cluster_core::{EventBatch, MutableState, RESETTER, Reset, component::close::Terminate};
 use cluster_runtime::Settings;
 use cluster_shard::{CurrentChange, ShardError, Txn, TxnError};
-use proto_messages::temporal::server::api::replication::v1::{
+use proto_replication::temporal::server::api::replication::v1::{
     ReplicationTask, replication_task::Attributes,
 };
 use replication::sender::{BY_STATE, MULTIPLE_BATCHES};

@@ -10,15 +10,13 @@ use cluster_core::{
 };
 use cluster_shard::{ShardError, Txn, stored::StoredShard};
 use proto_ids::ShardId;
-use proto_messages::{
-    meridian::replication::v1::{
-        CompareShardRunsRequest, ListShardRunsRequest, RunStanding, run_difference::Kind,
-    },
-    temporal::api::{
-        command::v1::{Command, StartTimerCommandAttributes, command::Attributes},
-        common::v1::{Payload, Payloads, WorkflowExecution},
-        enums::v1::CommandType,
-    },
+use proto_messages::temporal::api::{
+    command::v1::{Command, StartTimerCommandAttributes, command::Attributes},
+    common::v1::{Payload, Payloads, WorkflowExecution},
+    enums::v1::CommandType,
+};
+use proto_replication::meridian::replication::v1::{
+    CompareShardRunsRequest, ListShardRunsRequest, RunStanding, run_difference::Kind,
 };
 use schema_store::memory::{RowDamage, RunRow};
 

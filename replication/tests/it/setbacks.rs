@@ -3,9 +3,6 @@
 
 use proto_messages::{
     Wire,
-    meridian::replication::v1::{
-        ApplyRequest, GetShardReplicationStatusRequest, Outcome, RemoteStatus,
-    },
     temporal::{
         api::{
             common::v1::DataBlob,
@@ -13,16 +10,21 @@ use proto_messages::{
             history::v1::{History, HistoryEvent},
         },
         server::api::{
-            adminservice::v1::{
-                AddTasksRequest, GetDlqTasksRequest, GetShardRequest, add_tasks_request,
-            },
             enums::v1::{ReplicationTaskType, TaskType},
             history::v1::VersionHistoryItem,
             persistence::v1::ReplicationTaskInfo,
-            replication::v1::{
-                HistoryTaskAttributes, ReplicationTask, replication_task::Attributes,
-            },
         },
+    },
+};
+use proto_replication::{
+    meridian::replication::v1::{
+        ApplyRequest, GetShardReplicationStatusRequest, Outcome, RemoteStatus,
+    },
+    temporal::server::api::{
+        adminservice::v1::{
+            AddTasksRequest, GetDlqTasksRequest, GetShardRequest, add_tasks_request,
+        },
+        replication::v1::{HistoryTaskAttributes, ReplicationTask, replication_task::Attributes},
     },
 };
 use tonic::Code;

@@ -8,17 +8,17 @@ use cluster_core::{
     },
 };
 use proto_messages::{
-    meridian::replication::v1::Outcome,
     standalone,
-    temporal::{
-        api::{
-            enums::v1::WorkflowExecutionStatus as Status, taskqueue::v1::TaskQueue,
-            workflowservice::v1::StartActivityExecutionRequest,
-        },
-        server::api::replication::v1::{
-            ReplicationTask, replication_task::Attributes,
-            versioned_transition_artifact::StateAttributes,
-        },
+    temporal::api::{
+        enums::v1::WorkflowExecutionStatus as Status, taskqueue::v1::TaskQueue,
+        workflowservice::v1::StartActivityExecutionRequest,
+    },
+};
+use proto_replication::{
+    meridian::replication::v1::Outcome,
+    temporal::server::api::replication::v1::{
+        ReplicationTask, replication_task::Attributes,
+        versioned_transition_artifact::StateAttributes,
     },
 };
 

@@ -8,9 +8,8 @@ use cluster_core::{
     },
 };
 use cluster_runtime::Settings;
-use proto_messages::{
-    meridian::replication::v1::{ApplyRequest, GetShardHistoryDigestsRequest, HistoryDigest},
-    temporal::api::{
+use proto_messages::temporal::{
+    api::{
         command::v1::{
             Command, RequestCancelActivityTaskCommandAttributes,
             ScheduleActivityTaskCommandAttributes, command::Attributes as CommandAttributes,
@@ -20,9 +19,12 @@ use proto_messages::{
         history::v1::history_event::Attributes,
         taskqueue::v1::TaskQueue,
     },
+    server::api::enums::v1::ReplicationTaskType,
+};
+use proto_replication::{
+    meridian::replication::v1::{ApplyRequest, GetShardHistoryDigestsRequest, HistoryDigest},
     temporal::server::api::{
         adminservice::v1::SyncWorkflowStateRequest,
-        enums::v1::ReplicationTaskType,
         replication::v1::{
             BackfillHistoryTaskAttributes, ReplicationTask, replication_task,
             versioned_transition_artifact::StateAttributes,

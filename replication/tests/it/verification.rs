@@ -3,15 +3,13 @@
 use std::time::Duration;
 
 use cluster_runtime::{Settings, settings::Value};
-use proto_messages::{
+use proto_messages::{temporal::api::common::v1::WorkflowExecution, time};
+use proto_replication::{
     meridian::replication::v1::{
         Completeness, GetVerificationRequest, RepairRunRequest, Verification, VerifyRequest,
         verification::State,
     },
-    temporal::{
-        api::common::v1::WorkflowExecution, server::api::adminservice::v1::CloseShardRequest,
-    },
-    time,
+    temporal::server::api::adminservice::v1::CloseShardRequest,
 };
 use proto_services::meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient;
 use replication_verify::completeness::{Check, Purpose};

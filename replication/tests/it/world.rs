@@ -34,17 +34,16 @@ use cluster_shard::{
 use namespaces::{ClusterInfo, Clusters, Manager, ManagerOptions, Namespace, Registry};
 use prost::Message;
 use proto_ids::{NamespaceId, RunId, RunKey};
-use proto_messages::temporal::{
-    api::{
-        command::v1::Command,
-        common::v1::{Callback, WorkflowExecution, WorkflowType},
-        history::v1::{History, HistoryEvent},
-        taskqueue::v1::TaskQueue,
-        workflowservice::v1::{RespondWorkflowTaskCompletedRequest, StartWorkflowExecutionRequest},
-    },
-    server::api::adminservice::v1::GenerateLastHistoryReplicationTasksRequest,
+use proto_messages::temporal::api::{
+    command::v1::Command,
+    common::v1::{Callback, WorkflowExecution, WorkflowType},
+    history::v1::{History, HistoryEvent},
+    taskqueue::v1::TaskQueue,
+    workflowservice::v1::{RespondWorkflowTaskCompletedRequest, StartWorkflowExecutionRequest},
 };
-use proto_messages::{meridian::replication::v1::FreezeNamespaceRequest, time};
+use proto_messages::time;
+use proto_replication::meridian::replication::v1::FreezeNamespaceRequest;
+use proto_replication::temporal::server::api::adminservice::v1::GenerateLastHistoryReplicationTasksRequest;
 use proto_services::{
     meridian::replication::v1::replication_extension_service_server::ReplicationExtensionServiceServer,
     temporal::server::api::adminservice::v1::admin_service_server::AdminServiceServer,

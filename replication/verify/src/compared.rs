@@ -1,7 +1,7 @@
 //! A comparison of two clusters as its caller sees it.
 
 use cluster_runtime::Settings;
-use proto_messages::meridian::replication::v1::{
+use proto_replication::meridian::replication::v1::{
     CheckCompletenessRequest, CheckCompletenessResponse, Completeness,
 };
 use tokio::sync::mpsc;

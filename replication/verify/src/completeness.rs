@@ -14,11 +14,9 @@ use proto_ids::{
     ClusterName, NamespaceId, NamespaceName,
     mutant::{self, Mutant},
 };
-use proto_messages::{
-    meridian::replication::v1::{
-        ListShardRunsRequest, RunDifference, RunStanding, run_difference::Kind,
-    },
-    temporal::api::common::v1::WorkflowExecution,
+use proto_messages::temporal::api::common::v1::WorkflowExecution;
+use proto_replication::meridian::replication::v1::{
+    ListShardRunsRequest, RunDifference, RunStanding, run_difference::Kind,
 };
 use replication_peer::remotes::Remotes;
 use tokio::time::Instant;

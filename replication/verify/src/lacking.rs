@@ -5,12 +5,10 @@ use std::collections::BTreeMap;
 use cluster_rpc::ReplicationClient;
 use namespaces::{Clusters, Namespace};
 use proto_ids::{ClusterName, ShardId};
-use proto_messages::{
-    meridian::replication::v1::{
-        CompareRunsRequest, CompareRunsResponse, CompareShardRunsRequest, ListShardRunsRequest,
-        VerificationFinding, run_difference::Kind,
-    },
-    temporal::api::common::v1::WorkflowExecution,
+use proto_messages::temporal::api::common::v1::WorkflowExecution;
+use proto_replication::meridian::replication::v1::{
+    CompareRunsRequest, CompareRunsResponse, CompareShardRunsRequest, ListShardRunsRequest,
+    VerificationFinding, run_difference::Kind,
 };
 use replication_peer::dlq::ReplicationDlq;
 use tonic::Status;

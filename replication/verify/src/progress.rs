@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use cluster_rpc::ReplicationClient;
 use proto_ids::{ClusterName, ShardId};
-use proto_messages::meridian::replication::v1::{
+use proto_replication::meridian::replication::v1::{
     PollShardChangesRequest, ShardChanges, ShardProgress,
 };
 use replication_peer::route;

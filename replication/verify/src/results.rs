@@ -11,17 +11,15 @@ use parking_lot::Mutex;
 use proto_ids::{ClusterName, NamespaceId, Timestamp};
 use proto_messages::{
     Wire,
-    meridian::{
-        record::v1::{
-            VerificationNamespace, VerificationPass, VerificationPendingRun, VerificationRecord,
-            verification_pass::Kind as PassKind,
-        },
-        replication::v1::{
-            Verification, VerificationFinding, run_difference::Kind, verification::State,
-        },
+    meridian::record::v1::{
+        VerificationNamespace, VerificationPass, VerificationPendingRun, VerificationRecord,
+        verification_pass::Kind as PassKind,
     },
     temporal::api::common::v1::WorkflowExecution,
     time,
+};
+use proto_replication::meridian::replication::v1::{
+    Verification, VerificationFinding, run_difference::Kind, verification::State,
 };
 use schema_store::{StoreError, queue::QueueStore};
 use tokio::time::Instant;

@@ -19,12 +19,13 @@ use namespaces::Namespace;
 use prost::Message;
 use proto_ids::{EventId, FailoverVersion, RunId, RunKey, ShardId, Timestamp};
 use proto_messages::{
-    meridian::{matching::v1::AddTaskRequest, replication::v1::DeadLetter},
+    meridian::matching::v1::AddTaskRequest,
     temporal::{
         api::common::v1::Memo,
         server::api::{enums::v1::TaskType, persistence::v1::ReplicationTaskInfo},
     },
 };
+use proto_replication::meridian::replication::v1::DeadLetter;
 use replication_peer::wire::run_key;
 use schema_store::{Store, visibility::VisibilityRecord};
 

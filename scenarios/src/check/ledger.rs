@@ -1,12 +1,10 @@
 //! The product's ledger and the surviving histories together hold every acknowledged write, and the
 //! ledger's dispositions agree with those histories.
 
-use proto_messages::{
-    meridian::failover::v1::{Disposition, LedgerEntry},
-    temporal::api::{
-        enums::v1::EventType,
-        history::v1::{HistoryEvent, history_event::Attributes},
-    },
+use proto_failover::meridian::failover::v1::{Disposition, LedgerEntry};
+use proto_messages::temporal::api::{
+    enums::v1::EventType,
+    history::v1::{HistoryEvent, history_event::Attributes},
 };
 
 use super::{Case, Checker, Histories, Holdings, Judgement, lost};

@@ -1,7 +1,9 @@
 //! The server's standing verification becomes current, reports no difference between clusters that
 //! the other checkers found equal, and replaces no undamaged run. Missing evidence is a failure.
 
-use proto_messages::meridian::replication::v1::{ReplacedCopy, Verification, verification::State};
+use proto_replication::meridian::replication::v1::{
+    ReplacedCopy, Verification, verification::State,
+};
 use tonic::Status;
 
 use super::{Checker, Judgement};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use futures::future::try_join_all;
-use proto_messages::meridian::replication::v1::{
+use proto_replication::meridian::replication::v1::{
     GetVerificationRequest, RepairRunRequest, Verification, verification::State,
 };
 use proto_services::meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient;

@@ -8,8 +8,8 @@ use std::{
 use anyhow::{Context, anyhow, bail, ensure};
 use cluster_runtime::retry;
 use futures::future::{join_all, try_join_all};
+use proto_failover::meridian::failover::v1::ListOperationsRequest;
 use proto_messages::{
-    meridian::failover::v1::ListOperationsRequest,
     temporal::api::{
         operatorservice::v1::DeleteNamespaceRequest,
         workflowservice::v1::{DescribeNamespaceResponse, RegisterNamespaceRequest},

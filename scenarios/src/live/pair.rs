@@ -3,7 +3,7 @@
 use anyhow::{Context, ensure};
 use cluster_cli::ConnectArgs;
 use futures::future::try_join;
-use proto_messages::temporal::server::api::adminservice::v1::DescribeClusterRequest;
+use proto_replication::temporal::server::api::adminservice::v1::DescribeClusterRequest;
 use proto_services::temporal::server::api::adminservice::v1::admin_service_client::AdminServiceClient;
 use scenarios_load::{
     client::CALL_TIMEOUT,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use prost::Message;
-use proto_messages::meridian::replication::v1::{
+use proto_replication::meridian::replication::v1::{
     GetReplacedCopyRequest, ListReplacedCopiesRequest, ReplacedCopy, ReplacedHistory,
 };
 use tonic::Status;

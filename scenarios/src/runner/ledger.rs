@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use proto_messages::meridian::failover::v1::{GetLedgerRequest, LedgerEntry};
+use proto_failover::meridian::failover::v1::{GetLedgerRequest, LedgerEntry};
 use tokio::time::{Instant, sleep};
 use tonic::Status;
 

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use anyhow::Context;
 use cluster_runtime::retry;
-use proto_messages::{meridian::failover::v1::PreflightRequest, time};
+use proto_failover::meridian::failover::v1::PreflightRequest;
+use proto_messages::time;
 
 use super::{Course, measure};
 use crate::{check, workload::Side};

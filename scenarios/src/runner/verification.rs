@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use proto_messages::meridian::replication::v1::{
+use proto_replication::meridian::replication::v1::{
     GetVerificationRequest, ListReplacedCopiesRequest, ReplacedCopy, Verification,
 };
 use scenarios_load::{client::CALL_TIMEOUT, connect::timed};

@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use anyhow::Context;
-use proto_messages::meridian::replication::v1::GetNamespaceViewRequest;
 use proto_messages::temporal::api::{
     enums::v1::IndexedValueType,
     namespace::v1::{NamespaceConfig, UpdateNamespaceInfo},
@@ -21,6 +20,7 @@ use proto_messages::temporal::api::{
         UpdateNamespaceRequest,
     },
 };
+use proto_replication::meridian::replication::v1::GetNamespaceViewRequest;
 use proto_services::temporal::api::operatorservice::v1::operator_service_client::OperatorServiceClient;
 use scenarios_load::{
     client::Client,

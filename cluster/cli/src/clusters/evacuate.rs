@@ -6,11 +6,8 @@ use std::{collections::BTreeMap, process::ExitCode, time::Duration};
 use anyhow::{Context, ensure};
 use clap::Args;
 use cluster_runtime::terminal::counted;
-use proto_messages::{
-    meridian::failover::v1::{OperationKind, StartOperationRequest},
-    temporal::api::workflowservice::v1::ListNamespacesRequest,
-    time,
-};
+use proto_failover::meridian::failover::v1::{OperationKind, StartOperationRequest};
+use proto_messages::{temporal::api::workflowservice::v1::ListNamespacesRequest, time};
 use serde::Serialize;
 use tokio::time::Instant;
 

@@ -4,9 +4,9 @@
 use std::process::ExitCode;
 
 use anyhow::{Context, bail, ensure};
-use proto_messages::temporal::server::api::{
-    adminservice::v1::{DescribeClusterRequest, MergeDlqMessagesRequest, PurgeDlqMessagesRequest},
-    enums::v1::DeadLetterQueueType,
+use proto_messages::temporal::server::api::enums::v1::DeadLetterQueueType;
+use proto_replication::temporal::server::api::adminservice::v1::{
+    DescribeClusterRequest, MergeDlqMessagesRequest, PurgeDlqMessagesRequest,
 };
 
 use super::{Kind, QueueArgs};

@@ -3,13 +3,11 @@
 use std::time::Duration;
 
 use anyhow::Context;
-use proto_messages::{
-    meridian::failover::v1::{
-        CoverageState, Disposition, GetLedgerRequest, LedgerCoverage, LedgerEntry,
-        ListOperationsRequest, SideEffect,
-    },
-    temporal::api::workflowservice::v1::GetClusterInfoRequest,
+use proto_failover::meridian::failover::v1::{
+    CoverageState, Disposition, GetLedgerRequest, LedgerCoverage, LedgerEntry,
+    ListOperationsRequest, SideEffect,
 };
+use proto_messages::temporal::api::workflowservice::v1::GetClusterInfoRequest;
 use serde::Serialize;
 use tokio::time::Instant;
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use proto_messages::meridian::failover::v1::{Disposition, SideEffect};
+use proto_failover::meridian::failover::v1::{Disposition, SideEffect};
 use serde::Serialize;
 
 use super::read::{Coverage, Ledger, LedgerRow};
@@ -229,10 +229,8 @@ fn section(title: &str, header: &[&str], rows: Vec<Vec<String>>, limit: usize) -
 
 #[cfg(test)]
 mod tests {
-    use proto_messages::{
-        meridian::failover::v1::{CoverageState, LedgerCoverage, LedgerEntry},
-        temporal::api::enums::v1::EventType,
-    };
+    use proto_failover::meridian::failover::v1::{CoverageState, LedgerCoverage, LedgerEntry};
+    use proto_messages::temporal::api::enums::v1::EventType;
 
     use super::*;
 

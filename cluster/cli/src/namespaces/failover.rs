@@ -4,12 +4,10 @@ use std::{process::ExitCode, time::Duration};
 
 use clap::Args;
 use cluster_cli_connection::{DEFAULT_NAMESPACE, Flag};
-use proto_messages::{
-    meridian::failover::v1::{
-        LossForecast, Operation, OperationKind, OperationStep, Outcome, StartOperationRequest,
-    },
-    time,
+use proto_failover::meridian::failover::v1::{
+    LossForecast, Operation, OperationKind, OperationStep, Outcome, StartOperationRequest,
 };
+use proto_messages::time;
 use serde::Serialize;
 
 use super::view;

@@ -6,13 +6,11 @@ use std::{process::ExitCode, time::Duration};
 use anyhow::Context;
 use clap::Args;
 use cluster_cli_connection::{DEFAULT_NAMESPACE, Flag};
-use proto_messages::{
-    meridian::{
-        failover::v1::{Operation, OperationKind, OperationStep, Outcome, StartOperationRequest},
-        replication::v1::SwitchoverRequest,
-    },
-    time,
+use proto_failover::meridian::failover::v1::{
+    Operation, OperationKind, OperationStep, Outcome, StartOperationRequest,
 };
+use proto_messages::time;
+use proto_replication::meridian::replication::v1::SwitchoverRequest;
 use serde::Serialize;
 
 use crate::{

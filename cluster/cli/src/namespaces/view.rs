@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
-use proto_messages::{
+use proto_messages::temporal::api::workflowservice::v1::DescribeNamespaceRequest;
+use proto_replication::{
     meridian::replication::v1::{GetNamespaceViewRequest, GetNamespaceViewResponse},
-    temporal::{
-        api::workflowservice::v1::DescribeNamespaceRequest,
-        server::api::adminservice::v1::DescribeClusterRequest,
-    },
+    temporal::server::api::adminservice::v1::DescribeClusterRequest,
 };
 use tonic::{Code, Response, Status};
 

@@ -2,7 +2,7 @@
 
 use anyhow::Context;
 use clap::{Args, builder::NonEmptyStringValueParser};
-use proto_messages::meridian::failover::v1::{
+use proto_failover::meridian::failover::v1::{
     GetOperationRequest, Operation, OperationStep, Outcome, StartOperationRequest,
 };
 use serde::Serialize;

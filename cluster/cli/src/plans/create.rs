@@ -4,10 +4,8 @@ use std::{path::PathBuf, process::ExitCode, time::Duration};
 
 use anyhow::{bail, ensure};
 use clap::{ArgGroup, Args};
-use proto_messages::{
-    meridian::failover::v1::{CreatePlanRequest, PlanProblem, WaveSelector},
-    time,
-};
+use proto_failover::meridian::failover::v1::{CreatePlanRequest, PlanProblem, WaveSelector};
+use proto_messages::time;
 
 use super::{file::PlanFile, report::PlanRecord};
 use crate::GlobalArgs;

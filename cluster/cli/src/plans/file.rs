@@ -3,10 +3,10 @@
 use std::{collections::BTreeMap, num::NonZeroU32, path::Path};
 
 use anyhow::{Context, anyhow};
-use proto_messages::{
-    meridian::failover::v1::{CreatePlanRequest, PlanOptions, PlanProblem, WaveSelector},
-    time,
+use proto_failover::meridian::failover::v1::{
+    CreatePlanRequest, PlanOptions, PlanProblem, WaveSelector,
 };
+use proto_messages::time;
 use serde::Deserialize;
 use toml::Spanned;
 

@@ -3,10 +3,8 @@
 use std::time::Duration;
 
 use cluster_runtime::terminal::counted;
-use proto_messages::{
-    meridian::failover::v1::{Plan, PlanState, PlanStep, PlanStepState},
-    time,
-};
+use proto_failover::meridian::failover::v1::{Plan, PlanState, PlanStep, PlanStepState};
+use proto_messages::time;
 use serde::Serialize;
 
 use crate::{

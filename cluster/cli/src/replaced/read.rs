@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::Context;
 use bytes::Bytes;
 use cluster_runtime::terminal::counted;
-use proto_messages::meridian::replication::v1::{
+use proto_replication::meridian::replication::v1::{
     GetReplacedCopyRequest, ListReplacedCopiesRequest, ReplacedCopy,
 };
 use serde::Serialize;

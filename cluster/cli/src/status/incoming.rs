@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use proto_messages::meridian::replication::v1::{GetReplicationStatusResponse, PeerStatus};
+use proto_replication::meridian::replication::v1::{GetReplicationStatusResponse, PeerStatus};
 use serde::Serialize;
 
 use super::{Remote, comparisons::ReplicatedNamespace, summary};

@@ -1,7 +1,7 @@
 //! The releases of clusters and hosts, as `meridian replication status` shows them.
 
 use proto_ids::FormatLevel;
-use proto_messages::meridian::replication::v1::{self as api, GetReplicationStatusResponse};
+use proto_replication::meridian::replication::v1::{self as api, GetReplicationStatusResponse};
 use serde::Serialize;
 
 use crate::output;

@@ -4,10 +4,10 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use cluster_cli_connection::{DEFAULT_NAMESPACE, Flag};
-use proto_messages::temporal::{
-    api::{common::v1::WorkflowExecution, workflowservice::v1::ListWorkflowExecutionsRequest},
-    server::api::adminservice::v1::GenerateLastHistoryReplicationTasksRequest,
+use proto_messages::temporal::api::{
+    common::v1::WorkflowExecution, workflowservice::v1::ListWorkflowExecutionsRequest,
 };
+use proto_replication::temporal::server::api::adminservice::v1::GenerateLastHistoryReplicationTasksRequest;
 use serde::Serialize;
 use tonic::{Code, Status};
 

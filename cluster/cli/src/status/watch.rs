@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, io::IsTerminal, process::ExitCode, time::Durati
 
 use anyhow::Context;
 use cluster_runtime::terminal::{counted, join_lines};
-use proto_messages::meridian::replication::v1::GetVerificationRequest;
+use proto_replication::meridian::replication::v1::GetVerificationRequest;
 
 use super::{Status, summary, text};
 use crate::{

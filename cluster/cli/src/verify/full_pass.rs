@@ -5,7 +5,7 @@ use std::{cell::RefCell, collections::BTreeMap, io::IsTerminal, time::Duration};
 
 use futures::{StreamExt, stream};
 use indicatif::{ProgressBar, ProgressStyle};
-use proto_messages::meridian::replication::v1::{
+use proto_replication::meridian::replication::v1::{
     VerifyProgress, VerifyRequest, verification::State,
 };
 use tokio::time::{Instant, timeout};

@@ -3,10 +3,10 @@
 use std::{process::ExitCode, time::Duration};
 
 use anyhow::{Context, ensure};
-use proto_messages::{
-    meridian::replication::v1::RepairRunRequest,
-    temporal::api::{common::v1::WorkflowExecution, workflowservice::v1::GetClusterInfoRequest},
+use proto_messages::temporal::api::{
+    common::v1::WorkflowExecution, workflowservice::v1::GetClusterInfoRequest,
 };
+use proto_replication::meridian::replication::v1::RepairRunRequest;
 use serde::Serialize;
 
 use super::{VerifyArgs, failure};

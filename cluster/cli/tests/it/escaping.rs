@@ -3,10 +3,8 @@
 use std::time::SystemTime;
 
 use cluster_cli::{Inside, run_inside};
-use proto_messages::{
-    meridian::replication::v1::{Completeness, RunDifference},
-    temporal::api::common::v1::WorkflowExecution,
-};
+use proto_messages::temporal::api::common::v1::WorkflowExecution;
+use proto_replication::meridian::replication::v1::{Completeness, RunDifference};
 use tonic::transport::Endpoint;
 
 use crate::server::{Answers, Server};

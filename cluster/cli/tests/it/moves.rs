@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use cluster_cli::Command;
-use proto_messages::meridian::replication::v1::{
+use proto_replication::meridian::replication::v1::{
     Completeness, SwitchoverProgress, SwitchoverResult, switchover_progress::Step,
 };
 

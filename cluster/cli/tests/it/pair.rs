@@ -13,15 +13,13 @@ use std::{
 use cluster_cli::{Inside, run_inside};
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
-use proto_messages::{
-    meridian::replication::v1::*,
-    temporal::api::{
-        common::v1::WorkflowExecution,
-        namespace::v1::NamespaceInfo,
-        replication::v1::{ClusterReplicationConfig, NamespaceReplicationConfig},
-        workflowservice::v1::*,
-    },
+use proto_messages::temporal::api::{
+    common::v1::WorkflowExecution,
+    namespace::v1::NamespaceInfo,
+    replication::v1::{ClusterReplicationConfig, NamespaceReplicationConfig},
+    workflowservice::v1::*,
 };
+use proto_replication::meridian::replication::v1::*;
 use proto_services::{
     meridian::replication::v1::replication_extension_service_server::{
         ReplicationExtensionService, ReplicationExtensionServiceServer,

@@ -3,14 +3,12 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use proto_messages::{
-    meridian::replication::v1::*,
-    temporal::api::{
-        namespace::v1::NamespaceInfo,
-        replication::v1::{ClusterReplicationConfig, NamespaceReplicationConfig},
-        workflowservice::v1::*,
-    },
+use proto_messages::temporal::api::{
+    namespace::v1::NamespaceInfo,
+    replication::v1::{ClusterReplicationConfig, NamespaceReplicationConfig},
+    workflowservice::v1::*,
 };
+use proto_replication::meridian::replication::v1::*;
 use proto_services::{
     meridian::replication::v1::replication_extension_service_server::{
         ReplicationExtensionService, ReplicationExtensionServiceServer,

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use proto_messages::meridian::replication::v1::{Verification, verification::State};
+use proto_replication::meridian::replication::v1::{Verification, verification::State};
 use tokio::time::Instant;
 
 use crate::pair::{West, different, run, verified};

@@ -2,7 +2,7 @@
 
 use std::{process::ExitCode, sync::Arc};
 
-use proto_messages::meridian::replication::v1::{
+use proto_replication::meridian::replication::v1::{
     Verification, VerifyProgress, verification::State,
 };
 

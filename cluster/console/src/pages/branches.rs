@@ -1,19 +1,17 @@
 //! The winning and the losing branches of a run, side by side. Payloads are not shown.
 
 use maud::{Markup, html};
+use proto_failover::meridian::failover::v1::{GetLedgerRequest, LedgerEntry};
 use proto_messages::{
     Wire,
-    meridian::failover::v1::{GetLedgerRequest, LedgerEntry},
-    temporal::{
-        api::{
-            common::v1::WorkflowExecution,
-            history::v1::{History, HistoryEvent, history_event::Attributes},
-        },
-        server::api::adminservice::v1::{
-            DescribeMutableStateRequest, GetWorkflowExecutionRawHistoryV2Request,
-        },
+    temporal::api::{
+        common::v1::WorkflowExecution,
+        history::v1::{History, HistoryEvent, history_event::Attributes},
     },
     time,
+};
+use proto_replication::temporal::server::api::adminservice::v1::{
+    DescribeMutableStateRequest, GetWorkflowExecutionRawHistoryV2Request,
 };
 use replication_ndc::rejoin::{Lacking, Run};
 use tonic::{Code, Status};

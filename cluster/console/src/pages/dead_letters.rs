@@ -2,9 +2,10 @@
 
 use maud::{Markup, html};
 use proto_messages::temporal::server::api::{
-    adminservice::v1::{GetDlqMessagesRequest, GetDlqTasksRequest, ListQueuesRequest},
-    common::v1::HistoryDlqKey,
-    enums::v1::DeadLetterQueueType,
+    common::v1::HistoryDlqKey, enums::v1::DeadLetterQueueType,
+};
+use proto_replication::temporal::server::api::adminservice::v1::{
+    GetDlqMessagesRequest, GetDlqTasksRequest, ListQueuesRequest,
 };
 use tonic::Status;
 

@@ -1,7 +1,7 @@
 //! The ledger: what became of each write that a forced failover left behind.
 
 use maud::{Markup, html};
-use proto_messages::meridian::failover::v1::{
+use proto_failover::meridian::failover::v1::{
     AcceptLedgerRequest, CoverageState, Disposition, GetLedgerRequest, GetLedgerResponse,
     LedgerCoverage, LedgerEntry, SideEffect,
 };

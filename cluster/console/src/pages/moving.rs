@@ -5,7 +5,7 @@
 
 use http::StatusCode;
 use maud::{Markup, html};
-use proto_messages::meridian::failover::v1::{
+use proto_failover::meridian::failover::v1::{
     OperationKind, Outcome, PreflightReport, StartOperationRequest, Verdict,
 };
 use tonic::{Code, Status};

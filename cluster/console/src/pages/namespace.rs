@@ -4,13 +4,11 @@ use std::{collections::BTreeMap, time::Duration};
 
 use futures::future::join_all;
 use maud::{Markup, html};
-use proto_messages::{
-    meridian::{
-        failover::v1::{ClusterFacts, GetClusterFactsRequest, ListOperationsRequest},
-        replication::v1::Verification,
-    },
-    temporal::api::workflowservice::v1::DescribeNamespaceRequest,
+use proto_failover::meridian::failover::v1::{
+    ClusterFacts, GetClusterFactsRequest, ListOperationsRequest,
 };
+use proto_messages::temporal::api::workflowservice::v1::DescribeNamespaceRequest;
+use proto_replication::meridian::replication::v1::Verification;
 use tonic::Status;
 
 use super::operation;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use http::StatusCode;
 use maud::{Markup, html};
-use proto_messages::meridian::failover::v1::{CreatePlanRequest, Plan, PlanOptions, WaveSelector};
+use proto_failover::meridian::failover::v1::{CreatePlanRequest, Plan, PlanOptions, WaveSelector};
 use tonic::{Code, Status};
 
 use crate::{

@@ -1,13 +1,10 @@
 //! A switchover or forced failover: its live timeline, its outcome and its record.
 
 use maud::{Markup, html};
-use proto_messages::{
-    meridian::failover::v1::{
-        GetOperationRequest, Operation, OperationKind, Outcome, PreflightReport,
-        StartOperationRequest,
-    },
-    time,
+use proto_failover::meridian::failover::v1::{
+    GetOperationRequest, Operation, OperationKind, Outcome, PreflightReport, StartOperationRequest,
 };
+use proto_messages::time;
 use tonic::Status;
 
 use super::{namespace, preflight};

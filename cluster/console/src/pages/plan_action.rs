@@ -2,7 +2,7 @@
 
 use http::StatusCode;
 use maud::html;
-use proto_messages::meridian::failover::v1::{Plan, PlanAction, UpdatePlanRequest};
+use proto_failover::meridian::failover::v1::{Plan, PlanAction, UpdatePlanRequest};
 use tonic::Status;
 
 use super::plans;

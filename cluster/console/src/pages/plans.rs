@@ -1,7 +1,7 @@
 //! The list of plans, and one plan with its live progress.
 
 use maud::{Markup, html};
-use proto_messages::meridian::failover::v1::{
+use proto_failover::meridian::failover::v1::{
     GetPlanRequest, ListPlansRequest, Plan, PlanState, PlanStep, PlanStepState,
 };
 use tonic::Status;

@@ -1,7 +1,7 @@
 //! The preflight report. The namespace page loads it from here, because it can take seconds.
 
 use maud::{Markup, html};
-use proto_messages::meridian::failover::v1::{
+use proto_failover::meridian::failover::v1::{
     CheckResult, CheckStatus, PreflightReport, PreflightRequest, Severity, Verdict,
 };
 use tonic::Status;

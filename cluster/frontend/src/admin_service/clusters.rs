@@ -6,16 +6,16 @@ use proto_ids::Release;
 use proto_messages::temporal::{
     api::version::v1::VersionInfo,
     server::api::{
-        adminservice::v1::{
-            AddOrUpdateRemoteClusterRequest, AddOrUpdateRemoteClusterResponse,
-            DescribeClusterRequest, DescribeClusterResponse, ListClusterMembersRequest,
-            ListClusterMembersResponse, ListClustersRequest, ListClustersResponse,
-            RemoveRemoteClusterRequest, RemoveRemoteClusterResponse,
-        },
         cluster::v1::{ClusterMember, HostInfo, MembershipInfo, RingInfo},
         enums::v1::ClusterMemberRole,
         persistence::v1::ClusterMetadata,
     },
+};
+use proto_replication::temporal::server::api::adminservice::v1::{
+    AddOrUpdateRemoteClusterRequest, AddOrUpdateRemoteClusterResponse, DescribeClusterRequest,
+    DescribeClusterResponse, ListClusterMembersRequest, ListClusterMembersResponse,
+    ListClustersRequest, ListClustersResponse, RemoveRemoteClusterRequest,
+    RemoveRemoteClusterResponse,
 };
 use tonic::Status;
 

@@ -1,10 +1,8 @@
 //! DeleteWorkflowExecution of the admin service: removes the copy of this cluster and no other.
 
-use proto_messages::{
-    meridian::history::v1 as history,
-    temporal::server::api::adminservice::v1::{
-        DeleteWorkflowExecutionRequest, DeleteWorkflowExecutionResponse,
-    },
+use proto_messages::meridian::history::v1 as history;
+use proto_replication::temporal::server::api::adminservice::v1::{
+    DeleteWorkflowExecutionRequest, DeleteWorkflowExecutionResponse,
 };
 use tonic::Status;
 

@@ -6,12 +6,12 @@ use cluster_membership::{Member, Role};
 use cluster_rpc::status;
 use futures::future::join_all;
 use proto_messages::temporal::server::api::{
-    adminservice::v1::{
-        DeepHealthCheckRequest, DeepHealthCheckResponse, DescribeHistoryHostRequest,
-        DescribeHistoryHostResponse,
-    },
     enums::v1::HealthState,
     health::v1::{HealthCheck, HostHealthDetail, ServiceHealthDetail},
+};
+use proto_replication::temporal::server::api::adminservice::v1::{
+    DeepHealthCheckRequest, DeepHealthCheckResponse, DescribeHistoryHostRequest,
+    DescribeHistoryHostResponse,
 };
 use tonic::Status;
 

@@ -5,16 +5,13 @@ use std::collections::BTreeSet;
 use cluster_rpc::{guard::AuthenticatedPeer, status};
 use cluster_runtime::Key;
 use namespaces::rules::task_queues_for_temporal;
-use proto_messages::{
-    temporal::server::api::{
-        adminservice::v1::{
-            GetNamespaceReplicationMessagesRequest, GetNamespaceReplicationMessagesResponse,
-            GetNamespaceRequest, GetNamespaceResponse, get_namespace_request::Attributes,
-        },
-        enums::v1::ReplicationTaskType,
-        replication::v1::{ReplicationTask, replication_task},
+use proto_messages::{temporal::server::api::enums::v1::ReplicationTaskType, time};
+use proto_replication::temporal::server::api::{
+    adminservice::v1::{
+        GetNamespaceReplicationMessagesRequest, GetNamespaceReplicationMessagesResponse,
+        GetNamespaceRequest, GetNamespaceResponse, get_namespace_request::Attributes,
     },
-    time,
+    replication::v1::{ReplicationTask, replication_task},
 };
 use tonic::Status;
 

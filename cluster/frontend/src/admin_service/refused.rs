@@ -1,7 +1,7 @@
 //! Admin RPCs for which there is nothing to do here; each says why.
 
 use cluster_rpc::{guard::AuthenticatedPeer, status};
-use proto_messages::temporal::server::api::adminservice::v1::{
+use proto_replication::temporal::server::api::adminservice::v1::{
     GetDlqReplicationMessagesRequest, GetReplicationMessagesRequest, MigrateScheduleRequest,
     ResendReplicationTasksRequest,
 };

@@ -1,11 +1,9 @@
 //! Search attributes by way of the admin service, as older command lines manage them.
 
-use proto_messages::temporal::{
-    api::operatorservice::v1 as operator,
-    server::api::adminservice::v1::{
-        AddSearchAttributesRequest, AddSearchAttributesResponse, GetSearchAttributesRequest,
-        GetSearchAttributesResponse, RemoveSearchAttributesRequest, RemoveSearchAttributesResponse,
-    },
+use proto_messages::temporal::api::operatorservice::v1 as operator;
+use proto_replication::temporal::server::api::adminservice::v1::{
+    AddSearchAttributesRequest, AddSearchAttributesResponse, GetSearchAttributesRequest,
+    GetSearchAttributesResponse, RemoveSearchAttributesRequest, RemoveSearchAttributesResponse,
 };
 use tonic::Status;
 

@@ -9,9 +9,10 @@ use proto_messages::{
             taskqueue::v1::TaskQueue,
             workflowservice::v1 as api,
         },
-        server::api::{adminservice::v1::*, taskqueue::v1::*},
+        server::api::taskqueue::v1::*,
     },
 };
+use proto_replication::temporal::server::api::adminservice::v1::*;
 use tonic::Status;
 
 use crate::{

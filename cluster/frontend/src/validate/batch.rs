@@ -12,7 +12,7 @@ use proto_messages::temporal::api::{
     workflow::v1::{PostResetOperation, post_reset_operation::Variant},
     workflowservice::v1::{StartBatchOperationRequest, start_batch_operation_request::Operation},
 };
-use proto_messages::temporal::server::api::adminservice::v1::StartAdminBatchOperationRequest;
+use proto_replication::temporal::server::api::adminservice::v1::StartAdminBatchOperationRequest;
 
 use super::{
     Checked, blob,

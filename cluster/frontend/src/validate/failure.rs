@@ -63,19 +63,19 @@ mod tests {
                 },
                 workflowservice::v1::GetWorkflowExecutionHistoryResponse,
             },
-            server::api::{
-                adminservice::v1::{
-                    StreamWorkflowReplicationMessagesResponse,
-                    stream_workflow_replication_messages_response::Attributes as Streamed,
-                },
-                persistence::v1::{ActivityInfo, WorkflowMutableState},
-                replication::v1::{
-                    ReplicationTask, SyncVersionedTransitionTaskAttributes,
-                    SyncWorkflowStateSnapshotAttributes, VersionedTransitionArtifact,
-                    WorkflowReplicationMessages, replication_task::Attributes as Task,
-                    versioned_transition_artifact::StateAttributes,
-                },
-            },
+            server::api::persistence::v1::{ActivityInfo, WorkflowMutableState},
+        },
+    };
+    use proto_replication::temporal::server::api::{
+        adminservice::v1::{
+            StreamWorkflowReplicationMessagesResponse,
+            stream_workflow_replication_messages_response::Attributes as Streamed,
+        },
+        replication::v1::{
+            ReplicationTask, SyncVersionedTransitionTaskAttributes,
+            SyncWorkflowStateSnapshotAttributes, VersionedTransitionArtifact,
+            WorkflowReplicationMessages, replication_task::Attributes as Task,
+            versioned_transition_artifact::StateAttributes,
         },
     };
 

@@ -24,9 +24,9 @@ use proto_messages::{
             start_batch_operation_request::Operation,
         },
     },
-    temporal::server::api::adminservice::v1::{
-        StartAdminBatchOperationRequest, StartAdminBatchOperationResponse,
-    },
+};
+use proto_replication::temporal::server::api::adminservice::v1::{
+    StartAdminBatchOperationRequest, StartAdminBatchOperationResponse,
 };
 use schema_store::visibility::query::{Column, Expr, Op, Query, Value};
 use tonic::Status;

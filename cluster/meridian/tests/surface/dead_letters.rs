@@ -2,10 +2,9 @@
 
 use std::{path::Path, time::Duration};
 
-use proto_messages::{
-    Wire,
-    meridian::replication::v1::DeadLetter,
-    temporal::server::api::{enums::v1::ReplicationTaskType, replication::v1::ReplicationTask},
+use proto_messages::{Wire, temporal::server::api::enums::v1::ReplicationTaskType};
+use proto_replication::{
+    meridian::replication::v1::DeadLetter, temporal::server::api::replication::v1::ReplicationTask,
 };
 use sqlx::{Connection, SqliteConnection, sqlite::SqliteConnectOptions};
 

@@ -37,7 +37,7 @@ static TODAY: LazyLock<Surface> = LazyLock::new(|| {
     metrics::add_metrics(&METRICS, &OBSERVED, &mut surface);
     api::add_routes(&OBSERVED, &mut surface);
     api::add_served_rpcs(&mut surface);
-    api::add_own_services(proto_messages::DESCRIPTORS, &mut surface);
+    api::add_own_services(proto_failover::DESCRIPTORS, &mut surface);
     surface
 });
 

@@ -10,13 +10,13 @@ use proto_messages::{
         workflow::v1::WorkflowExecutionInfo,
         workflowservice::v1::{DescribeWorkflowExecutionResponse, StartWorkflowExecutionResponse},
     },
-    temporal::server::api::{
-        adminservice::v1::{
-            StreamWorkflowReplicationMessagesRequest, StreamWorkflowReplicationMessagesResponse,
-            stream_workflow_replication_messages_request::Attributes,
-        },
-        replication::v1::SyncReplicationState,
+};
+use proto_replication::temporal::server::api::{
+    adminservice::v1::{
+        StreamWorkflowReplicationMessagesRequest, StreamWorkflowReplicationMessagesResponse,
+        stream_workflow_replication_messages_request::Attributes,
     },
+    replication::v1::SyncReplicationState,
 };
 use proto_services::{
     meridian::history::v1::{

@@ -9,7 +9,7 @@ use cluster_history::Archiver;
 use cluster_runtime::{Env, TaskKind, Tasks};
 use cluster_shard::Shards;
 use namespaces::Registry;
-use proto_messages::meridian::failover::v1::Severity;
+use proto_failover::meridian::failover::v1::Severity;
 use replication_failover::{Finding, TargetCheck};
 use schema_http::{Client, Tls, TlsOptions};
 use schema_store::StoreError;

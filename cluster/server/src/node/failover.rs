@@ -9,11 +9,9 @@ use cluster_membership::Membership;
 use cluster_rpc::{INTERNAL_MESSAGE_BYTES_MAX, ReplicationClient, tuned};
 use cluster_runtime::Tasks;
 use namespaces::Namespace;
-use proto_messages::meridian::failover::v1::TaskQueueFacts;
-use proto_services::meridian::{
-    failover::v1::failover_service_server::FailoverServiceServer,
-    replication::v1::replication_extension_service_server::ReplicationExtensionServiceServer,
-};
+use proto_failover::meridian::failover::v1::TaskQueueFacts;
+use proto_failover_service::meridian::failover::v1::failover_service_server::FailoverServiceServer;
+use proto_services::meridian::replication::v1::replication_extension_service_server::ReplicationExtensionServiceServer;
 use replication_failover::{
     CoverageStore, Extension, ExtensionDeps, FailoverDeps, Failovers, OperationLog, PlanStore,
     PolledQueues, Switchovers,

@@ -45,7 +45,7 @@ impl Service<http::Request<Body>> for Reflection {
 /// A descriptor set that cannot be read is a build defect: it is logged, not served.
 fn build() -> Option<Built> {
     tonic_reflection::server::Builder::configure()
-        .register_encoded_file_descriptor_set(proto_messages::DESCRIPTORS)
+        .register_encoded_file_descriptor_set(proto_failover::DESCRIPTORS)
         .build_v1()
         .map_err(|error| tracing::error!(%error, "cannot serve gRPC reflection"))
         .map(|service| service.accept_compressed(Gzip).send_compressed(Gzip))

@@ -84,7 +84,7 @@ impl Findings {
 
 /// All messages and services.
 pub fn descriptors() -> DescriptorPool {
-    DescriptorPool::decode(proto_messages::DESCRIPTORS).expect("descriptors")
+    DescriptorPool::decode(proto_failover::DESCRIPTORS).expect("descriptors")
 }
 
 fn from_environment(name: &str, otherwise: usize) -> usize {

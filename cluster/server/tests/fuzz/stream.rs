@@ -12,15 +12,14 @@ use proto_messages::{
             common::v1::DataBlob, operatorservice::v1::AddOrUpdateRemoteClusterRequest,
             replication::v1::NamespaceReplicationConfig, workflowservice::v1 as api,
         },
-        server::api::{
-            adminservice::v1::StreamWorkflowReplicationMessagesRequest,
-            enums::v1::ReplicationTaskType,
-            history::v1::VersionHistoryItem,
-            replication::v1::{
-                HistoryTaskAttributes, NamespaceTaskAttributes, ReplicationTask,
-                replication_task::Attributes,
-            },
-        },
+        server::api::{enums::v1::ReplicationTaskType, history::v1::VersionHistoryItem},
+    },
+};
+use proto_replication::temporal::server::api::{
+    adminservice::v1::StreamWorkflowReplicationMessagesRequest,
+    replication::v1::{
+        HistoryTaskAttributes, NamespaceTaskAttributes, ReplicationTask,
+        replication_task::Attributes,
     },
 };
 use proto_services::temporal::{

@@ -11,8 +11,9 @@ use proto_messages::temporal::{
         common::v1::{Payload, Payloads, payload::ExternalPayloadDetails},
         workflowservice::v1 as api,
     },
-    server::api::{adminservice::v1::*, taskqueue::v1::TaskQueuePartition},
+    server::api::taskqueue::v1::TaskQueuePartition,
 };
+use proto_replication::temporal::server::api::adminservice::v1::*;
 use tonic::Code;
 
 use crate::{authorization::call, cluster::*};

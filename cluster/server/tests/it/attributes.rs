@@ -4,24 +4,22 @@ use std::{collections::BTreeMap, time::Duration};
 
 use proto_messages::{
     attributes::SearchAttributeValue as Value,
-    temporal::{
-        api::{
-            command::v1::{
-                Command, ContinueAsNewWorkflowExecutionCommandAttributes as ContinueAsNew,
-                StartChildWorkflowExecutionCommandAttributes as StartChild,
-                UpsertWorkflowSearchAttributesCommandAttributes as Upsert, command::Attributes,
-            },
-            common::v1::{SearchAttributes, WorkflowExecution, WorkflowType},
-            enums::v1::{
-                CommandType, IndexedValueType as Type, ParentClosePolicy, WorkflowTaskFailedCause,
-            },
-            history::v1::history_event::Attributes as Event,
-            operatorservice::v1 as operator,
-            workflowservice::v1 as api,
+    temporal::api::{
+        command::v1::{
+            Command, ContinueAsNewWorkflowExecutionCommandAttributes as ContinueAsNew,
+            StartChildWorkflowExecutionCommandAttributes as StartChild,
+            UpsertWorkflowSearchAttributesCommandAttributes as Upsert, command::Attributes,
         },
-        server::api::adminservice::v1 as admin,
+        common::v1::{SearchAttributes, WorkflowExecution, WorkflowType},
+        enums::v1::{
+            CommandType, IndexedValueType as Type, ParentClosePolicy, WorkflowTaskFailedCause,
+        },
+        history::v1::history_event::Attributes as Event,
+        operatorservice::v1 as operator,
+        workflowservice::v1 as api,
     },
 };
+use proto_replication::temporal::server::api::adminservice::v1 as admin;
 use tonic::{Code, Status};
 
 use crate::cluster::{Cluster, pair, poll_request, start_request, stop, within};

@@ -11,14 +11,15 @@ use std::{
 use cluster_audit_entry::{Chain, Entry, Proof};
 use futures::future::BoxFuture;
 use proto_messages::{
-    meridian::{audit::v1::ListAuditEntriesRequest, replication::v1::SwitchoverRequest},
-    temporal::{
-        api::{
-            operatorservice::v1 as operator, replication::v1::NamespaceReplicationConfig,
-            workflowservice::v1::UpdateNamespaceRequest,
-        },
-        server::api::adminservice::v1::PurgeDlqMessagesRequest,
+    meridian::audit::v1::ListAuditEntriesRequest,
+    temporal::api::{
+        operatorservice::v1 as operator, replication::v1::NamespaceReplicationConfig,
+        workflowservice::v1::UpdateNamespaceRequest,
     },
+};
+use proto_replication::{
+    meridian::replication::v1::SwitchoverRequest,
+    temporal::server::api::adminservice::v1::PurgeDlqMessagesRequest,
 };
 use proto_services::meridian::{
     audit::v1::audit_service_client::AuditServiceClient,

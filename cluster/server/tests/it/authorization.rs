@@ -269,7 +269,7 @@ async fn every_rpc_asks_for_the_permission_of_its_row() {
         Some(Access::Write) => 2,
         Some(Access::Admin) => 3,
     };
-    let descriptors = DescriptorPool::decode(proto_messages::DESCRIPTORS).unwrap();
+    let descriptors = DescriptorPool::decode(proto_failover::DESCRIPTORS).unwrap();
     let mut wrong = Vec::new();
     for (who, permissions, has) in callers {
         let token = permissions.map(|permissions| issuer.with(permissions));

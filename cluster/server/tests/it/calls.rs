@@ -7,18 +7,16 @@ use cluster_rpc::status;
 use cluster_server::config::DynamicConfig;
 use futures::FutureExt;
 use futures::{StreamExt, stream::FuturesUnordered};
-use proto_messages::temporal::{
-    api::{
-        enums::v1::ResourceExhaustedCause,
-        errordetails::v1::{
-            NamespaceAlreadyExistsFailure, NamespaceInvalidStateFailure, NamespaceNotFoundFailure,
-            ResourceExhaustedFailure,
-        },
-        operatorservice::v1 as operator,
-        workflowservice::v1 as api,
+use proto_messages::temporal::api::{
+    enums::v1::ResourceExhaustedCause,
+    errordetails::v1::{
+        NamespaceAlreadyExistsFailure, NamespaceInvalidStateFailure, NamespaceNotFoundFailure,
+        ResourceExhaustedFailure,
     },
-    server::api::adminservice::v1 as admin,
+    operatorservice::v1 as operator,
+    workflowservice::v1 as api,
 };
+use proto_replication::temporal::server::api::adminservice::v1 as admin;
 use schema_store::namespace::NamespaceRecord;
 use tonic::Code;
 

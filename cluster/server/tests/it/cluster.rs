@@ -11,20 +11,18 @@ use cluster_server::{
 };
 use namespaces::rules::{ReplicationChange, Update};
 use proto_ids::ShardId;
-use proto_messages::temporal::{
-    api::{
-        command::v1::{Command, ScheduleActivityTaskCommandAttributes, command},
-        common::v1::{ActivityType, WorkflowType},
-        enums::v1::CommandType,
-        operatorservice::v1 as operator,
-        replication::v1::{ClusterReplicationConfig, NamespaceReplicationConfig},
-        taskqueue::v1::TaskQueue,
-        workflowservice::v1 as api,
-    },
-    server::api::{
-        adminservice::v1::GetNamespaceReplicationMessagesRequest,
-        replication::v1::replication_task::Attributes,
-    },
+use proto_messages::temporal::api::{
+    command::v1::{Command, ScheduleActivityTaskCommandAttributes, command},
+    common::v1::{ActivityType, WorkflowType},
+    enums::v1::CommandType,
+    operatorservice::v1 as operator,
+    replication::v1::{ClusterReplicationConfig, NamespaceReplicationConfig},
+    taskqueue::v1::TaskQueue,
+    workflowservice::v1 as api,
+};
+use proto_replication::temporal::server::api::{
+    adminservice::v1::GetNamespaceReplicationMessagesRequest,
+    replication::v1::replication_task::Attributes,
 };
 use proto_services::temporal::{
     api::{

@@ -2,15 +2,13 @@
 
 use futures::StreamExt;
 use proto_ids::ShardId;
-use proto_messages::temporal::{
-    api::{
-        common::v1::{Payload, Payloads},
-        workflowservice::v1 as api,
-    },
-    server::api::adminservice::v1::{
-        StreamWorkflowReplicationMessagesRequest,
-        stream_workflow_replication_messages_response::Attributes,
-    },
+use proto_messages::temporal::api::{
+    common::v1::{Payload, Payloads},
+    workflowservice::v1 as api,
+};
+use proto_replication::temporal::server::api::adminservice::v1::{
+    StreamWorkflowReplicationMessagesRequest,
+    stream_workflow_replication_messages_response::Attributes,
 };
 use tonic::{Request, codec::CompressionEncoding::Gzip};
 

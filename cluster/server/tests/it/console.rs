@@ -1,13 +1,9 @@
 //! The console on a real port: its headers, its escaping, and who may do what.
 
-use proto_messages::meridian::{
-    failover::v1::{ListOperationsRequest, Outcome},
-    replication::v1::CheckCompletenessRequest,
-};
-use proto_services::meridian::{
-    failover::v1::failover_service_client::FailoverServiceClient,
-    replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient,
-};
+use proto_failover::meridian::failover::v1::{ListOperationsRequest, Outcome};
+use proto_failover_service::meridian::failover::v1::failover_service_client::FailoverServiceClient;
+use proto_replication::meridian::replication::v1::CheckCompletenessRequest;
+use proto_services::meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,

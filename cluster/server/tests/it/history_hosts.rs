@@ -7,9 +7,9 @@ use futures::{FutureExt, future::BoxFuture};
 use parking_lot::Mutex;
 use proto_ids::ShardId;
 use proto_messages::temporal::{
-    api::common::v1::WorkflowExecution,
-    server::api::{adminservice::v1::*, enums::v1::HealthState as State},
+    api::common::v1::WorkflowExecution, server::api::enums::v1::HealthState as State,
 };
+use proto_replication::temporal::server::api::adminservice::v1::*;
 use schema_store::{
     memory::MemoryStore,
     observed::{Failure, Fate, Observer, Part, observed},

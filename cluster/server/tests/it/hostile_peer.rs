@@ -13,11 +13,14 @@ use cluster_runtime::Tasks;
 use cluster_server::Role;
 use prost::Message;
 use prost_reflect::{DescriptorPool, DynamicMessage, Value};
-use proto_messages::meridian::failover::v1::GetClusterFactsRequest;
+use proto_failover::meridian::failover::v1::GetClusterFactsRequest;
+use proto_failover_service::meridian::failover::v1::failover_service_client::FailoverServiceClient;
 use proto_messages::{
     Wire,
-    meridian::history::v1::{QueryToken, TaskToken},
-    meridian::nexus::v1::DispatchNexusTaskRequest,
+    meridian::{
+        history::v1::{QueryToken, TaskToken},
+        nexus::v1::DispatchNexusTaskRequest,
+    },
     temporal::{
         api::{
             common::v1::{DataBlob, WorkflowExecution, WorkflowType},
@@ -34,28 +37,29 @@ use proto_messages::{
             workflowservice::v1 as api,
         },
         server::api::{
-            adminservice::v1 as admin,
-            adminservice::v1::{
-                get_namespace_request::Attributes as By,
-                stream_workflow_replication_messages_request::Attributes as Ack,
-            },
             enums::v1::{NamespaceOperation, ReplicationTaskType, TaskType},
             history::v1::VersionHistoryItem,
             persistence::v1::ReplicationTaskInfo,
-            replication::v1::{
-                HistoryTaskAttributes, NamespaceTaskAttributes, ReplicationTask,
-                SyncReplicationState, replication_task::Attributes,
-            },
         },
+    },
+};
+use proto_replication::temporal::server::api::{
+    adminservice::{
+        v1 as admin,
+        v1::{
+            get_namespace_request::Attributes as By,
+            stream_workflow_replication_messages_request::Attributes as Ack,
+        },
+    },
+    replication::v1::{
+        HistoryTaskAttributes, NamespaceTaskAttributes, ReplicationTask, SyncReplicationState,
+        replication_task::Attributes,
     },
 };
 use proto_rpcs::{ADMIN_SERVICE, Access, NEXUS_SERVICE, Rpc, Scope, WORKFLOW_SERVICE};
 use proto_services::{
     Caller,
-    meridian::{
-        failover::v1::failover_service_client::FailoverServiceClient,
-        replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient,
-    },
+    meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient,
     temporal::{
         api::{
             operatorservice::v1::operator_service_client::OperatorServiceClient,
@@ -114,14 +118,14 @@ fn about(descriptors: &DescriptorPool, path: &str, name: &str, id: &str, cluster
         return added(3, id).to_wire().to_vec();
     }
     if path.ends_with("/CopyOperation") {
-        let mut request = proto_messages::meridian::failover::v1::CopyOperationRequest::default();
+        let mut request = proto_failover::meridian::failover::v1::CopyOperationRequest::default();
         let operation = request.operation.get_or_insert_default();
         (operation.namespace_id, operation.coordinator) = (id.into(), cluster.into());
         return request.encode_to_vec();
     }
     if path.ends_with("/RequestSwitchover") {
         let mut request =
-            proto_messages::meridian::failover::v1::RequestSwitchoverRequest::default();
+            proto_failover::meridian::failover::v1::RequestSwitchoverRequest::default();
         request.switchover.get_or_insert_default().to_cluster = cluster.into();
         request.namespace_id = id.into();
         return request.encode_to_vec();
@@ -213,7 +217,7 @@ fn is_for_clusters(path: &str, rpc: &Rpc, shares: bool, is_authorized: bool) -> 
 async fn every_rpc_knows_the_certificates_and_tokens_of_clusters() {
     let folder = tempfile::tempdir().unwrap();
     let dir = folder.path();
-    let descriptors = DescriptorPool::decode(proto_messages::DESCRIPTORS).unwrap();
+    let descriptors = DescriptorPool::decode(proto_failover::DESCRIPTORS).unwrap();
     let issuer = Issuer::new();
     let both = Options {
         certificates: operators().certificates,
@@ -276,7 +280,7 @@ async fn every_rpc_knows_the_certificates_and_tokens_of_clusters() {
 async fn a_read_role_gives_a_cluster_no_further_rpc_of_meridian() {
     let (issuer, folder) = (Issuer::new(), tempfile::tempdir().unwrap());
     let dir = folder.path();
-    let descriptors = DescriptorPool::decode(proto_messages::DESCRIPTORS).unwrap();
+    let descriptors = DescriptorPool::decode(proto_failover::DESCRIPTORS).unwrap();
     let mut certificates = operators().certificates;
     certificates.push(cluster_authorization::CertificateRule {
         name: "east".parse().unwrap(),
@@ -368,7 +372,7 @@ async fn a_cluster_calls_operations_for_its_workflows_where_it_shares_the_namesp
 async fn the_ports_between_services_are_for_the_cluster_itself() {
     let folder = tempfile::tempdir().unwrap();
     let dir = folder.path();
-    let descriptors = DescriptorPool::decode(proto_messages::DESCRIPTORS).unwrap();
+    let descriptors = DescriptorPool::decode(proto_failover::DESCRIPTORS).unwrap();
     let west = start("west", |config| {
         config.membership.alone = false;
         config.tls.internode = Some(secured(dir, "west").0);
@@ -492,7 +496,7 @@ async fn a_hostile_peer_reaches_nothing_that_it_does_not_share() {
             maximum_page_size: 10,
             ..Default::default()
         });
-        extension.switchover(proto_messages::meridian::replication::v1::SwitchoverRequest {
+        extension.switchover(proto_replication::meridian::replication::v1::SwitchoverRequest {
             namespace: "stock".into(),
             to_cluster: "north".into(),
             ..Default::default()
@@ -509,7 +513,7 @@ async fn a_hostile_peer_reaches_nothing_that_it_does_not_share() {
             cluster_name: "north".into(),
             ..Default::default()
         });
-        extension.tally(proto_messages::meridian::replication::v1::TallyRequest {
+        extension.tally(proto_replication::meridian::replication::v1::TallyRequest {
             cluster_name: "north".into(),
             ..Default::default()
         });

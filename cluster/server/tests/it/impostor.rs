@@ -6,13 +6,12 @@ use certs::ServerTls;
 use cluster_rpc::{INTERNAL_MESSAGE_BYTES_MAX, Listener, ServeOptions, tuned};
 use cluster_runtime::{SharedNetwork, Tasks};
 use parking_lot::Mutex;
-use proto_messages::temporal::server::api::{
-    adminservice::v1::*,
+use proto_messages::temporal::server::api::enums::v1::ReplicationTaskType;
+use proto_replication::temporal::server::api::{
     adminservice::v1::{
         stream_workflow_replication_messages_request::Attributes as Ack,
-        stream_workflow_replication_messages_response::Attributes as Sent,
+        stream_workflow_replication_messages_response::Attributes as Sent, *,
     },
-    enums::v1::ReplicationTaskType,
     replication::v1::{ReplicationMessages, ReplicationTask, WorkflowReplicationMessages},
 };
 use proto_services::temporal::server::api::adminservice::v1::admin_service_server::{

@@ -10,7 +10,7 @@ use certs::{
     issue::{Issued, issue},
 };
 use cluster_server::config::TlsServer;
-use proto_messages::meridian::replication::v1::GetReplicationStatusRequest;
+use proto_replication::meridian::replication::v1::GetReplicationStatusRequest;
 use proto_services::{
     WARNING_HEADER,
     meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient,

@@ -15,13 +15,12 @@ use proto_messages::temporal::api::{
     workflowservice::v1::{self as api, execute_multi_operation_request as multi},
 };
 use proto_messages::{
-    Wire,
-    meridian::record::v1::KeptEndpoints,
-    temporal::server::api::{
-        adminservice::v1 as admin,
-        enums::v1::DeadLetterQueueType,
-        replication::v1::{NamespaceTaskAttributes, ReplicationTask, replication_task},
-    },
+    Wire, meridian::record::v1::KeptEndpoints,
+    temporal::server::api::enums::v1::DeadLetterQueueType,
+};
+use proto_replication::temporal::server::api::{
+    adminservice::v1 as admin,
+    replication::v1::{NamespaceTaskAttributes, ReplicationTask, replication_task},
 };
 use tempfile::TempDir;
 use tonic::{Code, Request};

@@ -2,7 +2,7 @@
 
 use cluster_runtime::Random;
 use namespaces::{clusters::restored, rules::OwnCluster};
-use proto_messages::meridian::replication::v1::{GetReplicationStatusRequest, TallyRequest};
+use proto_replication::meridian::replication::v1::{GetReplicationStatusRequest, TallyRequest};
 use proto_services::meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient;
 use schema_store::memory::MemoryStore;
 

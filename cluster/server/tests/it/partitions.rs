@@ -4,10 +4,8 @@ use std::collections::BTreeSet;
 
 use cluster_server::config::NodeConfig;
 use futures::future::{Either, join_all, select};
-use proto_messages::temporal::{
-    api::{common::v1::Priority, workflowservice::v1 as api},
-    server::api::adminservice::v1::GetTaskQueueUserDataRequest,
-};
+use proto_messages::temporal::api::{common::v1::Priority, workflowservice::v1 as api};
+use proto_replication::temporal::server::api::adminservice::v1::GetTaskQueueUserDataRequest;
 use tokio::sync::mpsc;
 
 use crate::cluster::*;

@@ -11,11 +11,9 @@ use cluster_authorization::{CertificateRule, Options};
 use cluster_rpc::Security;
 use cluster_runtime::Random;
 use cluster_server::config::{ANY, TlsClient, TlsGroup, TlsServer};
-use proto_messages::temporal::{
-    api::workflowservice::v1 as api,
-    server::api::adminservice::v1::{
-        GetNamespaceReplicationMessagesRequest, StreamWorkflowReplicationMessagesRequest,
-    },
+use proto_messages::temporal::api::workflowservice::v1 as api;
+use proto_replication::temporal::server::api::adminservice::v1::{
+    GetNamespaceReplicationMessagesRequest, StreamWorkflowReplicationMessagesRequest,
 };
 use proto_services::temporal::{
     api::workflowservice::v1::workflow_service_client::WorkflowServiceClient,

@@ -1,16 +1,16 @@
 //! Workflow rules pause what they mean, also in the cluster that takes over.
 
-use proto_messages::temporal::{
-    api::{
-        rules::v1::{
-            WorkflowRuleAction, WorkflowRuleSpec,
-            workflow_rule_action::Variant,
-            workflow_rule_spec::{ActivityStartingTrigger, Trigger},
-        },
-        workflow::v1::pending_activity_info::pause_info::PausedBy,
-        workflowservice::v1 as api,
+use proto_messages::temporal::api::{
+    rules::v1::{
+        WorkflowRuleAction, WorkflowRuleSpec,
+        workflow_rule_action::Variant,
+        workflow_rule_spec::{ActivityStartingTrigger, Trigger},
     },
-    server::api::adminservice::v1::{GetNamespaceRequest, get_namespace_request::Attributes},
+    workflow::v1::pending_activity_info::pause_info::PausedBy,
+    workflowservice::v1 as api,
+};
+use proto_replication::temporal::server::api::adminservice::v1::{
+    GetNamespaceRequest, get_namespace_request::Attributes,
 };
 use tonic::{Code, Status};
 

@@ -8,10 +8,8 @@ use std::{collections::BTreeSet, time::Duration};
 use bytes::Bytes;
 use cluster_runtime::{Env, Metrics, TaskKind, Tasks};
 use proto_ids::{NamespaceId, Timestamp};
-use proto_messages::{
-    meridian::replication::v1::DatabaseRecovery,
-    temporal::server::api::enums::v1::NamespaceOperation,
-};
+use proto_messages::temporal::server::api::enums::v1::NamespaceOperation;
+use proto_replication::meridian::replication::v1::DatabaseRecovery;
 use schema_store::{Store, StoreError};
 
 use super::{Rollback, Stage, pause, timeline};

@@ -2,7 +2,7 @@
 
 use cluster_runtime::terminal::shell_option;
 use proto_ids::ClusterName;
-use proto_messages::meridian::replication::v1::DatabaseRecovery;
+use proto_replication::meridian::replication::v1::DatabaseRecovery;
 
 use super::state::Stage;
 use crate::{clusters::ClusterInfo, namespace::Namespace};

@@ -10,10 +10,11 @@ use proto_messages::{
             rules::v1::{WorkflowRule, WorkflowRuleSpec},
             workflowservice::v1::UpdateTaskQueueConfigRequest,
         },
-        server::api::{enums::v1::NamespaceOperation, replication::v1::NamespaceTaskAttributes},
+        server::api::enums::v1::NamespaceOperation,
     },
     time,
 };
+use proto_replication::temporal::server::api::replication::v1::NamespaceTaskAttributes;
 
 use super::*;
 use crate::{

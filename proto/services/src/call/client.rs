@@ -6,8 +6,8 @@ use bytes::Bytes;
 use futures_core::future::BoxFuture;
 use http::uri::PathAndQuery;
 use proto_messages::Wire;
-pub(crate) use tonic::metadata::MetadataMap;
-pub(crate) use tonic::{
+pub use tonic::metadata::MetadataMap;
+pub use tonic::{
     IntoRequest, IntoStreamingRequest, Response, Status, Streaming, codec::CompressionEncoding,
     transport::Channel,
 };
@@ -40,12 +40,12 @@ impl Caller {
         self
     }
 
-    pub(crate) fn metadata(mut self, metadata: MetadataMap) -> Self {
+    pub fn metadata(mut self, metadata: MetadataMap) -> Self {
         self.metadata = metadata;
         self
     }
 
-    pub(crate) fn peer(mut self, peer: &str) -> Self {
+    pub fn peer(mut self, peer: &str) -> Self {
         self.peer = Some(Arc::from(peer));
         self
     }
@@ -66,7 +66,7 @@ impl Caller {
         request
     }
 
-    pub(crate) fn send_compressed(self, encoding: CompressionEncoding) -> Self {
+    pub fn send_compressed(self, encoding: CompressionEncoding) -> Self {
         self.with(|grpc| grpc.send_compressed(encoding))
     }
 
@@ -82,7 +82,7 @@ impl Caller {
         self.with(|grpc| grpc.max_encoding_message_size(limit))
     }
 
-    pub(crate) async fn unary<Q: Wire, A: Wire>(
+    pub async fn unary<Q: Wire, A: Wire>(
         &mut self,
         path: &'static str,
         request: Request<Q>,
@@ -93,7 +93,7 @@ impl Caller {
         Ok(Response::from_parts(metadata, answer, extensions))
     }
 
-    pub(crate) async fn server_streaming<Q: Wire, A: Wire>(
+    pub async fn server_streaming<Q: Wire, A: Wire>(
         &mut self,
         path: &'static str,
         request: Request<Q>,
@@ -105,7 +105,7 @@ impl Caller {
         result.map_err(|status| self.name_peer(status))
     }
 
-    pub(crate) async fn streaming<Q: Wire, A: Wire>(
+    pub async fn streaming<Q: Wire, A: Wire>(
         &mut self,
         path: &'static str,
         request: Request<impl futures_core::Stream<Item = Q> + Send + 'static>,

@@ -1,7 +1,7 @@
 //! Serving. The generated servers choose the method by its path and hand over here.
 
 use std::future::ready;
-pub(crate) use std::{
+pub use std::{
     convert::Infallible,
     sync::Arc,
     task::{Context, Poll},
@@ -10,7 +10,7 @@ pub(crate) use std::{
 use futures_core::future::BoxFuture;
 use http::{HeaderMap, HeaderValue};
 use proto_messages::Wire;
-pub(crate) use tonic::{
+pub use tonic::{
     Request, Response, Status, Streaming, async_trait,
     body::Body,
     codec::CompressionEncoding,
@@ -25,26 +25,27 @@ use tonic::{
 
 use super::{Streamed, unreadable_request};
 
-mod budget;
+pub mod budget;
 mod response;
 mod unary;
 
-pub(crate) use unary::unary;
+pub use budget::MessageType;
+pub use unary::unary;
 
 const ENCODING: &str = "grpc-encoding";
 const ACCEPT_ENCODING: &str = "grpc-accept-encoding";
 
 /// The HTTP answer to come.
-pub(crate) type Answer = BoxFuture<'static, Result<http::Response<Body>, Infallible>>;
+pub type Answer = BoxFuture<'static, Result<http::Response<Body>, Infallible>>;
 
 type Called<A> = BoxFuture<'static, Result<Response<A>, Status>>;
 
 /// The options of a server.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Limits {
-    pub(crate) accept: EnabledCompressionEncodings,
-    pub(crate) send: EnabledCompressionEncodings,
-    pub(crate) decoded: Option<usize>,
+pub struct Limits {
+    pub accept: EnabledCompressionEncodings,
+    pub send: EnabledCompressionEncodings,
+    pub decoded: Option<usize>,
 }
 
 impl Limits {
@@ -88,12 +89,12 @@ fn encoding_of(headers: &HeaderMap, limits: Limits) -> Result<Option<Compression
 }
 
 /// The answer of a method that is not implemented.
-pub(crate) fn unimplemented() -> Status {
+pub fn unimplemented() -> Status {
     Status::unimplemented("Not yet implemented")
 }
 
 /// A path that no method has. The words are those of grpc-go.
-pub(crate) fn no_such_method(path: &str) -> Answer {
+pub fn no_such_method(path: &str) -> Answer {
     let (service, method) = path
         .trim_start_matches('/')
         .split_once('/')
@@ -103,7 +104,7 @@ pub(crate) fn no_such_method(path: &str) -> Answer {
 }
 
 /// One message in, many out.
-pub(crate) fn server_streaming<Q: Wire, A: Wire>(
+pub fn server_streaming<Q: Wire, A: Wire>(
     limits: Limits,
     request: http::Request<Body>,
     handler: impl FnOnce(Request<Q>) -> Called<BoxStream<A>> + Send + 'static,
@@ -116,7 +117,7 @@ pub(crate) fn server_streaming<Q: Wire, A: Wire>(
 }
 
 /// Many in, many out.
-pub(crate) fn streaming<Q: Wire, A: Wire>(
+pub fn streaming<Q: Wire, A: Wire>(
     limits: Limits,
     request: http::Request<Body>,
     handler: impl FnOnce(Request<Streaming<Q>>) -> Called<BoxStream<A>> + Send + 'static,

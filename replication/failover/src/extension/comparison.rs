@@ -4,7 +4,7 @@ use cluster_authorization::Caller;
 use cluster_rpc::status;
 use namespaces::Namespace;
 use proto_ids::ClusterName;
-use proto_messages::meridian::replication::v1::CheckCompletenessRequest;
+use proto_replication::meridian::replication::v1::CheckCompletenessRequest;
 use tonic::{Request, Status};
 
 use super::{Extension, PASSED_ON};

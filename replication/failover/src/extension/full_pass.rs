@@ -9,7 +9,7 @@ use cluster_runtime::task::TaskKind;
 use futures::future::join_all;
 use namespaces::Namespace;
 use proto_ids::ClusterName;
-use proto_messages::meridian::replication::v1::{
+use proto_replication::meridian::replication::v1::{
     Verification, VerifyProgress, VerifyRequest, verification::State,
 };
 use replication_peer::dlq::unavailable;

@@ -8,11 +8,9 @@ use std::{sync::Arc, time::Duration};
 use futures::future::join_all;
 use namespaces::ClusterInfo;
 use proto_ids::ClusterName;
-use proto_messages::{
-    meridian::replication::v1::{
-        GetReplicationStatusRequest, GetReplicationStatusResponse, PeerStatus,
-    },
-    time,
+use proto_messages::time;
+use proto_replication::meridian::replication::v1::{
+    GetReplicationStatusRequest, GetReplicationStatusResponse, PeerStatus,
 };
 use replication_peer::{releases, remotes::Remotes};
 use tokio::time::timeout;

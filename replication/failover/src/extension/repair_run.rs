@@ -4,7 +4,7 @@ use cluster_audit::Action;
 use cluster_rpc::{guard::not_for_clusters, origin, status};
 use cluster_runtime::task::TaskKind;
 use proto_ids::ClusterName;
-use proto_messages::meridian::replication::v1::{RepairRunRequest, RepairRunResponse};
+use proto_replication::meridian::replication::v1::{RepairRunRequest, RepairRunResponse};
 use tokio::sync::oneshot;
 use tonic::{Request, Status};
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use cluster_rpc::{guard::not_for_clusters, status};
 use namespaces::Namespace;
-use proto_messages::meridian::replication::v1::{
+use proto_replication::meridian::replication::v1::{
     GetReplacedCopyRequest, GetReplacedCopyResponse, ListReplacedCopiesRequest,
     ListReplacedCopiesResponse,
 };

@@ -1,7 +1,7 @@
 //! Builds the response of `GetReplicationStatus`.
 
 use proto_ids::ClusterName;
-use proto_messages::meridian::replication::v1::{
+use proto_replication::meridian::replication::v1::{
     DatabaseRecovery, GetReplicationStatusRequest, GetReplicationStatusResponse,
     GetShardReplicationStatusRequest, PeerStatus, ShardStatus,
 };

@@ -5,11 +5,9 @@ use cluster_rpc::{origin, status};
 use cluster_runtime::TaskKind;
 use futures::StreamExt;
 use namespaces::Namespace;
+use proto_failover::meridian::failover::v1::{OperationKind, Outcome, StartOperationRequest};
 use proto_ids::FailoverVersion;
-use proto_messages::meridian::{
-    failover::v1::{OperationKind, Outcome, StartOperationRequest},
-    replication::v1::{SwitchoverProgress, SwitchoverRequest},
-};
+use proto_replication::meridian::replication::v1::{SwitchoverProgress, SwitchoverRequest};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Status, codegen::BoxStream};

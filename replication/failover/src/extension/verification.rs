@@ -6,7 +6,7 @@ use cluster_rpc::{guard::check_speaks_for, status};
 use futures::future::join_all;
 use namespaces::Namespace;
 use proto_ids::{ClusterName, FormatLevel, Timestamp};
-use proto_messages::meridian::replication::v1::{
+use proto_replication::meridian::replication::v1::{
     CompareRunsRequest, CompareRunsResponse, GetVerificationRequest, GetVerificationResponse,
     Verification, verification::State,
 };

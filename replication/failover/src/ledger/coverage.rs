@@ -8,10 +8,10 @@ use std::{sync::Arc, time::Duration};
 use cluster_runtime::{TaskKind, Tasks};
 use futures::{StreamExt, stream};
 use namespaces::{Clusters, Registry};
-use proto_ids::ClusterName;
-use proto_messages::meridian::failover::v1::{
+use proto_failover::meridian::failover::v1::{
     CoverageState, GetDeliveryRequest, LedgerCoverage, Operation, OperationKind,
 };
+use proto_ids::ClusterName;
 use replication_peer::{
     releases,
     remotes::{self, Remotes},

@@ -2,11 +2,11 @@
 
 use cluster_audit::{Action, Actor};
 use namespaces::Namespace;
-use proto_ids::ClusterName;
-use proto_messages::meridian::failover::v1::{
+use proto_failover::meridian::failover::v1::{
     CoverageState, GetDeliveryResponse, GetLedgerRequest, GetLedgerResponse, LedgerCoverage,
     LedgerEntry, Operation,
 };
+use proto_ids::ClusterName;
 
 use crate::{context::FailoverDeps, error::FailoverError};
 

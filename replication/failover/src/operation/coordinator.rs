@@ -1,6 +1,6 @@
 //! Starts an operation: validation, idempotency, and the steps that both kinds share.
 
-use proto_messages::meridian::failover::v1::{
+use proto_failover::meridian::failover::v1::{
     CheckStatus, Operation, OperationKind, Outcome, StartOperationRequest,
 };
 

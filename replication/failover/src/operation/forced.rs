@@ -7,7 +7,7 @@ use namespaces::{
     Namespace, Refusal,
     rules::{ReplicationChange, Update},
 };
-use proto_messages::meridian::failover::v1::{Outcome, StartOperationRequest};
+use proto_failover::meridian::failover::v1::{Outcome, StartOperationRequest};
 use replication_verify::completeness::is_complete;
 
 use super::{

@@ -2,13 +2,11 @@
 //! lengthen the write pause.
 
 use cluster_runtime::SharedClock;
+use proto_failover::meridian::failover::v1::{Operation, OperationStep, Outcome};
 use proto_ids::Timestamp;
-use proto_messages::{
-    meridian::{
-        failover::v1::{Operation, OperationStep, Outcome},
-        replication::v1::{SwitchoverProgress, SwitchoverResult, switchover_progress::Step},
-    },
-    time,
+use proto_messages::time;
+use proto_replication::meridian::replication::v1::{
+    SwitchoverProgress, SwitchoverResult, switchover_progress::Step,
 };
 use tokio::sync::watch;
 

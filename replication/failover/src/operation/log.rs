@@ -8,13 +8,11 @@ use cluster_runtime::{Env, TaskKind, Tasks, retry};
 use futures::FutureExt;
 use namespaces::Namespace;
 use parking_lot::Mutex;
-use proto_ids::{ClusterName, Timestamp};
-use proto_messages::{
-    meridian::failover::v1::{
-        CopyOperationRequest, Operation, OperationKind, Outcome, StartOperationRequest,
-    },
-    time,
+use proto_failover::meridian::failover::v1::{
+    CopyOperationRequest, Operation, OperationKind, Outcome, StartOperationRequest,
 };
+use proto_ids::{ClusterName, Timestamp};
+use proto_messages::time;
 use replication_peer::{
     remotes::{self, Remotes},
     tally::is_passing,

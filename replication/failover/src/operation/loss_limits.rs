@@ -1,12 +1,8 @@
 //! Decides whether the forecast loss of a forced failover is within the operator's limits. Pure.
 
-use proto_messages::{
-    meridian::{
-        failover::v1::{LossForecast, Outcome, StartOperationRequest},
-        replication::v1::Completeness,
-    },
-    time,
-};
+use proto_failover::meridian::failover::v1::{LossForecast, Outcome, StartOperationRequest};
+use proto_messages::time;
+use proto_replication::meridian::replication::v1::Completeness;
 
 use super::journal::Conclusion;
 
@@ -127,7 +123,7 @@ mod tests {
     use std::time::Duration;
 
     use Outcome::{LossUnknown, Ready, Refused};
-    use proto_messages::meridian::failover::v1::{LossWindow, OtherReplica};
+    use proto_failover::meridian::failover::v1::{LossWindow, OtherReplica};
 
     use super::*;
 

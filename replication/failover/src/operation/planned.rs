@@ -4,13 +4,11 @@ use std::time::Duration;
 
 use cluster_rpc::origin;
 use futures::TryStreamExt;
-use proto_messages::{
-    meridian::{
-        failover::v1::{Outcome, RequestSwitchoverRequest, StartOperationRequest},
-        replication::v1::{SwitchoverProgress, SwitchoverRequest},
-    },
-    time,
+use proto_failover::meridian::failover::v1::{
+    Outcome, RequestSwitchoverRequest, StartOperationRequest,
 };
+use proto_messages::time;
+use proto_replication::meridian::replication::v1::{SwitchoverProgress, SwitchoverRequest};
 use proto_services::meridian::replication::v1::replication_extension_service_server::ReplicationExtensionService;
 use replication_peer::remotes;
 use tonic::{Code, Status, codegen::BoxStream};

@@ -3,11 +3,9 @@
 use std::{sync::Arc, time::Duration};
 
 use cluster_runtime::SharedClock;
+use proto_failover::meridian::failover::v1::{Operation, Outcome};
 use proto_ids::Timestamp;
-use proto_messages::{
-    meridian::failover::v1::{Operation, Outcome},
-    time,
-};
+use proto_messages::time;
 use schema_store::record::RecordStore;
 
 use crate::{

@@ -1,14 +1,12 @@
 //! What operators do with a plan: create it, and change its state.
 
 use cluster_audit::{Action, Actor};
-use proto_ids::{ClusterName, NamespaceId};
-use proto_messages::{
-    meridian::failover::v1::{
-        CreatePlanRequest, CreatePlanResponse, Plan, PlanAction, PlanOptions, PlanProblem,
-        PlanState, PlanStep, PlanStepState, UpdatePlanRequest,
-    },
-    time,
+use proto_failover::meridian::failover::v1::{
+    CreatePlanRequest, CreatePlanResponse, Plan, PlanAction, PlanOptions, PlanProblem, PlanState,
+    PlanStep, PlanStepState, UpdatePlanRequest,
 };
+use proto_ids::{ClusterName, NamespaceId};
+use proto_messages::time;
 
 use super::{
     schedule,

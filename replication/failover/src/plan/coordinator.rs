@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use cluster_membership::{Membership, Role};
 use cluster_runtime::{TaskKind, Tasks};
 use parking_lot::Mutex;
-use proto_messages::meridian::failover::v1::{Plan, PlanStep};
+use proto_failover::meridian::failover::v1::{Plan, PlanStep};
 use tokio::{
     sync::mpsc,
     time::{sleep, timeout},

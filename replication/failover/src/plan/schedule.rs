@@ -3,14 +3,12 @@
 //! A wave starts when the one before has ended. All of its steps pass the preflight before the
 //! first one moves.
 
-use proto_ids::Timestamp;
-use proto_messages::{
-    meridian::failover::v1::{
-        Plan, PlanCounts, PlanState, PlanStep,
-        PlanStepState::{self, Failed, Moved, Moving, Pending, Ready, Skipped},
-    },
-    time,
+use proto_failover::meridian::failover::v1::{
+    Plan, PlanCounts, PlanState, PlanStep,
+    PlanStepState::{self, Failed, Moved, Moving, Pending, Ready, Skipped},
 };
+use proto_ids::Timestamp;
+use proto_messages::time;
 
 /// Records the result of the work on step `index`, unless the step has changed since `before`.
 pub(super) fn record(plan: &mut Plan, index: usize, before: &PlanStep, after: &PlanStep) {
@@ -119,7 +117,7 @@ fn number(plan: &Plan, state: PlanStepState) -> u32 {
 mod tests {
     use std::time::Duration;
 
-    use proto_messages::meridian::failover::v1::PlanOptions;
+    use proto_failover::meridian::failover::v1::PlanOptions;
 
     use super::*;
 

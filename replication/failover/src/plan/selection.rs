@@ -3,13 +3,11 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use namespaces::Namespace;
-use proto_ids::ClusterName;
-use proto_messages::{
-    meridian::failover::v1::{
-        CreatePlanRequest, PlanOptions, PlanProblem, PlanStep, PlanStepState, WaveSelector,
-    },
-    time,
+use proto_failover::meridian::failover::v1::{
+    CreatePlanRequest, PlanOptions, PlanProblem, PlanStep, PlanStepState, WaveSelector,
 };
+use proto_ids::ClusterName;
+use proto_messages::time;
 
 use crate::switchover::PAUSE_MAX;
 

@@ -4,14 +4,12 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use cluster_audit::Actor;
 use namespaces::{Namespace, Refusal};
-use proto_ids::{ClusterName, NamespaceId};
-use proto_messages::{
-    meridian::failover::v1::{
-        CheckResult, CheckStatus, Operation, OperationKind, Outcome, Plan, PlanOptions, PlanState,
-        PlanStep, PlanStepState, Severity, StartOperationRequest,
-    },
-    time,
+use proto_failover::meridian::failover::v1::{
+    CheckResult, CheckStatus, Operation, OperationKind, Outcome, Plan, PlanOptions, PlanState,
+    PlanStep, PlanStepState, Severity, StartOperationRequest,
 };
+use proto_ids::{ClusterName, NamespaceId};
+use proto_messages::time;
 use tokio::{
     sync::Mutex,
     time::{Instant, sleep},

@@ -2,8 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
+use proto_failover::meridian::failover::v1::Plan;
 use proto_ids::Timestamp;
-use proto_messages::meridian::failover::v1::Plan;
 use schema_store::{StoreError, record::RecordStore};
 use tokio::sync::Notify;
 

@@ -1,13 +1,11 @@
 //! The list of checks, and the verdict. Pure.
 
-use proto_messages::{
-    meridian::failover::v1::{
-        CheckResult, CheckStatus, PreflightReport,
-        Severity::{self, Blocker, Loss, Warning},
-        Verdict,
-    },
-    time,
+use proto_failover::meridian::failover::v1::{
+    CheckResult, CheckStatus, PreflightReport,
+    Severity::{self, Blocker, Loss, Warning},
+    Verdict,
 };
+use proto_messages::time;
 
 use super::{
     evidence::{Evidence, TARGET_DATABASE},

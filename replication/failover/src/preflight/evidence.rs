@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use proto_failover::meridian::failover::v1::{ClusterFacts, LossForecast};
 use proto_ids::{ClusterName, NamespaceName, Release, Timestamp};
-use proto_messages::meridian::failover::v1::{ClusterFacts, LossForecast};
 use tonic::{Code, Status};
 
 use super::finding::Finding;

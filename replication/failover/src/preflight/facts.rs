@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use namespaces::{Namespace, rules::Endpoints};
-use proto_messages::{meridian::failover::v1::ClusterFacts, time};
+use proto_failover::meridian::failover::v1::ClusterFacts;
+use proto_messages::time;
 use replication_peer::dlq::NAMESPACE_DEAD_LETTERS;
 use schema_store::StoreError;
 

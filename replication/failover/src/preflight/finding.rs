@@ -1,6 +1,6 @@
 //! Builds the result of a check.
 
-use proto_messages::meridian::failover::v1::{CheckResult, CheckStatus, Measurement, Severity};
+use proto_failover::meridian::failover::v1::{CheckResult, CheckStatus, Measurement, Severity};
 
 /// What a preflight check found.
 #[derive(Debug)]

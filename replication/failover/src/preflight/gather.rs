@@ -4,19 +4,13 @@
 use std::time::Duration;
 
 use namespaces::{Namespace, clusters::release};
+use proto_failover::meridian::failover::v1::{
+    ClusterFacts, GetClusterFactsRequest, GetStreamsRequest, GetStreamsResponse, LossForecast,
+};
 use proto_ids::{ClusterName, Release};
-use proto_messages::{
-    meridian::{
-        failover::v1::{
-            ClusterFacts, GetClusterFactsRequest, GetStreamsRequest, GetStreamsResponse,
-            LossForecast,
-        },
-        replication::v1::{
-            GetReplicationStatusRequest, GetShardReplicationStatusRequest, NamespaceStatus,
-            ShardStatus,
-        },
-    },
-    time,
+use proto_messages::time;
+use proto_replication::meridian::replication::v1::{
+    GetReplicationStatusRequest, GetShardReplicationStatusRequest, NamespaceStatus, ShardStatus,
 };
 use replication_peer::{releases, remotes};
 use tokio::time::Instant;

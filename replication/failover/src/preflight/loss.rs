@@ -3,13 +3,11 @@
 use std::time::Duration;
 
 use futures::{TryStreamExt, future::join_all};
+use proto_failover::meridian::failover::v1::OtherReplica;
 use proto_ids::ClusterName;
-use proto_messages::meridian::{
-    failover::v1::OtherReplica,
-    replication::v1::{
-        CheckCompletenessRequest, Completeness, GetNamespaceViewRequest, GetNamespaceViewResponse,
-        ListUnreplicatedRequest, UnreplicatedRun,
-    },
+use proto_replication::meridian::replication::v1::{
+    CheckCompletenessRequest, Completeness, GetNamespaceViewRequest, GetNamespaceViewResponse,
+    ListUnreplicatedRequest, UnreplicatedRun,
 };
 use proto_services::meridian::replication::v1::replication_extension_service_server::ReplicationExtensionService;
 use replication_verify::completeness::is_complete;

@@ -8,11 +8,9 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use cluster_membership::{Membership, Role};
 use cluster_runtime::{SharedClock, TaskKind, Tasks};
 use parking_lot::Mutex;
+use proto_failover::meridian::failover::v1::{PolledTaskQueues, TaskQueueFacts};
 use proto_ids::{NamespaceId, Timestamp, maps::HashMap};
-use proto_messages::{
-    meridian::failover::v1::{PolledTaskQueues, TaskQueueFacts},
-    time,
-};
+use proto_messages::time;
 use schema_store::{StoreError, record::RecordStore};
 use tokio::time::Instant;
 

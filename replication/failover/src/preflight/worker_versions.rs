@@ -7,7 +7,8 @@ use std::{sync::Arc, time::Duration};
 
 use cluster_deployments::{DeploymentView, Version, VersionView, version};
 use namespaces::Namespace;
-use proto_messages::{meridian::failover::v1::Severity, temporal::api::enums::v1::TaskQueueType};
+use proto_failover::meridian::failover::v1::Severity;
+use proto_messages::temporal::api::enums::v1::TaskQueueType;
 use schema_store::{
     StoreError,
     visibility::{VisibilityStore, query::Query},

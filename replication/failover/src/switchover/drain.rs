@@ -2,11 +2,9 @@
 
 use std::time::Duration;
 
-use proto_messages::{
-    meridian::replication::v1::{
-        FreezeNamespaceRequest, NamespaceStatus, switchover_progress::Step,
-    },
-    time,
+use proto_messages::time;
+use proto_replication::meridian::replication::v1::{
+    FreezeNamespaceRequest, NamespaceStatus, switchover_progress::Step,
 };
 use replication_verify::completeness::{Check, Complete};
 use tokio::time::Instant;

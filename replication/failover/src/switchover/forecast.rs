@@ -3,13 +3,11 @@
 use std::time::Duration;
 
 use cluster_runtime::terminal::{counted, shell_option};
-use proto_messages::{
-    meridian::replication::v1::{
-        Completeness, FreezeNamespaceRequest, GetShardReplicationStatusRequest,
-        GetShardReplicationStatusResponse, NamespaceStatus, SwitchoverResult, run_difference::Kind,
-        switchover_progress::Step,
-    },
-    time,
+use proto_messages::time;
+use proto_replication::meridian::replication::v1::{
+    Completeness, FreezeNamespaceRequest, GetShardReplicationStatusRequest,
+    GetShardReplicationStatusResponse, NamespaceStatus, SwitchoverResult, run_difference::Kind,
+    switchover_progress::Step,
 };
 use replication_peer::{remotes, tally};
 use replication_verify::completeness::{self, Check, ComparisonError, Purpose};
@@ -146,7 +144,7 @@ impl Run {
             let mut said = said.lock();
             if said.elapsed() >= SAY_EVERY {
                 *said = Instant::now();
-                let message = proto_messages::meridian::replication::v1::SwitchoverProgress {
+                let message = proto_replication::meridian::replication::v1::SwitchoverProgress {
                     time: Some(time::to_proto(self.now())),
                     step: Step::Forecast as i32,
                     detail: format!("{runs} workflow runs compared so far"),
@@ -251,7 +249,7 @@ impl Run {
         count: fn(&NamespaceStatus) -> i64,
     ) -> Result<i64, &'static str> {
         let (id, to) = (self.namespace.id.as_str(), self.to.as_str());
-        let reports = |s: &proto_messages::meridian::replication::v1::ShardStatus| {
+        let reports = |s: &proto_replication::meridian::replication::v1::ShardStatus| {
             let mut readers = s.remotes.iter().filter(|r| r.cluster == to).peekable();
             readers.peek().is_some() && readers.all(|r| r.ever_connected)
         };

@@ -6,7 +6,7 @@ use namespaces::{
     Namespace, Refusal,
     rules::{ReplicationChange, Update},
 };
-use proto_messages::meridian::replication::v1::switchover_progress::Step;
+use proto_replication::meridian::replication::v1::switchover_progress::Step;
 use tokio::time::{Instant, sleep};
 
 use super::{DEADLINE_SLACK, Run, Stop};

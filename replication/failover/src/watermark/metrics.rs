@@ -9,8 +9,9 @@ use std::{
 };
 
 use cluster_runtime::{Metrics, TaskKind, Tasks};
+use proto_failover::meridian::failover::v1::LossWindow;
 use proto_ids::Timestamp;
-use proto_messages::{meridian::failover::v1::LossWindow, time};
+use proto_messages::time;
 
 use super::{poller::WatermarkPoller, store};
 

@@ -8,8 +8,8 @@ use std::{collections::BTreeMap, time::Duration};
 use cluster_membership::{Membership, Role};
 use cluster_runtime::{SharedClock, TaskKind, Tasks, task::Task};
 use namespaces::Registry;
+use proto_failover::meridian::failover::v1::GetWriteProgressRequest;
 use proto_ids::{ClusterName, Timestamp};
-use proto_messages::meridian::failover::v1::GetWriteProgressRequest;
 use replication_peer::{
     dlq::unavailable,
     remotes::{self, Remotes},

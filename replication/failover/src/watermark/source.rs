@@ -3,14 +3,10 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use namespaces::{Namespace, Registry};
+use proto_failover::meridian::failover::v1::{GetWriteProgressResponse, NamespaceWatermark};
 use proto_ids::{ClusterName, Timestamp};
-use proto_messages::{
-    meridian::{
-        failover::v1::{GetWriteProgressResponse, NamespaceWatermark},
-        replication::v1::GetShardReplicationStatusRequest,
-    },
-    time,
-};
+use proto_messages::time;
+use proto_replication::meridian::replication::v1::GetShardReplicationStatusRequest;
 use replication_peer::dlq::unavailable;
 use tonic::Status;
 

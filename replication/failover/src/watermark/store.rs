@@ -3,11 +3,9 @@
 use std::{sync::Arc, time::Duration};
 
 use namespaces::{Clusters, Namespace};
+use proto_failover::meridian::failover::v1::{LossWindow, Watermarks};
 use proto_ids::{ClusterName, Timestamp};
-use proto_messages::{
-    meridian::failover::v1::{LossWindow, Watermarks},
-    time,
-};
+use proto_messages::time;
 use schema_store::{StoreError, record::RecordStore};
 
 use crate::records::Records;

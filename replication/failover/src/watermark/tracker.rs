@@ -2,14 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use proto_ids::Timestamp;
-use proto_messages::{
-    meridian::{
-        failover::v1::{GetWriteProgressResponse, NamespaceWatermark, Watermarks},
-        replication::v1::{RemoteStatus, ShardStatus},
-    },
-    time,
+use proto_failover::meridian::failover::v1::{
+    GetWriteProgressResponse, NamespaceWatermark, Watermarks,
 };
+use proto_ids::Timestamp;
+use proto_messages::time;
+use proto_replication::meridian::replication::v1::{RemoteStatus, ShardStatus};
 
 /// Dropping a sample only delays the watermark.
 const PENDING_MAX: usize = 32;
@@ -150,7 +148,7 @@ impl Sample {
 
 #[cfg(test)]
 mod tests {
-    use proto_messages::meridian::replication::v1::NamespaceWrites;
+    use proto_replication::meridian::replication::v1::NamespaceWrites;
 
     use super::*;
 

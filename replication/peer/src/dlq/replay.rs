@@ -1,8 +1,8 @@
 //! Replaying dead letters: those from another cluster are applied, those to another one go into the stream again.
 
 use cluster_rpc::ReplicationClient;
-use proto_messages::{
-    Wire,
+use proto_messages::Wire;
+use proto_replication::{
     meridian::replication::v1::{ApplyRequest, DeadLetter},
     temporal::server::api::{
         adminservice::v1::{AddTasksRequest, add_tasks_request},

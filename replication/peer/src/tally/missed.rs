@@ -1,7 +1,7 @@
 //! Counts that this cluster's own database is missing, according to a peer.
 
 use proto_ids::ClusterName;
-use proto_messages::meridian::replication::v1::TallyRequest;
+use proto_replication::meridian::replication::v1::TallyRequest;
 use tonic::Status;
 
 use super::protocol::{COUNTED, EVERY, GLANCE, exchange};

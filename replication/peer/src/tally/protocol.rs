@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use proto_ids::{ClusterName, FormatLevel};
-use proto_messages::meridian::replication::v1::{TallyRequest, TallyResponse};
+use proto_replication::meridian::replication::v1::{TallyRequest, TallyResponse};
 use tonic::{Code, Status};
 
 use crate::remotes::{Remotes, request};

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use cluster_core::{BranchDigest, VersionHistory};
 use proto_ids::EventId;
-use proto_messages::meridian::replication::v1::{DigestCheckpoint, RunState};
+use proto_replication::meridian::replication::v1::{DigestCheckpoint, RunState};
 
 use super::Malformed;
 

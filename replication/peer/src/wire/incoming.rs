@@ -3,9 +3,9 @@
 use cluster_core::component::standalone::ToldActivity;
 use proto_ids::{RunKey, TaskId};
 use proto_messages::standalone;
-use proto_messages::temporal::server::api::{
-    enums::v1::ReplicationTaskType,
-    replication::v1::{ReplicationTask, SyncActivityTaskAttributes, replication_task::Attributes},
+use proto_messages::temporal::server::api::enums::v1::ReplicationTaskType;
+use proto_replication::temporal::server::api::replication::v1::{
+    ReplicationTask, SyncActivityTaskAttributes, replication_task::Attributes,
 };
 
 use super::{Malformed, items_from_wire};

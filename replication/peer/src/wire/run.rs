@@ -12,7 +12,7 @@ use cluster_core::{
     },
 };
 use proto_ids::{RunId, Timestamp};
-use proto_messages::meridian::replication::v1::{self as wire, ReappliedEvents, RunState};
+use proto_replication::meridian::replication::v1::{self as wire, ReappliedEvents, RunState};
 
 /// Limit on the deduplication keys that a peer sends for one run. A key stands for an event that the run
 /// gained or lost, and a history has at most 51,200 events by default. Beyond the limit, request ids still

@@ -9,10 +9,10 @@ use proto_messages::temporal::server::api::{
         StateMachineMap, StateMachineNodeMutation, StateMachinePath, VersionedTransition,
         WorkflowMutableState, WorkflowMutableStateMutation, state_machine_path::Key,
     },
-    replication::v1::{
-        SyncWorkflowStateMutationAttributes, SyncWorkflowStateSnapshotAttributes,
-        versioned_transition_artifact::StateAttributes,
-    },
+};
+use proto_replication::temporal::server::api::replication::v1::{
+    SyncWorkflowStateMutationAttributes, SyncWorkflowStateSnapshotAttributes,
+    versioned_transition_artifact::StateAttributes,
 };
 
 use super::history_to_wire;

@@ -5,11 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cluster_core::{MutableState, Task, TaskKind, VersionItem, version::BranchToken};
 use cluster_shard::{ReadError, Shard, Txn};
+use proto_failover::meridian::failover::v1::LedgerEntry;
 use proto_ids::{EventId, FailoverVersion, RunId, RunKey, Timestamp};
-use proto_messages::{
-    meridian::failover::v1::LedgerEntry,
-    temporal::api::{enums::v1::EventType, history::v1::HistoryEvent},
-};
+use proto_messages::temporal::api::{enums::v1::EventType, history::v1::HistoryEvent};
 use replication_ndc::{
     branch,
     ledger::{Delivery, LateEvent, Place, WinningRun, ended_activity},

@@ -3,10 +3,8 @@
 use cluster_core::{BranchDigest, VersionItem};
 use cluster_rpc::status::{failed_precondition, not_found};
 use proto_ids::{RunKey, Timestamp};
-use proto_messages::{
-    meridian::replication::v1::{ReplacedCopy, ReplacedHistory},
-    temporal::api::history::v1::{History, HistoryEvent},
-};
+use proto_messages::temporal::api::history::v1::{History, HistoryEvent};
+use proto_replication::meridian::replication::v1::{ReplacedCopy, ReplacedHistory};
 use replication_ndc::divergence::BranchCopy;
 use replication_peer::{
     dlq::unavailable,

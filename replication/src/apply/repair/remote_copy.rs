@@ -7,16 +7,12 @@ use proto_messages::{
     Wire,
     temporal::{
         api::{common::v1::WorkflowExecution, history::v1::HistoryEvent},
-        server::api::{
-            adminservice::v1::{
-                AddTasksRequest, DescribeMutableStateRequest,
-                GetWorkflowExecutionRawHistoryV2Request, GetWorkflowExecutionRawHistoryV2Response,
-                ReapplyEventsRequest, add_tasks_request,
-            },
-            enums::v1::TaskType,
-            persistence::v1::ReplicationTaskInfo,
-        },
+        server::api::{enums::v1::TaskType, persistence::v1::ReplicationTaskInfo},
     },
+};
+use proto_replication::temporal::server::api::adminservice::v1::{
+    AddTasksRequest, DescribeMutableStateRequest, GetWorkflowExecutionRawHistoryV2Request,
+    GetWorkflowExecutionRawHistoryV2Response, ReapplyEventsRequest, add_tasks_request,
 };
 use replication_ndc::{branch, divergence::BranchCopy};
 use replication_peer::{

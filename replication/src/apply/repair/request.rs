@@ -1,7 +1,7 @@
 //! Serves the requests of verification and of operators to replace a run.
 
 use proto_ids::{ClusterName, RunKey};
-use proto_messages::meridian::replication::v1::RepairRunRequest;
+use proto_replication::meridian::replication::v1::RepairRunRequest;
 use replication_ndc::repair::Verdict;
 use tonic::Status;
 

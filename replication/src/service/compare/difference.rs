@@ -7,12 +7,9 @@ use cluster_core::{BranchDigest, MutableState, VersionHistory, VersionItem};
 use cluster_shard::{ReadError, Shard, ShardError};
 use futures::{StreamExt, TryStreamExt, stream};
 use proto_ids::{FailoverVersion, NamespaceId, RunKey};
-use proto_messages::{
-    meridian::replication::v1::{
-        CompareRunsResponse, CompareShardRunsRequest, RunDifference, RunStanding,
-        run_difference::Kind,
-    },
-    temporal::api::enums::v1::WorkflowExecutionStatus::{Paused, Running},
+use proto_messages::temporal::api::enums::v1::WorkflowExecutionStatus::{Paused, Running};
+use proto_replication::meridian::replication::v1::{
+    CompareRunsResponse, CompareShardRunsRequest, RunDifference, RunStanding, run_difference::Kind,
 };
 use replication_ndc::{RunFacts, branch};
 use replication_peer::wire;

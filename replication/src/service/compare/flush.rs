@@ -3,7 +3,7 @@
 use cluster_core::component::workflow_task::FlushBufferedEvents;
 use cluster_shard::{Shard, Txn};
 use proto_ids::{NamespaceId, RunKey};
-use proto_messages::meridian::replication::v1::{
+use proto_replication::meridian::replication::v1::{
     FlushBufferedEventsRequest, FlushBufferedEventsResponse,
 };
 use tonic::Status;

@@ -6,7 +6,7 @@ use cluster_core::{BranchToken, MutableState};
 use cluster_shard::{ReadError, Scrub, Scrubbed, Shard, ShardError};
 use futures::future::try_join_all;
 use proto_ids::{ClusterName, EventId, FormatLevel, RunKey};
-use proto_messages::meridian::replication::v1::RunStanding;
+use proto_replication::meridian::replication::v1::RunStanding;
 use tonic::Status;
 
 use super::{

@@ -5,9 +5,9 @@ use cluster_core::{
     component::activity::{ActivityInfo, Pause},
 };
 use proto_ids::{FailoverVersion, Timestamp};
-use proto_messages::{
-    meridian::replication::v1::{ActivityStanding, RunStanding, run_difference::Kind},
-    time,
+use proto_messages::time;
+use proto_replication::meridian::replication::v1::{
+    ActivityStanding, RunStanding, run_difference::Kind,
 };
 use replication_peer::{digest::StateDigest, wire};
 

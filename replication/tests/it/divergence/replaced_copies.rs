@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use proto_messages::{
-    meridian::replication::v1::{ApplyRequest, ReplacedCopy},
     temporal::api::{
         command::v1::{Command, command},
         enums::v1::CommandType,
     },
     time,
 };
+use proto_replication::meridian::replication::v1::{ApplyRequest, ReplacedCopy};
 
 use super::*;
 

@@ -1,6 +1,6 @@
 //! A standby's damaged copy: its replacement, and its effect on a switchover.
 
-use proto_messages::meridian::replication::v1::{ListShardRunsRequest, run_difference::Kind};
+use proto_replication::meridian::replication::v1::{ListShardRunsRequest, run_difference::Kind};
 use replication_verify::completeness::is_complete;
 use schema_store::memory::{RowDamage, RunRow};
 

@@ -5,16 +5,14 @@ use std::{collections::BTreeMap, time::Duration};
 use cluster_runtime::rate::{Pacer, Rate};
 use futures::{StreamExt, TryStreamExt, stream};
 use proto_ids::FormatLevel;
-use proto_messages::{
+use proto_messages::temporal::api::common::v1::WorkflowExecution;
+use proto_replication::{
     meridian::replication::v1::{
         CompareRunsRequest, CompareRunsResponse, FlushBufferedEventsRequest,
         GetShardReplicationStatusRequest, ListChangedRunsRequest, RepeatDeletionsRequest,
         RunDifference, RunStanding, ShardProgress, ShardStatus, run_difference::Kind,
     },
-    temporal::{
-        api::common::v1::WorkflowExecution,
-        server::api::adminservice::v1::GenerateLastHistoryReplicationTasksRequest,
-    },
+    temporal::server::api::adminservice::v1::GenerateLastHistoryReplicationTasksRequest,
 };
 use replication_peer::{
     remotes,

@@ -5,16 +5,17 @@ use cluster_core::component::standalone::ToldActivity;
 use futures::{StreamExt, TryStreamExt, stream};
 use proto_ids::{EventId, WorkflowId};
 use proto_messages::{
-    meridian::replication::v1::{
-        CompareRunsResponse, RunDifference, RunStanding, run_difference::Kind,
-    },
     standalone,
     temporal::{
         api::{common::v1::WorkflowExecution, enums::v1::WorkflowExecutionStatus},
-        server::api::{
-            adminservice::v1::DescribeMutableStateRequest, persistence::v1::WorkflowMutableState,
-        },
+        server::api::persistence::v1::WorkflowMutableState,
     },
+};
+use proto_replication::{
+    meridian::replication::v1::{
+        CompareRunsResponse, RunDifference, RunStanding, run_difference::Kind,
+    },
+    temporal::server::api::adminservice::v1::DescribeMutableStateRequest,
 };
 use proto_services::temporal::server::api::adminservice::v1::admin_service_client::AdminServiceClient;
 use replication_ndc::branch;

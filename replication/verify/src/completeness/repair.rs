@@ -2,7 +2,7 @@
 
 use std::{num::NonZeroU32, time::Duration};
 
-use proto_messages::meridian::replication::v1::run_difference::Kind;
+use proto_replication::meridian::replication::v1::run_difference::Kind;
 use tokio::time::Instant;
 
 use super::{Check, ComparisonError, Place, summary};

@@ -6,12 +6,9 @@ use std::{collections::BTreeSet, time::Duration};
 use cluster_runtime::Settings;
 use futures::{StreamExt, TryStreamExt, stream};
 use proto_ids::mutant::{self, Mutant};
-use proto_messages::meridian::{
-    record::v1::{VerificationNamespace, VerificationShard},
-    replication::v1::{
-        ChangeLogPosition, ListChangedRunsRequest, ListChangedRunsResponse, RunStanding,
-        ShardProgress,
-    },
+use proto_messages::meridian::record::v1::{VerificationNamespace, VerificationShard};
+use proto_replication::meridian::replication::v1::{
+    ChangeLogPosition, ListChangedRunsRequest, ListChangedRunsResponse, RunStanding, ShardProgress,
 };
 use tokio::time::Instant;
 

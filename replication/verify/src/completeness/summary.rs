@@ -1,8 +1,8 @@
 //! Summaries of the result of a comparison.
 
-use proto_messages::{
-    meridian::replication::v1::{Completeness, RunStanding, run_difference::Kind},
-    temporal::api::enums::v1::WorkflowExecutionStatus,
+use proto_messages::temporal::api::enums::v1::WorkflowExecutionStatus;
+use proto_replication::meridian::replication::v1::{
+    Completeness, RunStanding, run_difference::Kind,
 };
 
 /// Whether nothing is lacking, as far as is known, once buffered events have their place in history.

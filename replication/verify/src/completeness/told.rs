@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use proto_messages::{
-    meridian::replication::v1::{Completeness, RunDifference, run_difference::Kind},
-    temporal::api::common::v1::WorkflowExecution,
+use proto_messages::temporal::api::common::v1::WorkflowExecution;
+use proto_replication::meridian::replication::v1::{
+    Completeness, RunDifference, run_difference::Kind,
 };
 
 use super::{

@@ -4,10 +4,10 @@ use std::{collections::BTreeMap, time::Duration};
 
 use futures::{StreamExt, stream};
 use proto_ids::{NamespaceId, Timestamp};
-use proto_messages::meridian::{
-    record::v1::{VerificationPassCount, verification_pass::Kind as PassKind},
-    replication::v1::{RunStanding, run_difference::Kind},
+use proto_messages::meridian::record::v1::{
+    VerificationPassCount, verification_pass::Kind as PassKind,
 };
+use proto_replication::meridian::replication::v1::{RunStanding, run_difference::Kind};
 use tokio::time::Instant;
 
 use super::{

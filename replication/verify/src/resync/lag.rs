@@ -1,7 +1,7 @@
 //! Tracks up to which time one direction of replication has drained. It compares task ids, so the
 //! clocks of the two clusters do not matter.
 
-use proto_messages::meridian::replication::v1::ShardProgress;
+use proto_replication::meridian::replication::v1::ShardProgress;
 use tokio::time::Instant;
 
 #[derive(Debug, Default)]

@@ -6,10 +6,8 @@ use std::time::Duration;
 use futures::future::join_all;
 use namespaces::Namespace;
 use proto_ids::NamespaceId;
-use proto_messages::{
-    meridian::replication::v1::CompareRunsResponse,
-    temporal::api::workflowservice::v1::DescribeNamespaceRequest,
-};
+use proto_messages::temporal::api::workflowservice::v1::DescribeNamespaceRequest;
+use proto_replication::meridian::replication::v1::CompareRunsResponse;
 use replication_peer::remotes;
 use tokio::time::Instant;
 

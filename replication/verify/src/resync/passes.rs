@@ -7,9 +7,9 @@ use std::{
 };
 
 use proto_ids::{NamespaceId, Timestamp};
-use proto_messages::meridian::{
-    record::v1::{VerificationPass, verification_pass::Kind as PassKind},
-    replication::v1::{ListShardRunKeysRequest, RunCountChange, ShardRunKey},
+use proto_messages::meridian::record::v1::{VerificationPass, verification_pass::Kind as PassKind};
+use proto_replication::meridian::replication::v1::{
+    ListShardRunKeysRequest, RunCountChange, ShardRunKey,
 };
 use tokio::time::Instant;
 

@@ -3,10 +3,8 @@
 use std::collections::BTreeMap;
 
 use proto_ids::{FailoverVersion, Timestamp};
-use proto_messages::meridian::{
-    record::v1::VerificationPendingRun,
-    replication::v1::{RunStanding, run_difference::Kind},
-};
+use proto_messages::meridian::record::v1::VerificationPendingRun;
+use proto_replication::meridian::replication::v1::{RunStanding, run_difference::Kind};
 use replication_ndc::branch;
 use replication_peer::wire;
 use tokio::time::Instant;

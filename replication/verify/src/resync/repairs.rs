@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use proto_ids::NamespaceId;
-use proto_messages::meridian::replication::v1::RepairRunRequest;
+use proto_replication::meridian::replication::v1::RepairRunRequest;
 use tokio::time::Instant;
 
 use super::{

@@ -8,13 +8,11 @@ use proto_ids::{
     mutant::{self, Mutant},
 };
 use proto_messages::{
-    meridian::{
-        record::v1::{VerificationShard, verification_pass::Kind as PassKind},
-        replication::v1::{
-            ChangeLogPosition, PollShardChangesRequest, ShardChanges, ShardProgress,
-        },
-    },
+    meridian::record::v1::{VerificationShard, verification_pass::Kind as PassKind},
     time,
+};
+use proto_replication::meridian::replication::v1::{
+    ChangeLogPosition, PollShardChangesRequest, ShardChanges, ShardProgress,
 };
 use schema_store::StoreError;
 use tokio::time::Instant;

@@ -26,13 +26,11 @@ use proto_messages::temporal::{
             start_batch_operation_request,
         },
     },
-    server::api::{
-        adminservice::v1::{
-            ForceUnloadTaskQueuePartitionRequest, GenerateLastHistoryReplicationTasksRequest,
-            RebuildMutableStateRequest, RefreshWorkflowTasksRequest,
-        },
-        taskqueue::v1::TaskQueuePartition,
-    },
+    server::api::taskqueue::v1::TaskQueuePartition,
+};
+use proto_replication::temporal::server::api::adminservice::v1::{
+    ForceUnloadTaskQueuePartitionRequest, GenerateLastHistoryReplicationTasksRequest,
+    RebuildMutableStateRequest, RefreshWorkflowTasksRequest,
 };
 use scenarios_load::{
     client::{WORKFLOW_TYPE, execution},

@@ -274,9 +274,9 @@ fn open(report: &Report, why: &str) -> String {
 mod tests {
     use clap::Parser;
 
-    use proto_messages::{
-        meridian::replication::v1::{Completeness, RunDifference, run_difference::Kind},
-        temporal::api::common::v1::WorkflowExecution,
+    use proto_messages::temporal::api::common::v1::WorkflowExecution;
+    use proto_replication::meridian::replication::v1::{
+        Completeness, RunDifference, run_difference::Kind,
     };
 
     use super::{tail::Tail, *};

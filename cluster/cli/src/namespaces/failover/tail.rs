@@ -2,10 +2,8 @@
 
 use std::time::Duration;
 
-use proto_messages::meridian::{
-    failover::v1::LossForecast,
-    replication::v1::{ListUnreplicatedRequest, UnreplicatedRun},
-};
+use proto_failover::meridian::failover::v1::LossForecast;
+use proto_replication::meridian::replication::v1::{ListUnreplicatedRequest, UnreplicatedRun};
 use serde::Serialize;
 
 use super::FailoverArgs;

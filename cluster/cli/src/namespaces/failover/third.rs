@@ -3,7 +3,7 @@
 
 use cluster_runtime::terminal::shell_option;
 use futures::future::join_all;
-use proto_messages::meridian::failover::v1::OtherReplica;
+use proto_failover::meridian::failover::v1::OtherReplica;
 use serde::Serialize;
 
 use super::{COMPARE_WITHIN, FailoverArgs, view};

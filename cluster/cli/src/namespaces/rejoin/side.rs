@@ -5,17 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::Context;
 use proto_messages::{
     Wire,
+    temporal::api::{
+        common::v1::WorkflowExecution,
+        history::v1::{History, HistoryEvent},
+    },
+};
+use proto_replication::{
     meridian::replication::v1::{
         GetNamespaceViewRequest, GetNamespaceViewResponse, ListUnreplicatedRequest,
     },
-    temporal::{
-        api::{
-            common::v1::WorkflowExecution,
-            history::v1::{History, HistoryEvent},
-        },
-        server::api::adminservice::v1::{
-            DescribeMutableStateRequest, GetWorkflowExecutionRawHistoryV2Request,
-        },
+    temporal::server::api::adminservice::v1::{
+        DescribeMutableStateRequest, GetWorkflowExecutionRawHistoryV2Request,
     },
 };
 use replication_ndc::rejoin::{Lacking, Run};

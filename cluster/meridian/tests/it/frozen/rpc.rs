@@ -20,7 +20,7 @@ const SERVICES: [&str; 2] = [
 ];
 
 static DESCRIPTORS: LazyLock<DescriptorPool> =
-    LazyLock::new(|| DescriptorPool::decode(proto_messages::DESCRIPTORS).expect("descriptors"));
+    LazyLock::new(|| DescriptorPool::decode(proto_failover::DESCRIPTORS).expect("descriptors"));
 
 /// Encodes any request and decodes responses of one type.
 #[derive(Clone)]

@@ -1,10 +1,8 @@
 //! Stored operations and their guards.
 
 use cluster_rpc::origin::ANNOUNCED_VERSION_HEADER;
-use proto_messages::{
-    meridian::replication::v1::SwitchoverRequest,
-    temporal::api::workflowservice::v1::UpdateNamespaceRequest,
-};
+use proto_messages::temporal::api::workflowservice::v1::UpdateNamespaceRequest;
+use proto_replication::meridian::replication::v1::SwitchoverRequest;
 use proto_services::meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient;
 
 use super::*;

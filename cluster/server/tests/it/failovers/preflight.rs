@@ -2,14 +2,14 @@
 
 use cluster_shard::TaskDlq;
 use proto_messages::{
-    meridian::replication::v1::DeadLetter,
-    temporal::{
-        api::workflowservice::v1::{
-            RespondWorkflowTaskCompletedRequest, SignalWorkflowExecutionRequest,
-        },
-        server::api::adminservice::v1::CloseShardRequest,
+    temporal::api::workflowservice::v1::{
+        RespondWorkflowTaskCompletedRequest, SignalWorkflowExecutionRequest,
     },
     time,
+};
+use proto_replication::{
+    meridian::replication::v1::DeadLetter,
+    temporal::server::api::adminservice::v1::CloseShardRequest,
 };
 use replication_peer::dlq::ReplicationDlq;
 use serde_json::json;

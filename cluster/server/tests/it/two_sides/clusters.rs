@@ -4,20 +4,16 @@ use cluster_rpc::{ChannelOptions, Channels, Security};
 use cluster_runtime::network::SystemNetwork;
 use proto_messages::{
     attributes::SearchAttributeValue,
-    temporal::{
-        api::{
-            common::v1::SearchAttributes,
-            enums::v1::{IndexedValueType, ReplicationState},
-            operatorservice::v1 as operator,
-            workflowservice::v1 as api,
-        },
-        server::api::{
-            adminservice::v1::{
-                GetNamespaceReplicationMessagesRequest, GetReplicationMessagesRequest,
-            },
-            replication::v1::replication_task::Attributes,
-        },
+    temporal::api::{
+        common::v1::SearchAttributes,
+        enums::v1::{IndexedValueType, ReplicationState},
+        operatorservice::v1 as operator,
+        workflowservice::v1 as api,
     },
+};
+use proto_replication::temporal::server::api::{
+    adminservice::v1::{GetNamespaceReplicationMessagesRequest, GetReplicationMessagesRequest},
+    replication::v1::replication_task::Attributes,
 };
 use replication::namespaces::{Refreshed, Refresher};
 use replication_peer::remotes::Remotes;

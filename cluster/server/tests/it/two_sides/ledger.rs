@@ -1,13 +1,11 @@
 //! The ledger of a forced failover, read from both clusters.
 
-use proto_messages::{
-    meridian::failover::v1::{
-        AcceptLedgerRequest, CoverageState, Disposition, GetLedgerRequest, GetLedgerResponse,
-        SideEffect,
-    },
-    temporal::api::enums::v1::EventType as E,
+use proto_failover::meridian::failover::v1::{
+    AcceptLedgerRequest, CoverageState, Disposition, GetLedgerRequest, GetLedgerResponse,
+    SideEffect,
 };
-use proto_services::meridian::failover::v1::failover_service_client::FailoverServiceClient;
+use proto_failover_service::meridian::failover::v1::failover_service_client::FailoverServiceClient;
+use proto_messages::temporal::api::enums::v1::EventType as E;
 
 use super::{
     losing_side::{cut, heal, take_over},

@@ -3,14 +3,14 @@
 use std::{collections::BTreeMap, process::ExitCode, time::SystemTime};
 
 use cluster_cli::{Inside, run_inside};
-use proto_messages::{
-    meridian::replication::v1::{GetReplicationStatusRequest, GetReplicationStatusResponse},
-    temporal::api::{
-        command::v1::command::Attributes,
-        enums::v1::{CommandType, EventType},
-        history::v1::HistoryEvent,
-        workflowservice::v1 as api,
-    },
+use proto_messages::temporal::api::{
+    command::v1::command::Attributes,
+    enums::v1::{CommandType, EventType},
+    history::v1::HistoryEvent,
+    workflowservice::v1 as api,
+};
+use proto_replication::meridian::replication::v1::{
+    GetReplicationStatusRequest, GetReplicationStatusResponse,
 };
 use proto_services::meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient;
 use serde_json::Value;

@@ -353,7 +353,7 @@ async fn an_activity_keeps_its_progress_its_pause_and_its_token_from_side_to_sid
 
 #[tokio::test]
 async fn a_copy_that_an_operator_removes_stays_in_the_other_cluster() {
-    use proto_messages::temporal::server::api::adminservice::v1::DeleteWorkflowExecutionRequest;
+    use proto_replication::temporal::server::api::adminservice::v1::DeleteWorkflowExecutionRequest;
 
     let (west, east) = replicating().await;
     let run_id = west.begin(starting("a")).await;

@@ -7,8 +7,12 @@
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use tonic::Status;
 
-/// An index into [`MESSAGES`].
-pub(crate) type MessageType = usize;
+/// For each message, the fields that allocate or hold other messages.
+pub type Allocations = &'static [&'static [Field]];
+
+/// A generated table, and a message's index in it.
+#[derive(Clone, Copy)]
+pub struct MessageType(pub Allocations, pub usize);
 
 /// The budget is this multiple of the server's limit on encoded requests.
 const EXPANSION_MAX: usize = 16;
@@ -19,28 +23,28 @@ const BYTES_PER_ENCODED_BYTE_MAX: usize = 2048;
 /// Above prost's recursion limit of 100.
 const DEPTH_MAX: usize = 128;
 /// Includes the spare capacity of a small hash map.
-const MAP_ENTRY_BYTES: usize = 256;
+pub const MAP_ENTRY_BYTES: usize = 256;
 /// A string, or a well-known message, in a list.
-const ELEMENT_BYTES: usize = 48;
+pub const ELEMENT_BYTES: usize = 48;
 
-/// For each message, the fields that allocate or hold other messages.
-static MESSAGES: &[&[Field]] = include!(concat!(env!("OUT_DIR"), "/allocations.rs"));
-
-struct Field {
-    number: u32,
+/// A field that allocates or holds another message.
+pub struct Field {
+    pub number: u32,
     /// Allocated for each occurrence.
-    bytes: usize,
-    message: Option<MessageType>,
+    pub bytes: usize,
+    /// The index of the field's message type.
+    pub message: Option<usize>,
 }
 
 struct Scan {
+    table: Allocations,
     budget: usize,
     used: usize,
 }
 
 /// Returns INVALID_ARGUMENT, which SDKs do not retry, if the request exceeds the budget.
 pub(super) fn check(
-    message: MessageType,
+    MessageType(table, message): MessageType,
     encoded: &[u8],
     encoded_bytes_max: Option<usize>,
 ) -> Result<(), Status> {
@@ -50,7 +54,11 @@ pub(super) fn check(
     if encoded.len() <= budget / BYTES_PER_ENCODED_BYTE_MAX {
         return Ok(());
     }
-    let mut scan = Scan { budget, used: 0 };
+    let mut scan = Scan {
+        table,
+        budget,
+        used: 0,
+    };
     match scan.message(message, encoded, 0) {
         Some(()) => Ok(()),
         None if budget < scan.used => Err(Status::invalid_argument(format!(
@@ -68,10 +76,10 @@ pub(super) fn check(
 
 impl Scan {
     /// Returns `None` as soon as the budget is exceeded or the encoding is invalid.
-    fn message(&mut self, message: MessageType, mut encoded: &[u8], depth: usize) -> Option<()> {
+    fn message(&mut self, message: usize, mut encoded: &[u8], depth: usize) -> Option<()> {
         while !encoded.is_empty() {
             let (number, wire_type) = decode_key(&mut encoded).ok()?;
-            let field = MESSAGES[message]
+            let field = self.table[message]
                 .iter()
                 .find(|field| field.number == number);
             let (Some(field), WireType::LengthDelimited) = (field, wire_type) else {
@@ -98,7 +106,7 @@ mod tests {
 
     #[test]
     fn a_request_that_is_not_scanned_fits_the_budget() {
-        let largest = MESSAGES
+        let largest = crate::ALLOCATIONS
             .iter()
             .copied()
             .flatten()

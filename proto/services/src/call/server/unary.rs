@@ -14,7 +14,7 @@ type RawHandler = Box<dyn FnOnce(Request<Bytes>) -> Result<Called<Bytes>, Status
 
 /// Serves a call by a method of a service. The request is boxed for the way there: a future keeps room for its arguments as long
 /// as it lives.
-pub(crate) fn unary<Q: Wire, A: Wire, F>(
+pub fn unary<Q: Wire, A: Wire, F>(
     message_type: budget::MessageType,
     limits: Limits,
     request: http::Request<Body>,

@@ -6,11 +6,8 @@ use std::{
 };
 
 use cluster_runtime::terminal::counted;
-use proto_messages::{
-    meridian::failover::v1::{ClusterFacts, TaskQueueFacts},
-    temporal::api::enums::v1::TaskQueueType,
-    time,
-};
+use proto_failover::meridian::failover::v1::{ClusterFacts, TaskQueueFacts};
+use proto_messages::{temporal::api::enums::v1::TaskQueueType, time};
 
 use crate::preflight::{
     evidence::{Evidence, Side},

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use proto_ids::{FormatLevel, Release, Timestamp};
-use proto_messages::meridian::failover::v1::{
+use proto_failover::meridian::failover::v1::{
     CertificateFacts, ClusterFacts, LossForecast, TaskQueueFacts,
 };
+use proto_ids::{FormatLevel, Release, Timestamp};
 use tonic::Status;
 
 use super::*;

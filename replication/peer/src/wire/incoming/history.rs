@@ -3,12 +3,10 @@
 
 use cluster_core::{EventBatch, NonHistoryState, VersionItem, component::start::BaseRun};
 use proto_ids::{EventId, RunId};
-use proto_messages::{
+use proto_messages::temporal::server::api::history::v1::VersionHistories;
+use proto_replication::{
     meridian::replication::v1::RunState,
-    temporal::server::api::{
-        history::v1::VersionHistories,
-        replication::v1::{HistoryTaskAttributes, NewRunInfo},
-    },
+    temporal::server::api::replication::v1::{HistoryTaskAttributes, NewRunInfo},
 };
 
 use crate::wire::{

@@ -14,22 +14,22 @@ use cluster_core::{
     },
 };
 use proto_ids::RunId;
-use proto_messages::{
-    meridian::replication::v1::ActivityChanges,
-    temporal::{
-        api::{activity::v1::ActivityOptions, common::v1::RetryPolicy, taskqueue::v1::TaskQueue},
-        server::api::{
-            history::v1::VersionHistory,
-            persistence::v1::{
-                ActivityInfo, ChasmNode, StateMachineNodeMutation, WorkflowExecutionInfo,
-                WorkflowExecutionState, WorkflowMutableState, WorkflowMutableStateMutation,
-            },
-            replication::v1::{
-                BackfillHistoryTaskAttributes, SyncActivityTaskAttributes, SyncHsmAttributes,
-                SyncVersionedTransitionTaskAttributes, SyncWorkflowStateTaskAttributes,
-                VersionedTransitionArtifact, versioned_transition_artifact::StateAttributes,
-            },
+use proto_messages::temporal::{
+    api::{activity::v1::ActivityOptions, common::v1::RetryPolicy, taskqueue::v1::TaskQueue},
+    server::api::{
+        history::v1::VersionHistory,
+        persistence::v1::{
+            ActivityInfo, ChasmNode, StateMachineNodeMutation, WorkflowExecutionInfo,
+            WorkflowExecutionState, WorkflowMutableState, WorkflowMutableStateMutation,
         },
+    },
+};
+use proto_replication::{
+    meridian::replication::v1::ActivityChanges,
+    temporal::server::api::replication::v1::{
+        BackfillHistoryTaskAttributes, SyncActivityTaskAttributes, SyncHsmAttributes,
+        SyncVersionedTransitionTaskAttributes, SyncWorkflowStateTaskAttributes,
+        VersionedTransitionArtifact, versioned_transition_artifact::StateAttributes,
     },
 };
 

@@ -1,5 +1,5 @@
-//! Compiles this project's own .proto files against the public API's descriptor set, and writes one pruned set for the
-//! code generators of `proto-messages` and `proto-services`.
+//! Compiles this project's own .proto files against the public API's descriptor set, and prunes the result for the
+//! generators.
 //!
 //! `public.bin` is the set that the crate `temporalio-protos` publishes (MIT, Temporal Technologies), without comments.
 //! It is stored here because that crate, which nothing else of the server needs, takes half a minute to compile. A test of
@@ -7,17 +7,17 @@
 
 use std::{
     collections::{HashMap, HashSet},
-    env,
-    error::Error,
     fs,
-    path::{Path, PathBuf},
+    ops::RangeInclusive,
+    path::Path,
 };
 
-use prost::Message;
 use prost_types::{DescriptorProto, FileDescriptorProto, FileDescriptorSet};
 use protox::file::{
     ChainFileResolver, DescriptorSetFileResolver, GoogleFileResolver, IncludeFileResolver,
 };
+
+use crate::{Layer, Result, env_path};
 
 /// Public entry points. Their imports follow; the rest of the published set is left out.
 const ROOTS: &[&str] = &[
@@ -38,47 +38,78 @@ const OPTION_ONLY: &[&str] = &[
     "temporal/api/protometa/",
 ];
 
-fn main() -> Result<(), Box<dyn Error>> {
-    let out = PathBuf::from(env::var_os("OUT_DIR").ok_or("OUT_DIR is not set")?);
-    let here = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let (public, own) = (here.join("public.bin"), here.join("../internal"));
-    println!("cargo::rerun-if-changed=build.rs");
-    println!("cargo::rerun-if-changed={}", public.display());
-    println!("cargo::rerun-if-changed={}", own.display());
+/// Public messages that only higher layers use. The base layer does not read their files.
+const USED_ABOVE: &[&str] = &[];
 
-    // Imports are looked up in our include root, then in the public set, then in protox's built-in
-    // google/protobuf files.
-    let mut resolver = ChainFileResolver::new();
-    resolver.add(IncludeFileResolver::new(own.clone()));
-    resolver.add(DescriptorSetFileResolver::decode(
-        fs::read(&public)?.as_slice(),
-    )?);
-    resolver.add(GoogleFileResolver::new());
-    let mut compiler = protox::Compiler::with_file_resolver(resolver);
-    compiler.include_imports(true);
-    let mut own_files = Vec::new();
-    find_protos(&own, &own, &mut own_files)?;
-    compiler.open_files(own_files.iter().map(String::as_str))?;
-    compiler.open_files(ROOTS)?;
+/// The compiled files of a layer and of the layers below it.
+pub(crate) struct Descriptors {
+    /// The encoded set with every import, for reflection and JSON.
+    pub(crate) all: Vec<u8>,
+    /// The set without unused messages, methods that are not served, and option-only files.
+    pub(crate) pruned: FileDescriptorSet,
+}
 
-    let mut fds = compiler.file_descriptor_set();
-    let keep = closure(
-        &fds,
-        own_files
-            .iter()
-            .map(String::as_str)
-            .chain(ROOTS.iter().copied()),
-    );
-    fds.file.retain(|f| keep.contains(f.name()));
-    keep_served(&mut fds)?;
-    keep_needed(&mut fds, &own_files);
-    fs::write(out.join("pruned.bin"), fds.encode_to_vec())?;
-    fs::write(out.join("all.bin"), compiler.encode_file_descriptor_set())?;
+impl Descriptors {
+    /// Compiles all layers up to the last of `served`, and keeps only the services of `served`.
+    /// Makes cargo rerun the build script when one of their files changes.
+    pub(crate) fn compile(served: RangeInclusive<Layer>) -> Result<Self> {
+        // Not `env!`: a copied target folder would keep reading the files of its old checkout.
+        let package = env_path("CARGO_MANIFEST_DIR")?;
+        let root = package.ancestors().find(|f| f.join("internal").is_dir());
+        let root = root.ok_or("the package is not below the folder proto")?;
+        let (public, own) = (root.join("codegen/public.bin"), root.join("internal"));
+        let up = "../".repeat(package.strip_prefix(root)?.components().count());
+        println!("cargo::rerun-if-changed={up}codegen/public.bin");
+        let mut own_files = Vec::new();
+        let layers = Layer::ALL.into_iter().filter(|l| l <= served.end());
+        for folder in layers.flat_map(Layer::folders) {
+            println!("cargo::rerun-if-changed={up}internal/{folder}");
+            find_protos(&own, &own.join(folder), &mut own_files)?;
+        }
+
+        // Imports are looked up in our include root, then in the public set, then in protox's built-in
+        // google/protobuf files.
+        let mut resolver = ChainFileResolver::new();
+        resolver.add(IncludeFileResolver::new(own));
+        resolver.add(DescriptorSetFileResolver::decode(
+            fs::read(&public)?.as_slice(),
+        )?);
+        resolver.add(GoogleFileResolver::new());
+        let mut compiler = protox::Compiler::with_file_resolver(resolver);
+        compiler.include_imports(true);
+        let roots = own_files.iter().map(String::as_str);
+        let roots = roots.chain(ROOTS.iter().copied());
+        compiler.open_files(roots.clone())?;
+
+        let mut pruned = compiler.file_descriptor_set();
+        let keep = closure(&pruned, roots);
+        pruned.file.retain(|f| keep.contains(f.name()));
+        check_imports(&pruned)?;
+        keep_served(&mut pruned, *served.end())?;
+        keep_needed(&mut pruned, &own_files);
+        for file in &mut pruned.file {
+            if !served.contains(&Layer::of(file.name())) {
+                file.service.clear();
+            }
+        }
+        let all = compiler.encode_file_descriptor_set();
+        Ok(Self { all, pruned })
+    }
+}
+
+/// Fails if a file imports from a higher layer.
+fn check_imports(fds: &FileDescriptorSet) -> Result {
+    for file in &fds.file {
+        let (name, mut imports) = (file.name(), file.dependency.iter());
+        if let Some(import) = imports.find(|import| Layer::of(name) < Layer::of(import)) {
+            return Err(format!("{name} imports {import} from a higher layer").into());
+        }
+    }
     Ok(())
 }
 
-fn find_protos(root: &Path, dir: &Path, into: &mut Vec<String>) -> Result<(), Box<dyn Error>> {
-    let mut entries = fs::read_dir(dir)?.collect::<Result<Vec<_>, _>>()?;
+fn find_protos(root: &Path, dir: &Path, into: &mut Vec<String>) -> Result {
+    let mut entries = fs::read_dir(dir)?.collect::<std::io::Result<Vec<_>>>()?;
     entries.sort_by_key(fs::DirEntry::path);
     for entry in entries {
         let path = entry.path();
@@ -113,8 +144,9 @@ fn closure<'a>(fds: &FileDescriptorSet, roots: impl Iterator<Item = &'a str>) ->
 
 /// Drops the methods that the table of RPCs does not have as served: no code is generated for them, and they answer
 /// UNIMPLEMENTED. A method without a row, and a served row without a method, are errors.
-fn keep_served(fds: &mut FileDescriptorSet) -> Result<(), Box<dyn Error>> {
-    for service in proto_rpcs::SERVICES {
+fn keep_served(fds: &mut FileDescriptorSet, highest: Layer) -> Result {
+    let services = proto_rpcs::SERVICES.iter();
+    for service in services.filter(|service| Layer::of(service.name) <= highest) {
         let mut known = HashSet::new();
         for file in &mut fds.file {
             let package = file.package().to_owned();
@@ -147,7 +179,7 @@ fn keep_served(fds: &mut FileDescriptorSet) -> Result<(), Box<dyn Error>> {
 /// Drops messages and enums that neither a method, nor one of our own files, nor a file of stand-alone messages needs.
 fn keep_needed(fds: &mut FileDescriptorSet, own_files: &[String]) {
     let mut needs: HashMap<String, Vec<String>> = HashMap::new();
-    let mut todo = Vec::new();
+    let mut todo: Vec<_> = USED_ABOVE.iter().map(|&name| name.to_owned()).collect();
     for file in &fds.file {
         // A service's file holds the messages of all its methods, so it counts by its methods.
         let is_whole = own_files.iter().any(|own| own == file.name())

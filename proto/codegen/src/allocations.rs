@@ -1,4 +1,4 @@
-//! Generates the table from which `src/call/server/budget.rs` estimates a decoded request's size.
+//! Generates the table from which `proto-services` estimates a decoded request's size.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,9 @@ use prost_types::{
     field_descriptor_proto::{Label, Type},
 };
 
-/// All messages by full name with a leading dot. The table has the same order.
+use crate::Layer;
+
+/// The requests and the messages in them, by full name with a leading dot. The table has the same order.
 pub(crate) struct Allocations(BTreeMap<String, DescriptorProto>);
 
 impl Allocations {
@@ -17,7 +19,17 @@ impl Allocations {
         for file in &files.file {
             all.add(&format!(".{}", file.package()), &file.message_type);
         }
-        all
+        let services = files.file.iter().flat_map(|file| &file.service);
+        let methods = services.flat_map(|service| &service.method);
+        let mut todo: Vec<_> = methods.map(|m| m.input_type().to_owned()).collect();
+        let mut reachable = BTreeMap::new();
+        while let Some(name) = todo.pop() {
+            if let Some(message) = all.0.remove(&name) {
+                todo.extend(message.field.iter().filter_map(|f| f.type_name.clone()));
+                reachable.insert(name, message);
+            }
+        }
+        Self(reachable)
     }
 
     /// Returns the message's index in the table.
@@ -76,7 +88,8 @@ fn rust_path(message: &str) -> Option<String> {
     let (scope, name) = message.rsplit_once('.')?;
     let modules: Vec<_> = scope.split('.').map(str::to_snake_case).collect();
     Some(format!(
-        "proto_messages{}::{}",
+        "{}{}::{}",
+        Layer::of(message.trim_start_matches('.')).crate_path(),
         modules.join("::"),
         name.to_upper_camel_case()
     ))

@@ -1,0 +1,12 @@
+//! The messages between clusters: Temporal's admin service and replication tasks, and Meridian's
+//! extensions to them. The workflow core and the stores do not depend on this crate.
+#![allow(clippy::all, missing_docs)]
+
+use proto_messages::wire;
+
+include!(concat!(env!("OUT_DIR"), "/api.rs"));
+
+wire!(meridian::replication::v1::DeadLetter);
+wire!(meridian::replication::v1::EncodedReplicationResponse);
+wire!(meridian::replication::v1::EncodedReplicationTask);
+wire!(temporal::server::api::replication::v1::ReplicationTask);
