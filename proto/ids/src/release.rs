@@ -27,8 +27,10 @@ impl FormatLevel {
     pub const V3: Self = Self(3);
     /// Release 0.4.0.
     pub const V4: Self = Self(4);
+    /// Release 0.5.0.
+    pub const V5: Self = Self(5);
     /// The highest level that this source tree supports.
-    pub const LATEST: Self = Self::V4;
+    pub const LATEST: Self = Self::V5;
 
     /// Returns `None` for 0, which records and messages use for "not set".
     pub const fn new(level: u32) -> Option<Self> {
