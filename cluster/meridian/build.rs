@@ -1,4 +1,4 @@
-//! Records the commit that the binary is built from.
+//! Records the commit that the binary is built from, and its optimisation level.
 //!
 //! Only this crate depends on the commit, so a new commit recompiles nothing else. A build outside
 //! a git checkout takes the commit from `MERIDIAN_COMMIT`.
@@ -30,4 +30,6 @@ fn main() {
     let commit = env::var("MERIDIAN_COMMIT").ok().or_else(from_checkout);
     let commit = commit.unwrap_or_default();
     println!("cargo::rustc-env=MERIDIAN_BUILD_COMMIT={commit}");
+    let level = env::var("OPT_LEVEL").unwrap_or_default();
+    println!("cargo::rustc-env=MERIDIAN_BUILD_OPT_LEVEL={level}");
 }

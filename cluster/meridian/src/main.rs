@@ -75,6 +75,20 @@ impl Command {
             _ => false,
         }
     }
+
+    /// Whether users judge Meridian's speed by this command.
+    fn shows_speed(&self) -> bool {
+        matches!(self, Self::Up(_) | Self::Bench(_) | Self::BenchFailover(_))
+    }
+}
+
+/// Writes one line to standard error, unless a program expects only JSON there.
+fn note_unoptimised_build() {
+    if env!("MERIDIAN_BUILD_OPT_LEVEL") == "0" && !cluster_cli::is_json_wanted() {
+        eprintln!(
+            "note: this build is not optimised and runs several times slower; build with --release for speed"
+        );
+    }
 }
 
 /// Ends the process quietly once nobody reads its output any more, as in `meridian drill list | head -1`: `println!`
@@ -113,6 +127,9 @@ fn main() -> ExitCode {
     };
     if arguments.command.only_prints() {
         end_with_the_reader();
+    }
+    if arguments.command.shows_speed() {
+        note_unoptimised_build();
     }
     // The provider is chosen once for the process; a second choice would be a defect of this file.
     if rustls::crypto::CryptoProvider::clone(&certs::provider())
