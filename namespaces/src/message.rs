@@ -108,6 +108,7 @@ pub(crate) fn attributes(
         nexus_endpoints: Some(namespace.nexus_endpoints_message()),
         setting_stamps: namespace.setting_stamps_message(),
         suspect_versions: namespace.suspect_versions.to_wire(),
+        rewind_version: Some(namespace.rewind_version.get()),
         deleted_at: None,
     }
 }

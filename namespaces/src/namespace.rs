@@ -70,6 +70,9 @@ pub struct Namespace {
     pub held_by_rollback: bool,
     /// The failover versions that its clusters may have used twice.
     pub suspect_versions: SuspectVersions,
+    /// The highest failover version that was reached without a handover; 0 for none. Workers may have
+    /// cached lost events of the runs that began under a lower version. The higher value wins a merge.
+    pub rewind_version: FailoverVersion,
     /// The last failovers, oldest first.
     pub failover_history: Vec<(Timestamp, FailoverVersion)>,
     /// The configuration of its task queues, of those that have one.

@@ -82,6 +82,8 @@ struct Row {
     held_by_rollback: bool,
     #[prost(btree_map = "string, int64", tag = "30")]
     suspect_versions: BTreeMap<String, i64>,
+    #[prost(int64, tag = "31")]
+    rewind_version: i64,
 }
 
 /// Times in nanoseconds since the epoch.
@@ -171,6 +173,7 @@ impl Namespace {
             handover_until: self.handover_until.nanos(),
             held_by_rollback: self.held_by_rollback,
             suspect_versions: self.suspect_versions.to_wire(),
+            rewind_version: self.rewind_version.get(),
             task_queues: Some(task_queue::to_message(self))
                 .filter(|all| *all != Default::default()),
             workflow_rules: self.workflow_rules.clone(),
@@ -223,6 +226,7 @@ impl Namespace {
             handover_until: Timestamp::from_nanos(row.handover_until),
             held_by_rollback: row.held_by_rollback,
             suspect_versions: row.suspect_versions.into_iter().collect(),
+            rewind_version: FailoverVersion::new(row.rewind_version),
             worker_versioning: std::mem::take(&mut task_queues.versioning),
             deployments: std::mem::take(&mut task_queues.deployments).into(),
             task_queues: task_queue::from_message(task_queues),
@@ -297,6 +301,7 @@ mod tests {
             handover_until: Timestamp::from_millis(5),
             held_by_rollback: true,
             suspect_versions: [("west".to_owned(), 101)].into_iter().collect(),
+            rewind_version: FailoverVersion::new(102),
             failover_history: vec![(Timestamp::from_millis(1_234), FailoverVersion::new(102))],
             task_queues: [(("q".to_owned(), 2), Default::default())].into(),
             worker_versioning: [("q".to_owned(), Default::default())].into(),

@@ -448,6 +448,7 @@ fn attributes(id: &NamespaceId, mut answer: GetNamespaceResponse) -> NamespaceTa
         nexus_endpoints: answer.nexus_endpoints,
         setting_stamps: answer.setting_stamps,
         suspect_versions: answer.suspect_versions,
+        rewind_version: answer.rewind_version,
         deleted_at: None,
     }
 }

@@ -23,6 +23,7 @@ pub mod version;
 
 mod apply;
 mod branch_digest;
+mod cache_epoch;
 mod chasm;
 mod command;
 mod decision;
@@ -41,6 +42,7 @@ mod transition_history;
 mod view;
 
 pub use branch_digest::BranchDigest;
+pub use cache_epoch::{CacheEpoch, Rewind};
 pub use component::start::Start;
 pub use context::{DecisionContext, IdSeed, Limits, OtherNamespace};
 pub use item::ItemKey;

@@ -151,6 +151,8 @@ pub struct ExecutionInfo {
     pub has_foreign_state: bool,
     /// It was terminated because another cluster's run of its workflow id took its place.
     pub ended_by_conflict: bool,
+    /// When a repair last replaced the history in the active cluster; zero for never.
+    pub repair_time: Timestamp,
     /// Worker Versioning state that is derived from events; `None` for an unversioned run.
     pub versioning: Option<Box<RunVersioning>>,
     /// Worker Versioning state of the workflow task. Like the sticky queue, it is not replicated.

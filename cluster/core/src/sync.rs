@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use proto_ids::RunId;
+use proto_ids::{RunId, Timestamp};
 
 use crate::{
     MutableState,
@@ -27,6 +27,8 @@ pub struct NonHistoryState {
     pub callbacks: SettledCallbacks,
     /// Nexus operations with calls that have failed.
     pub operations: Vec<OperationAttempts>,
+    /// When a repair last replaced the history in the active cluster. The later time wins.
+    pub repair_time: Timestamp,
 }
 
 impl MutableState {
@@ -63,6 +65,10 @@ impl MutableState {
             self.execution_info.0.reset_run_id = non_history.reset_run_id;
             changed = true;
         }
+        if self.execution_info.repair_time < non_history.repair_time {
+            self.execution_info.0.repair_time = non_history.repair_time;
+            changed = true;
+        }
         let before = self.execution_info.reapplied.len();
         self.execution_info
             .0
@@ -96,6 +102,7 @@ impl MutableState {
             reset_run_id: other.execution_info.0.reset_run_id,
             base: other.start.0.base,
             reapplied: other.execution_info.0.reapplied,
+            repair_time: other.execution_info.0.repair_time,
             ..NonHistoryState::default()
         });
     }

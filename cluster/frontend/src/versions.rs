@@ -26,6 +26,21 @@ pub(crate) const SUPPORTED_CLIENTS: [(&str, &str); 8] = [
 /// Major, minor, patch; what follows a dash or plus is not looked at.
 type Version = (u64, u64, u64);
 
+/// The SDKs that drop a cached run when a task has its full history. PHP's uses the Go SDK.
+const SELF_EVICTING: [&str; 4] = [
+    "temporal-go",
+    "temporal-java",
+    "temporal-php",
+    "temporal-php-2",
+];
+
+/// Whether the worker may apply a full history on top of a cached run, as SDKs built on Temporal
+/// Core do. Every SDK sends its name, so a caller without one is taken to cache nothing.
+pub(crate) fn needs_eviction(headers: &MetadataMap) -> bool {
+    let name = headers.get(CLIENT_NAME);
+    name.is_some_and(|name| SELF_EVICTING.iter().all(|known| name != known))
+}
+
 /// Refuses calls of clients that are too new, and those that want another server.
 pub(crate) fn check(headers: &MetadataMap) -> Result<(), Status> {
     let text = |name| {

@@ -2,10 +2,15 @@
 
 use std::{sync::Arc, time::Duration};
 
-use proto_ids::{NamespaceId, RunKey, Timestamp};
+use proto_ids::{
+    FormatLevel, NamespaceId, RunKey, Timestamp,
+    mutant::{self, Mutant},
+};
 use tonic::Status;
 
-use cluster_core::{DecisionContext, MutableState, Refusal, Request, Transition};
+use cluster_core::{
+    CacheEpoch, DecisionContext, MutableState, Refusal, Request, Rewind, Transition,
+};
 use cluster_rpc::{HistoryClient, MatchingClient, status as statuses};
 use cluster_runtime::{
     Metrics, Overload, Settings, SharedClock, Tasks,
@@ -128,6 +133,28 @@ impl Engine {
     /// Whether this cluster may write to the namespace.
     pub fn is_active(&self, namespace: &Namespace) -> bool {
         namespace.is_active_in(&self.deps.clusters.current_name())
+    }
+
+    /// Returns the run's cache epoch. Call it under the run's lock, so that it is not older than
+    /// the namespace under which the run is written.
+    pub fn cache_epoch(&self, ms: &MutableState) -> CacheEpoch {
+        let namespace = self.deps.registry.by_id(&ms.key.namespace_id);
+        let Some(namespace) = namespace.filter(|_| !mutant::is(Mutant::StaleCacheKept)) else {
+            return CacheEpoch::INITIAL;
+        };
+        // A rollback's epoch is its time. It raises the version only of a replicated namespace.
+        let time = match namespace.is_replicated() {
+            true => Timestamp::ZERO,
+            false => Timestamp::from_nanos(self.deps.registry.epoch().get()),
+        };
+        let version = namespace.rewind_version;
+        ms.cache_epoch(Rewind { version, time })
+    }
+
+    /// Whether workers must drop a run of this epoch before they get its full history. Matching
+    /// hosts below level 5 cannot make them.
+    pub fn evicts(&self, epoch: CacheEpoch) -> bool {
+        epoch != CacheEpoch::INITIAL && FormatLevel::V5 <= self.deps.clusters.format_level()
     }
 
     /// Changes one existing run.

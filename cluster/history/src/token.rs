@@ -3,7 +3,10 @@
 
 use bytes::Bytes;
 use prost::Message;
-use proto_ids::{EventId, RunKey};
+use proto_ids::{
+    EventId, RunKey,
+    mutant::{self, Mutant},
+};
 use proto_messages::meridian::history::v1::{HistoryToken, TaskToken};
 use tonic::Status;
 
@@ -51,6 +54,7 @@ pub fn activity(ms: &MutableState, activity: &ActivityInfo) -> Bytes {
         let kind = &activity.activity_type.name;
         return encode(&TaskToken {
             stamp: Some(activity.stamp),
+            started_time: Some(to_proto(activity.started_time)),
             ..TaskToken::of_standalone(&ms.key, kind, activity.attempt)
         });
     }
@@ -64,6 +68,31 @@ pub fn activity(ms: &MutableState, activity: &ActivityInfo) -> Bytes {
         started_time: Some(to_proto(activity.started_time)),
         ..run(&ms.key)
     })
+}
+
+/// Checks that a worker's token is of this attempt. Two branches of a history reuse event ids,
+/// activity ids and attempt numbers, but not the time of a start, which replicates with the attempt.
+pub fn check_attempt(
+    ms: &MutableState,
+    activity: &ActivityInfo,
+    token: &TaskToken,
+) -> Result<(), Refusal> {
+    let is_same = match token.started_time {
+        Some(time) => time == to_proto(activity.started_time),
+        // Temporal's tokens have no time. An event that is newer than the token is of another branch.
+        None if token.version != 0 => {
+            let scheduled = ms
+                .versions
+                .current()
+                .version_of(activity.scheduled_event_id);
+            scheduled.is_none_or(|version| version.get() <= token.version)
+        }
+        None => true,
+    };
+    match is_same || mutant::is(Mutant::TokenCrossesBranches) {
+        true => Ok(()),
+        false => Err(Refusal::ActivityNotFound),
+    }
 }
 
 /// Reads a task token, and checks that it belongs to the namespace of the call.

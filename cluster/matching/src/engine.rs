@@ -28,7 +28,10 @@ use proto_messages::{
         nexus::v1::NexusAnswer,
     },
     temporal::api::{
-        taskqueue::v1::TaskQueueConfig, workflowservice::v1::RespondQueryTaskCompletedRequest,
+        taskqueue::v1::TaskQueueConfig,
+        workflowservice::v1::{
+            PollWorkflowTaskQueueResponse as Task, RespondQueryTaskCompletedRequest,
+        },
     },
 };
 use schema_store::task_queue::{TaskQueueKey, TaskQueueStore};
@@ -40,6 +43,7 @@ use self::{acquisitions::Acquisitions, owners::Owners, rounds::Rounds};
 use crate::{
     answers::Answers,
     backlog::{self, Backlog},
+    eviction::{Evictions, Recipient},
     metrics::MatchingMetrics,
     queue::{Part, Queue, WINDOW},
     task::{Fate, Origin, Waiting},
@@ -97,6 +101,7 @@ pub(crate) struct Engine {
     pub(crate) queries: Answers<RespondQueryTaskCompletedRequest>,
     /// The same of Nexus tasks.
     pub(crate) nexus_tasks: Answers<NexusAnswer>,
+    pub(crate) evictions: Evictions,
     pub(crate) workers: Workers,
     pub(crate) settings: Settings,
     pub(crate) metrics: MatchingMetrics,
@@ -128,6 +133,7 @@ impl Engine {
             acquisitions: Acquisitions::start(store.clone(), &tasks),
             queues: Mutex::default(),
             version_keys: Mutex::default(),
+            evictions: Evictions::default(),
             queries: Answers::new(),
             nexus_tasks: Answers::new(),
             metrics,
@@ -333,6 +339,12 @@ impl Engine {
         }
     }
 
+    /// Returns what a worker gets now, if its cached copy of the task's run may be stale.
+    pub(crate) fn hold(&self, recipient: Recipient, cache_epoch: u64, task: Task) -> Task {
+        let (nonce, _) = self.env.random.uuid().as_u64_pair();
+        self.evictions.hold(recipient, cache_epoch, task, nonce)
+    }
+
     /// Counts a poll that got this task.
     pub(crate) fn polled(&self, queue: &Queue, task: &Waiting) {
         let now = Timestamp::from_nanos(self.env.clock.now_nanos());
@@ -395,6 +407,7 @@ impl Engine {
 
     async fn sweep(self: &Arc<Self>, round: Round) {
         self.workers.sweep();
+        self.evictions.sweep();
         let ring = self.membership.ring(Role::Matching);
         let mut all = self.all();
         all.retain(|queue| round == Round::All || !queue.is_at_rest());

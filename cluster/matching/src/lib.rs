@@ -11,6 +11,7 @@
 mod answers;
 mod backlog;
 mod engine;
+mod eviction;
 mod fairness;
 pub mod matcher;
 mod metrics;

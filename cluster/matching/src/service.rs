@@ -29,6 +29,7 @@ use crate::{
 };
 
 mod describe;
+mod eviction;
 mod nexus;
 mod partitions;
 mod poll;
@@ -214,6 +215,7 @@ impl matching_service_server::MatchingService for MatchingService {
             id,
             query,
             task: request.task.unwrap_or_default(),
+            cache_epoch: request.cache_epoch,
             asked: proto_ids::Timestamp::from_nanos(self.engine.env.clock.now_nanos()),
         };
         let slot = queue.offer_call(Waiting::new(
@@ -248,6 +250,21 @@ impl matching_service_server::MatchingService for MatchingService {
                 "query task not found, or already expired",
             ))
         }
+    }
+
+    async fn hold_workflow_task(
+        &self,
+        request: Request<HoldWorkflowTaskRequest>,
+    ) -> Result<Response<api::PollWorkflowTaskQueueResponse>, Status> {
+        self.hold(request.into_inner()).map(Response::new)
+    }
+
+    async fn release_workflow_task(
+        &self,
+        request: Request<ReleaseWorkflowTaskRequest>,
+    ) -> Result<Response<Empty>, Status> {
+        self.release(request.into_inner());
+        Ok(Response::new(Empty {}))
     }
 
     async fn dispatch_nexus_task(

@@ -61,6 +61,8 @@ pub(crate) struct QueryTask {
     pub(crate) task: PollWorkflowTaskQueueResponse,
     /// When it came.
     pub(crate) asked: Timestamp,
+    /// The run's cache epoch; 0 if no worker can have a stale copy.
+    pub(crate) cache_epoch: u64,
 }
 
 /// A task that waits for a poller.

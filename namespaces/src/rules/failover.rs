@@ -24,6 +24,8 @@ pub(crate) fn fail_over(
     stamp: Stamp,
 ) -> Result<(), Refusal> {
     let moved = namespace.active_cluster != *to || namespace.is_held_since_restore();
+    let is_handed_over =
+        namespace.is_in_planned_handover() && namespace.is_active_in(&topology.current);
     if namespace.is_held_since_restore() && !mutant::is(Mutant::RollbackKeepsVersion) {
         namespace.failover_version = FailoverVersion::new(namespace.failover_version.get() + 1);
     }
@@ -34,6 +36,9 @@ pub(crate) fn fail_over(
     raise(topology, namespace, stamp)?;
     if moved {
         remember(namespace, stamp);
+        if !is_handed_over {
+            namespace.rewind_version = namespace.failover_version;
+        }
     }
     Ok(())
 }

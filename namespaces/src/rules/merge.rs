@@ -179,6 +179,7 @@ impl<'a> Message<'a> {
         endpoint::merge(&mut namespace, self.task.nexus_endpoints.as_ref())?;
         task_queue::merge_versioning(&mut namespace, self.task.task_queues.as_ref());
         self.merge_suspect_versions(&mut namespace);
+        self.merge_rewind_version(&mut namespace, None);
         if self.task.namespace_operation() == NamespaceOperation::Update {
             self.join_late(current, &mut namespace);
         }
@@ -213,6 +214,7 @@ impl<'a> Message<'a> {
         endpoint::merge(&mut namespace, self.task.nexus_endpoints.as_ref())?;
         task_queue::merge_versioning(&mut namespace, self.task.task_queues.as_ref());
         self.merge_suspect_versions(&mut namespace);
+        self.merge_rewind_version(&mut namespace, Some(known));
         if namespace.lives_in(current) && !known.lives_in(current) {
             self.join_late(current, &mut namespace);
         }
@@ -232,6 +234,21 @@ impl<'a> Message<'a> {
                 namespace.suspect_versions.raise(cluster, version);
             }
         }
+    }
+
+    /// Temporal and releases before 0.5.0 do not report it, so each of their failovers counts as forced.
+    fn merge_rewind_version(&self, namespace: &mut Namespace, known: Option<&Namespace>) {
+        let sent = FailoverVersion::new(self.task.failover_version);
+        let has_failed_over = match known {
+            Some(known) => known.failover_version < sent,
+            None => !self.task.failover_history.is_empty(),
+        };
+        let version = match self.task.rewind_version {
+            Some(version) => FailoverVersion::new(version).min(sent),
+            None if has_failed_over => sent,
+            None => return,
+        };
+        namespace.rewind_version = namespace.rewind_version.max(version);
     }
 
     /// Only a Meridian tells of task queues here, and only a Meridian will say when this cluster has everything.

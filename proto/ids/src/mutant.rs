@@ -116,6 +116,10 @@ mutants! {
     FinishedBackfillRepeated = "finished-backfill-repeated",
     /// Terminations and cancellations of a losing branch are reapplied to unrelated runs.
     UnrelatedRunTerminated = "unrelated-run-terminated",
+    /// An activity's token completes the activity that has the same event id on another branch.
+    TokenCrossesBranches = "token-crosses-branches",
+    /// Workers keep the runs that they have cached after the history went backwards.
+    StaleCacheKept = "stale-cache-kept",
 }
 
 #[cfg(debug_assertions)]

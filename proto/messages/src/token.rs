@@ -28,8 +28,8 @@ impl TaskToken {
 
     /// Rewrites an encoded token in the layout of format level 1, which every release reads.
     ///
-    /// Leaves other bytes unchanged: an empty token, and that of a standalone activity, which
-    /// level 1 cannot express.
+    /// Leaves other bytes unchanged: an empty token, and those of standalone activities and
+    /// eviction tasks, which level 1 cannot express.
     pub fn rewrite_for_level_1(encoded: &mut Bytes) {
         let Ok(token) = Self::decode(encoded.clone()) else {
             return;
@@ -89,6 +89,7 @@ impl From<FirstTaskToken> for TaskToken {
             started_time: first.started_time,
             stamp: Some(first.stamp),
             component_ref: Default::default(),
+            eviction: None,
         }
     }
 }
@@ -130,6 +131,7 @@ mod tests {
             }),
             component_ref: Bytes::new(),
             stamp: Some(3),
+            eviction: None,
         };
         let mut encoded = Bytes::from(token.encode_to_vec());
         assert!(FirstTaskToken::decode(encoded.clone()).is_err());

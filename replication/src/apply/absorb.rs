@@ -27,7 +27,7 @@ use super::{
     context::LocalCluster,
     error::ApplyError,
     pointer, rebuild,
-    transaction::{keep_tasks, loaded},
+    transaction::{filter_tasks, keep_tasks, loaded},
 };
 
 /// Batches of one branch of one run, on their way into the state.
@@ -348,7 +348,14 @@ pub(super) async fn apply(
             return Err(corrupt.into());
         }
     };
-    keep_tasks(loaded(txn, run_id).await?, &mut applied.tasks);
+    let run = loaded(txn, run_id).await?;
+    let task = run.execution_info.workflow_task.as_ref();
+    let was_scheduled = task.is_some_and(|task| task.scheduled_event_id < batch.first_event_id());
+    // After a takeover, the transfer task that an earlier batch stored may be done.
+    match was_scheduled && batch.version() == context.borrowed().version {
+        true => filter_tasks(run, &mut applied.tasks),
+        false => keep_tasks(run, &mut applied.tasks),
+    }
     let transition = Transition {
         events: vec![batch],
         delta: applied.delta,

@@ -2,7 +2,7 @@
 
 use cluster_core::{
     MutableState,
-    task::{Category, Task, TaskKind},
+    task::{Category, Task, TaskKind, Timeout},
 };
 use cluster_shard::{ShardError, Txn};
 use proto_ids::RunId;
@@ -10,6 +10,23 @@ use proto_ids::RunId;
 /// Tasks that replicated events lead to. They are verified here while another cluster is active and
 /// executed when this one is; nothing is sent on, since every cluster reads from the one that wrote.
 pub(super) fn keep_tasks(run: &MutableState, tasks: &mut Vec<Task>) {
+    let is_start = |task: &Task| {
+        matches!(
+            task.kind,
+            TaskKind::WorkflowTaskTimeout {
+                timeout: Timeout::StartToClose,
+                ..
+            }
+        )
+    };
+    if tasks.iter().any(is_start) {
+        tasks.extend(run.task_in_flight());
+    }
+    filter_tasks(run, tasks);
+}
+
+/// [`keep_tasks`] for a run whose workflow task still has its transfer task in the queue.
+pub(super) fn filter_tasks(run: &MutableState, tasks: &mut Vec<Task>) {
     tasks.retain(|task| {
         task.kind.category() != Category::Replication
             && (!run.execution_info.zombie

@@ -217,6 +217,7 @@ async fn a_copy_that_continued_as_new_is_reopened_and_loses_its_successor() {
             ..Default::default()
         }),
         queries_pending: false,
+        cache_epoch: Default::default(),
     };
     east.ask(&key("wf", RUN), complete).await;
     let successor = east.current("wf").await.unwrap();

@@ -414,6 +414,7 @@ impl Play {
                 ..Default::default()
             }),
             queries_pending: false,
+            cache_epoch: Default::default(),
         };
         self.ask(side, run, request).await;
         for update in waiting {

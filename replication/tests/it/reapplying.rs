@@ -288,6 +288,7 @@ async fn complete(cluster: &Cluster) {
             },
         ),
         queries_pending: false,
+cache_epoch: Default::default(),
     };
     cluster.ask(&key("wf", RUN), request).await;
 }

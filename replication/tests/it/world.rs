@@ -535,6 +535,7 @@ impl Cluster {
             attempt: 1,
             request: Box::new(request),
             queries_pending: false,
+            cache_epoch: Default::default(),
         };
         self.ask(&key(workflow, run), request).await;
     }

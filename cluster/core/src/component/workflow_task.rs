@@ -27,7 +27,7 @@ pub use self::{
     completion::{CompleteWorkflowTask, OversizedCompletion},
     request::{
         FailWorkflowTask, FlushBufferedEvents, MoveToNormalQueue, ResetSticky,
-        ScheduleFirstWorkflowTask, StartWorkflowTask,
+        ScheduleFirstWorkflowTask, StartWorkflowTask, TakeOverWorkflowTask,
     },
     state::{Problems, Sticky, WorkflowTask},
 };

@@ -313,6 +313,7 @@ impl Run {
             attempt: task.attempt,
             request: Box::new(request),
             queries_pending: false,
+            cache_epoch: Default::default(),
         }
     }
 

@@ -56,6 +56,7 @@ impl ServeHere for GetNamespaceRequest {
             nexus_endpoints: Some(namespace.nexus_endpoints_message()),
             setting_stamps: namespace.setting_stamps_message(),
             suspect_versions: namespace.suspect_versions.to_wire(),
+            rewind_version: Some(namespace.rewind_version.get()),
         })
     }
 }

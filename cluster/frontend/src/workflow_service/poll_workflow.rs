@@ -17,7 +17,7 @@ use crate::{
     attributes,
     edge::{Call, Serve},
     frontend::Host,
-    validate,
+    validate, versions,
 };
 
 impl Serve for PollWorkflowTaskQueueRequest {
@@ -89,6 +89,7 @@ fn checked(
     let request = matching::PollWorkflowTaskQueueRequest {
         namespace_id: call.namespace_id(),
         request: Some(poll),
+        needs_eviction: versions::needs_eviction(&call.headers),
         poller_id: call.poller_id.clone(),
         ..Default::default()
     };

@@ -12,7 +12,8 @@ use tonic::Status;
 use cluster_core::{
     Refusal, Reply, Request,
     component::activity::{
-        ActivityRef, CancelActivity, CompleteActivity, FailActivity, Heartbeat, StartActivity,
+        ActivityInfo, ActivityRef, CancelActivity, CompleteActivity, FailActivity, Heartbeat,
+        StartActivity,
     },
     component::versioning::Dispatched,
 };
@@ -37,6 +38,7 @@ pub async fn started(
     let scheduled = EventId::new(request.scheduled_event_id);
     let durable = request.durable;
     let poll = request.poll_request.unwrap_or_default();
+    let polled = poll.task_queue;
     let start = StartActivity {
         scheduled_event_id: scheduled,
         attempt: request.attempt,
@@ -51,6 +53,12 @@ pub async fn started(
         sticky: false,
     };
     let updated = engine.update(&shard, &key, |ms, ctx| {
+        // A task that waited in matching may be of a branch that has since lost.
+        let is_elsewhere =
+            |a: &ActivityInfo| polled.as_ref().is_some_and(|q| q.name != a.task_queue);
+        if ms.activities.get(&scheduled).is_some_and(is_elsewhere) {
+            return Err(Refusal::ActivityNotFound);
+        }
         let mut transition = ms.handle(core_request, ctx)?;
         api::promote(&mut transition, durable);
         let activity = ms
@@ -176,6 +184,10 @@ async fn respond<R: Into<Request>>(
             } => ms.activities.get(scheduled_event_id),
             ActivityRef::Id(id) => ms.activities.values().find(|a| a.activity_id == *id),
         };
+        if let (ActivityRef::Token { .. }, Some(meant), true) = (&activity, meant, ms.is_running())
+        {
+            token::check_attempt(ms, meant, &task)?;
+        }
         let attempt = meant.map(Attempt::of);
         attempts::handle(ms, ctx, request, attempt)
     });

@@ -229,10 +229,12 @@ async fn direct(
 ) -> Result<public::QueryWorkflowResponse, Status> {
     let namespace = engine.namespace(&key.namespace_id).await?;
     let look = |ms: &MutableState| {
-        let sticky =
-            ms.execution_info.sticky.clone().filter(|s| {
-                !s.task_queue.is_empty() && ms.stays_on_version(&namespace.deployments)
-            });
+        let epoch = engine.cache_epoch(ms);
+        let sticky = ms.execution_info.sticky.clone().filter(|s| {
+            !s.task_queue.is_empty()
+                && s.cache_epoch == epoch
+                && ms.stays_on_version(&namespace.deployments)
+        });
         let partial = sticky
             .is_some()
             .then(|| TaskView::query(ms, Extent::SinceLastCompleted));
@@ -241,16 +243,18 @@ async fn direct(
             TaskView::query(ms, Extent::Full),
             ms.start.task_queue.clone(),
             ms.version_directive(),
+            epoch,
         )
     };
     let looked = shard
         .read(key, look)
         .await
         .map_err(|e| error::status(e.into(), key))?;
-    let (sticky, full, normal, directive) = looked;
+    let (sticky, full, normal, directive, epoch) = looked;
     if let Some((sticky, view)) = sticky {
         let call = matching::QueryWorkflowRequest {
             directive: None,
+            cache_epoch: 0,
             namespace_id: key.namespace_id.as_str().to_owned(),
             task_queue: Some(poll::sticky_queue(&sticky.task_queue, &normal)),
             request: Some(api_request.clone()),
@@ -268,6 +272,7 @@ async fn direct(
     }
     let call = matching::QueryWorkflowRequest {
         directive,
+        cache_epoch: if engine.evicts(epoch) { epoch.get() } else { 0 },
         namespace_id: key.namespace_id.as_str().to_owned(),
         task_queue: Some(poll::normal_queue(&normal)),
         request: Some(api_request),

@@ -1,6 +1,7 @@
 //! Calls of workers and matching about workflow tasks.
 
 mod completed;
+mod eviction;
 mod failed;
 mod page;
 mod started;

@@ -43,6 +43,9 @@ fn is_owed(ms: &MutableState, kind: &TaskKind) -> bool {
                     .values()
                     .any(|t| t.started_event_id == *started_event_id)
         }
+        TaskKind::WorkflowTask { .. } => {
+            ms.is_pending(kind) || ms.task_in_flight().is_some_and(|task| task.kind == *kind)
+        }
         kind => ms.is_pending(kind),
     }
 }

@@ -327,6 +327,7 @@ async fn an_orphan_does_not_begin_while_its_parent_is_about_to_start_a_child_of_
         attempt: 1,
         request: Box::new(completion(&task, vec![start_child("wanted")])),
         queries_pending: false,
+        cache_epoch: Default::default(),
     };
     let key = RunKey::new(NS, "parent", parent.as_str());
     let shard = world

@@ -14,6 +14,7 @@ use tonic::{Code, Response, Status};
 use super::{ACTIVITY, MatchingService, WORKFLOW, no_queue};
 use crate::{
     engine::Engine,
+    eviction,
     matcher::Slot,
     partition,
     queue::{Assigned, Queue},
@@ -52,7 +53,7 @@ impl MatchingService {
             )
             .await?;
         if let Some(own) = queue.may_yield()
-            && let Some(task) = Box::pin(self.more_urgent(own, &queue, public)).await
+            && let Some(task) = Box::pin(self.more_urgent(own, &queue, request)).await
         {
             return Ok(Response::new(task));
         }
@@ -65,18 +66,25 @@ impl MatchingService {
             engine: &self.engine,
             queue: &queue,
             poller_id: &request.poller_id,
-            worker_key: &public.worker_instance_key,
+            worker_key: eviction::worker_key(public),
             identity: &public.identity,
             limit: None,
             until,
         };
         while let Some(assigned) = poll.next().await {
-            if let Some(task) = Box::pin(poll.start_workflow_task(assigned, public)).await {
+            if let Some(task) = Box::pin(poll.start_workflow_task(assigned, request)).await {
                 return Ok(self.with_partitions(task, &queue, &partition::READ));
             }
             if poll.is_over() {
                 break;
             }
+        }
+        if let Some(task) = self
+            .engine
+            .evictions
+            .take_task(queue.base(), poll.worker_key)
+        {
+            return Ok(self.with_partitions(task, &queue, &partition::READ));
         }
         self.engine.metrics.empty(&queue);
         Ok(Response::new(Default::default()))
@@ -147,12 +155,17 @@ pub(super) struct Poll<'a> {
 }
 
 impl Poll<'_> {
-    /// The next task, or `None` when the time is up, the poll was cancelled, its worker has stopped or the process
+    /// The next task, or `None` when the time is up, the poll was cancelled, its worker has a held task or has stopped, or the process
     /// stops: a waiting poll has nothing to lose, and must not hold up a stop for a minute.
     pub(super) async fn next(&self) -> Option<Assigned> {
         let has_stopped =
             || !self.worker_key.is_empty() && self.engine.workers.has_stopped(self.worker_key);
-        if has_stopped() {
+        let has_held_task = || {
+            self.engine
+                .evictions
+                .has_task(self.queue.base(), self.worker_key)
+        };
+        if has_stopped() || has_held_task() {
             return None;
         }
         let (slot, task) =
@@ -166,6 +179,11 @@ impl Poll<'_> {
         if has_stopped() {
             self.queue.expel(self.worker_key);
             self.queue.forget_poller(self.identity);
+        }
+        // Likewise, a task that was released since has found no poll to end.
+        if has_held_task() {
+            self.queue
+                .cancel(|poller| poller.worker_key == self.worker_key);
         }
         let stopping = self.engine.stopping();
         let assigned = tokio::select! {

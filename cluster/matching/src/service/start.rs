@@ -6,12 +6,14 @@ use proto_messages::{
     meridian::history::v1::{
         QueryToken, RecordActivityTaskStartedRequest, RecordWorkflowTaskStartedRequest,
     },
+    meridian::matching::v1::PollWorkflowTaskQueueRequest,
     temporal::api::workflowservice::v1 as api,
 };
 use tonic::Status;
 
 use super::poll::Poll;
 use crate::{
+    eviction::Recipient,
     queue::Assigned,
     task::{Origin, QueryTask, Waiting},
 };
@@ -26,7 +28,7 @@ impl Poll<'_> {
     pub(super) async fn start_workflow_task(
         &self,
         assigned: Assigned,
-        public: &api::PollWorkflowTaskQueueRequest,
+        request: &PollWorkflowTaskQueueRequest,
     ) -> Option<api::PollWorkflowTaskQueueResponse> {
         self.engine.read_backlog(self.queue);
         let task = assigned.task()?;
@@ -36,7 +38,12 @@ impl Poll<'_> {
             let Origin::Query(query) = assigned.into_call()? else {
                 return None;
             };
-            self.query_response(*query)
+            let cache_epoch = query.cache_epoch;
+            let task = self.query_response(*query);
+            match request.needs_eviction && cache_epoch != 0 {
+                true => self.engine.hold(self.recipient(), cache_epoch, task),
+                false => task,
+            }
         } else {
             let start = RecordWorkflowTaskStartedRequest {
                 namespace_id: self.queue.base().namespace_id.to_string(),
@@ -47,7 +54,8 @@ impl Poll<'_> {
                 durable: from_backlog(task),
                 range_id: task.request.range_id,
                 directive: task.request.directive.as_deref().cloned(),
-                poll_request: Some(public.clone()),
+                poll_request: request.request.clone(),
+                needs_eviction: request.needs_eviction,
                 priority: task.request.priority.clone(),
             };
             let started = self
@@ -92,6 +100,13 @@ impl Poll<'_> {
         let mut response = self.settle(assigned, started).await?;
         response.poller_scaling_decision = advice;
         Some(response)
+    }
+
+    fn recipient(&self) -> Recipient {
+        Recipient {
+            queue: self.queue.base().clone(),
+            worker: self.worker_key.to_owned(),
+        }
     }
 
     async fn settle<T>(&self, assigned: Assigned, started: Result<T, Status>) -> Option<T> {

@@ -17,8 +17,9 @@ impl MatchingService {
         &self,
         before_priority: i32,
         sticky: &Queue,
-        poll: &api::PollWorkflowTaskQueueRequest,
+        request: &PollWorkflowTaskQueueRequest,
     ) -> Option<api::PollWorkflowTaskQueueResponse> {
+        let poll = request.request.as_ref()?;
         let normal = TaskQueue {
             name: poll.task_queue.as_ref()?.normal_name.clone(),
             kind: TaskQueueKind::Normal.into(),
@@ -31,6 +32,7 @@ impl MatchingService {
                 ..poll.clone()
             }),
             before_priority,
+            needs_eviction: request.needs_eviction,
             ..Default::default()
         });
         request.set_timeout(RETURN_BUDGET);

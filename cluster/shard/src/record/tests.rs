@@ -219,6 +219,7 @@ fn execution_info(v: &mut Values) -> ExecutionInfo {
         versioning: None,
         task_versioning: None,
         ended_by_conflict: false,
+        repair_time: Timestamp::ZERO,
         last_running_clock: 0,
     }
 }
@@ -530,6 +531,7 @@ fn what_is_written_is_read() {
         versioning: Some(Box::default()),
         task_versioning: Some(Box::default()),
         ended_by_conflict: true,
+        repair_time: Timestamp::from_nanos(50),
         ..(*later.execution_info).clone()
     }
     .into();

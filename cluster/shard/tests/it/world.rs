@@ -470,6 +470,7 @@ impl World {
             attempt: 1,
             request: Box::new(request),
             queries_pending: false,
+            cache_epoch: Default::default(),
         };
         self.handle(workflow_id, request).await.expect("completed")
     }

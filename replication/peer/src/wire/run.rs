@@ -51,6 +51,7 @@ pub fn non_history_to_wire(run: &MutableState) -> Option<RunState> {
             .into_iter()
             .map(attempts_to_wire)
             .collect(),
+        repair_time: run.execution_info.repair_time.nanos(),
         checkpoints: Vec::new(),
     };
     (state != RunState::default()).then_some(state)
@@ -76,6 +77,7 @@ pub fn non_history_from_wire(state: &RunState) -> NonHistoryState {
         cancel_request_id: state.cancel_request_id.clone(),
         reset_run_id: RunId::new(&state.reset_run_id),
         base: state.base.as_ref().map(BaseRun::from_replica),
+        repair_time: Timestamp::from_nanos(state.repair_time),
         reapplied: keys.take(REAPPLIED_MAX).collect(),
         callbacks: state
             .callbacks

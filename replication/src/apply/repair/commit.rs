@@ -179,8 +179,18 @@ fn build(
         let last_shared = last_shared_event(plan, latest, &run);
         run.keep_activity_state(latest, last_shared);
     }
-    if let Some(old) = latest.or(plan.local.own_state()) {
-        if is_active && old.versions.current().digest == run.versions.current().digest {
+    let old = latest.or(plan.local.own_state());
+    let is_same =
+        old.is_some_and(|old| old.versions.current().digest == run.versions.current().digest);
+    if is_active && !is_same {
+        // Workers may have cached the replaced history.
+        run.sync_non_history(NonHistoryState {
+            repair_time: ctx.now,
+            ..NonHistoryState::default()
+        });
+    }
+    if let Some(old) = old {
+        if is_active && is_same {
             // The history is the same, and the active cluster's state is the more recent.
             run.sync_non_history(NonHistoryState {
                 callbacks: old.settled_callbacks(),
@@ -191,6 +201,7 @@ fn build(
         // A Temporal cluster does not return it with the history.
         run.sync_non_history(NonHistoryState {
             create_request_id: old.start.request_id.clone(),
+            repair_time: old.execution_info.repair_time,
             ..NonHistoryState::default()
         });
     }

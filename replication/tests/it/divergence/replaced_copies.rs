@@ -184,6 +184,7 @@ async fn a_completed_history_wins_and_is_reset_for_the_losing_copys_signal() {
             ..Default::default()
         }),
         queries_pending: false,
+        cache_epoch: Default::default(),
     };
     east.ask(&key("wf", RUN), complete).await;
     let completed = east.history("wf", RUN).await;

@@ -20,7 +20,7 @@ use super::{
     speculative::is_discardable,
 };
 use crate::{
-    Durability, MutableState, Refusal, Reply,
+    CacheEpoch, Durability, MutableState, Refusal, Reply,
     command::{CommandError, Commands},
     component::{activity, close},
     decision::Decision,
@@ -45,6 +45,8 @@ pub struct CompleteWorkflowTask {
     pub request: Box<RespondWorkflowTaskCompletedRequest>,
     /// A query waits: schedule nothing for it, but do not count it as heartbeat either.
     pub queries_pending: bool,
+    /// The run's epoch, which the worker's cached copy has from now on.
+    pub cache_epoch: CacheEpoch,
 }
 
 impl CompleteWorkflowTask {
@@ -64,7 +66,7 @@ impl CompleteWorkflowTask {
 
 impl Decide for CompleteWorkflowTask {
     fn decide(self, decision: &mut Decision<'_>) -> Result<(), Refusal> {
-        complete(decision, self.token(), *self.request, self.queries_pending)
+        complete(decision, self)
     }
 }
 
@@ -82,13 +84,9 @@ impl Decide for OversizedCompletion {
     }
 }
 
-fn complete(
-    decision: &mut Decision<'_>,
-    token: Token,
-    mut request: RespondWorkflowTaskCompletedRequest,
-    queries_pending: bool,
-) -> Result<(), Refusal> {
-    let task = token.check(decision.ms)?;
+fn complete(decision: &mut Decision<'_>, completion: CompleteWorkflowTask) -> Result<(), Refusal> {
+    let task = completion.token().check(decision.ms)?;
+    let (mut request, queries_pending) = (*completion.request, completion.queries_pending);
     let original_scheduled_time = task.original_scheduled_time;
     if decision.ms.is_paused() && request.force_create_new_workflow_task {
         let text = "Workflow is paused and force create new workflow task is not allowed.";
@@ -118,7 +116,7 @@ fn complete(
         write_transient(decision)?;
         write_completed(decision, &mut request)?
     };
-    keep_sticky(decision, &mut request);
+    keep_sticky(decision, &mut request, completion.cache_epoch);
     let mut done = commands.write(decision, completed, &request.identity)?;
     let buffered = decision.flush_buffered_events();
     let mut new_task_started = false;
@@ -258,7 +256,11 @@ fn write_completed(
 }
 
 /// Prefers the queue of the worker that has the run in its cache now.
-fn keep_sticky(decision: &mut Decision<'_>, request: &mut RespondWorkflowTaskCompletedRequest) {
+fn keep_sticky(
+    decision: &mut Decision<'_>,
+    request: &mut RespondWorkflowTaskCompletedRequest,
+    cache_epoch: CacheEpoch,
+) {
     let sticky = request.sticky_attributes.take().and_then(|mut s| {
         proto_messages::time::cap_duration(s.schedule_to_start_timeout.as_mut());
         let timeout =
@@ -267,6 +269,7 @@ fn keep_sticky(decision: &mut Decision<'_>, request: &mut RespondWorkflowTaskCom
         (!name.is_empty()).then_some(Sticky {
             task_queue: name,
             schedule_to_start_timeout: timeout,
+            cache_epoch,
         })
     });
     if decision.ms.execution_info.sticky != sticky {

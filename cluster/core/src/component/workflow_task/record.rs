@@ -7,12 +7,16 @@ use proto_ids::{EventId, FailoverVersion, Timestamp};
 use proto_messages::meridian::record::v1 as stored;
 
 use super::{Sticky, WorkflowTask};
-use crate::record::{nanos, read_nanos};
+use crate::{
+    CacheEpoch,
+    record::{nanos, read_nanos},
+};
 
 pub(crate) fn sticky(s: &Sticky) -> stored::StickyTaskQueue {
     stored::StickyTaskQueue {
         task_queue: s.task_queue.clone(),
         schedule_to_start_timeout: nanos(s.schedule_to_start_timeout),
+        cache_epoch: s.cache_epoch.get(),
     }
 }
 
@@ -20,6 +24,7 @@ pub(crate) fn read_sticky(s: stored::StickyTaskQueue) -> Sticky {
     Sticky {
         task_queue: s.task_queue,
         schedule_to_start_timeout: read_nanos(s.schedule_to_start_timeout),
+        cache_epoch: CacheEpoch::new(s.cache_epoch),
         ..Sticky::default()
     }
 }

@@ -195,6 +195,17 @@ impl Decide for MoveToNormalQueue {
     }
 }
 
+/// Reschedules a workflow task that was started under an earlier failover version, instead of
+/// waiting for its timeout. Every request does that first, so this one adds nothing.
+#[derive(Clone, Copy, Debug)]
+pub struct TakeOverWorkflowTask;
+
+impl Decide for TakeOverWorkflowTask {
+    fn decide(self, _: &mut Decision<'_>) -> Result<(), Refusal> {
+        Ok(())
+    }
+}
+
 /// Releases the first workflow task of a child whose parent has recorded its start.
 #[derive(Clone, Copy, Debug)]
 pub struct ScheduleFirstWorkflowTask;

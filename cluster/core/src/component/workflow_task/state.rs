@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use proto_ids::{EventId, FailoverVersion, Timestamp};
 
+use crate::CacheEpoch;
+
 /// A workflow task that is scheduled or started.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct WorkflowTask {
@@ -46,6 +48,8 @@ pub struct Sticky {
     pub task_queue: String,
     /// How long a task may wait there.
     pub schedule_to_start_timeout: Duration,
+    /// The run's epoch when the worker cached it.
+    pub cache_epoch: CacheEpoch,
 }
 
 /// The problems since a workflow task was completed last.

@@ -5,7 +5,7 @@ use proto_ids::{EventId, Timestamp};
 use crate::{
     MutableState,
     component::PendingTasks,
-    task::{TaskKind, Timeout},
+    task::{Task, TaskKind, Timeout},
 };
 
 pub(super) fn is_pending(ms: &MutableState, kind: &TaskKind) -> bool {
@@ -59,6 +59,21 @@ pub(super) fn pending_tasks(ms: &MutableState, pending: &mut PendingTasks<'_>) {
 }
 
 impl MutableState {
+    /// Returns the transfer task of the workflow task that a worker is running. A standby keeps it
+    /// until that workflow task ends, so that a takeover finds the run.
+    pub fn task_in_flight(&self) -> Option<Task> {
+        let task = self.stored_workflow_task()?;
+        let is_live = self.is_running() && !self.execution_info.zombie;
+        (is_live && self.has_started_workflow_task()).then_some(Task {
+            version: task.version,
+            fire_at: None,
+            kind: TaskKind::WorkflowTask {
+                scheduled_event_id: task.scheduled_event_id,
+                attempt: task.attempt,
+            },
+        })
+    }
+
     /// Whether this attempt of the workflow task is the pending one, started or not as told.
     fn has_attempt(&self, scheduled_event_id: EventId, attempt: i32, started: bool) -> bool {
         self.execution_info.workflow_task.as_ref().is_some_and(|t| {

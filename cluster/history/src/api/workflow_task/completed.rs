@@ -19,14 +19,14 @@ use proto_messages::{
 use tonic::Status;
 
 use cluster_core::{
-    DecisionContext, Limits, MessageAnswer, MutableState, OtherNamespace, Refusal, Reply,
-    Transition,
+    CacheEpoch, DecisionContext, Limits, MessageAnswer, MutableState, OtherNamespace, Refusal,
+    Reply, Transition,
     component::workflow_task::{CompleteWorkflowTask, OversizedCompletion},
 };
 use cluster_rpc::status;
 use cluster_shard::Shard;
 
-use super::page;
+use super::{eviction, page};
 use crate::{
     api,
     completion_pages::Paged,
@@ -57,6 +57,13 @@ pub async fn completed(
 ) -> Result<RespondWorkflowTaskCompletedResponse, Status> {
     let mut public = api::required(request.request)?;
     let (key, task) = token::read_task(&request.namespace_id, &public.task_token)?;
+    if let Some(evicted) = task.eviction {
+        Box::pin(eviction::release(engine, &key, evicted)).await?;
+        // This refusal makes the worker drop the run.
+        return Err(status::not_found(
+            "the run's history may have changed; the worker must replay it",
+        ));
+    }
     let namespace = engine.namespace(&key.namespace_id).await?;
     let shard = engine.shard_of(&key).await?;
     let answers = std::mem::take(&mut public.query_results);
@@ -67,6 +74,7 @@ pub async fn completed(
         attempt: task.attempt,
         request: Box::new(public),
         queries_pending,
+        cache_epoch: CacheEpoch::INITIAL,
     };
     let name = namespace.name.as_str();
     let is_oversized = match page::join(engine, name, (&key, &task), &mut core_request).await? {
@@ -92,6 +100,7 @@ pub async fn completed(
             ..*ctx
         };
         token::check_started(ms, &task)?;
+        core_request.cache_epoch = engine.cache_epoch(ms);
         let decided = match is_oversized {
             true => ms.handle(OversizedCompletion(core_request), ctx),
             false => ms.handle(core_request, ctx),

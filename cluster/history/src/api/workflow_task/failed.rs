@@ -6,6 +6,7 @@ use tonic::Status;
 
 use cluster_core::component::workflow_task::FailWorkflowTask;
 
+use super::eviction;
 use crate::{api, engine::Engine, token};
 
 /// Serves the call.
@@ -16,6 +17,10 @@ pub async fn failed(
 ) -> Result<Empty, Status> {
     let public = api::required(request.request)?;
     let (key, task) = token::read_task(&request.namespace_id, &public.task_token)?;
+    if let Some(evicted) = task.eviction {
+        Box::pin(eviction::release(engine, &key, evicted)).await?;
+        return Ok(Empty {});
+    }
     let core_request = FailWorkflowTask {
         scheduled_event_id: EventId::new(task.scheduled_event_id),
         started_event_id: EventId::new(task.started_event_id),

@@ -14,12 +14,13 @@ use proto_messages::{
 use tonic::Status;
 
 use cluster_core::{
-    Durability, MutableState, Refusal, Reply, Transition,
+    CacheEpoch, Durability, MutableState, Refusal, Reply, Transition,
     component::{versioning::Dispatched, workflow_task::StartWorkflowTask},
 };
 use cluster_deployments::version;
 use cluster_rpc::status;
 
+use super::eviction;
 use crate::{
     api,
     engine::Engine,
@@ -40,7 +41,7 @@ pub async fn started(
         scheduled_event_id: EventId::new(request.scheduled_event_id),
         attempt: request.attempt,
         request_id: request.request_id,
-        identity: poll.identity,
+        identity: poll.identity.clone(),
         priority: request.priority,
     };
     let core_request = Dispatched {
@@ -50,7 +51,8 @@ pub async fn started(
         sticky: queue.kind() == TaskQueueKind::Sticky,
     };
     let updated = engine.update(&shard, &key, |ms, ctx| {
-        let extent = extent(ms, &queue);
+        let epoch = engine.cache_epoch(ms);
+        let extent = extent(ms, &queue, epoch);
         let mut transition = ms.handle(core_request, ctx)?;
         if !ms.has_started_workflow_task() {
             return Ok((transition, None));
@@ -58,12 +60,19 @@ pub async fn started(
         let queries = buffered_queries(engine, ms, &transition);
         api::promote(&mut transition, durable);
         let (view, fresh) = view(ms, &transition, extent)?;
-        Ok((transition, Some((view.carrying(queries), fresh))))
+        Ok((
+            transition,
+            Some((view.carrying(queries), fresh, extent, epoch)),
+        ))
     });
     let started = updated.await?.value;
-    let (view, fresh) =
+    let (view, fresh, extent, epoch) =
         started.ok_or_else(|| status::not_found("the task has left the sticky queue"))?;
-    view.answer(&shard, fresh).await
+    let task = view.answer(&shard, fresh).await?;
+    match request.needs_eviction && extent == Extent::Full && engine.evicts(epoch) {
+        true => Box::pin(eviction::hold(engine, &key, epoch, poll, task)).await,
+        false => Ok(task),
+    }
 }
 
 /// The queries that ride on this task. A start that only repeats an earlier one takes none: a query that
@@ -109,14 +118,15 @@ fn view(
     Ok((view.with_messages(messages), fresh))
 }
 
-/// A worker that polled its sticky queue has the run in its cache, as long as that queue is still the run's.
-fn extent(ms: &MutableState, queue: &TaskQueue) -> Extent {
+/// A worker that polled its sticky queue has the run in its cache, as long as that queue is still the run's
+/// and the history has not gone backwards since.
+fn extent(ms: &MutableState, queue: &TaskQueue, epoch: CacheEpoch) -> Extent {
     let is_sticky = queue.kind == TaskQueueKind::Sticky as i32;
     let is_ours = ms
         .execution_info
         .sticky
         .as_ref()
-        .is_some_and(|s| s.task_queue == queue.name);
+        .is_some_and(|s| s.task_queue == queue.name && s.cache_epoch == epoch);
     if is_sticky && is_ours {
         Extent::SinceLastCompleted
     } else {

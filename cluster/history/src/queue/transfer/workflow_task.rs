@@ -1,5 +1,5 @@
 //! Hands a scheduled workflow task to matching: to the worker that has the run in its cache, if there is
-//! one and it lives.
+//! one and it lives. After a takeover, reschedules the task that the previous cluster had started.
 
 use namespaces::Namespace;
 use proto_ids::EventId;
@@ -11,7 +11,7 @@ use tonic::{Code, Status};
 
 use cluster_core::{
     MutableState, TaskKind,
-    component::workflow_task::{MoveToNormalQueue, WorkflowTask},
+    component::workflow_task::{MoveToNormalQueue, TakeOverWorkflowTask, WorkflowTask},
 };
 use cluster_rpc::status;
 use cluster_shard::{Outcome, QueuedTask, Shard};
@@ -35,10 +35,18 @@ struct Wanted {
 /// Dispatches the task.
 pub async fn dispatch(deps: &ExecutorDeps, shard: &Shard, task: &QueuedTask) -> Outcome {
     let namespace = deps.registry.by_id(&task.run.namespace_id);
-    let look = |ms: &MutableState| wanted(ms, &task.task.kind, namespace.as_deref());
+    let look = |ms: &MutableState| {
+        let (namespace, started) = (namespace.as_deref(), ms.task_in_flight());
+        let is_inherited = (started.zip(namespace))
+            .is_some_and(|(started, namespace)| started.version < namespace.failover_version);
+        (wanted(ms, &task.task.kind, namespace), is_inherited)
+    };
     let wanted = match shard.read(&task.run, look).await {
-        Ok(Some(wanted)) => wanted,
-        Ok(None) => return Outcome::Done,
+        Ok((Some(wanted), _)) => wanted,
+        Ok((None, true)) => {
+            return Box::pin(apply_to_run(shard, &task.run, TakeOverWorkflowTask.into())).await;
+        }
+        Ok((None, false)) => return Outcome::Done,
         Err(error) => return after_read(error),
     };
     let mut request = wanted.request;
