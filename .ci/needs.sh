@@ -68,8 +68,35 @@ need_mysql() { conda_install mysql-server 8.4.2 mysqld; }
 cost mariadb 0 0
 need_mariadb() { [ -x /usr/sbin/mariadbd ] || apt_install --no-install-recommends mariadb-server-core mariadb-client-core; }
 
-cost pgbouncer 0 0
-need_pgbouncer() { [ -x /usr/sbin/pgbouncer ] || apt_install pgbouncer; }
+# Transaction mode needs PgBouncer 1.21. Debian 12 has 1.18 and conda-forge has none, so this builds
+# the source package of Debian 13. It uses its own package lists, and leaves the system's unchanged.
+build_pgbouncer() (
+  local folder="$WORK/pgbouncer" keys=/usr/share/keyrings/debian-archive-keyring.gpg
+  local apt=(apt-get -qq -o "Dir::Etc::SourceList=$folder/sources.list" -o Dir::Etc::SourceParts=-
+    -o "Dir::State::Lists=$folder/lists" -o "Dir::Cache=$folder" -o APT::Sandbox::User=root)
+  apt_install libevent-dev pkg-config
+  mkdir -p "$folder/lists/partial"
+  cd "$folder" || exit
+  echo "deb-src [signed-by=$keys] http://deb.debian.org/debian trixie main" >sources.list
+  "${apt[@]}" update
+  "${apt[@]}" source --download-only pgbouncer
+  tar --extract --strip-components=1 --file pgbouncer_*.orig.tar.gz
+  with_log ./configure --quiet --without-openssl --without-cares CFLAGS=-O0
+  with_log make --silent pgbouncer >/dev/null
+  install -D pgbouncer "$1"
+)
+
+cost pgbouncer 0 1
+need_pgbouncer() {
+  local program="$CACHE/tools/pgbouncer/pgbouncer"
+  "$program" --version >/dev/null 2>&1 || build_pgbouncer "$program"
+  # A copy, because the test runs it as a user who cannot enter root's home folder.
+  export PGBOUNCER="$WORK/bin/pgbouncer"
+  install -D "$program" "$PGBOUNCER"
+}
+
+cost systemd 0 0
+need_systemd() { command -v systemd-analyze >/dev/null || apt_install --no-install-recommends systemd; }
 
 cost shell-tools 0 0
 need_shell_tools() { { command -v curl && command -v jq && command -v pgrep; } >/dev/null || apt_install curl jq procps; }

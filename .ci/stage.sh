@@ -11,7 +11,7 @@ source "$CI_DIR/needs.sh"
 # These paths are fixed because cargo and Go rebuild a package when its path changes.
 export CARGO_HOME="$CACHE/cargo-home" CARGO_TARGET_DIR="$CACHE/target" CARGO_INCREMENTAL=0 CARGO_TERM_COLOR=never
 export GOCACHE="$CACHE/go-build" GOMODCACHE="$CACHE/go-mod" GOFLAGS=-modcacherw
-export PYTHONUNBUFFERED=1
+export PYTHONUNBUFFERED=1 MERIDIAN_NO_SKIPS=1
 unset MERIDIAN_BLESS
 # Both CLIs would otherwise connect with the variables and profiles of the user.
 unset TEMPORAL_ADDRESS TEMPORAL_API_KEY TEMPORAL_NAMESPACE TEMPORAL_PROFILE "${!TEMPORAL_TLS@}" "${!TEMPORAL_GRPC_META_@}"

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 stage core 6 'cargo test --workspace, without compiler or clippy warnings'
-needs postgres pgbouncer debug
+needs postgres pgbouncer systemd debug
 
 run() {
   [ -d "$MERIDIAN_FIXTURES/histories" ] || fail "no fixtures in $MERIDIAN_FIXTURES; set MERIDIAN_FIXTURES to their folder"

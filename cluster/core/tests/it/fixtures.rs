@@ -1,10 +1,6 @@
 //! Histories that official SDK projects recorded against Temporal Server go through the applier.
 
-use std::{
-    env, fs,
-    io::{self, Write},
-    path::PathBuf,
-};
+use std::{env, fs, path::PathBuf};
 
 use cluster_core::{EventBatch, Limits, MutableState, version::BranchToken};
 use prost::Message;
@@ -28,10 +24,7 @@ const LEFT_OUT: &[(&str, &str)] = &[
 #[test]
 fn recorded_histories_apply_cleanly() {
     let Some(fixtures) = env::var_os("MERIDIAN_FIXTURES") else {
-        // The test harness hides `eprintln!` of a passing test, but not a direct write.
-        let notice = "SKIPPED recorded_histories_apply_cleanly: MERIDIAN_FIXTURES is not set\n";
-        io::stderr().write_all(notice.as_bytes()).expect("stderr");
-        return;
+        return xtask_features::skip("the folder of recorded histories in MERIDIAN_FIXTURES");
     };
     let folder = PathBuf::from(fixtures).join("histories");
     let entries = fs::read_dir(&folder).unwrap_or_else(|e| panic!("{}: {e}", folder.display()));

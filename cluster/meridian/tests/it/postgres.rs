@@ -20,10 +20,10 @@ pub(crate) struct Postgres {
 }
 
 impl Postgres {
-    /// Starts one; `None`, said aloud, where PostgreSQL is not installed.
+    /// Starts one; reports a skip and returns `None` if PostgreSQL is not installed.
     pub(crate) fn start() -> Option<Self> {
         let Some(bin) = binaries() else {
-            eprintln!("skipped: needs PostgreSQL (apt-get install postgresql)");
+            xtask_features::skip("PostgreSQL (apt-get install postgresql)");
             return None;
         };
         let folder = tempfile::tempdir().expect("folder");

@@ -244,7 +244,7 @@ async fn the_unit_for_systemd_is_one() {
         .arg(&path)
         .output();
     let Ok(verified) = verified.await else {
-        eprintln!("skipped: no systemd-analyze");
+        xtask_features::skip("systemd-analyze");
         return;
     };
     let told = String::from_utf8_lossy(&verified.stderr).into_owned();

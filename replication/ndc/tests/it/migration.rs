@@ -1,10 +1,6 @@
 //! A recorded run that moved to another cluster and back, given batch by batch in both orders.
 
-use std::{
-    env, fs,
-    io::{self, Write},
-    path::Path,
-};
+use std::{env, fs, path::Path};
 
 use cluster_core::{VersionHistories, VersionItem};
 use replication_ndc::{Absent, BatchDecision, Incoming, branch};
@@ -43,10 +39,7 @@ fn batches(text: &str) -> Vec<(i64, i64, i64)> {
 #[test]
 fn a_run_that_came_back_is_one_line() {
     let Some(fixtures) = env::var_os("MERIDIAN_FIXTURES") else {
-        // The test harness hides `eprintln!` of a passing test, but not a direct write.
-        let notice = "SKIPPED a_run_that_came_back_is_one_line: MERIDIAN_FIXTURES is not set\n";
-        io::stderr().write_all(notice.as_bytes()).expect("stderr");
-        return;
+        return xtask_features::skip("the folder of recorded histories in MERIDIAN_FIXTURES");
     };
     let path = Path::new(&fixtures).join("ndc-migration-back-and-forth.json");
     let text = fs::read_to_string(&path).unwrap_or_else(|e| panic!("{}: {e}", path.display()));

@@ -77,7 +77,7 @@ async fn postgres_behind_a_pooler() {
     let program = std::env::var_os("PGBOUNCER").unwrap_or("/usr/sbin/pgbouncer".into());
     let program = PathBuf::from(program);
     if !program.exists() {
-        eprintln!("skipped: no PgBouncer at {}", program.display());
+        xtask_features::skip(&format!("PgBouncer at {}", program.display()));
         return;
     }
     let careless = [
@@ -100,7 +100,7 @@ async fn postgres_behind_a_pooler() {
         );
         refused.push_str("\nmax_prepared_statements = 0");
     } else {
-        eprintln!("skipped: transaction mode needs PgBouncer 1.21 or later");
+        xtask_features::skip("PgBouncer 1.21 or later for transaction mode; session mode runs");
     }
     for (number, settings) in served.into_iter().enumerate() {
         let pooler = Pooler::start(&program, &server, settings).await;

@@ -44,7 +44,7 @@ pub(crate) fn command(program: &Path) -> Command {
 }
 
 impl Server {
-    /// Starts one; `None` where PostgreSQL is not installed.
+    /// Starts one; reports a skip and returns `None` if PostgreSQL is not installed.
     pub(crate) async fn start() -> Option<Self> {
         Self::start_with(|_| Vec::new()).await
     }
@@ -52,7 +52,7 @@ impl Server {
     /// The same, with settings, made when its data folder is there.
     pub(crate) async fn start_with(settings: impl FnOnce(&Path) -> Vec<String>) -> Option<Self> {
         let Some(bin) = binaries() else {
-            eprintln!("skipped: no PostgreSQL server in /usr/lib/postgresql");
+            xtask_features::skip("PostgreSQL (apt-get install postgresql)");
             return None;
         };
         let folder = tempfile::tempdir().expect("folder");
