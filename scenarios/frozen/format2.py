@@ -196,12 +196,15 @@ def call_nexus(caller: Workflow, **options: object) -> Json:
 
 def start_handler(caller: Workflow, **options: object) -> Workflow:
     """Makes the workflow start an asynchronous operation, and returns the workflow behind it."""
-    task = call_nexus(caller, **options)
+    handler = Workflow(caller.sample, f"{caller.name}-handler")
+    return accept_with_workflow(handler, call_nexus(caller, **options))
+
+
+def accept_with_workflow(handler: Workflow, task: Json) -> Workflow:
+    """Responds to a Nexus task with an asynchronous operation, which `handler` completes."""
     request = task["request"]["startOperation"]
     callback = {"nexus": {"url": request["callback"], "header": request["callbackHeader"]}}
-    handler = Workflow(caller.sample, f"{caller.name}-handler").start(
-        completionCallbacks=[callback]
-    )
+    handler.start(completionCallbacks=[callback])
     accepted = {"response": {"startOperation": {"asyncSuccess": {"operationToken": "op"}}}}
     handler.cluster.call(
         "RespondNexusTaskCompleted", {**ORDERS, "taskToken": task["taskToken"], **accepted}

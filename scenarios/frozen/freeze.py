@@ -18,6 +18,7 @@ from pathlib import Path
 import format1
 import format2
 import format3
+import format4
 import multi_cluster
 from sample import DUE_SECONDS, Sample
 from server import Cluster
@@ -39,6 +40,10 @@ REPLICATED: list[tuple[int, Part]] = [
     (1, multi_cluster.conflicts),
     (1, multi_cluster.dead_letters),
     (1, multi_cluster.standby_run),
+    (4, format4.parked_tasks),
+    (4, format4.ledger_and_operations),
+    (4, format4.idempotency_key),
+    (4, format4.plans),
     (3, format3.deleted_namespace),
     (3, format3.verification),
     (2, format2.namespace_settings),
@@ -52,10 +57,14 @@ REPLICATED: list[tuple[int, Part]] = [
     (2, format2.time_skipping),
     (2, format2.standalone_activities),
     (2, format2.visibility_dead_letter),
+    (4, format4.deployments),
+    (4, format4.archival_backlog),
+    (4, format4.held_tasks),
 ]
 
 # These parts run while east is down, and must end before their first timer is due.
 UNSENT: list[tuple[int, Part]] = [
+    (4, format4.standalone_operations),
     (2, format2.nexus),
     (2, format2.undelivered_callback),
     (1, format1.due_runs),
@@ -112,7 +121,10 @@ def write_state(sample: Sample) -> None:
     sample.west.start()
     sample.east.start()
     run_parts(sample, REPLICATED)
-    sample.east.kill()
+    if sample.format >= 4:
+        sample.east.stop()
+    else:
+        sample.east.kill()
     deadline = time.monotonic() + DUE_SECONDS
     run_parts(sample, UNSENT)
     for namespace in ("orders", "remote", "local", "clash"):
@@ -130,6 +142,8 @@ def manifest(sample: Sample) -> str:
     """Returns steps.json, with one step on each line."""
     addresses = {cluster.name: cluster.address for cluster in (sample.west, sample.east)}
     fields = [f'"format": {sample.format}', f'"addresses": {json.dumps(addresses)}']
+    if sample.format >= 4:
+        fields.append(f'"archive": "{sample.archive}"')
     for phase, steps in (
         ("stored", sample.stored),
         ("work", sample.work),
@@ -154,17 +168,20 @@ def freeze(binary: Path, format_level: int, kind: str, port: int) -> dict[str, s
     with ExitStack() as cleanup:
         folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory()))
         settings = SETTINGS | (format2.SETTINGS if format_level >= 2 else {})
+        settings |= format4.SETTINGS if format_level >= 4 else {}
+        sections = format4.SECTIONS if format_level >= 4 else {}
+        archive = cleanup.enter_context(tempfile.TemporaryDirectory(prefix="archive-", dir="/tmp"))
         (folder / "settings.yaml").write_text(
             json.dumps({k: [{"value": v}] for k, v in settings.items()})
         )
         store: Store = Sqlite(folder)
         if kind == "postgres":
             store = cleanup.enter_context(postgres_server(folder, port + 20))
-        west = Cluster("west", binary, folder, port, store)
-        east = Cluster("east", binary, folder, port + 10, store)
+        west = Cluster("west", binary, folder, port, store, sections)
+        east = Cluster("east", binary, folder, port + 10, store, sections)
         cleanup.callback(west.kill)
         cleanup.callback(east.kill)
-        sample = Sample(format_level, west, east, store)
+        sample = Sample(format_level, west, east, store, archive)
         try:
             write_state(sample)
         except Exception:

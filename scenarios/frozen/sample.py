@@ -56,6 +56,8 @@ class Sample:
     west: Cluster
     east: Cluster
     store: Store
+    # The folder in archival URIs. The test replaces it with another of the same length.
+    archive: str
     # Reads that show the stored state, before the test changes anything.
     stored: list[Json] = field(default_factory=list)
     # Calls that complete the pending work.

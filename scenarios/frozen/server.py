@@ -47,7 +47,16 @@ def wait_until(what: str, condition: Callable[[], object]) -> None:
 class Cluster:
     """A cluster of one process, which uses nine ports from `port`."""
 
-    def __init__(self, name: str, binary: Path, folder: Path, port: int, store: Store) -> None:
+    def __init__(
+        self,
+        name: str,
+        binary: Path,
+        folder: Path,
+        port: int,
+        store: Store,
+        sections: Json | None = None,
+    ) -> None:
+        """`sections` are added to the configuration."""
         self.name = name
         self.binary = binary
         self.address = f"127.0.0.1:{port}"
@@ -82,7 +91,7 @@ class Cluster:
             "dcRedirectionPolicy": {"policy": "noop"},
             "dynamicConfigClient": {"filepath": str(folder / "settings.yaml")},
         }
-        self.config.write_text(json.dumps(document))
+        self.config.write_text(json.dumps(document | (sections or {})))
         setup = [str(binary), "schema", "setup", "--config", str(self.config)]
         subprocess.run(setup, check=True, env=ENVIRONMENT, stdout=subprocess.DEVNULL)
 
@@ -92,6 +101,14 @@ class Cluster:
             command = [str(self.binary), "server", "--config", str(self.config)]
             self.process = subprocess.Popen(command, stdout=log, stderr=log, env=ENVIRONMENT)
         wait_until(f"cluster {self.name}", self._connect)
+
+    def stop(self) -> None:
+        """Stops the process gracefully."""
+        assert self.process
+        self.process.terminate()
+        if code := self.process.wait(60):
+            raise ChildProcessError(f"cluster {self.name} exited with {code}")
+        self.process = None
 
     def kill(self) -> None:
         """Kills the process, if it runs."""

@@ -62,4 +62,9 @@ def _build(commit: str, binary: Path, profile: str, profiles: str | None = None)
 
 
 # Oldest first. docs/guides/upgrade.md has the same list.
-RELEASES = [Release("0.1.0", "8fed11c", 1), Release("0.2.0", "6aaaa8d5", 2), Release("0.3.0", "179f1b4e", 3)]
+RELEASES = [
+    Release("0.1.0", "8fed11c", 1),
+    Release("0.2.0", "6aaaa8d5", 2),
+    Release("0.3.0", "179f1b4e", 3),
+    Release("0.4.0", "f05d2465", 4),
+]

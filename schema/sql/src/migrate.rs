@@ -270,6 +270,14 @@ mod tests {
         }
     }
 
+    /// Checked here, because the default build omits the Cassandra store and its tests.
+    const CASSANDRA: &[Migration] = &[Migration {
+        version: 1,
+        name: "0001_store",
+        sql: include_str!("../../migrations/cassandra/0001_store.cql"),
+        min_format_level: FormatLevel::V4,
+    }];
+
     #[test]
     fn released_steps_are_unchanged() {
         let released = include_str!("../../migrations/released.txt");
@@ -277,6 +285,8 @@ mod tests {
             ("sqlite", SQLITE),
             ("sqlite-visibility", SQLITE_VISIBILITY),
             ("postgres", POSTGRES),
+            ("mysql", MYSQL),
+            ("cassandra", CASSANDRA),
         ];
         for (dialect, steps) in dialects {
             let of_dialect = |line: &'static str| line.split_once(&format!(" {dialect} "));

@@ -108,6 +108,7 @@ formats! {
     format_1: "format-1",
     format_2: "format-2",
     format_3: "format-3",
+    format_4: "format-4",
 }
 
 #[test]

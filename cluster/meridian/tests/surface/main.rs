@@ -7,6 +7,7 @@ mod cli;
 mod config;
 mod dead_letters;
 mod drills;
+mod headers;
 mod json;
 mod metrics;
 mod page;
@@ -36,6 +37,7 @@ static TODAY: LazyLock<Surface> = LazyLock::new(|| {
     drills::add_keys(&source, &mut surface);
     metrics::add_metrics(&METRICS, &OBSERVED, &mut surface);
     api::add_routes(&OBSERVED, &mut surface);
+    headers::add_headers(&OBSERVED, &mut surface);
     api::add_served_rpcs(&mut surface);
     api::add_own_services(proto_failover::DESCRIPTORS, &mut surface);
     surface
@@ -48,7 +50,7 @@ fn folder() -> &'static Path {
 #[test]
 fn every_released_entry_is_still_offered() {
     let mut releases = snapshot::releases(&folder().join("released"));
-    assert!(releases.len() >= 3, "released snapshots are missing");
+    assert!(releases.len() >= 4, "released snapshots are missing");
     let mut today = TODAY.clone();
     for (_, released) in &mut releases {
         released.correct(include_str!("corrections.txt"));

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use crate::{
-    dead_letters,
+    dead_letters, headers,
     process::{Output, Program, Server, free_port, http_get, repository},
 };
 
@@ -22,6 +22,7 @@ pub struct Observed {
     pub scrapes: [String; 2],
     /// Paths beside the HTTP API that responded to a GET.
     pub paths: Vec<&'static str>,
+    pub headers: headers::Effects,
 }
 
 impl Observed {
@@ -55,9 +56,11 @@ pub fn observe(program: &Program) -> Observed {
     offline_commands(program, folder.path(), &mut seen);
     connect(&west, &east, &mut seen);
     healthy_pair(&west, &east, &mut seen);
+    seen.headers.observe_healthy_pair(&west, &east);
     change_active_cluster(&west, &east, &mut seen);
     drop(west);
     active_cluster_down(&east, &mut seen);
+    seen.headers.observe_without_west(&east);
     seen
 }
 
@@ -87,6 +90,7 @@ fn connect(west: &Server, east: &Server, seen: &mut Observed) {
     let flags = "-n orders --clusters west,east";
     seen.succeed(west, "namespace register", flags);
     east.wait_for("namespace describe -n orders", |_| true);
+    headers::start_counting_writes(west);
     let flags = format!("-n orders --workflows {WORKFLOWS} --in-flight 1 --warmup 0s");
     seen.succeed(west, "bench", &flags);
     wait_until_caught_up(west, "east");

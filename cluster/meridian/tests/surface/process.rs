@@ -11,7 +11,7 @@ use std::{
 };
 
 /// How long a server may take to reach a state on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(120);
+pub const PATIENCE: Duration = Duration::from_secs(120);
 
 /// The root of the source tree.
 pub fn repository() -> PathBuf {

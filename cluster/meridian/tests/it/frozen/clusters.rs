@@ -28,6 +28,7 @@ callback.retryPolicy.maxInterval: [{ value: 1s }]
 component.nexusoperations.retryPolicy.maxInterval: [{ value: 1s }]
 component.nexusoperations.request.timeout: [{ value: 10m }]
 frontend.workflowRulesAPIsEnabled: [{ value: true }]
+nexusoperation.enableStandalone: [{ value: true }]
 ";
 
 /// The clusters of one sample.
@@ -35,6 +36,13 @@ pub(super) struct Clusters {
     members: Vec<Cluster>,
     processes: Mutex<Vec<Process>>,
     _folder: tempfile::TempDir,
+    _archive: Option<Archive>,
+}
+
+/// An empty folder that replaces the one in a sample's archival URIs.
+struct Archive {
+    stored_path: String,
+    folder: tempfile::TempDir,
 }
 
 struct Cluster {
@@ -51,18 +59,23 @@ impl Clusters {
         let settings = folder.path().join("settings.yaml");
         std::fs::write(&settings, SETTINGS).expect("write the settings");
         let ports = CLUSTERS.map(|(name, _)| (name, port()));
+        let archive = sample.manifest["archive"].as_str().map(Archive::create);
         let mut members = Vec::new();
         for ((name, version), (_, port)) in CLUSTERS.into_iter().zip(ports) {
             let files = sample.files(name).into_iter();
             let files: Vec<_> = files
-                .map(|(file, text)| (file, with_ports(sample, &ports, &text)))
+                .map(|(file, text)| (file, relocate(sample, &ports, archive.as_ref(), &text)))
                 .collect();
             let store = match postgres {
                 Some(postgres) => load_postgres(postgres, name, &files[0].1).await,
                 None => load_sqlite(folder.path(), name, files).await,
             };
             let config = folder.path().join(format!("{name}.yaml"));
-            let document = configuration(name, version, port, &store, &settings);
+            let mut document = configuration(name, version, port, &store, &settings);
+            if archive.is_some() {
+                let files = json!({ "state": "enabled", "enableRead": true, "provider": { "filestore": {} } });
+                document["archival"] = json!({ "history": files, "visibility": files });
+            }
             std::fs::write(&config, document.to_string()).expect("write the configuration");
             let config = config.to_string_lossy().into_owned();
             if postgres.is_some() {
@@ -80,6 +93,7 @@ impl Clusters {
             members,
             processes: Mutex::default(),
             _folder: folder,
+            _archive: archive,
         }
     }
 
@@ -125,27 +139,52 @@ impl Clusters {
     }
 }
 
-/// Replaces the stored frontend addresses, so that the clusters connect to each other and to nothing
-/// else. All ports have five digits, which keeps the lengths inside the encoded records valid.
-fn with_ports(sample: &Sample, ports: &[(&str, u16)], dump: &str) -> String {
-    let hex = |text: &str| -> String { text.bytes().map(|byte| format!("{byte:02x}")).collect() };
-    let mut patched = String::new();
-    for line in dump.split_inclusive('\n') {
-        let mut line = line.to_owned();
-        if line.starts_with("INSERT INTO \"cluster\"")
-            || line.starts_with("INSERT INTO public.cluster")
-        {
-            for (name, port) in ports {
-                let old = sample.manifest["addresses"][name].as_str();
-                let old = hex(old.expect("the address of a cluster"));
-                let new = hex(&format!("127.0.0.1:{port}"));
-                assert_eq!(old.len(), new.len());
-                line = line.replace(&old, &new).replace(&old.to_uppercase(), &new);
-            }
+impl Archive {
+    fn create(stored_path: &str) -> Self {
+        let mut builder = tempfile::Builder::new();
+        let folder = builder.prefix("archive-").rand_bytes(8).tempdir_in("/tmp");
+        Self {
+            stored_path: stored_path.to_owned(),
+            folder: folder.expect("create the archive"),
         }
-        patched += &line;
     }
-    patched
+}
+
+/// Replaces the stored frontend addresses and archive, so that the clusters use each other and the
+/// test's folder and nothing else.
+fn relocate(
+    sample: &Sample,
+    ports: &[(&str, u16)],
+    archive: Option<&Archive>,
+    dump: &str,
+) -> String {
+    let mut dump = dump.to_owned();
+    for (name, port) in ports {
+        let old = sample.manifest["addresses"][name].as_str();
+        let old = old.expect("the address of a cluster");
+        dump = replace_in_rows(&dump, "cluster", old, &format!("127.0.0.1:{port}"));
+    }
+    if let Some(archive) = archive {
+        let new = archive.folder.path().to_string_lossy();
+        dump = replace_in_rows(&dump, "namespace", &archive.stored_path, &new);
+    }
+    dump
+}
+
+/// Replaces a text in the encoded records of a table. Equal lengths keep the records valid.
+fn replace_in_rows(dump: &str, table: &str, old: &str, new: &str) -> String {
+    assert_eq!(old.len(), new.len(), "{old} cannot become {new}");
+    let hex = |text: &str| -> String { text.bytes().map(|byte| format!("{byte:02x}")).collect() };
+    let (old, new) = (hex(old), hex(new));
+    let inserts = [
+        format!("INSERT INTO \"{table}\""),
+        format!("INSERT INTO public.{table} "),
+    ];
+    let replace = |line: &str| match inserts.iter().any(|insert| line.starts_with(insert)) {
+        true => line.replace(&old, &new).replace(&old.to_uppercase(), &new),
+        false => line.to_owned(),
+    };
+    dump.split_inclusive('\n').map(replace).collect()
 }
 
 /// Creates a database from each `.sql` file, copies the other files, and returns the datastore.
