@@ -15,6 +15,8 @@ from temporalio.client import Client, WorkflowUpdateRPCTimeoutOrCancelledError
 from temporalio.common import WorkflowIDConflictPolicy
 from temporalio.service import RPCError, RPCStatusCode
 
+from scenarios.upgrade.servers import until
+
 RPC_TIMEOUT = timedelta(seconds=15)
 BACKOFF_SECONDS = 0.1
 # A standby responds from its own database instead of forwarding the call.
@@ -84,15 +86,20 @@ class RecordingClient:
                 await asyncio.sleep(BACKOFF_SECONDS)
 
 
-async def read_history(client: Client, workflow_id: str, run_id: str | None = None) -> History:
+async def read_history(client: Client, workflow_id: str) -> History:
     """Returns the addressed cluster's copy, which is empty if the workflow is missing."""
-    handle = client.get_workflow_handle(workflow_id, run_id=run_id)
-    try:
-        return (await handle.fetch_history(rpc_metadata=NO_FORWARDING, rpc_timeout=RPC_TIMEOUT)).events
-    except RPCError as error:
-        if error.status == RPCStatusCode.NOT_FOUND:
-            return []
-        raise
+    handle = client.get_workflow_handle(workflow_id)
+    history: list[HistoryEvent] = []
+
+    async def is_read() -> bool:
+        try:
+            history.extend((await handle.fetch_history(rpc_metadata=NO_FORWARDING, rpc_timeout=RPC_TIMEOUT)).events)
+        except RPCError as error:
+            return error.status == RPCStatusCode.NOT_FOUND
+        return True
+
+    await until(f"the history of {workflow_id} is readable", is_read)
+    return history
 
 
 async def follow_history(client: Client, workflow_id: str, is_done: Callable[[History], bool]) -> History:

@@ -174,10 +174,15 @@ class Deployment:
         for cluster in self.clusters:
             cluster.link.delay = 3600
 
-    def reset_links(self) -> None:
-        """Drops the data in flight with its connections, and lets new connections through."""
+    def cut_links(self) -> None:
+        """Drops the data in flight with its connections, and refuses new connections."""
         for cluster in self.clusters:
             cluster.link.cut()
+
+    def reset_links(self) -> None:
+        """Drops the data in flight with its connections, and lets new connections through."""
+        self.cut_links()
+        for cluster in self.clusters:
             cluster.link.delay = 0
             cluster.link.heal()
 

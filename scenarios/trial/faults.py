@@ -78,7 +78,8 @@ class Restore(Fault):
     """The active cluster's database is restored from a backup, and the peer takes over."""
 
     async def prepare(self) -> None:
-        await self._run_postgres("pg_dump", "--format=custom", "--compress=0", f"--file={self.deployment.folder}/backup")
+        # Members in a backup count as running for a minute, and `schema restored` would refuse.
+        await self._run_postgres("pg_dump", "--format=custom", "--exclude-table-data=member", f"--file={self.deployment.folder}/backup")
 
     async def inject(self) -> None:
         await self._restore()
@@ -89,6 +90,8 @@ class Restore(Fault):
         await self.peer.retry_cli(f"replication repair -n {NAMESPACE} --to {self.failed.name}")
 
     async def _restore(self) -> None:
+        # A frontend would wait for its stalled connections until the shutdown deadline.
+        self.deployment.cut_links()
         await self.failed.stop()
         await asyncio.to_thread(self.deployment.postgres.drop, self.failed.name)
         await asyncio.to_thread(self.deployment.postgres.create, self.failed.name)

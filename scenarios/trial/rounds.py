@@ -79,10 +79,11 @@ class Round:
     async def run(self) -> Outcome:
         self._progress("starting the accounts")
         await self._run_phase("replicated")
+        self._progress("waiting for the standby")
         await self._wait_until_replicated()
         version = (await self.deployment.active.cli(f"namespace describe -n {NAMESPACE}"))["failover_version"]
-        traffic = (self._guard(f"{self.name}-random{n}", send_random_traffic(self.client, f"{self.name}-random{n}")) for n in range(RANDOM_CLIENTS))
-        async with in_background(*traffic):
+        prefixes = [f"{self.name}-random{n}" for n in range(RANDOM_CLIENTS)]
+        async with in_background(*(self._guard(prefix, send_random_traffic(self.client, prefix)) for prefix in prefixes)):
             await asyncio.gather(self.fault.prepare(), asyncio.sleep(1))
             self._progress("stalling replication")
             self.deployment.stall_links()
@@ -101,6 +102,7 @@ class Round:
             await self._run_phase("recovered")
             self._progress("rejoining")
             await self.fault.rejoin()
+        self._progress("waiting for the clusters to converge")
         await self.deployment.active.retry_cli("replication status")
         self._progress("closing the accounts")
         histories = await self._close_accounts()
@@ -173,13 +175,15 @@ class Round:
                 completions.append(time.monotonic())
 
         # The probes overlap, because the fault can delay one probe by a whole timeout.
-        deadline = time.monotonic() + 2 * self.hang_seconds
+        began = time.monotonic()
         async with in_background() as probes:
             while not completions:
-                if time.monotonic() > deadline:
+                elapsed = time.monotonic() - began
+                if elapsed > 2 * self.hang_seconds:
                     raise TimeoutError(f"no workflow completed within {2 * self.hang_seconds:g} s of the failover command")
                 probes.append(asyncio.create_task(probe(f"{self.name}-probe{len(probes)}")))
-                await asyncio.sleep(PROBE_INTERVAL_SECONDS)
+                # The interval grows, so that the probes do not overload a slow cluster.
+                await asyncio.sleep(max(PROBE_INTERVAL_SECONDS, elapsed / 10))
         return completions[0]
 
     async def _read_histories(self, workflow_ids: list[str]) -> dict[str, History]:

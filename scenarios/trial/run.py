@@ -23,6 +23,7 @@ from checker import Violation
 from deployment import PORT_COUNT, ROOT, deploy
 from faults import FAULTS
 from rounds import Outcome, Round
+from temporalio.runtime import Runtime, TelemetryConfig
 from workers import BUILDERS, PROGRAMS
 from workload import CACHE_SIZES
 
@@ -119,7 +120,7 @@ def print_trial(trial: Trial) -> None:
     for outcome in trial.rounds:
         print(
             f"{outcome.fault}: {'FAILED' if outcome.violations else 'passed'}; {outcome.workflows} workflows,"
-            f" {outcome.runs_with_lost_events} lost events; recovered {outcome.recovery_from_fault_seconds:.1f} s after the fault"
+            f" {outcome.runs_with_lost_events} with lost events; recovered {outcome.recovery_from_fault_seconds:.1f} s after the fault"
             f" and {outcome.recovery_from_command_seconds:.1f} s after the failover command (target: {RECOVERY_TARGET_SECONDS} s)"
         )
         for violation in outcome.violations:
@@ -134,6 +135,8 @@ def main() -> int:
     arguments = parse_arguments()
     binary = Path(os.environ.get("MERIDIAN_BIN", ROOT / "target/debug/meridian")).resolve()
     require_environment(arguments, binary)
+    # The SDK would log each retry during a fault. The clients' record has the errors.
+    Runtime.set_default(Runtime(telemetry=TelemetryConfig(logging=None)))
     trials: list[Trial] = []
     with tempfile.TemporaryDirectory(prefix="meridian-trial-worker-") as build:
         worker = BUILDERS[arguments.sdk](Path(build))

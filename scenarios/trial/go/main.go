@@ -1,0 +1,134 @@
+// The trial's worker on the Go SDK. docs/internals/application-trial.md specifies the workflow.
+//
+// Arguments: address, certificate folder, gate folder, task queue, workflow cache size.
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"log"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"go.temporal.io/sdk/activity"
+	"go.temporal.io/sdk/client"
+	"go.temporal.io/sdk/worker"
+	"go.temporal.io/sdk/workflow"
+)
+
+type State struct {
+	Signals []string `json:"signals"`
+	Updates []string `json:"updates"`
+	Results []string `json:"results"`
+}
+
+// Account runs its input and then its signals as operations, until one is "close".
+func Account(ctx workflow.Context, operations []string) (State, error) {
+	state := State{[]string{}, []string{}, []string{}}
+	pending := slices.Clone(operations)
+	if err := workflow.SetQueryHandler(ctx, "state", func() (State, error) { return state, nil }); err != nil {
+		return state, err
+	}
+	err := workflow.SetUpdateHandler(ctx, "record", func(_ workflow.Context, key string) (State, error) {
+		state.Updates = append(state.Updates, key)
+		return state, nil
+	})
+	if err != nil {
+		return state, err
+	}
+	workflow.Go(ctx, func(ctx workflow.Context) {
+		var operation string
+		for workflow.GetSignalChannel(ctx, "submit").Receive(ctx, &operation) {
+			state.Signals = append(state.Signals, operation)
+			pending = append(pending, operation)
+		}
+	})
+	for {
+		if err := workflow.Await(ctx, func() bool { return len(pending) > 0 }); err != nil {
+			return state, err
+		}
+		kind, key, _ := strings.Cut(pending[0], ":")
+		pending = pending[1:]
+		if kind == "close" {
+			return state, nil
+		}
+		if kind != "note" {
+			result, err := execute(ctx, kind, key)
+			if err != nil {
+				return state, err
+			}
+			state.Results = append(state.Results, result)
+		}
+	}
+}
+
+func execute(ctx workflow.Context, kind, key string) (result string, err error) {
+	timeout := 3 * time.Second
+	if key == "held" {
+		timeout = 300 * time.Second
+	}
+	switch kind {
+	case "child":
+		id := workflow.GetInfo(ctx).WorkflowExecution.ID + "." + key
+		ctx = workflow.WithChildOptions(ctx, workflow.ChildWorkflowOptions{WorkflowID: id})
+		var child State
+		if workflow.ExecuteChildWorkflow(ctx, Account, []string{"charge:" + key, "close:"}).Get(ctx, &child) != nil {
+			return "child failed", nil
+		}
+		return child.Results[0], nil
+	case "local":
+		ctx = workflow.WithLocalActivityOptions(ctx, workflow.LocalActivityOptions{StartToCloseTimeout: timeout})
+		err = workflow.ExecuteLocalActivity(ctx, kind, key).Get(ctx, &result)
+	default:
+		ctx = workflow.WithActivityOptions(ctx, workflow.ActivityOptions{StartToCloseTimeout: timeout})
+		err = workflow.ExecuteActivity(ctx, kind, key).Get(ctx, &result)
+	}
+	return result, err
+}
+
+func newActivity(gates, kind string) func(context.Context, string) (string, error) {
+	return func(ctx context.Context, key string) (string, error) {
+		name := fmt.Sprintf("%s:%s:%s", kind, activity.GetInfo(ctx).WorkflowExecution.ID, key)
+		if key == "held" {
+			gate := filepath.Join(gates, name)
+			if err := os.WriteFile(gate+".started", nil, 0o600); err != nil {
+				return "", err
+			}
+			for _, err := os.Stat(gate + ".released"); err != nil; _, err = os.Stat(gate + ".released") {
+				time.Sleep(50 * time.Millisecond)
+			}
+		}
+		return name + ":" + rand.Text(), nil
+	}
+}
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		log.Fatal(err)
+	}
+	return value
+}
+
+func main() {
+	address, certificates, gates, taskQueue, cacheSize := os.Args[1], os.Args[2], os.Args[3], os.Args[4], os.Args[5]
+	authorities := x509.NewCertPool()
+	authorities.AppendCertsFromPEM(must(os.ReadFile(certificates + "/ca.pem")))
+	identity := must(tls.LoadX509KeyPair(certificates+"/operator.pem", certificates+"/operator.key"))
+	connection := client.ConnectionOptions{TLS: &tls.Config{RootCAs: authorities, Certificates: []tls.Certificate{identity}}}
+	temporal := must(client.Dial(client.Options{HostPort: address, Namespace: "orders", ConnectionOptions: connection}))
+
+	worker.SetStickyWorkflowCacheSize(must(strconv.Atoi(cacheSize)))
+	accounts := worker.New(temporal, taskQueue, worker.Options{})
+	accounts.RegisterWorkflow(Account)
+	for _, kind := range []string{"charge", "refund", "local"} {
+		accounts.RegisterActivityWithOptions(newActivity(gates, kind), activity.RegisterOptions{Name: kind})
+	}
+	log.Fatal(accounts.Run(nil))
+}
