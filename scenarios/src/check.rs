@@ -14,6 +14,7 @@ mod loss_window;
 mod open;
 mod operations;
 mod queries;
+mod results;
 mod schedules;
 mod settings;
 mod shape;
@@ -194,6 +195,7 @@ pub fn judge(case: &Case) -> Vec<Judgement> {
     judgements.extend(heartbeats::judge(case));
     judgements.extend(operations::judge(case));
     judgements.extend(queries::judge(case));
+    judgements.extend(results::judge(case));
     judgements.extend(schedules::judge(case));
     judgements.extend(families::judge(case));
     judgements.extend(terminations::judge(case));

@@ -172,6 +172,8 @@ pub struct Workload {
     pub order_activities: u32,
     /// Durations of each order's timers.
     pub order_timers: Vec<Span>,
+    /// Duration of one more activity that each order runs after its timers. Unset means none.
+    pub order_last_activity: Option<Span>,
     /// Number of carts: long-lived workflows that every client keeps signalling.
     pub carts: u32,
     /// Signals per second across all carts and clients.
@@ -221,6 +223,7 @@ impl Default for Workload {
             orders_per_second: 20.0,
             order_activities: 1,
             order_timers: vec![Span::millis(500)],
+            order_last_activity: None,
             carts: 4,
             cart_signals_per_second: 10.0,
             updates_per_second: 0.0,

@@ -2,6 +2,7 @@
 //! is a list of steps, each finished by what the history holds, so a worker needs nothing but history
 //! (or the counters it kept of it) to decide, on any cluster and after any failover.
 
+mod activity;
 mod local;
 mod others;
 mod updates;
@@ -11,21 +12,21 @@ use std::{collections::HashMap, time::Duration};
 use bytes::Bytes;
 use proto_messages::temporal::api::{
     command::v1::{
-        Command, CompleteWorkflowExecutionCommandAttributes, ScheduleActivityTaskCommandAttributes,
-        StartTimerCommandAttributes, UpsertWorkflowSearchAttributesCommandAttributes,
-        command::Attributes as Of,
+        Command, CompleteWorkflowExecutionCommandAttributes, StartTimerCommandAttributes,
+        UpsertWorkflowSearchAttributesCommandAttributes, command::Attributes as Of,
     },
-    common::v1::{ActivityType, Payload, Payloads, RetryPolicy, SearchAttributes},
+    common::v1::{Payload, Payloads, SearchAttributes},
     enums::v1::CommandType,
     history::v1::{HistoryEvent, history_event::Attributes as Event},
     protocol::v1::Message,
-    taskqueue::v1::TaskQueue,
 };
 use serde::{Deserialize, Serialize};
 
+pub use activity::MARK_HEADER;
+pub(crate) use activity::{duration, fails};
 pub use updates::{input as update_input, result as update_result};
 
-/// The activity type every script uses; its worker answers at once.
+/// The activity type every script uses.
 pub const ACTIVITY_TYPE: &str = "meridian.load.activity";
 
 /// The search attribute of [`Step::Upsert`], a keyword.
@@ -33,16 +34,6 @@ pub const SEARCH_ATTRIBUTE: &str = "Stage";
 
 /// The Nexus endpoint of [`Step::Operation`], which has to lead to the queue of the workers.
 pub const ENDPOINT: &str = "load";
-
-/// Between the first attempts of an activity that fails.
-const FIRST_PAUSE: Duration = Duration::from_millis(300);
-
-/// How often the attempts of an activity are to fail, by its input.
-pub(crate) fn fails(input: Option<&Payloads>) -> i32 {
-    let input = input.and_then(|input| input.payloads.first());
-    let text = input.and_then(|payload| std::str::from_utf8(&payload.data).ok());
-    text.and_then(|text| text.parse().ok()).unwrap_or(0)
-}
 
 /// One step; the next begins when this one's effect is in the history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,6 +54,8 @@ pub enum Step {
     Updates(u32),
     /// An activity whose attempts fail this often before one succeeds.
     Retried(u32),
+    /// An activity that takes this many milliseconds.
+    Lasting(u64),
     /// Starts workflows as children, all at once, and waits until all have ended.
     Children {
         /// How many.
@@ -139,6 +132,15 @@ impl Script {
     }
 }
 
+/// Extends the digest of a run's signal names, which depends on their order.
+pub fn extend_digest(digest: u32, name: &str) -> u32 {
+    const FNV_PRIME: u32 = 0x0100_0193;
+    let bytes = name.bytes().chain([0xff]);
+    bytes.fold(digest, |digest, byte| {
+        (digest ^ u32::from(byte)).wrapping_mul(FNV_PRIME)
+    })
+}
+
 /// One JSON payload.
 pub fn payloads(data: Bytes) -> Payloads {
     let encoding = ("encoding".to_owned(), Bytes::from_static(b"json/plain"));
@@ -171,6 +173,7 @@ pub struct Progress {
     timers_started: u32,
     timers_fired: u32,
     signals: u32,
+    signal_digest: u32,
     awaited_seen: Vec<String>,
     timers_due: HashMap<i64, i128>,
     updates: updates::Updates,
@@ -216,6 +219,7 @@ impl Progress {
             }
             Event::WorkflowExecutionSignaledEventAttributes(a) => {
                 self.signals += 1;
+                self.signal_digest = extend_digest(self.signal_digest, &a.signal_name);
                 if self.script.awaits(&a.signal_name) && !self.awaited_seen.contains(&a.signal_name)
                 {
                     self.awaited_seen.push(a.signal_name.clone());
@@ -224,6 +228,11 @@ impl Progress {
             _ => {}
         }
         None
+    }
+
+    /// Whether an event has started the workflow.
+    pub fn has_started(&self) -> bool {
+        !self.queue.is_empty()
     }
 
     /// How many signals the run has.
@@ -268,19 +277,17 @@ impl Progress {
         let (mut children, mut requests) = (0, 0);
         for (nth, step) in self.script.steps.iter().enumerate() {
             match step {
-                Step::Activities(_) | Step::Retried(_) => {
-                    let (count, fails) = match step {
-                        Step::Activities(count) => (*count, 0),
-                        Step::Retried(fails) => (1, *fails),
-                        _ => (0, 0),
+                Step::Activities(_) | Step::Retried(_) | Step::Lasting(_) => {
+                    activities += match step {
+                        Step::Activities(count) => *count,
+                        _ => 1,
                     };
-                    activities += count;
                     if self.activities_completed < activities {
                         let ended = self.activities_completed + self.activities_broken;
                         return Some(if self.activities_scheduled > ended {
                             Vec::new()
                         } else {
-                            vec![self.activity(fails)]
+                            vec![self.activity(step)]
                         });
                     }
                 }
@@ -351,39 +358,10 @@ impl Progress {
         None
     }
 
-    fn activity(&self, fails: u32) -> Command {
-        let id = self.activities_scheduled + 1;
-        command(
-            CommandType::ScheduleActivityTask,
-            Of::ScheduleActivityTaskCommandAttributes(ScheduleActivityTaskCommandAttributes {
-                activity_id: id.to_string(),
-                activity_type: Some(ActivityType {
-                    name: ACTIVITY_TYPE.to_owned(),
-                }),
-                task_queue: Some(TaskQueue {
-                    name: self.queue.clone(),
-                    ..Default::default()
-                }),
-                input: Some(payloads(fails.to_string().into())),
-                retry_policy: (fails > 0).then(|| RetryPolicy {
-                    initial_interval: Some(proto_messages::time::duration_to_proto(FIRST_PAUSE)),
-                    backoff_coefficient: 2.0,
-                    ..Default::default()
-                }),
-                // Short, so that an attempt lost with its worker is retried within a drill.
-                start_to_close_timeout: Some(proto_messages::time::duration_to_proto(
-                    Duration::from_secs(10),
-                )),
-                request_eager_execution: self.script.eager,
-                ..Default::default()
-            }),
-        )
-    }
-
     fn completion(&self) -> Command {
         let mut result = format!(
-            "{{\"activities\":{},\"timers\":{},\"signals\":{}}}",
-            self.activities_completed, self.timers_fired, self.signals
+            "{{\"activities\":{},\"timers\":{},\"signals\":{},\"signal_digest\":{}}}",
+            self.activities_completed, self.timers_fired, self.signals, self.signal_digest
         );
         let missing = self.script.result_bytes.saturating_sub(result.len());
         result.extend(std::iter::repeat_n(' ', missing));

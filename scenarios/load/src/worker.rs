@@ -1,14 +1,15 @@
 //! A worker without an SDK: long-polling loops for workflow and activity tasks that answer by playing
 //! [`crate::script`]. It behaves as a current SDK does on the wire (sticky queue, paging of history,
-//! `return_new_workflow_task`, eager activities) and keeps a run's counters only while the server may
-//! send it that run's tasks without full history.
+//! `return_new_workflow_task`, eager activities) and caches runs in one of the ways that SDKs do.
 
 mod activities;
+mod cache;
 mod operations;
 mod workflows;
 
 use std::{sync::Arc, time::Duration};
 
+pub use cache::Caching;
 pub(crate) use workflows::wall_nanos;
 
 use tokio::task::JoinSet;
@@ -40,6 +41,10 @@ pub struct WorkerOptions {
     /// How long the server waits for this worker before it gives a run's task to any other; absent
     /// to receive full histories always.
     pub sticky: Option<Duration>,
+    /// When it drops a cached run.
+    pub caching: Caching,
+    /// Whether it marks each activity that it schedules, so that a result shows whose it is.
+    pub marks_activities: bool,
 }
 
 impl WorkerOptions {
@@ -54,6 +59,8 @@ impl WorkerOptions {
             activity_pollers: 5,
             nexus_pollers: 0,
             sticky: Some(Duration::from_secs(5)),
+            caching: Caching::UntilFullHistory,
+            marks_activities: false,
         }
     }
 }
@@ -119,7 +126,7 @@ struct Context {
     connections: Connections,
     options: WorkerOptions,
     observer: Arc<dyn WorkerObserver>,
-    runs: workflows::Runs,
+    cache: cache::Cache,
 }
 
 impl Worker {
@@ -133,7 +140,7 @@ impl Worker {
         let context = Arc::new(Context {
             connections,
             observer,
-            runs: workflows::Runs::default(),
+            cache: cache::Cache::new(options.caching),
             options,
         });
         let mut loops = JoinSet::new();

@@ -39,6 +39,8 @@ pub enum Checker {
     NexusOperations,
     /// A query reflects the writes that were acknowledged before it.
     Queries,
+    /// Workflow and activity results follow from the surviving history.
+    Results,
     /// A schedule starts one workflow for each scheduled time.
     Schedules,
     /// Parents, children and successor runs refer to each other.

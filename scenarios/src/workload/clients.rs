@@ -15,7 +15,7 @@ use tonic::{Code, Status};
 
 use super::{Side, api, heartbeats, interventions, mix, schedules, updates};
 use crate::{
-    definition::{Drill, Kind, SharedStart},
+    definition::{Drill, Kind, SharedStart, Span},
     oracle::{Op, Oracle, repeatable},
 };
 
@@ -64,11 +64,14 @@ impl Traffic {
             .iter()
             .filter_map(|name| sides.iter().position(|s| s.cluster == *name))
             .collect();
-        let timers = load
-            .order_timers
-            .iter()
-            .map(|t| u64::try_from(t.get().as_millis()).unwrap_or(u64::MAX))
-            .collect();
+        let millis = |t: &Span| u64::try_from(t.get().as_millis()).unwrap_or(u64::MAX);
+        let timers = load.order_timers.iter().map(millis).collect();
+        let mut steps = vec![
+            Step::Activities(load.order_activities),
+            Step::Timers(timers),
+        ];
+        steps.extend(load.order_last_activity.map(|t| Step::Lasting(millis(&t))));
+        steps.push(Step::Signals(1));
         Self {
             sides,
             homes,
@@ -80,11 +83,7 @@ impl Traffic {
             shared_every: u64::from(load.shared_order_every),
             shared_starts: load.shared_starts.clone(),
             order: Script {
-                steps: vec![
-                    Step::Activities(load.order_activities),
-                    Step::Timers(timers),
-                    Step::Signals(1),
-                ],
+                steps,
                 ..Default::default()
             }
             .input(128),

@@ -4,7 +4,7 @@
 use std::{process::Stdio, sync::Arc, time::Duration};
 
 use anyhow::Context;
-use scenarios_load::worker::{Worker, WorkerEvent, WorkerObserver, WorkerOptions};
+use scenarios_load::worker::{Caching, Worker, WorkerEvent, WorkerObserver, WorkerOptions};
 use tokio::process::{Child, Command};
 
 use super::{QUEUE, Side};
@@ -57,6 +57,12 @@ impl Workers {
                     } else {
                         0
                     },
+                    // A user's cluster may run a release that leaves such a cache stale.
+                    caching: match side.is_live {
+                        true => Caching::UntilFullHistory,
+                        false => Caching::LikeCore,
+                    },
+                    marks_activities: !side.is_live,
                     ..WorkerOptions::new(&side.namespace(), QUEUE, &format!("drill-worker-{name}"))
                 };
                 workers.built_in.push(Worker::start(

@@ -1,4 +1,4 @@
-//! Activity tasks: each is answered with success at once.
+//! Activity tasks: each takes as long, and fails as often, as its input says.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use super::{Context, POLL_TIMEOUT, WorkerEvent, pause_after};
 use crate::{
     client::CALL_TIMEOUT,
     connect::timed,
-    script::{fails, payloads},
+    script::{MARK_HEADER, duration, fails, payloads},
 };
 
 /// Polls and answers until dropped.
@@ -75,10 +75,17 @@ pub(super) async fn answer(context: &Context, task: PollActivityTaskQueueRespons
         }
         return;
     }
+    if let Some(duration) = duration(task.input.as_ref()) {
+        tokio::time::sleep(duration).await;
+    }
+    let mark = task
+        .header
+        .and_then(|mut header| header.fields.remove(MARK_HEADER));
+    let result = mark.map_or(Bytes::from_static(b"\"done\""), |mark| mark.data);
     let execution = task.workflow_execution.unwrap_or_default();
     let request = RespondActivityTaskCompletedRequest {
         task_token: task.task_token,
-        result: Some(payloads(Bytes::from_static(b"\"done\""))),
+        result: Some(payloads(result)),
         identity: context.options.identity.clone(),
         namespace: context.options.namespace.clone(),
         ..Default::default()

@@ -7,8 +7,6 @@ use std::{
 };
 
 use bytes::Bytes;
-use parking_lot::Mutex;
-use proto_ids::maps::HashMap;
 use proto_messages::{
     temporal::api::{
         command::v1::{Command, command::Attributes},
@@ -21,34 +19,20 @@ use proto_messages::{
             GetWorkflowExecutionHistoryRequest, PollWorkflowTaskQueueRequest,
             PollWorkflowTaskQueueResponse, RespondQueryTaskCompletedRequest,
             RespondWorkflowTaskCompletedRequest, RespondWorkflowTaskCompletedResponse,
+            RespondWorkflowTaskFailedRequest,
         },
     },
     time::duration_to_proto,
 };
 use tokio::{task::JoinSet, time::Instant};
-use tonic::Status;
+use tonic::{Status, metadata::MetadataValue};
 
-use super::{Context, POLL_TIMEOUT, WorkerEvent, activities, pause_after};
+use super::{Caching, Context, POLL_TIMEOUT, WorkerEvent, activities, pause_after};
 use crate::{
     client::CALL_TIMEOUT,
     connect::timed,
-    script::{Progress, payloads},
+    script::{MARK_HEADER, Progress, payloads},
 };
-
-/// Counters of the runs this worker holds for the sticky queue, by run id, with the started event of
-/// the last task answered. Runs that end or fail leave it.
-#[derive(Default)]
-pub(super) struct Runs {
-    held: Mutex<HashMap<String, Held>>,
-}
-
-struct Held {
-    progress: Progress,
-    answered_started_event: i64,
-}
-
-/// More runs than this are not held; the rest get full histories when their turn comes.
-const RUNS_HELD_MAX: usize = 50_000;
 
 /// Polls and answers until dropped.
 pub(super) async fn poll_forever(context: Arc<Context>, sticky: bool) {
@@ -74,10 +58,15 @@ pub(super) async fn poll_forever(context: Arc<Context>, sticky: bool) {
             identity: context.options.identity.clone(),
             ..Default::default()
         };
+        let mut request = timed(request, POLL_TIMEOUT);
+        if context.options.caching == Caching::LikeCore {
+            let name = MetadataValue::from_static("meridian-load");
+            request.metadata_mut().insert("client-name", name);
+        }
         let polled = context
             .connections
             .api()
-            .poll_workflow_task_queue(timed(request, POLL_TIMEOUT))
+            .poll_workflow_task_queue(request)
             .await;
         match polled {
             Ok(task) => {
@@ -104,6 +93,11 @@ async fn answer_all(
     task: PollWorkflowTaskQueueResponse,
     eager: &mut JoinSet<()>,
 ) -> Result<(), Status> {
+    let execution = task.workflow_execution.as_ref();
+    let _turn = context
+        .cache
+        .turn(execution.map_or("", |e| &e.run_id))
+        .await;
     let mut next = Some(task);
     while let Some(task) = next.take() {
         if task.query.is_some() {
@@ -130,11 +124,19 @@ async fn answer(
         });
     }
     let progress = progress_of(context, &mut task, &execution).await?;
+    if !progress.has_started() {
+        return fail(context, task.task_token).await;
+    }
     let mark = format!(
         "{} in {}/{}",
         context.options.identity, execution.run_id, task.started_event_id
     );
-    let answer = progress.answer(&task.messages, &mark);
+    let mut answer = progress.answer(&task.messages, &mark);
+    if context.options.marks_activities {
+        // Two branches differ in the time.
+        let mark = format!("\"{mark} at {}\"", task.started_time.unwrap_or_default());
+        mark_activities(&mut answer.commands, mark.into());
+    }
     let closing = answer.commands.last().is_some_and(|c| {
         matches!(
             c.command_type(),
@@ -169,7 +171,9 @@ async fn answer(
     };
     if context.options.sticky.is_some() && !closing {
         // Before the answer: the next task may reach another loop before this call returns.
-        context.hold(&execution.run_id, progress, task.started_event_id);
+        context
+            .cache
+            .insert(&execution.run_id, progress, task.started_event_id);
     }
     let begun = Instant::now();
     let outcome = context
@@ -177,8 +181,10 @@ async fn answer(
         .api()
         .respond_workflow_task_completed(timed(request, CALL_TIMEOUT))
         .await;
-    if outcome.is_err() {
-        context.runs.held.lock().remove(&execution.run_id);
+    match outcome.as_ref().map(|r| r.get_ref().reset_history_event_id) {
+        Ok(0) => {}
+        Ok(_) => context.cache.discard_last_task(&execution.run_id),
+        Err(_) => context.cache.remove(&execution.run_id),
     }
     context.observer.observe(WorkerEvent::WorkflowTaskAnswered {
         workflow_id: &execution.workflow_id,
@@ -194,6 +200,34 @@ async fn answer(
     Ok(outcome?.into_inner())
 }
 
+/// Fails a task whose history starts no workflow. The run is not cached.
+async fn fail(
+    context: &Context,
+    task_token: Bytes,
+) -> Result<RespondWorkflowTaskCompletedResponse, Status> {
+    let request = RespondWorkflowTaskFailedRequest {
+        task_token,
+        identity: context.options.identity.clone(),
+        namespace: context.options.namespace.clone(),
+        ..Default::default()
+    };
+    let mut api = context.connections.api();
+    api.respond_workflow_task_failed(timed(request, CALL_TIMEOUT))
+        .await?;
+    Ok(Default::default())
+}
+
+fn mark_activities(commands: &mut [Command], mark: Bytes) {
+    for command in commands {
+        if let Some(Attributes::ScheduleActivityTaskCommandAttributes(a)) = &mut command.attributes
+        {
+            let marks = payloads(mark.clone()).payloads.into_iter();
+            let fields = &mut a.header.get_or_insert_default().fields;
+            fields.extend(marks.map(|mark| (MARK_HEADER.to_owned(), mark)));
+        }
+    }
+}
+
 fn is_eager(command: &Command) -> bool {
     matches!(
         &command.attributes,
@@ -201,20 +235,20 @@ fn is_eager(command: &Command) -> bool {
     )
 }
 
-/// The run's counters with this task's history taken in: continued from what is held when the history
-/// is the part since then, else built from the first event on.
+/// The run's counters with this task's history taken in: continued from the cache if the task allows that,
+/// else built from the first event on.
 async fn progress_of(
     context: &Context,
     task: &mut PollWorkflowTaskQueueResponse,
     execution: &WorkflowExecution,
 ) -> Result<Progress, Status> {
     let events = task.history.take().unwrap_or_default().events;
-    let held = context.runs.held.lock().remove(&execution.run_id);
     let first = events.first().map_or(0, |e| e.event_id);
-    let continued =
-        held.filter(|h| first != 1 && h.answered_started_event == task.previous_started_event_id);
+    let continued = context
+        .cache
+        .take(&execution.run_id, first, task.previous_started_event_id);
     let mut progress = match (continued, first) {
-        (Some(held), _) => held.progress,
+        (Some(cached), _) => cached,
         (None, 1) => Progress::default(),
         (None, _) => {
             let mut progress = Progress::default();
@@ -284,7 +318,9 @@ async fn answer_query(
     let progress = progress_of(context, &mut task, &execution).await?;
     let result = query_result(&progress);
     if context.options.sticky.is_some() {
-        context.hold(&execution.run_id, progress, task.previous_started_event_id);
+        context
+            .cache
+            .insert(&execution.run_id, progress, task.previous_started_event_id);
     }
     let request = RespondQueryTaskCompletedRequest {
         task_token: task.task_token,
@@ -307,20 +343,5 @@ fn query_result(progress: &Progress) -> WorkflowQueryResult {
         result_type: QueryResultType::Answered as i32,
         answer: Some(payloads(progress.signals().to_string().into())),
         ..Default::default()
-    }
-}
-
-impl Context {
-    fn hold(&self, run_id: &str, progress: Progress, answered_started_event: i64) {
-        let mut held = self.runs.held.lock();
-        if held.len() < RUNS_HELD_MAX {
-            held.insert(
-                run_id.to_owned(),
-                Held {
-                    progress,
-                    answered_started_event,
-                },
-            );
-        }
     }
 }
