@@ -1,12 +1,14 @@
 # shellcheck shell=bash
-stage core 1 'cargo run --release -- up, then an SDK workflow across a switchover'
-needs release python
+stage core 1 'cargo run -- up, then an SDK workflow across a switchover'
+needs debug python
 
 run() {
   # The README's run command.
-  start_up cargo run --release -- up
+  with_clippy start_up cargo run -- up
   cat "$WORK/up.out"
-  PATH="${RELEASE_BIN%/*}:$PATH" "$PYTHON" scenarios/python/first_run.py "$WORK/up.out" \
+  if grep Compiling "$WORK/up.log"; then fail 'cargo run does not share the build of the tests'; fi
+  grep -q 'this build is not optimised' "$WORK/up.log" || fail 'up did not say that its build is not optimised'
+  PATH="${DEBUG_BIN%/*}:$PATH" "$PYTHON" scenarios/python/first_run.py "$WORK/up.out" \
     || fail_with_log "$WORK/up.log" 'the first workflow failed'
   stop_up
 }

@@ -143,7 +143,7 @@ impl LedgerReport {
                 &self.reopened_workflows,
             ),
             (
-                "workers that may have cached a losing branch and need a restart",
+                "workers that ran tasks of a losing branch",
                 "identity",
                 &self.workers_to_restart,
             ),
