@@ -31,6 +31,7 @@ class Cluster:
         self.name = name
         self.binary = binary
         self.certificates = folder / "certs"
+        self.command_log = folder / f"{name}-commands.log"
         self.address = f"127.0.0.1:{port}"
         self.health_port = port + METRICS_OFFSET
         self.link = Link(port)
@@ -72,8 +73,11 @@ class Cluster:
             host.process.send_signal(number)
 
     async def cli(self, words: str) -> Any:
-        """Runs a command that must succeed, and returns its JSON output."""
-        return json.loads(await succeed(self.binary, *self._arguments(words)) or "null")
+        """Runs a command that must succeed, and logs and returns its JSON output."""
+        output = await succeed(self.binary, *self._arguments(words))
+        with self.command_log.open("a") as log:
+            log.write(f"$ meridian {words}\n{output}")
+        return json.loads(output or "null")
 
     async def retry_cli(self, words: str) -> None:
         """Repeats a command until it succeeds, as the runbooks' `until` loops do."""

@@ -121,7 +121,8 @@ def print_trial(trial: Trial) -> None:
         print(
             f"{outcome.fault}: {'FAILED' if outcome.violations else 'passed'}; {outcome.workflows} workflows,"
             f" {outcome.runs_with_lost_events} with lost events; recovered {outcome.recovery_from_fault_seconds:.1f} s after the fault"
-            f" and {outcome.recovery_from_command_seconds:.1f} s after the failover command (target: {RECOVERY_TARGET_SECONDS} s)"
+            f" and {outcome.recovery_from_command_seconds:.1f} s after the failover command (target: {RECOVERY_TARGET_SECONDS} s),"
+            f" which took {outcome.failover_command_seconds:.1f} s"
         )
         for violation in outcome.violations:
             print(f"  {violation.kind} {violation.workflow_id}: {violation.detail}")
