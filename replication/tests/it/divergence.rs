@@ -258,6 +258,25 @@ async fn a_copy_that_fails_its_digest_replaces_nothing() {
 }
 
 #[tokio::test]
+async fn replacing_the_active_history_invalidates_worker_caches_in_both_clusters() {
+    let epoch = async |cluster: &Cluster| {
+        cluster
+            .read("wf", RUN, |ms| ms.cache_epoch(Default::default()))
+            .await
+    };
+    let world = split().await;
+    world.fail_over("west", 1);
+    signal_all(&world.west, &["unreplicated"]).await;
+    let before = epoch(&world.west).await;
+    repair(&world.west, "east", true).await.unwrap();
+    let after = epoch(&world.west).await;
+    assert_ne!(after, before);
+    let _pulling = world.connect().await;
+    converge(&world, &["shared", "unreplicated"]).await;
+    assert_eq!(epoch(&world.east).await, after);
+}
+
+#[tokio::test]
 async fn the_active_copy_is_replaced_only_on_request_and_keeps_its_latest_events() {
     let world = split().await;
     world.fail_over("west", 1);

@@ -426,6 +426,7 @@ mod tests {
         TimerFiredEventAttributes, TimerStartedEventAttributes,
         WorkflowExecutionSignaledEventAttributes, WorkflowExecutionStartedEventAttributes,
     };
+    use proto_messages::temporal::api::taskqueue::v1::TaskQueue;
 
     use super::*;
 

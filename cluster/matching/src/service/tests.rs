@@ -371,6 +371,7 @@ async fn a_query_finds_a_worker_and_its_answer_finds_the_caller() {
     let world = world(&store);
     let query = QueryWorkflowRequest {
         directive: None,
+        cache_epoch: 0,
         namespace_id: NAMESPACE.into(),
         task_queue: queue("q", TaskQueueKind::Normal),
         request: Some(api::QueryWorkflowRequest {

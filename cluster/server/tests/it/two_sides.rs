@@ -13,3 +13,4 @@ mod settings;
 mod standalone;
 mod time_skipping;
 mod updates;
+mod workers;

@@ -193,6 +193,7 @@ fn execution_info(v: &mut Values) -> ExecutionInfo {
         sticky: Some(Sticky {
             task_queue: v.text(),
             schedule_to_start_timeout: v.for_(),
+            cache_epoch: Default::default(),
         }),
         cancel_request: Some(String::new()),
         memo: Some(Memo {

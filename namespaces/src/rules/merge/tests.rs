@@ -321,6 +321,49 @@ fn versions_that_cannot_be_are_not_taken() {
     }
 }
 
+#[test]
+fn only_a_failover_without_a_handover_raises_the_rewind_version() {
+    let to_east = |from: &Namespace| {
+        let replication = ReplicationChange {
+            active_cluster: "east".into(),
+            ..Default::default()
+        };
+        let wanted = Wanted {
+            replication,
+            ..Default::default()
+        };
+        update(&samples::topology("west"), from, wanted, STAMP)
+            .unwrap()
+            .unwrap()
+            .namespace
+    };
+    let received = |task| match receive(Some(&samples::global("west")), &task) {
+        Merge::Update(namespace) => namespace.rewind_version.get(),
+        other => panic!("{other:?}"),
+    };
+    let forced = to_east(&samples::global("west"));
+    let planned = to_east(&Namespace {
+        handover: true,
+        ..samples::global("west")
+    });
+    assert_eq!(received(task(&forced, Update)), 2);
+    assert_eq!(received(task(&planned, Update)), 0);
+    let sent = |rewind_version| NamespaceTaskAttributes {
+        rewind_version,
+        ..task(&planned, Update)
+    };
+    assert_eq!(
+        received(sent(None)),
+        2,
+        "an older peer does not say how it failed over"
+    );
+    assert_eq!(
+        received(sent(Some(i64::MAX))),
+        2,
+        "new runs must not be affected"
+    );
+}
+
 proptest! {
     /// Whatever order the messages of one source come in, and however often, the copy ends as the source.
     #[test]
