@@ -8,7 +8,7 @@ use crate::output;
 
 /// Converts an encoded message to protobuf JSON.
 pub(crate) fn to_json(message_name: &str, data: &[u8]) -> anyhow::Result<Value> {
-    let pool = DescriptorPool::decode(proto_messages::DESCRIPTORS)?;
+    let pool = DescriptorPool::decode(proto_failover::DESCRIPTORS)?;
     let descriptor = pool.get_message_by_name(message_name);
     let message = DynamicMessage::decode(descriptor.context("its type is unknown")?, data)?;
     Ok(serde_json::to_value(message)?)

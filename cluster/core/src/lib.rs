@@ -40,6 +40,7 @@ mod snapshot;
 mod sync;
 mod transition_history;
 mod view;
+mod worker_cache;
 
 pub use branch_digest::BranchDigest;
 pub use cache_epoch::{CacheEpoch, Rewind};

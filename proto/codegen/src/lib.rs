@@ -3,6 +3,8 @@
 //! Only build scripts use this crate. It contains no `.proto` file, so editing one recompiles only
 //! that file's [`Layer`] and the layers above it.
 
+#![cfg(feature = "generate")]
+
 mod allocations;
 mod descriptors;
 mod layer;

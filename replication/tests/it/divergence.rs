@@ -265,14 +265,15 @@ async fn replacing_the_active_history_invalidates_worker_caches_in_both_clusters
             .await
     };
     let world = split().await;
+    signal_all(&world.east, &["east"]).await;
     world.fail_over("west", 1);
-    signal_all(&world.west, &["unreplicated"]).await;
+    signal_all(&world.west, &["west"]).await;
     let before = epoch(&world.west).await;
     repair(&world.west, "east", true).await.unwrap();
     let after = epoch(&world.west).await;
     assert_ne!(after, before);
     let _pulling = world.connect().await;
-    converge(&world, &["shared", "unreplicated"]).await;
+    converge(&world, &["shared", "east", "west"]).await;
     assert_eq!(epoch(&world.east).await, after);
 }
 

@@ -41,7 +41,16 @@ async fn a_second_start_goes_on_where_the_first_ended() {
         .expect("signal");
     let (status, errors) = first.interrupt().await;
     assert!(status.success(), "{status}: {errors}");
-    assert_eq!(errors, "stopping: draining requests and saving state\n");
+    let note = match env!("MERIDIAN_BUILD_OPT_LEVEL") {
+        "0" => {
+            "note: this build is not optimised and runs several times slower; build with --release for speed\n"
+        }
+        _ => "",
+    };
+    assert_eq!(
+        errors,
+        format!("{note}stopping: draining requests and saving state\n")
+    );
 
     // Only the main files are carried over: after a clean stop nothing is in the logs beside them.
     let carried = dir.path().join("carried");

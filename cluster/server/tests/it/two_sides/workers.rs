@@ -98,6 +98,12 @@ async fn signal_sticky(cluster: &Cluster) -> WorkflowTask {
     task
 }
 
+async fn switch_over(from: &Cluster, to: &Cluster) {
+    alike(from, to, &["a"]).await;
+    from.hold(true).await;
+    fail_over(from, to, &[]).await;
+}
+
 /// East takes over by force a run that has completed one workflow task.
 async fn forced() -> (Cluster, Cluster) {
     let (west, east) = replicating().await;
@@ -194,16 +200,14 @@ async fn a_switchover_evicts_nothing_but_a_sticky_queue_does_not_survive_a_force
     let (west, east) = replicating().await;
     west.begin(starting("a")).await;
     west.work("a", Vec::new()).await;
-    west.hold(true).await;
-    fail_over(&west, &east, &["a"]).await;
+    switch_over(&west, &east).await;
     east.signal("a").await;
     let task = poll(&east, PYTHON, "one", queue("a")).await;
     assert_eq!(first_event(&task), FULL);
     keep(&east, &task).await;
 
     // East receives none of the events that the worker may get from west meanwhile.
-    east.hold(true).await;
-    fail_over(&east, &west, &["a"]).await;
+    switch_over(&east, &west).await;
     east.fail_over_to("east").await;
     east.hears_of(&east).await;
     evict(&east, &signal_sticky(&east).await).await;
