@@ -9,7 +9,7 @@ use tokio::time::timeout;
 use super::{
     error::{Failure, reported},
     session::{Session, Unusable},
-    tls,
+    timeline, tls,
 };
 use crate::{
     options::ServerOptions,
@@ -68,7 +68,9 @@ impl Server {
             let session = async {
                 let password = password.as_ref().unwrap_or(&self.options.password);
                 let conn = self.log_in(host.clone(), password).await?;
-                Session::prepare(conn, purpose, &self.options.settings).await
+                let mut session = Session::prepare(conn, purpose, &self.options.settings).await?;
+                let timeline = timeline::of_server(&mut session).await?;
+                Ok((session, timeline))
             };
             session.await.map_err(|why| self.explain(&place(host), why))
         };

@@ -17,7 +17,7 @@ use sqlx::{
 use super::{
     code, is_in_doubt,
     session::{POOLER_UNSUPPORTED, STARTUP, Session, Unusable, is_pooler_error},
-    tls,
+    timeline, tls,
     waits::Waits,
 };
 use crate::{
@@ -83,7 +83,9 @@ impl Server {
             let host = &self.hosts[index];
             let session = async {
                 let conn = self.log_in(host, password.as_deref()).await?;
-                Session::prepare(conn, purpose, &self.settings).await
+                let mut session = Session::prepare(conn, purpose, &self.settings).await?;
+                let timeline = timeline::of_server(&mut session.conn).await?;
+                Ok((session, timeline))
             };
             session.await.map_err(|why| host.explain(why))
         };

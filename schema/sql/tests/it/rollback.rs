@@ -54,3 +54,36 @@ async fn postgres_reports_a_rollback() {
         None
     );
 }
+
+#[tokio::test]
+async fn a_replaced_postgres_primary_is_not_chosen() {
+    let Some(old) = Server::start().await else {
+        return;
+    };
+    let set_up = schema_sql::schema_setup(&old.options("postgres")).await;
+    set_up.expect("set up");
+    let new = old.promoted_copy().await;
+    let options = schema_sql::ServerOptions {
+        host: "127.0.0.1".to_owned(),
+        port: old.port,
+        other_hosts: vec![("127.0.0.1".to_owned(), new.port)],
+        user: "meridian".to_owned(),
+        database: "postgres".to_owned(),
+        ..Default::default()
+    };
+    let options = schema_sql::Options::new(schema_sql::Plugin::Postgres(options));
+    let store = schema_sql::open(options).await.expect("open");
+    let timeline = store.cluster.cluster_timeline().await.expect("read");
+    assert!(
+        timeline.as_ref().is_some_and(|t| t.ends_with("/00000002")),
+        "{timeline:?}"
+    );
+
+    drop(new);
+    let mut refusal = String::new();
+    for _ in 0..2 {
+        let health = store.cluster.cluster_check_health().await;
+        refusal = health.expect_err("no usable host").to_string();
+    }
+    assert!(refusal.contains("superseded timeline"), "{refusal}");
+}

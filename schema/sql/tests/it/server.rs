@@ -116,6 +116,30 @@ impl Server {
         Some(server)
     }
 
+    /// Starts a replica and promotes it. This server stays writable.
+    pub(crate) async fn promoted_copy(&self) -> Self {
+        let backup = binaries().expect("installed").join("pg_basebackup");
+        let copy = Self::start_with(|data| {
+            std::fs::remove_dir_all(data).expect("remove");
+            let mut backup = command(&backup);
+            backup.args([
+                "-R",
+                "--no-sync",
+                "-c",
+                "fast",
+                "-d",
+                &self.url("postgres"),
+                "-D",
+            ]);
+            let made = backup.arg(data).output().expect("pg_basebackup");
+            assert!(made.status.success(), "{made:?}");
+            Vec::new()
+        });
+        let copy = copy.await.expect("installed");
+        copy.run("postgres", "SELECT pg_promote()").await;
+        copy
+    }
+
     async fn wait(&mut self) {
         let deadline = Instant::now() + Duration::from_secs(60);
         loop {

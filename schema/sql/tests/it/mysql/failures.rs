@@ -144,6 +144,20 @@ pub(super) async fn a_read_only_primary_is_left(first: &mut Mysqld) {
     let promoted = timeline(&store).await;
     assert_ne!(promoted, original);
 
+    // The first server restarts as writable, without the second one's writes.
+    first.run("SET GLOBAL read_only = 0").await;
+    let restarted = first
+        .open(|o| o.other_hosts.push((o.host.clone(), second.port)))
+        .await;
+    assert_eq!(timeline(&restarted).await, promoted);
+    second.run("SET GLOBAL read_only = 1").await;
+    let mut refusal = String::new();
+    for _ in 0..2 {
+        let health = store.cluster.cluster_check_health().await;
+        refusal = health.expect_err("no usable host").to_string();
+    }
+    assert!(refusal.contains("superseded timeline"), "{refusal}");
+
     // A failback, after the first server has received the second one's timeline.
     let row = second
         .run("SELECT server FROM timeline; SELECT name FROM timeline")
