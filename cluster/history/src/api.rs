@@ -11,6 +11,7 @@ pub mod delete;
 pub mod describe;
 pub mod get_history;
 mod link;
+mod long_poll;
 pub mod nexus;
 pub mod operate_activities;
 pub mod options;

@@ -174,13 +174,8 @@ impl Reader<'_> {
         loop {
             progress.mark_unchanged();
             extent = self::extent(self.shard, &key).await?;
-            if enough(&extent) {
+            if enough(&extent) || !api::long_poll::changes_before(until, &mut progress).await? {
                 return Ok(extent);
-            }
-            match tokio::time::timeout_at(until, progress.changed()).await {
-                Ok(Ok(())) => {}
-                Ok(Err(_)) => return Err(status::unavailable("the run moved to another host")),
-                Err(_) => return Ok(extent),
             }
         }
     }

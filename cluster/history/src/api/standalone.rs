@@ -60,10 +60,8 @@ pub(super) async fn long_poll<T: Send>(
         if let Some(value) = found.map_err(|e| error::status(e, key))? {
             return Ok(Some(value));
         }
-        match tokio::time::timeout_at(until, progress.changed()).await {
-            Ok(Ok(())) => {}
-            Ok(Err(_)) => return Err(status::unavailable("the run moved to another host")),
-            Err(_) => return Ok(None),
+        if !super::long_poll::changes_before(until, &mut progress).await? {
+            return Ok(None);
         }
     }
 }

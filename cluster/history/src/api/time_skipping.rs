@@ -13,7 +13,6 @@ use proto_messages::{
 use tonic::Status;
 
 use cluster_core::MutableState;
-use cluster_rpc::status;
 
 use crate::{api, engine::Engine, error};
 
@@ -56,11 +55,10 @@ pub async fn poll(
             Standing::Over(response) => return Ok(response),
             Standing::HandedOn(info, next) => (seen, key) = (Some(info), next),
             Standing::Pending(info) => {
-                match tokio::time::timeout_at(until, progress.changed()).await {
-                    Ok(Ok(())) => seen = Some(info),
-                    Ok(Err(_)) => return Err(status::unavailable("the run moved to another host")),
-                    Err(_) => return Ok(response(Polled::PollTimeout, "", Some(info))),
+                if !api::long_poll::changes_before(until, &mut progress).await? {
+                    return Ok(response(Polled::PollTimeout, "", Some(info)));
                 }
+                seen = Some(info);
             }
         }
     }
