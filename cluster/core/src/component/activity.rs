@@ -25,7 +25,7 @@ pub(crate) use self::{
     apply::{dispatch_again, fail_started, restart_clocks},
     attempt::start_eager,
     describe::{activity_state, paused_types},
-    options::{check_priority, snake_case},
+    options::{check_priority, is_same_priority, snake_case},
     record::{pause, read_pause},
     schedule::scheduled,
     state::Earlier,

@@ -207,6 +207,17 @@ pub(crate) fn snake_case(path: &str) -> String {
     name
 }
 
+/// Compares like `==`, except that a NaN weight equals itself.
+pub(crate) fn is_same_priority(a: Option<&Priority>, b: Option<&Priority>) -> bool {
+    let is_nan = |p: &Priority| p.fairness_weight.is_nan();
+    match a.zip(b) {
+        Some((a, b)) if is_nan(a) && is_nan(b) => {
+            (a.priority_key, &a.fairness_key) == (b.priority_key, &b.fairness_key)
+        }
+        _ => a == b,
+    }
+}
+
 /// Refuses a priority that makes no sense.
 pub(crate) fn check_priority(priority: Option<&Priority>) -> Result<(), Refusal> {
     let Some(priority) = priority else {

@@ -10,6 +10,7 @@ use super::{attach::attached_key, record::KIND};
 use crate::{
     MutableState,
     apply::{Placing, Scope},
+    component::activity::is_same_priority,
     event::Attributes,
     item::ItemKey,
     transition::Corrupt,
@@ -78,7 +79,9 @@ impl MutableState {
         if a.time_skipping_config_updated {
             self.configure_clock(event, a.time_skipping_config.as_ref(), scope);
         }
-        if a.priority.is_some() && a.priority != self.start.priority {
+        if a.priority.is_some()
+            && !is_same_priority(a.priority.as_ref(), self.start.priority.as_ref())
+        {
             self.start.0.priority = a.priority.clone();
             scope.applied.delta.start = true;
             // It goes to its queue once more. The worker that is offered the other copy later is refused.

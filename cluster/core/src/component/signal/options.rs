@@ -10,7 +10,7 @@ use super::attach::{Attach, record_attached, record_updated};
 use crate::{
     Refusal, Reply,
     component::{
-        activity::{check_priority, snake_case},
+        activity::{check_priority, is_same_priority, snake_case},
         callback,
         versioning::requested_override,
     },
@@ -101,7 +101,10 @@ impl Decide for UpdateWorkflowOptions {
             }
         }
         check_priority(priority.as_ref())?;
-        let is_priority_set = priority.clone().unwrap_or_default() != before.unwrap_or_default();
+        let is_priority_set = !is_same_priority(
+            Some(&priority.clone().unwrap_or_default()),
+            Some(&before.unwrap_or_default()),
+        );
         let is_changed = is_priority_set || is_skipping_set || is_override_set;
         decision.reply = Reply::WorkflowOptions {
             options: Box::new(WorkflowExecutionOptions {
@@ -145,7 +148,9 @@ pub(crate) fn repeat(
     };
     record_attached(decision, attach)?;
     callback::repeat_for_updates(decision, &a.workflow_update_options)?;
-    let is_new = |priority: &Priority| decision.ms.start.priority.as_ref() != Some(priority);
+    let is_new = |priority: &Priority| {
+        !is_same_priority(decision.ms.start.priority.as_ref(), Some(priority))
+    };
     let priority = a.priority.clone().filter(is_new);
     let sets_override = a.versioning_override.is_some() || a.unset_versioning_override;
     if priority.is_none() && !sets_override && !a.time_skipping_config_updated {

@@ -10,8 +10,12 @@ use super::{
     attempt::{Failed, end_attempt, fail_in_flight, start_pending},
 };
 use crate::{
-    Durability, MutableState, Refusal, Reply, component::close, decision::Decision, limits::SERVER,
-    message::Carry, request::Decide,
+    Durability, MutableState, Refusal, Reply,
+    component::{activity::is_same_priority, close},
+    decision::Decision,
+    limits::SERVER,
+    message::Carry,
+    request::Decide,
 };
 
 /// A worker takes the workflow task.
@@ -51,7 +55,10 @@ impl Decide for StartWorkflowTask {
             return Ok(());
         }
         let priority = decision.ms.start.priority.clone().unwrap_or_default();
-        if self.priority.is_some_and(|queued| queued != priority) {
+        if self
+            .priority
+            .is_some_and(|queued| !is_same_priority(Some(&queued), Some(&priority)))
+        {
             return Err(Refusal::WorkflowTaskNotFound);
         }
         let has_news = task.scheduled_event_id != decision.ms.execution_info.next_event_id;
