@@ -255,7 +255,7 @@ pub fn time(at: Timestamp) -> Option<prost_types::Timestamp> {
 
 /// The events of one stored batch.
 pub fn decode(batch: &Bytes) -> Result<Vec<HistoryEvent>, Status> {
-    History::from_wire(batch.clone())
+    History::from_wire(cluster_core::shorten_in_batch(batch.clone()))
         .map(|h| h.events)
         .map_err(|error| Status::data_loss(format!("cannot read the stored history: {error}")))
 }

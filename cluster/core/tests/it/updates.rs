@@ -8,13 +8,17 @@ use cluster_core::{
 };
 use prost::Name;
 use proto_ids::Timestamp;
+use proto_messages::Wire;
 use proto_messages::temporal::api::{
     command::v1::{Command, ProtocolMessageCommandAttributes, command::Attributes as C},
     common::v1::{Link, link},
     enums::v1::{CallbackState, CommandType, WorkflowTaskFailedCause as Cause},
-    history::v1::history_event::Attributes as A,
+    failure::v1::Failure,
+    history::v1::{History, history_event::Attributes as A},
     protocol::v1::Message,
-    update::v1::{Acceptance, Input, Meta, Outcome, Rejection, Request as UpdateRequest, Response},
+    update::v1::{
+        Acceptance, Input, Meta, Outcome, Rejection, Request as UpdateRequest, Response, outcome,
+    },
     workflowservice::v1::RespondWorkflowTaskCompletedRequest,
 };
 
@@ -162,6 +166,60 @@ fn updates_interleave_and_keep_their_order() {
     };
     assert_eq!(completed.accepted_event_id, 8);
     assert_eq!(run.ms.update_stage("c"), UpdateStage::Unknown);
+}
+
+/// A failure with `length` failures in its chain, and fields before and after each cause.
+fn chain(length: usize) -> Failure {
+    let link = |cause: Option<Failure>| Failure {
+        cause: cause.map(Box::new),
+        ..crate::script::failure("broken", false).unwrap()
+    };
+    (1..length).fold(link(None), |cause, _| link(Some(cause)))
+}
+
+#[test]
+fn an_update_keeps_64_failures_of_a_chain() {
+    let failed = |length| Outcome {
+        value: Some(outcome::Value::Failure(chain(length))),
+    };
+    for length in [1, 64, 65, 98, 150] {
+        let mut run = idle();
+        let rejection = Rejection {
+            failure: Some(chain(length)),
+            ..Default::default()
+        };
+        let rejection = message("a/reject", "a", &rejection);
+        run.must(update("a")).poll().answer(vec![rejection]);
+        let Reply::WorkflowTaskCompleted { answers, .. } = &run.reply else {
+            panic!("{:?}", run.reply);
+        };
+        assert!(answers[0].end == MessageEnd::Rejected(chain(length.min(64)).into()));
+
+        let response = Response {
+            meta: update("b").meta,
+            outcome: Some(failed(length)),
+        };
+        let response = message("b/complete", "b", &response);
+        run.must(update("b"))
+            .poll()
+            .answer(vec![accept("b"), response]);
+        let batch_with = |length| {
+            let mut events = vec![run.last().clone(); 2];
+            let Some(A::WorkflowExecutionUpdateCompletedEventAttributes(a)) =
+                &mut events[0].attributes
+            else {
+                panic!("{:?}", run.last());
+            };
+            a.outcome = Some(failed(length));
+            History { events }
+        };
+        let kept = batch_with(length.min(64));
+        assert!(kept.events[0] == *run.last(), "{length}");
+
+        // As releases before 0.5.0 stored it.
+        let stored = cluster_core::shorten_in_batch(batch_with(length).to_wire());
+        assert!(History::from_wire(stored).unwrap() == kept, "{length}");
+    }
 }
 
 #[test]

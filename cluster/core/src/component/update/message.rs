@@ -17,6 +17,7 @@ use crate::{
     MessageAnswer, MessageEnd, MutableState, Refusal,
     command::{Check, CommandError, Write},
     event::Attributes,
+    failure_chain::{IN_REJECTION, IN_RESPONSE, shorten},
     message::body_type,
 };
 
@@ -39,10 +40,10 @@ impl Said {
                 Acceptance::decode(value).map(|m| Self::Accepted(m.into()))
             }
             _ if name == Rejection::full_name() => {
-                Rejection::decode(value).map(|m| Self::Rejected(m.into()))
+                Rejection::decode(&*shorten(value, IN_REJECTION)).map(|m| Self::Rejected(m.into()))
             }
             _ if name == Response::full_name() => {
-                Response::decode(value).map(|m| Self::Completed(m.into()))
+                Response::decode(&*shorten(value, IN_RESPONSE)).map(|m| Self::Completed(m.into()))
             }
             _ => {
                 return Err(match name.strip_prefix("temporal.api.update.v1.") {

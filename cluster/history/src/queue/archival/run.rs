@@ -124,7 +124,9 @@ impl ClosedRun {
                 .with_context(|| format!("event {next} is missing from the database"))?;
             next = last.next;
             for batch in page.batches {
-                writer.push(batch.data).await?;
+                writer
+                    .push(cluster_core::shorten_in_batch(batch.data))
+                    .await?;
             }
         }
         Ok(writer.finish().await?)
