@@ -11,6 +11,7 @@ mod elasticsearch;
 mod encoding;
 mod environment;
 mod file;
+mod image;
 mod nearest;
 mod node;
 mod notices;
@@ -34,6 +35,7 @@ pub use dynamic::{DynamicEntry, dynamic_entries};
 pub use elasticsearch::{AwsKey, AwsSigning, ElasticsearchConfig};
 pub use encoding::read_text;
 pub use file::{ConfigFile, DcRedirectionPolicyName};
+pub use image::ImageInputs;
 pub use nearest::distance;
 pub use node::{
     ClusterConfig, DynamicConfig, Expiration, HttpConfig, MembershipConfig, NodeConfig,

@@ -113,8 +113,8 @@ pub fn server(args: ServerArgs, env: Env) -> LocalBoxFuture<'static, anyhow::Res
 
 async fn run_server(args: ServerArgs, env: Env) -> anyhow::Result<ExitCode> {
     let (config, source) = match &args.config {
-        Some(path) => (config::load(path)?, path.as_path()),
-        None => (from_env::load().await?, Path::new(from_env::SOURCE)),
+        Some(path) => (config::load(path)?, path.clone()),
+        None => from_env::load().await?,
     };
     let setup = args.from_env.then(AutoSetup::read).transpose()?;
     let services = match args.from_env && args.services.is_empty() {
@@ -127,7 +127,7 @@ async fn run_server(args: ServerArgs, env: Env) -> anyhow::Result<ExitCode> {
     };
     config.check_ports(&roles)?;
     if args.check {
-        return check(source, &config).await;
+        return check(&source, &config).await;
     }
     logs(&config)?;
     for notice in &config.notices {

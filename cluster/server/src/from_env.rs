@@ -1,7 +1,10 @@
 //! `meridian server --from-env`: configures and sets up a node from the environment variables of
 //! Temporal's images, so that a container needs no shell and no writable configuration.
 
-use std::{path::Path, time::Duration};
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use anyhow::{Context, anyhow};
 use cluster_membership::Role;
@@ -10,14 +13,15 @@ use schema_store::StoreError;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
-    config::{self, NodeConfig},
+    config::{self, ImageInputs, NodeConfig},
     datastore::{self, SchemaAction},
     schema_guard,
 };
 
 /// Replaces the file name in messages.
-pub(crate) const SOURCE: &str = "environment";
+const SOURCE: &str = "environment";
 
+const TEMPORAL_HOME: &str = "/etc/temporal";
 const TEMPLATE: &str = include_str!("from_env.yaml");
 /// Compose starts the database and the server together.
 const DATABASE_WAIT: Duration = Duration::from_secs(120);
@@ -39,10 +43,20 @@ fn flag(name: &str) -> anyhow::Result<bool> {
     value.map_err(|_| anyhow!("{name} must be true or false"))
 }
 
-pub(crate) async fn load() -> anyhow::Result<NodeConfig> {
-    if let Some(path) = variable("TEMPORAL_SERVER_CONFIG_FILE_PATH") {
-        return Ok(config::load(Path::new(&path))?);
+/// Returns the configuration, and the name of its source.
+pub(crate) async fn load() -> anyhow::Result<(NodeConfig, PathBuf)> {
+    let image = ImageInputs {
+        home: Path::new(TEMPORAL_HOME),
+        variable: &variable,
+    };
+    if let Some(path) = image.config_file()? {
+        let mut config = config::load(&path)?;
+        config
+            .notices
+            .push("using this file instead of the built-in template".to_owned());
+        return Ok((config, path));
     }
+    let (unused, settings_file) = (image.check_variables()?, image.settings_file());
     let has_visibility = flag("ENABLE_ES")? || variable("VISIBILITY_POSTGRES_SEEDS").is_some();
     let db = variable("DB").or(variable("CASSANDRA_SEEDS").map(|_| "cassandra".to_owned()));
     match db.map(|db| db.to_lowercase()).as_deref() {
@@ -66,9 +80,12 @@ pub(crate) async fn load() -> anyhow::Result<NodeConfig> {
     };
     let environment = |name: &str| match name {
         "TEMPORAL_BROADCAST_ADDRESS" => broadcast.clone(),
+        "DYNAMIC_CONFIG_FILE_PATH" => settings_file.clone(),
         _ => variable(name),
     };
-    Ok(config::parse(TEMPLATE, Path::new(SOURCE), &environment)?)
+    let mut config = config::parse(TEMPLATE, Path::new(SOURCE), &environment)?;
+    config.notices.extend(unused);
+    Ok((config, SOURCE.into()))
 }
 
 /// Container runtimes set `HOSTNAME`, and map it to the container's address in /etc/hosts.
