@@ -6,14 +6,12 @@ use bytes::Bytes;
 
 use crate::{
     error::{ArchiveError, Result},
-    names::{Layout, is_safe_path},
+    names::{Layout, PROBE, is_safe_path},
     storage::{Directory, FileModes, Listing, ObjectStore},
 };
 
 /// With the longest name, a key stays within S3's 1,024 bytes.
 const PREFIX_BYTES_MAX: usize = 180;
-
-const PROBE: &str = ".meridian-probe";
 
 /// `None` if the provider is not configured. A provider that cannot be built fails its calls, not
 /// the start of the server.
@@ -120,11 +118,9 @@ impl Bucket {
 
 impl Location {
     /// Writes a small object and reads it back. It is left in place for concurrent probes.
+    /// A probe never creates the archive.
     pub(crate) async fn probe(&self) -> Result<()> {
         const TEXT: &[u8] = b"Meridian writes this object to check its access.\n";
-        if let Some(directory) = self.directory() {
-            directory.create_root().await?;
-        }
         self.put(PROBE, TEXT.to_vec()).await?;
         // Listing is a permission of its own in a bucket, and slow in a large directory.
         if self.directory().is_none() {
@@ -194,28 +190,5 @@ impl Location {
             .filter_map(|key| key.strip_prefix(&bucket.prefix));
         listing.names = names.map(str::to_owned).collect();
         Ok(listing)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn only_a_probe_creates_a_missing_directory() {
-        let mount = tempfile::tempdir().unwrap();
-        let providers = Providers {
-            file: Some(Ok(FileModes {
-                file: 0o600,
-                directory: 0o700,
-            })),
-            ..Providers::default()
-        };
-        let location = providers
-            .open(&format!("file://{}/runs", mount.path().display()))
-            .unwrap();
-        location.put("run", vec![1]).await.unwrap_err();
-        location.probe().await.unwrap();
-        location.put("run", vec![1]).await.unwrap();
     }
 }

@@ -8,6 +8,9 @@ use proto_messages::time;
 use ring::digest::{SHA256, digest};
 use schema_store::visibility::VisibilityRecord;
 
+/// The object with which a host checks its access.
+pub(crate) const PROBE: &str = ".meridian-probe";
+
 const ID_BYTES_MAX: usize = 700;
 const SEGMENT_BYTES_MAX: usize = 255;
 
@@ -141,6 +144,13 @@ impl Layout {
             _ => None,
         }
     }
+}
+
+/// Whether an archive's own files can have this name.
+pub(crate) fn is_reserved(segment: &str) -> bool {
+    segment.starts_with(".meridian-")
+        || segment.ends_with(".history")
+        || segment.ends_with(".visibility")
 }
 
 /// Whether every server takes `path` literally.

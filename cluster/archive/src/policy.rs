@@ -1,7 +1,7 @@
 //! Combines the cluster's configuration with a namespace's settings. A namespace is archived only
 //! if both enable it. If only the namespace does, archiving fails, which keeps its runs.
 
-use std::{fmt, time::Duration};
+use std::{fmt, path::PathBuf, time::Duration};
 
 use namespaces::{Archival, Registry};
 use proto_messages::temporal::api::enums::v1::ArchivalState;
@@ -11,7 +11,7 @@ use crate::{
     location::{Location, Providers},
 };
 
-const ENABLED: i32 = ArchivalState::Enabled as i32;
+pub(crate) const ENABLED: i32 = ArchivalState::Enabled as i32;
 const UNSPECIFIED: i32 = ArchivalState::Unspecified as i32;
 
 /// Short enough for the cause to reach a caller before its own deadline.
@@ -26,6 +26,13 @@ pub enum Kind {
     Visibility,
 }
 
+/// Whether a probe may create a directory.
+#[derive(Clone, Copy)]
+pub(crate) enum Root {
+    New,
+    Existing,
+}
+
 /// The cluster's configuration of one kind of archive.
 #[derive(Clone, Default)]
 pub struct Policy {
@@ -37,6 +44,10 @@ pub struct Policy {
     pub is_default: bool,
     /// The URI of a namespace that enables archival without one.
     pub default_uri: String,
+    /// The URIs at or below which namespaces may choose theirs. Empty allows any.
+    pub allowed_roots: Vec<String>,
+    /// Files of the server. No archive may take their names, or those of their companion files.
+    pub server_files: Vec<PathBuf>,
     /// The storage.
     pub providers: Providers,
 }
@@ -59,14 +70,14 @@ impl Kind {
         self.setting(settings).0 == ENABLED
     }
 
-    fn setting(self, settings: &Archival) -> (i32, &str) {
+    pub(crate) fn setting(self, settings: &Archival) -> (i32, &str) {
         match self {
             Self::History => (settings.history_state, &settings.history_uri),
             Self::Visibility => (settings.visibility_state, &settings.visibility_uri),
         }
     }
 
-    fn setting_mut(self, settings: &mut Archival) -> (&mut i32, &mut String) {
+    pub(crate) fn setting_mut(self, settings: &mut Archival) -> (&mut i32, &mut String) {
         match self {
             Self::History => (&mut settings.history_state, &mut settings.history_uri),
             Self::Visibility => (&mut settings.visibility_state, &mut settings.visibility_uri),
@@ -119,7 +130,7 @@ impl Archives {
     pub async fn check(&self, settings: &Archival) -> Result<()> {
         for kind in Kind::ALL {
             if let (ENABLED, uri) = kind.setting(settings) {
-                self.probe(kind, uri).await?;
+                self.probe(kind, uri, Root::Existing).await?;
             }
         }
         Ok(())
@@ -135,34 +146,6 @@ impl Archives {
         }
     }
 
-    /// Validates a change of settings, in which empty fields mean no change, and adds default URIs.
-    /// Only a new or newly enabled archive is probed, so an outage blocks no other change.
-    pub async fn admit(&self, stored: &Archival, change: &mut Archival) -> Result<()> {
-        for kind in Kind::ALL {
-            let policy = self.policy(kind);
-            let ((stored_state, stored_uri), (state, uri)) =
-                (kind.setting(stored), kind.setting_mut(change));
-            let enables = *state == ENABLED && stored_state != ENABLED;
-            let sets_uri = policy.is_enabled && !uri.is_empty() && uri != stored_uri;
-            if sets_uri && !stored_uri.is_empty() {
-                return Err(ArchiveError::Invalid(format!(
-                    "the {kind} archival URI cannot be changed: the runs in {stored_uri} would become unreadable"
-                )));
-            }
-            if enables && uri.is_empty() {
-                uri.push_str(if stored_uri.is_empty() {
-                    &policy.default_uri
-                } else {
-                    stored_uri
-                });
-            }
-            if enables || sets_uri {
-                self.probe(kind, uri).await?;
-            }
-        }
-        Ok(())
-    }
-
     fn enabled(&self, kind: Kind) -> Result<&Policy> {
         let policy = self.policy(kind);
         if !policy.is_enabled {
@@ -173,9 +156,20 @@ impl Archives {
         Ok(policy)
     }
 
-    async fn probe(&self, kind: Kind, uri: &str) -> Result<()> {
+    pub(crate) async fn probe(&self, kind: Kind, uri: &str, root: Root) -> Result<()> {
         let policy = self.enabled(kind)?;
-        let probe = async { policy.providers.open(uri)?.probe().await };
+        let probe = async {
+            let location = policy.providers.open(uri)?;
+            if let (Some(directory), Root::New) = (location.directory(), root) {
+                if directory.extends_any(policy.server_files.clone()).await? {
+                    return Err(ArchiveError::invalid(
+                        "the server's database uses this name",
+                    ));
+                }
+                directory.create_root().await?;
+            }
+            location.probe().await
+        };
         let cause = match tokio::time::timeout(PROBE_TIMEOUT, probe).await {
             Ok(Ok(())) => return Ok(()),
             Ok(Err(error)) => error.to_string(),
@@ -188,7 +182,7 @@ impl Archives {
         )))
     }
 
-    fn policy(&self, kind: Kind) -> &Policy {
+    pub(crate) fn policy(&self, kind: Kind) -> &Policy {
         match kind {
             Kind::History => &self.history,
             Kind::Visibility => &self.visibility,

@@ -33,6 +33,8 @@ pub struct ArchiveConfig {
     pub is_default: bool,
     /// The URI of a namespace that states none.
     pub default_uri: String,
+    /// The URIs at or below which namespaces may choose theirs. Empty allows any.
+    pub allowed_roots: Vec<String>,
     /// The storage.
     pub providers: ArchiveProviders,
 }
@@ -62,6 +64,7 @@ pub(crate) fn take(expanded: &mut Expanded) -> (ArchivalConfig, Vec<String>) {
         is_readable: archive.enable_read,
         is_default: is_enabled(&defaults.state),
         default_uri: defaults.uri,
+        allowed_roots: archive.allowed_roots,
         providers: archive.provider,
     };
     let defaults = file.namespace_defaults.archival;

@@ -164,7 +164,7 @@ pub(crate) async fn admit_new(host: &Host, mut requested: Archival) -> Result<Ar
     if every_host_archives(host) {
         host.archives.apply_defaults(&mut requested);
     }
-    admit(host, &Archival::default(), requested).await
+    admit(host, None, requested).await
 }
 
 /// Validates the archival settings of an update, and adds default URIs to it.
@@ -185,15 +185,22 @@ pub(crate) async fn admit_update(
             .get(&name.into())
             .await
             .map_err(refusal::of_change)?;
-        let change = admit(host, &stored.archival, change).await?;
+        let change = admit(host, Some(&stored), change).await?;
         config.history_archival_uri = change.history_uri;
         config.visibility_archival_uri = change.visibility_uri;
     }
     Ok(())
 }
 
-async fn admit(host: &Host, stored: &Archival, mut change: Archival) -> Result<Archival, Status> {
-    Box::pin(host.archives.admit(stored, &mut change))
+async fn admit(
+    host: &Host,
+    namespace: Option<&Namespace>,
+    mut change: Archival,
+) -> Result<Archival, Status> {
+    let stored = &namespace.map(|n| n.archival.clone()).unwrap_or_default();
+    let mut others = host.registry.all();
+    others.retain(|other| namespace.is_none_or(|own| own.id != other.id));
+    Box::pin(host.archives.admit(stored, &mut change, &others))
         .await
         .map_err(to_status)?;
     let enables = |kind: Kind| kind.is_requested(&change) && !kind.is_requested(stored);

@@ -1,10 +1,12 @@
 //! A directory whose files appear atomically and survive a power loss.
+//!
+//! A marker file distinguishes an archive's root from a bare mount point. Every write checks it.
 
 use std::{
     collections::BTreeSet,
     fs::{self, DirBuilder, File, Permissions},
     io::{self, ErrorKind, Write},
-    os::unix::fs::{DirBuilderExt, PermissionsExt},
+    os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt},
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -13,9 +15,14 @@ use tempfile::NamedTempFile;
 use tokio::sync::Semaphore;
 
 use super::object_store::{LISTING_MAX, Listing};
-use crate::error::{ArchiveError, Result};
+use crate::{
+    error::{ArchiveError, Result},
+    names::PROBE,
+};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
+
+const MARKER: &str = ".meridian-archive";
 
 /// A call to a hung mount cannot be cancelled. This keeps such calls from taking all of the
 /// runtime's blocking threads, which name resolution needs too.
@@ -40,22 +47,43 @@ pub(crate) struct Directory {
 pub(crate) struct PartialFile(NamedTempFile);
 
 impl Directory {
+    /// Creates the root and its marker. Only the first use of a URI may call this.
     pub(crate) async fn create_root(&self) -> Result<()> {
         let modes = self.modes;
-        self.blocking("", move |root| create_directory(root, modes))
-            .await
+        self.blocking("", move |root| {
+            create_directory(root, modes)?;
+            write_marker(root, modes)
+        })
+        .await
     }
 
-    /// Appends to `file`, or to a new file. A missing root is an error: its volume may be unmounted.
+    /// Whether the root's path starts with one of `files`, after resolving symbolic links.
+    pub(crate) async fn extends_any(&self, files: Vec<PathBuf>) -> Result<bool> {
+        self.blocking("", move |root| {
+            let text = |path: &Path| resolve(path).to_string_lossy().to_lowercase();
+            Ok(files.iter().any(|file| {
+                let (root, file) = (text(root), text(file));
+                let rest = root.strip_prefix(&file);
+                rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['-', '.', '/']))
+            }))
+        })
+        .await
+    }
+
+    /// Appends to `file`, or to a new file. An unmarked root is an error: its volume may be unmounted.
     pub(crate) async fn append(
         &self,
         file: Option<PartialFile>,
         data: Vec<u8>,
     ) -> Result<PartialFile> {
+        let modes = self.modes;
         self.blocking("", move |root| {
             let mut file = match file {
                 Some(PartialFile(file)) => file,
-                None => NamedTempFile::with_prefix_in(".partial-", root)?,
+                None => {
+                    check_root(root, modes)?;
+                    NamedTempFile::with_prefix_in(".partial-", root)?
+                }
             };
             file.write_all(&data)?;
             Ok(PartialFile(file))
@@ -101,7 +129,7 @@ impl Directory {
         .await
     }
 
-    /// Lists one folder in descending order, which puts the newest visibility records first.
+    /// Lists the files of one folder in descending order, which puts the newest visibility records first.
     pub(crate) async fn list(&self, prefix: &str, after: Option<&str>) -> Result<Listing> {
         let folder = &prefix[..prefix.rfind('/').map_or(0, |at| at + 1)];
         let (parent, prefix, after) = (
@@ -112,8 +140,12 @@ impl Directory {
         let listing = self.if_exists(folder, move |path| {
             let (mut names, mut is_truncated) = (BTreeSet::new(), false);
             for entry in fs::read_dir(path)? {
-                let name = format!("{parent}{}", entry?.file_name().display());
-                if name.starts_with(&prefix) && after.as_ref().is_none_or(|after| name < *after) {
+                let entry = entry?;
+                let name = format!("{parent}{}", entry.file_name().display());
+                if name.starts_with(&prefix)
+                    && after.as_ref().is_none_or(|after| name < *after)
+                    && !entry.file_type().is_ok_and(|kind| kind.is_dir())
+                {
                     names.insert(name);
                 }
                 if LISTING_MAX < names.len() {
@@ -160,6 +192,59 @@ impl Directory {
                 }
             })
     }
+}
+
+/// Fails unless `root` has the marker. Adds it to an archive of Temporal or of an earlier release.
+fn check_root(root: &Path, modes: FileModes) -> io::Result<()> {
+    if root.join(MARKER).try_exists()? {
+        return Ok(());
+    }
+    if root.try_exists()? && has_archived_files(root)? {
+        return write_marker(root, modes);
+    }
+    Err(io::Error::other(format!(
+        "the archive's marker file {MARKER} is missing. Mount the archive's volume; to start a new \
+         archive here instead, create the directory and an empty file of that name in it"
+    )))
+}
+
+fn has_archived_files(root: &Path) -> io::Result<bool> {
+    for entry in fs::read_dir(root)? {
+        let entry = entry?;
+        let name = entry.file_name();
+        let name = name.to_string_lossy();
+        let is_record =
+            |inner: fs::DirEntry| inner.path().extension() == Some("visibility".as_ref());
+        // Other folders, such as `lost+found`, may be unreadable.
+        let has_records =
+            || fs::read_dir(entry.path()).is_ok_and(|all| all.flatten().any(is_record));
+        if name == PROBE || name.ends_with(".history") || has_records() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+fn write_marker(root: &Path, modes: FileModes) -> io::Result<()> {
+    let mut options = File::options();
+    options.write(true).create_new(true).mode(modes.file);
+    match options.open(root.join(MARKER)) {
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
+        created => created?
+            .sync_all()
+            .and_then(|()| File::open(root)?.sync_all()),
+    }
+}
+
+/// Makes a path absolute, and resolves the links in the part of it that exists.
+fn resolve(path: &Path) -> PathBuf {
+    let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+    let resolved = path.ancestors().find_map(|existing| {
+        let mut resolved = existing.canonicalize().ok()?;
+        resolved.extend(path.strip_prefix(existing).ok()?);
+        Some(resolved)
+    });
+    resolved.unwrap_or(path)
 }
 
 fn create_directory(path: &Path, modes: FileModes) -> io::Result<()> {

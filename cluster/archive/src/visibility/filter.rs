@@ -1,11 +1,8 @@
 //! Filters of archived lists: ordinary list filters, plus Temporal's `WorkflowTypeName` and
 //! `SearchPrecision`.
 
-use std::sync::LazyLock;
-
 use proto_ids::Timestamp;
 use proto_messages::attributes::Aliases;
-use regex::{Captures, Regex};
 use schema_store::visibility::{
     VisibilityRecord,
     query::{Column, Expr, Op, Query, Value},
@@ -25,12 +22,6 @@ const NOT_ARCHIVED: [Column; 7] = [
     Column::RootRunId,
 ];
 
-/// Also matches string literals, so that their content is skipped.
-static EXTENSIONS: LazyLock<Regex> = LazyLock::new(|| {
-    let pattern = r#"'(?:\\.|[^'\\])*'|"(?:\\.|[^"\\])*"|\bWorkflowTypeName\b|\bSearchPrecision\s*=\s*['"]([A-Za-z]*)['"]"#;
-    Regex::new(pattern).expect("the pattern is valid")
-});
-
 pub(super) struct Filter {
     query: Query,
     /// Conditions that every match meets.
@@ -39,18 +30,8 @@ pub(super) struct Filter {
 
 impl Filter {
     pub(super) fn parse(text: &str, aliases: &Aliases) -> Result<Self> {
-        let mut precision = None;
-        let text = EXTENSIONS.replace_all(text, |found: &Captures<'_>| {
-            match (&found[0], found.get(1)) {
-                (_, Some(unit)) => {
-                    precision = Some(unit.as_str().to_owned());
-                    "CloseTime IS NOT NULL".to_owned()
-                }
-                ("WorkflowTypeName", _) => "WorkflowType".to_owned(),
-                (literal, _) => literal.to_owned(),
-            }
-        });
-        let unit = match precision.as_deref() {
+        let (text, precision) = rewrite_extensions(text);
+        let unit = match precision {
             None => 1,
             Some("Second") => SECOND,
             Some("Minute") => 60 * SECOND,
@@ -123,6 +104,53 @@ impl Filter {
     }
 }
 
+/// Returns an ordinary list filter, and the value of `SearchPrecision`. The parser's limits do not
+/// apply yet, so this must take linear time.
+fn rewrite_extensions(mut rest: &str) -> (String, Option<&str>) {
+    let is_word = |c: char| c.is_alphanumeric() || c == '_';
+    let (mut text, mut precision) = (String::with_capacity(rest.len()), None);
+    while let Some(first) = rest.chars().next() {
+        let end = match first {
+            '\'' | '"' => literal_length(rest.as_bytes()),
+            _ if is_word(first) => rest.find(|c| !is_word(c)).unwrap_or(rest.len()),
+            _ => first.len_utf8(),
+        };
+        let token;
+        (token, rest) = rest.split_at(end);
+        if token == "SearchPrecision"
+            && let Some((unit, after)) = assigned_word(rest)
+        {
+            (precision, rest) = (Some(unit), after);
+            text += "CloseTime IS NOT NULL";
+        } else if token == "WorkflowTypeName" {
+            text += "WorkflowType";
+        } else {
+            text += token;
+        }
+    }
+    (text, precision)
+}
+
+/// The length of the string literal that starts `text`. An unclosed one takes the whole text.
+fn literal_length(text: &[u8]) -> usize {
+    let mut at = 1;
+    while let Some(byte) = text.get(at) {
+        if *byte == text[0] {
+            return at + 1;
+        }
+        at += if *byte == b'\\' { 2 } else { 1 };
+    }
+    text.len()
+}
+
+/// Splits ` = 'Word' AND ...` into the word and the text after it.
+fn assigned_word(text: &str) -> Option<(&str, &str)> {
+    let value = text.trim_start().strip_prefix('=')?.trim_start();
+    let value = value.strip_prefix(['\'', '"'])?;
+    let (word, after) = value.split_at(value.find(|c: char| !c.is_ascii_alphabetic())?);
+    Some((word, after.strip_prefix(['\'', '"'])?))
+}
+
 /// Makes an equality of a start or close time match the whole unit that contains the time.
 fn widen_times(filter: &mut Expr, unit: i64) {
     match filter {
@@ -154,5 +182,34 @@ fn collect_conjuncts(filter: &Expr, conjuncts: &mut Vec<Expr>) {
             collect_conjuncts(right, conjuncts);
         }
         other => conjuncts.push(other.clone()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::{Duration, Instant};
+
+    use super::*;
+
+    #[test]
+    fn extensions_are_rewritten_outside_literals() {
+        let (text, precision) = rewrite_extensions(
+            r#"WorkflowTypeName = 'é\'WorkflowTypeName' AND SearchPrecision="Day" AND MyWorkflowTypeName"#,
+        );
+        let expected = r"WorkflowType = 'é\'WorkflowTypeName' AND CloseTime IS NOT NULL AND MyWorkflowTypeName";
+        assert_eq!((text.as_str(), precision), (expected, Some("Day")));
+    }
+
+    /// Quadratic work would take minutes.
+    #[test]
+    fn a_long_malformed_filter_is_refused_quickly() {
+        for piece in [r#"\"'a'"#, r"'\", "é ", "SearchPrecision = 'a"] {
+            for start in ["", "\""] {
+                let text = start.to_owned() + &piece.repeat(800_000 / piece.len());
+                let began = Instant::now();
+                assert!(Filter::parse(&text, &Aliases::default()).is_err());
+                assert!(began.elapsed() < Duration::from_secs(10), "{piece}");
+            }
+        }
     }
 }

@@ -22,6 +22,8 @@ pub struct Archive {
     pub state: String,
     /// Whether the API reads the archive.
     pub enable_read: bool,
+    /// URIs at or below which a namespace may choose its own, besides the default URI. Default: any.
+    pub allowed_roots: Vec<String>,
     /// The storage behind each URI scheme.
     pub provider: ArchiveProviders,
 }

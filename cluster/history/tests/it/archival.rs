@@ -122,6 +122,7 @@ impl Case {
             is_default: true,
             default_uri: uri.into(),
             providers,
+            ..Policy::default()
         };
         let world = World::archiving(Archives {
             history: policy.clone(),

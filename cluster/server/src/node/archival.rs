@@ -1,6 +1,6 @@
 //! Builds the configured archives, and reports those that fail.
 
-use std::{sync::Arc, time::Duration};
+use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use cluster_archive::{
     ArchiveError, Archives, Backlog, FileModes, Gcs, ObjectStore, Policy, Providers, S3,
@@ -16,7 +16,7 @@ use schema_store::StoreError;
 use tokio::sync::watch;
 
 use super::context::NodeContext;
-use crate::config::{ArchivalConfig, ArchiveConfig};
+use crate::config::{ArchiveConfig, DatastoreConfig, NodeConfig};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 const PREFLIGHT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -26,14 +26,19 @@ const STATUS_INTERVAL: Duration = Duration::from_secs(5);
 const WARNINGS_MAX: usize = 5;
 
 /// Calls no storage: an outage of an archive must not keep a host from starting.
-pub(super) fn open(config: &ArchivalConfig, env: &Env) -> Arc<Archives> {
+pub(super) fn open(config: &NodeConfig, env: &Env) -> Arc<Archives> {
+    let files = config.datastores().filter_map(|datastore| match datastore {
+        DatastoreConfig::Sqlite { path } => Some(path.clone()),
+        _ => None,
+    });
+    let files: Vec<_> = files.collect();
     Arc::new(Archives {
-        history: policy(&config.history, env),
-        visibility: policy(&config.visibility, env),
+        history: policy(&config.archival.history, &files, env),
+        visibility: policy(&config.archival.visibility, &files, env),
     })
 }
 
-fn policy(config: &ArchiveConfig, env: &Env) -> Policy {
+fn policy(config: &ArchiveConfig, server_files: &[PathBuf], env: &Env) -> Policy {
     let client = || match Tls::new(TlsOptions::default()) {
         Ok(tls) => Ok(Client::new(env.network.clone(), tls, CALL_TIMEOUT)),
         Err(error) => Err(ArchiveError::Invalid(error.to_string())),
@@ -66,6 +71,8 @@ fn policy(config: &ArchiveConfig, env: &Env) -> Policy {
         is_readable: config.is_readable,
         is_default: config.is_default,
         default_uri: config.default_uri.clone(),
+        allowed_roots: config.allowed_roots.clone(),
+        server_files: server_files.to_vec(),
         providers: Providers { file, s3, gcs },
     }
 }

@@ -180,7 +180,7 @@ impl NodeContext {
             false => WebClient::new(env.network.clone()),
         };
         Ok(Self {
-            archives: super::archival::open(&config.archival, &env),
+            archives: super::archival::open(config, &env),
             memory,
             web,
             contacts: (!config.membership.alone).then(|| Arc::new(contacts)),

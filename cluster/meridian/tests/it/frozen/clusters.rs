@@ -143,9 +143,12 @@ impl Archive {
     fn create(stored_path: &str) -> Self {
         let mut builder = tempfile::Builder::new();
         let folder = builder.prefix("archive-").rand_bytes(8).tempdir_in("/tmp");
+        let folder = folder.expect("create the archive");
+        // The release wrote this file when it enabled archival. Without it, this is a bare mount point.
+        std::fs::write(folder.path().join(".meridian-probe"), "").expect("write the probe");
         Self {
             stored_path: stored_path.to_owned(),
-            folder: folder.expect("create the archive"),
+            folder,
         }
     }
 }
