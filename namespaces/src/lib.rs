@@ -43,3 +43,6 @@ pub const SYSTEM_NAMESPACE: &str = "temporal-system";
 
 /// The id of the namespace that belongs to the server itself; the same in every cluster.
 pub const SYSTEM_NAMESPACE_ID: &str = "32049b68-7872-4094-8e63-d0dd59896a83";
+
+/// The key in a namespace's data that pauses its replication. Only cluster admins may set it.
+pub const REPLICATION_PAUSE_KEY: &str = "meridian.replicationPausedUntil";

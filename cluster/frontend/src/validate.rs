@@ -4,6 +4,7 @@
 mod batch;
 mod blob;
 mod callback;
+mod embedded;
 mod endpoint;
 mod execution;
 mod failure;
@@ -22,6 +23,7 @@ mod versioning;
 pub(crate) use batch::{admin_batch, after_reset, batch, name_of};
 pub(crate) use blob::{blob, fits, memo};
 pub(crate) use callback::callbacks;
+pub(crate) use embedded::embedded_messages;
 pub(crate) use endpoint::{endpoint, endpoint_id};
 pub(crate) use execution::{execution, run_id, workflow_id};
 pub(crate) use failure::{commands, failure};

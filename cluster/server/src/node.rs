@@ -12,6 +12,8 @@ mod health;
 mod memory;
 mod observing;
 mod reflection;
+mod replication_pause;
+mod request_limit;
 mod roles;
 mod serve;
 mod workers;

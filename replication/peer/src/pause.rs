@@ -10,7 +10,7 @@ use proto_ids::Timestamp;
 use proto_messages::time;
 
 /// The key in the namespace's data. Its value is a time in RFC 3339.
-pub const KEY: &str = "meridian.replicationPausedUntil";
+pub const KEY: &str = namespaces::REPLICATION_PAUSE_KEY;
 
 /// A pause applies for at most this long before its end.
 const LENGTH_MAX: Duration = Duration::from_secs(600);
@@ -21,6 +21,16 @@ const CATCH_UP: Duration = Duration::from_secs(60);
 /// Returns whether senders must hold the namespace's tasks at `now`.
 pub fn is_paused(namespace: &Namespace, now: Timestamp) -> bool {
     end(namespace).is_some_and(|end| (end.minus(LENGTH_MAX)..end).contains(&now))
+}
+
+/// Describes the pause that applies at `now`, for operators.
+pub fn describe(namespace: &Namespace, now: Timestamp) -> Option<String> {
+    let end = end(namespace).filter(|_| is_paused(namespace, now))?;
+    Some(format!(
+        "replication of namespace {:.100} is paused until {} by its data key {KEY}",
+        namespace.name.as_str(),
+        time::to_proto(end)
+    ))
 }
 
 /// Returns whether a pause can explain that another cluster is missing runs at `now`.

@@ -1,9 +1,11 @@
 //! The namespace RPCs. They are always served here: any cluster may change a namespace, and the others
 //! hear of it.
 
+use std::collections::HashMap;
+
 use cluster_rpc::{guard::AuthenticatedPeer, status};
 use namespaces::{
-    Archival, Namespace,
+    Archival, Namespace, REPLICATION_PAUSE_KEY,
     rules::{Registration, ReplicationChange, Update},
 };
 use proto_ids::ClusterName;
@@ -30,6 +32,10 @@ use crate::{archive, edge::ServeHere, frontend::Host, limits, refusal, validate}
 const PAGE: i32 = 100;
 
 impl ServeHere for RegisterNamespaceRequest {
+    fn is_for_cluster_admins(&self, _: &Host) -> bool {
+        self.data.contains_key(REPLICATION_PAUSE_KEY)
+    }
+
     async fn serve(self, host: &Host) -> Result<RegisterNamespaceResponse, Status> {
         check_name(host, &self.namespace)?;
         let archival = Archival {
@@ -157,10 +163,11 @@ impl ServeHere for UpdateNamespaceRequest {
 
     fn is_for_cluster_admins(&self, host: &Host) -> bool {
         let replication = self.replication_config.as_ref();
-        replication.is_some_and(|config| !config.active_cluster_name.is_empty())
-            && host
-                .limits(&self.namespace)
-                .is_on(&limits::FAILOVER_BY_CLUSTER_ADMIN)
+        let fails_over = replication.is_some_and(|config| !config.active_cluster_name.is_empty());
+        let limits = host.limits(&self.namespace);
+        let info = self.update_info.as_ref();
+        fails_over && limits.is_on(&limits::FAILOVER_BY_CLUSTER_ADMIN)
+            || info.is_some_and(|info| changes_pause(host, &self.namespace, &info.data))
     }
 
     async fn serve(mut self, host: &Host) -> Result<UpdateNamespaceResponse, Status> {
@@ -270,6 +277,14 @@ pub(crate) fn described(host: &Host, namespace: &Namespace) -> DescribeNamespace
         failover_history: namespace.failover_statuses(),
         ..Default::default()
     }
+}
+
+/// Tools send a namespace's whole data back, so an unchanged value needs no permission.
+fn changes_pause(host: &Host, name: &str, data: &HashMap<String, String>) -> bool {
+    data.get(REPLICATION_PAUSE_KEY).is_some_and(|wanted| {
+        let stored = host.registry.by_name(&name.into());
+        stored.is_none_or(|stored| stored.data.get(REPLICATION_PAUSE_KEY) != Some(wanted))
+    })
 }
 
 fn replication_change(config: NamespaceReplicationConfig) -> Result<ReplicationChange, Status> {

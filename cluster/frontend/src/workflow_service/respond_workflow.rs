@@ -36,6 +36,7 @@ impl Serve for RespondWorkflowTaskCompletedRequest {
         if validate::poller_version(None, self.deployment_options.as_ref(), limits)?.is_some() {
             super::deployments::check_available(host, call)?;
         }
+        validate::embedded_messages(&self)?;
         validate::commands(&mut self.commands);
         authorize_elsewhere(call, &self.commands).await?;
         for result in self.query_results.values_mut() {

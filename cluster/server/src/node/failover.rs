@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use cluster_audit::Actor;
 use cluster_frontend::FailoverHooks;
 use cluster_membership::Membership;
-use cluster_rpc::{INTERNAL_MESSAGE_BYTES_MAX, ReplicationClient, tuned};
+use cluster_rpc::{ReplicationClient, tuned};
 use cluster_runtime::Tasks;
 use namespaces::Namespace;
 use proto_failover::meridian::failover::v1::TaskQueueFacts;
@@ -23,7 +23,7 @@ use replication_peer::{dlq::ReplicationDlq, ledger::LedgerStore, replaced::Repla
 use replication_verify::results::VerificationStore;
 use tonic::service::RoutesBuilder;
 
-use super::context::NodeContext;
+use super::{context::NodeContext, request_limit::ByMethod};
 
 /// The state that the frontend shares with the failover service.
 pub(super) struct FailoverState {
@@ -84,26 +84,29 @@ impl FailoverState {
                 let archival = context.watch_archival(tasks);
                 let coverage = CoverageStore::new(context.store.record.clone());
                 let ledgers = coverage.watch(context.remotes(), context.registry.clone(), tasks);
+                let pauses = context.pause_warnings();
                 Arc::new(move || {
                     [
                         certificates.ending(),
                         archival.borrow().clone(),
                         ledgers.borrow().clone(),
+                        pauses(),
                     ]
                     .concat()
                 })
             },
         });
-        mount.add_service(tuned!(
-            ReplicationExtensionServiceServer::from_arc(extension.clone()),
-            INTERNAL_MESSAGE_BYTES_MAX
-        ));
+        mount.add_service(ByMethod::new(|limit| {
+            tuned!(
+                ReplicationExtensionServiceServer::from_arc(extension.clone()),
+                limit
+            )
+        }));
         let deps = self.deps(context, extension);
         let service = Failovers::start(deps, membership.clone(), &tasks.child("plans"));
-        mount.add_service(tuned!(
-            FailoverServiceServer::from_arc(service),
-            INTERNAL_MESSAGE_BYTES_MAX
-        ));
+        mount.add_service(ByMethod::new(|limit| {
+            tuned!(FailoverServiceServer::from_arc(service.clone()), limit)
+        }));
     }
 
     fn deps(&self, context: &NodeContext, extension: Arc<Extension>) -> FailoverDeps {
@@ -118,6 +121,7 @@ impl FailoverState {
             certificates: Box::new(move || certificates.expiries()),
             target_checks: vec![
                 context.archive_check(),
+                context.pause_check(),
                 worker_versions_check(self.polled_queues.clone(), context.store.visibility.clone()),
             ],
         }

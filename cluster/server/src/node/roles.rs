@@ -429,13 +429,13 @@ fn frontend(
         NexusServiceServer::from_arc(frontend.nexus_service()),
         PUBLIC_MESSAGE_BYTES_MAX
     ));
-    mount.add_service(tuned!(
-        AdminServiceServer::from_arc(frontend.admin_service()),
-        INTERNAL_MESSAGE_BYTES_MAX
-    ));
+    let admin = frontend.admin_service();
+    mount.add_service(super::request_limit::ByMethod::new(|limit| {
+        tuned!(AdminServiceServer::from_arc(admin.clone()), limit)
+    }));
     mount.add_service(tuned!(
         AuditServiceServer::from_arc(frontend.audit_service()),
-        INTERNAL_MESSAGE_BYTES_MAX
+        PUBLIC_MESSAGE_BYTES_MAX
     ));
     replication_peer::releases::start(context.remotes(), tasks);
     failover.mount(context, membership, &clients.replication, &mut mount, tasks);

@@ -1,8 +1,18 @@
-//! Who may change the active cluster of a namespace.
+//! Who may change the active cluster of a namespace, or pause its replication.
 
+use std::time::{Duration, SystemTime};
+
+use proto_failover::meridian::failover::v1::PreflightRequest;
+use proto_failover_service::meridian::failover::v1::failover_service_client::FailoverServiceClient;
 use proto_messages::temporal::api::{
-    namespace::v1::UpdateNamespaceInfo, replication::v1::NamespaceReplicationConfig,
-    workflowservice::v1::UpdateNamespaceRequest,
+    namespace::v1::UpdateNamespaceInfo,
+    replication::v1::NamespaceReplicationConfig,
+    workflowservice::v1::{RegisterNamespaceRequest, UpdateNamespaceRequest},
+};
+use proto_replication::meridian::replication::v1::GetReplicationStatusRequest;
+use proto_services::{
+    WARNING_HEADER,
+    meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient,
 };
 use tonic::Code;
 
@@ -63,5 +73,69 @@ async fn a_setting_reserves_failovers_for_cluster_admins() {
             assert_eq!(active, expected, "{role} {values:?}");
         }
     }
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn a_pause_needs_a_cluster_admin_and_is_reported() {
+    let (issuer, folder) = (Issuer::new(), tempfile::tempdir().unwrap());
+    let (west, east) = pair(|_| {}).await;
+    let east = east
+        .restart(|config| config.authorization = Some(options(&issuer, folder.path())))
+        .await;
+    let end = prost_types::Timestamp::from(SystemTime::now() + Duration::from_secs(500));
+    let data = || {
+        [(
+            namespaces::REPLICATION_PAUSE_KEY.to_owned(),
+            end.to_string(),
+        )]
+        .into()
+    };
+    let register = RegisterNamespaceRequest {
+        namespace: "new".into(),
+        data: data(),
+        ..Default::default()
+    };
+    let register = by(&issuer.with(&["new:admin"]), register);
+    let refused = east.workflows().register_namespace(register).await;
+    assert_eq!(refused.unwrap_err().code(), Code::PermissionDenied);
+    let pause = UpdateNamespaceRequest {
+        namespace: "orders".into(),
+        update_info: Some(UpdateNamespaceInfo {
+            data: data(),
+            ..Default::default()
+        }),
+        ..Default::default()
+    };
+    for (role, expected) in [
+        ("orders:admin", Err(Code::PermissionDenied)),
+        ("temporal-system:admin", Ok(())),
+        // The value is unchanged.
+        ("orders:admin", Ok(())),
+    ] {
+        let request = by(&issuer.with(&[role]), pause.clone());
+        let updated = east.workflows().update_namespace(request).await;
+        assert_eq!(updated.map(drop).map_err(|s| s.code()), expected, "{role}");
+    }
+
+    let reader = issuer.with(&["temporal-system:read"]);
+    let expected = format!("orders is paused until {end}");
+    let mut extension = ReplicationExtensionServiceClient::new(east.channel.clone());
+    let status =
+        extension.get_replication_status(by(&reader, GetReplicationStatusRequest::default()));
+    let status = status.await.unwrap();
+    let mut warnings = status.metadata().get_all(WARNING_HEADER).iter();
+    assert!(warnings.any(|line| line.to_str().unwrap().contains(&expected)));
+    let preflight = PreflightRequest {
+        namespace: "orders".into(),
+        target_cluster: "east".into(),
+        ..Default::default()
+    };
+    let mut failover = FailoverServiceClient::new(east.channel.clone());
+    let report = format!(
+        "{:?}",
+        failover.preflight(by(&reader, preflight)).await.unwrap()
+    );
+    assert!(report.contains(&expected), "{report}");
     stop([west, east]).await;
 }

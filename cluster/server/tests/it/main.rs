@@ -13,6 +13,7 @@ mod completion_pages;
 mod compression;
 mod console;
 mod deletion;
+mod extreme_input;
 mod failing_over;
 mod failover_access;
 mod failovers;

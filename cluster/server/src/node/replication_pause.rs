@@ -1,0 +1,40 @@
+//! Reports paused replication in the status and in preflight.
+
+use proto_failover::meridian::failover::v1::Severity;
+use proto_ids::Timestamp;
+use replication_failover::{Finding, TargetCheck};
+use replication_peer::pause;
+
+use super::context::NodeContext;
+
+/// Warnings travel in response headers, which are small.
+const WARNINGS_MAX: usize = 5;
+
+const REMEDY: &str = "Wait until then, or set the key to the current time as a cluster admin";
+
+impl NodeContext {
+    /// The preflight check that fails while a namespace's replication is paused.
+    pub(super) fn pause_check(&self) -> TargetCheck {
+        let clock = self.env.clock.clone();
+        Box::new(move |namespace| {
+            let paused = pause::describe(&namespace, Timestamp::from_nanos(clock.now_nanos()));
+            let finding = paused.map(|text| Finding::fail(text, REMEDY));
+            let result = finding.map(|f| f.into_result("replication-pause", Severity::Warning));
+            Box::pin(std::future::ready(result))
+        })
+    }
+
+    /// Returns a function that lists a status line for each paused namespace.
+    pub(super) fn pause_warnings(&self) -> impl Fn() -> Vec<String> + Send + Sync + use<> {
+        let (registry, clock) = (self.registry.clone(), self.env.clock.clone());
+        move || {
+            let (all, now) = (registry.all(), Timestamp::from_nanos(clock.now_nanos()));
+            let mut lines: Vec<_> = all.iter().filter_map(|n| pause::describe(n, now)).collect();
+            if WARNINGS_MAX < lines.len() {
+                let more = lines.drain(WARNINGS_MAX..).len();
+                lines.push(format!("replication is paused in {more} more namespaces"));
+            }
+            lines
+        }
+    }
+}
