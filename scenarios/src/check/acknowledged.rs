@@ -250,15 +250,19 @@ impl<'a> Ended<'a> {
                 _ => {}
             }
         }
-        // A worker does not repeat an answer. If that got no reply, the run may have closed by it.
-        let closing = |call: &&Call| matches!(call.op, Op::WorkflowTask { closing: true, .. });
-        let unanswered = case.calls.iter().filter(closing).filter(|call| {
+        // A call without a reply may have closed its run. A worker does not repeat it, and the run
+        // may expire before a client does.
+        let unanswered = case.calls.iter().filter(|call| {
             let error = call.error.as_ref();
             error.is_some_and(|error| !error.starts_with("NotFound"))
         });
-        ended
-            .runs
-            .extend(unanswered.map(|call| call.run_id.as_str()));
+        for call in unanswered {
+            match call.op {
+                Op::WorkflowTask { closing: true, .. } => ended.runs.insert(&call.run_id),
+                Op::Terminate { .. } => ended.workflows.insert(&call.workflow_id),
+                _ => false,
+            };
+        }
         ended
     }
 
@@ -450,5 +454,31 @@ mod tests {
                 .for_each(|e| e[2].event_time = at(8));
         }
         assert!(judge(&case).passed, "it had ended");
+    }
+
+    #[test]
+    fn a_run_may_expire_after_a_termination_whose_reply_was_lost() {
+        let passes = |error: &str| {
+            let mut case = Case {
+                may_vanish: true,
+                ..case(good())
+            };
+            case.clusters
+                .iter_mut()
+                .for_each(|cluster| cluster.runs.clear());
+            let terminate = Call {
+                error: Some(error.to_owned()),
+                ..acknowledged(
+                    Op::Terminate {
+                        reason: "old".into(),
+                    },
+                    20,
+                )
+            };
+            case.calls = vec![acknowledged(Op::Start, 10), terminate];
+            judge(&case).passed
+        };
+        assert!(passes("Unavailable: connection reset"));
+        assert!(!passes("NotFound: workflow not found"));
     }
 }
