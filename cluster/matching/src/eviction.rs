@@ -41,7 +41,8 @@ const HELD_BYTES_MAX: usize = 64 << 20;
 /// At least this many evictions are remembered, and at most twice as many.
 const REMEMBERED: usize = 20_000;
 
-/// A worker, as one of the pollers of a normal task queue.
+/// A worker, and the normal or sticky queue that it polled. Its next poll of that queue takes the
+/// held task before any other, so evictions do not start more tasks than the worker can run.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Recipient {
     pub(crate) queue: TaskQueueKey,

@@ -183,7 +183,7 @@ by_key! {
     respond_query_task_completed(RespondQueryTaskCompletedRequest) -> Empty,
         |r| key(&r.namespace_id, r.task_queue.as_ref(), WORKFLOW, 0);
     hold_workflow_task(HoldWorkflowTaskRequest) -> api::PollWorkflowTaskQueueResponse,
-        |r| key(&r.namespace_id, r.task.as_ref().and_then(|t| t.workflow_execution_task_queue.as_ref()), WORKFLOW, 0);
+        |r| key(&r.namespace_id, r.poll.as_ref().and_then(|p| p.task_queue.as_ref()), WORKFLOW, 0);
     release_workflow_task(ReleaseWorkflowTaskRequest) -> Empty,
         |r| Ok(task_queue_key(&r.namespace_id, r.eviction.as_ref().map_or("", |e| &e.task_queue), WORKFLOW));
     dispatch_nexus_task(DispatchNexusTaskRequest) -> NexusAnswer,

@@ -64,6 +64,8 @@ pub struct ReplicationChange {
     pub hold_for: Option<Duration>,
     /// Refuse when the row was written since it had this `notification_version`.
     pub expected_version: Option<i64>,
+    /// The new active cluster comes from another cluster's switchover, which has lost nothing.
+    pub is_announced: bool,
 }
 
 /// Why a field gets no second name.
@@ -149,6 +151,9 @@ pub fn update(
         match after.is_global {
             true => failover::fail_over(topology, &mut after, to, stamp)?,
             false => after.active_cluster = to.clone(),
+        }
+        if wanted.replication.is_announced && !before.is_held_since_restore() {
+            after.rewind_version = before.rewind_version;
         }
     }
     match before.is_global && fails_over {

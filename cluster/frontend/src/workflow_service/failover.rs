@@ -57,6 +57,7 @@ async fn accept_announcement(
             replication: ReplicationChange {
                 active_cluster: target.into(),
                 expected_version: Some(stored.notification_version),
+                is_announced: true,
                 ..Default::default()
             },
             ..Default::default()

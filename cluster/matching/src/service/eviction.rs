@@ -15,9 +15,8 @@ impl MatchingService {
         request: HoldWorkflowTaskRequest,
     ) -> Result<PollWorkflowTaskQueueResponse, Status> {
         let (task, poll) = request.task.zip(request.poll).ok_or_else(no_queue)?;
-        let queue = task.workflow_execution_task_queue.as_ref();
         let recipient = Recipient {
-            queue: key_of(&request.namespace_id, queue, WORKFLOW, 0),
+            queue: key_of(&request.namespace_id, poll.task_queue.as_ref(), WORKFLOW, 0),
             worker: worker_key(&poll).to_owned(),
         };
         Ok(self.engine.hold(recipient, request.cache_epoch, task))

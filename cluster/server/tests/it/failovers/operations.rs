@@ -64,6 +64,23 @@ async fn a_key_starts_one_operation_and_both_clusters_keep_its_record() {
 }
 
 #[tokio::test]
+async fn only_a_forced_failover_invalidates_worker_caches() {
+    let (west, east, _folders) = replicating_pair(&[]).await;
+    let rewind_version = async |cluster: &Cluster| {
+        let namespace = cluster.node.manager().get(&"orders".into()).await;
+        namespace.unwrap().rewind_version.get()
+    };
+    expect(&west, 0, "namespace switchover --to east --max-pause 25s").await;
+    assert_eq!(
+        [rewind_version(&west).await, rewind_version(&east).await],
+        [0, 0]
+    );
+    let forced = expect(&west, 0, "namespace failover --to west").await;
+    assert_eq!(forced["failover_version"], rewind_version(&west).await);
+    stop([west, east]).await;
+}
+
+#[tokio::test]
 async fn the_switchover_of_an_older_client_is_recorded() {
     let (west, east, _folders) = replicating_pair(&[]).await;
     let mut request = SwitchoverRequest {

@@ -211,8 +211,9 @@ async fn a_switchover_evicts_nothing_but_a_sticky_queue_does_not_survive_a_force
     east.fail_over_to("east").await;
     east.hears_of(&east).await;
     evict(&east, &signal_sticky(&east).await).await;
+    // Otherwise the sticky pollers would keep starting tasks that the worker has no room for.
     assert_eq!(
-        first_event(&poll(&east, PYTHON, "one", queue("a")).await),
+        first_event(&poll(&east, PYTHON, "one", sticky_queue()).await),
         FULL
     );
     stop([west, east]).await;
