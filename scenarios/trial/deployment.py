@@ -79,6 +79,11 @@ class Cluster:
             log.write(f"$ meridian {words}\n{output}")
         return json.loads(output or "null")
 
+    async def try_cli(self, words: str) -> Any:
+        """Returns a command's JSON output, or None if the command fails."""
+        result = await command(self.binary, *self._arguments(words))
+        return json.loads(result.stdout) if result.returncode == 0 else None
+
     async def retry_cli(self, words: str) -> None:
         """Repeats a command until it succeeds, as the runbooks' `until` loops do."""
         output = ""

@@ -103,6 +103,7 @@ class Round:
             self._progress("rejoining")
             await self.fault.rejoin()
         self._progress("waiting for the clusters to converge")
+        await until("the standby has sent its unreplicated writes", self._has_standby_sent_all)
         await self.deployment.active.retry_cli("replication status")
         self._progress("closing the accounts")
         histories = await self._close_accounts()
@@ -159,6 +160,11 @@ class Round:
             return True
 
         await until("the standby has every account", is_replicated)
+
+    async def _has_standby_sent_all(self) -> bool:
+        """As in the rejoin runbook. A signal that arrives after its workflow has closed would reopen it."""
+        status = await self.deployment.standby.try_cli("replication status --streams-only")
+        return status is not None and all(remote["caught_up_shards"] == remote["shards"] for remote in status["remotes"])
 
     async def _measure_recovery(self, old_version: int) -> float:
         """Returns the time at which the first workflow completed under a higher failover version."""
