@@ -1,7 +1,7 @@
 //! Generates messages, clients and servers from `proto/internal` and Temporal's public API.
 //!
 //! Only build scripts use this crate. It contains no `.proto` file, so editing one recompiles only
-//! that file's [`Layer`] and the layers above it.
+//! that file's `Layer` and the layers above it.
 
 #![cfg(feature = "generate")]
 

@@ -194,7 +194,7 @@ impl Host {
         }
     }
 
-    fn has_level_1_peer(&self, namespace: &Namespace) -> bool {
+    pub(crate) fn has_level_1_peer(&self, namespace: &Namespace) -> bool {
         self.clusters.lowest_peer_level(namespace) == Some(FormatLevel::V1)
     }
 

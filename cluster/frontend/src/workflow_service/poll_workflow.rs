@@ -89,7 +89,9 @@ fn checked(
     let request = matching::PollWorkflowTaskQueueRequest {
         namespace_id: call.namespace_id(),
         request: Some(poll),
-        needs_eviction: versions::needs_eviction(&call.headers),
+        // Such a peer cannot read an eviction task's token, so it would not forward the response.
+        needs_eviction: versions::needs_eviction(&call.headers)
+            && !host.has_level_1_peer(&call.namespace),
         poller_id: call.poller_id.clone(),
         ..Default::default()
     };
