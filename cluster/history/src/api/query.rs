@@ -77,7 +77,13 @@ async fn serve(
     api_request: public::QueryWorkflowRequest,
     until: Instant,
 ) -> Result<public::QueryWorkflowResponse, Status> {
-    let is_active = engine.is_active(&*engine.namespace(&key.namespace_id).await?);
+    let mut is_active = engine.is_active(&*engine.namespace(&key.namespace_id).await?);
+    if !is_active {
+        // The frontend may already know of a failover, after which workers must drop their caches.
+        let caught_up = Box::pin(engine.deps.registry.catch_up()).await;
+        caught_up.map_err(|error| status::unavailable(error.to_string()))?;
+        is_active = engine.is_active(&*engine.namespace(&key.namespace_id).await?);
+    }
     // The run is fixed at the first look: a query never wanders to the next run of the chain.
     let found = shard.read(key, |ms| ms.key.clone()).await;
     *key = found.map_err(|e| error::status(e.into(), key))?;
