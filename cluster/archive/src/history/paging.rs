@@ -55,6 +55,26 @@ impl HistoryPage {
         size: usize,
         token: &[u8],
     ) -> Result<Option<Self>> {
+        match Self::read_unchecked(location, run, order, size, token).await {
+            // Only an intact history shows that the token points to the wrong place.
+            Err(ArchiveError::Damaged(_)) if is_page_token(token) => {
+                let Some(history) = ArchivedHistory::find(location, run).await? else {
+                    return Ok(None);
+                };
+                history.close_event().await?;
+                Err(ArchiveError::page_token())
+            }
+            result => result,
+        }
+    }
+
+    async fn read_unchecked(
+        location: &Location,
+        run: &RunKey,
+        order: Order,
+        size: usize,
+        token: &[u8],
+    ) -> Result<Option<Self>> {
         let mut cursor: Cursor = match token.strip_prefix(TOKEN_PREFIX) {
             Some(json) => serde_json::from_slice(json).map_err(|_| ArchiveError::page_token())?,
             None => match ArchivedHistory::find(location, run).await? {

@@ -179,6 +179,9 @@ fn object_batches(data: &[u8]) -> Result<Vec<Value>> {
 /// Reads one part's elements of the JSON array in a file. Returns them and the next offset.
 fn file_batches(path: &Path, offset: u64) -> io::Result<(Vec<Value>, u64)> {
     let mut file = BufReader::new(File::open(path)?);
+    if file.get_ref().metadata()?.len() < offset {
+        return Err(io::ErrorKind::UnexpectedEof.into());
+    }
     file.seek(SeekFrom::Start(offset))?;
     let mut batches = Vec::new();
     while file.stream_position()? - offset < PART_BYTES as u64 {

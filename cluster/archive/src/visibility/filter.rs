@@ -11,6 +11,8 @@ use schema_store::visibility::{
 use crate::error::{ArchiveError, Result};
 
 const SECOND: i64 = 1_000_000_000;
+/// The parser's limit, applied before the text is rewritten.
+const LENGTH_MAX: usize = 1 << 20;
 
 const NOT_ARCHIVED: [Column; 7] = [
     Column::TaskQueue,
@@ -30,6 +32,11 @@ pub(super) struct Filter {
 
 impl Filter {
     pub(super) fn parse(text: &str, aliases: &Aliases) -> Result<Self> {
+        if LENGTH_MAX < text.len() {
+            return Err(ArchiveError::Invalid(format!(
+                "invalid query: query is longer than {LENGTH_MAX} bytes"
+            )));
+        }
         let (text, precision) = rewrite_extensions(text);
         let unit = match precision {
             None => 1,
@@ -104,8 +111,8 @@ impl Filter {
     }
 }
 
-/// Returns an ordinary list filter, and the value of `SearchPrecision`. The parser's limits do not
-/// apply yet, so this must take linear time.
+/// Returns an ordinary list filter, and the value of `SearchPrecision`. The parser's other limits
+/// do not apply yet, so this must take linear time.
 fn rewrite_extensions(mut rest: &str) -> (String, Option<&str>) {
     let is_word = |c: char| c.is_alphanumeric() || c == '_';
     let (mut text, mut precision) = (String::with_capacity(rest.len()), None);
@@ -198,6 +205,16 @@ mod tests {
         );
         let expected = r"WorkflowType = 'é\'WorkflowTypeName' AND CloseTime IS NOT NULL AND MyWorkflowTypeName";
         assert_eq!((text.as_str(), precision), (expected, Some("Day")));
+    }
+
+    #[test]
+    fn the_length_limit_applies_before_rewriting() {
+        let parse = |length: usize| {
+            let text = "WorkflowTypeName = 'a'";
+            let text = text.to_owned() + &" ".repeat(length - text.len());
+            Filter::parse(&text, &Aliases::default())
+        };
+        assert!(parse(LENGTH_MAX).is_ok() && parse(LENGTH_MAX + 1).is_err());
     }
 
     /// Quadratic work would take minutes.
