@@ -5,7 +5,9 @@
 mod dispatch;
 mod fields;
 
-use proto_ids::EventId;
+use std::collections::VecDeque;
+
+use proto_ids::{EventId, maps::HashMap};
 use proto_messages::temporal::api::{
     command::v1::{Command, command::Attributes as C},
     common::v1::{Link, Payloads, SearchAttributes},
@@ -132,14 +134,21 @@ pub(crate) struct Check<'a> {
     pub(crate) properties: properties::Earlier,
     /// Buffered events that earlier commands take back.
     pub(crate) buffered_taken: usize,
-    /// Messages that came with the commands.
-    messages: &'a [Message],
-    /// Those that earlier commands named.
-    pub(crate) taken: Vec<&'a Message>,
+    /// The messages that no earlier command named, by message id.
+    messages: HashMap<&'a str, VecDeque<&'a Message>>,
+    /// The last message that an earlier command named, by protocol instance id.
+    pub(crate) last_taken: HashMap<&'a str, &'a Message>,
 }
 
 impl<'a> Check<'a> {
     fn new(ms: &'a MutableState, messages: &'a [Message], ctx: &'a DecisionContext<'a>) -> Self {
+        let mut by_id = HashMap::<_, VecDeque<_>>::default();
+        for message in messages {
+            by_id
+                .entry(message.id.as_str())
+                .or_default()
+                .push_back(message);
+        }
         Self {
             ms,
             ctx,
@@ -152,15 +161,14 @@ impl<'a> Check<'a> {
             nexus: Default::default(),
             properties: Default::default(),
             buffered_taken: 0,
-            messages,
-            taken: Vec::new(),
+            messages: by_id,
+            last_taken: HashMap::default(),
         }
     }
 
-    /// The message that a command names, which no other command may name.
-    pub(crate) fn message(&self, id: &str) -> Option<&'a Message> {
-        let taken = |m: &&Message| self.taken.iter().any(|t| std::ptr::eq(*t, *m));
-        self.messages.iter().find(|m| m.id == id && !taken(m))
+    /// Takes the message that a command names, which no other command may name.
+    pub(crate) fn take_message(&mut self, id: &str) -> Option<&'a Message> {
+        self.messages.get_mut(id)?.pop_front()
     }
 
     /// Ends the run when a payload is too large.
@@ -300,15 +308,15 @@ pub(crate) struct Write<'t, 'a> {
     pub(crate) closes_run: bool,
     user_metadata: Option<UserMetadata>,
     markers: Vec<EventGroupMarker>,
-    messages: Vec<Message>,
+    /// The messages that no earlier command named, by message id.
+    messages: HashMap<String, VecDeque<Message>>,
     pub(crate) done: CommandEffects,
 }
 
 impl Write<'_, '_> {
     /// Takes the message that a command names.
     pub(crate) fn take_message(&mut self, id: &str) -> Option<Message> {
-        let at = self.messages.iter().position(|m| m.id == id)?;
-        Some(self.messages.remove(at))
+        self.messages.get_mut(id)?.pop_front()
     }
 
     /// Search attributes as events have them: by field, where the command has names.

@@ -160,6 +160,23 @@ pub(crate) fn ends_all_attempts(failure: Option<&Failure>) -> bool {
     )
 }
 
+/// Makes the delays in a chain of failures valid durations. A negative one means zero. The frontend
+/// does the same for the failures that are not inside `Any`.
+pub(crate) fn bound_requested_delays(failure: &mut Failure) {
+    let mut next = Some(failure);
+    while let Some(failure) = next {
+        if let Some(FailureInfo::ApplicationFailureInfo(info)) = &mut failure.failure_info
+            && let Some(delay) = &mut info.next_retry_delay
+        {
+            if delay.seconds < 0 || delay.nanos < 0 {
+                *delay = Default::default();
+            }
+            cap_duration(Some(delay));
+        }
+        next = failure.cause.as_deref_mut();
+    }
+}
+
 /// The delay a failure itself asks for.
 pub(crate) fn requested_delay(failure: Option<&Failure>) -> Option<Duration> {
     match failure?.failure_info.as_ref()? {

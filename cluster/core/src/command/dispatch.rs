@@ -1,5 +1,8 @@
 //! All commands of a completion: each is checked, and then written, by its component.
 
+use std::collections::VecDeque;
+
+use proto_ids::maps::{HashMap, HashSet};
 use proto_messages::temporal::api::{
     command::v1::{Command, ProtocolMessageCommandAttributes, command::Attributes as C},
     enums::v1::{CommandType, WorkflowTaskFailedCause},
@@ -25,9 +28,16 @@ impl Commands {
     /// Adds a command for each message that none names. Workers need not send them; such messages are taken after all
     /// commands, in their order.
     fn name_messages(&mut self) {
+        if self.messages.is_empty() {
+            return;
+        }
+        let named = self.commands.iter().filter_map(|c| match &c.attributes {
+            Some(C::ProtocolMessageCommandAttributes(a)) => Some(a.message_id.clone()),
+            _ => None,
+        });
+        let mut named: HashSet<_> = named.collect();
         for message in &self.messages {
-            let names = |c: &Command| matches!(&c.attributes, Some(C::ProtocolMessageCommandAttributes(a)) if a.message_id == message.id);
-            if !self.commands.iter().any(names) {
+            if named.insert(message.id.clone()) {
                 self.commands.push(Command {
                     command_type: CommandType::ProtocolMessage.into(),
                     attributes: Some(C::ProtocolMessageCommandAttributes(
@@ -75,6 +85,13 @@ impl Commands {
         let attributes = self.commands.iter().filter_map(|c| c.attributes.as_ref());
         let mut rules = attributes.filter_map(|a| component::of_command(type_of(a)));
         let closes_run = rules.any(|rules| rules.closes);
+        let mut messages = HashMap::<_, VecDeque<_>>::default();
+        for message in self.messages {
+            messages
+                .entry(message.id.clone())
+                .or_default()
+                .push_back(message);
+        }
         let mut cx = Write {
             closes_run,
             decision,
@@ -82,7 +99,7 @@ impl Commands {
             identity,
             user_metadata: None,
             markers: Vec::new(),
-            messages: self.messages,
+            messages,
             done: CommandEffects::default(),
         };
         for command in self.commands {

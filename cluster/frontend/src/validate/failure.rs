@@ -22,8 +22,14 @@ pub(crate) fn failure(failure: Option<&mut Failure>) {
     let mut at = failure;
     while let Some(failure) = at {
         kept += 1;
-        if let Some(FailureInfo::ApplicationFailureInfo(info)) = &mut failure.failure_info {
-            time::cap_duration(info.next_retry_delay.as_mut());
+        if let Some(FailureInfo::ApplicationFailureInfo(info)) = &mut failure.failure_info
+            && let Some(delay) = &mut info.next_retry_delay
+        {
+            // A negative delay means zero, and JSON cannot show one with mixed signs.
+            if delay.seconds < 0 || delay.nanos < 0 {
+                *delay = Default::default();
+            }
+            time::cap_duration(Some(delay));
         }
         if kept == DEPTH_MAX {
             failure.cause = None;

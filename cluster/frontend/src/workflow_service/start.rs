@@ -26,6 +26,8 @@ pub(crate) fn check(
     validate::callbacks(&mut request.completion_callbacks, limits)?;
     let callbacks = request.completion_callbacks.iter();
     let mut links: Vec<_> = callbacks.flat_map(|c| c.links.clone()).collect();
+    // The comparison is quadratic, so it follows the limit.
+    validate::links(&links, limits)?;
     request.links.retain(|link| !links.contains(link));
     links.extend_from_slice(&request.links);
     let new = NewWorkflow {

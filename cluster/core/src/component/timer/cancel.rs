@@ -27,7 +27,7 @@ pub(super) fn check<'a>(
     }
     cx.length(BAD, "TimerId", &a.timer_id)?;
     if !has_timer(cx, &a.timer_id) {
-        let touched = cx.timer.timers.iter().any(|(id, _)| *id == a.timer_id);
+        let touched = cx.timer.timers.contains_key(a.timer_id.as_str());
         if touched || fired(&cx.ms.buffered, &a.timer_id).is_none() {
             return Err(CommandError::new(
                 BAD,
@@ -36,15 +36,14 @@ pub(super) fn check<'a>(
         }
         cx.buffered_taken += 1;
     }
-    cx.timer.timers.push((&a.timer_id, false));
+    cx.timer.timers.insert(&a.timer_id, false);
     Ok(())
 }
 
 /// Whether a timer runs, after the commands so far.
 pub(super) fn has_timer(cx: &Check<'_>, timer_id: &str) -> bool {
-    let mut earlier = cx.timer.timers.iter().rev();
-    match earlier.find(|(id, _)| *id == timer_id) {
-        Some((_, running)) => *running,
+    match cx.timer.timers.get(timer_id) {
+        Some(running) => *running,
         None => cx.ms.timers.contains_key(timer_id),
     }
 }

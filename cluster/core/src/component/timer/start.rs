@@ -36,12 +36,12 @@ pub(super) fn check<'a>(
         )
     })?;
     // An earlier timer of this id whose firing waits in the buffer is still running as far as history tells.
-    let touched = cx.timer.timers.iter().any(|(id, _)| *id == a.timer_id);
+    let touched = cx.timer.timers.contains_key(a.timer_id.as_str());
     let waits = !touched && fired(&cx.ms.buffered, &a.timer_id).is_some();
     if waits || has_timer(cx, &a.timer_id) {
         return Err(CommandError::new(Cause::StartTimerDuplicateId, ""));
     }
-    cx.timer.timers.push((&a.timer_id, true));
+    cx.timer.timers.insert(&a.timer_id, true);
     Ok(())
 }
 

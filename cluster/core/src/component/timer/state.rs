@@ -1,6 +1,6 @@
 //! The state of a pending timer.
 
-use proto_ids::{EventId, FailoverVersion, Timestamp};
+use proto_ids::{EventId, FailoverVersion, Timestamp, maps::HashMap};
 
 use crate::component::items::items;
 
@@ -27,6 +27,6 @@ items! {
 /// The effects of earlier commands of a completion on timers.
 #[derive(Default)]
 pub(crate) struct Earlier<'a> {
-    /// Timers started (true) or cancelled (false).
-    pub(super) timers: Vec<(&'a str, bool)>,
+    /// By timer id, whether the last command started (true) or cancelled (false) the timer.
+    pub(super) timers: HashMap<&'a str, bool>,
 }

@@ -9,7 +9,7 @@ use proto_messages::temporal::api::{
         WorkflowExecutionUpdateCompletedEventAttributes,
     },
     protocol::v1::Message,
-    update::v1::{Acceptance, Rejection, Request, Response},
+    update::v1::{Acceptance, Outcome, Rejection, Request, Response, outcome::Value},
 };
 
 use super::{UpdateStage, in_flight::request_message_id};
@@ -19,6 +19,7 @@ use crate::{
     event::Attributes,
     failure_chain::{IN_REJECTION, IN_RESPONSE, shorten},
     message::body_type,
+    retry::bound_requested_delays,
 };
 
 const CAUSE: WorkflowTaskFailedCause = WorkflowTaskFailedCause::BadUpdateWorkflowExecutionMessage;
@@ -106,7 +107,7 @@ pub(super) fn check(
         let text = "MessageID is not set on ProtocolMessageCommand.";
         return Err(bad(text.to_owned()));
     }
-    let Some(message) = cx.message(&a.message_id) else {
+    let Some(message) = cx.take_message(&a.message_id) else {
         let id = &a.message_id;
         let text = format!("ProtocolMessageCommand referenced absent message ID {id}");
         return Err(bad(text));
@@ -115,7 +116,8 @@ pub(super) fn check(
     cx.blob(CAUSE, "Message", size)?;
     let said = Said::read(message).map_err(bad)?;
     let update_id = &message.protocol_instance_id;
-    let (stage, so_far) = stage_after(cx.ms, update_id, &cx.taken);
+    let last = cx.last_taken.insert(update_id, message);
+    let (stage, so_far) = stage_after(cx.ms, update_id, last);
     check_stage(&said, &stage, update_id, so_far).map_err(bad)?;
     if let Some(lacking) = said.lacks(update_id) {
         return Err(bad(format!("invalid {}: {lacking}", said.name())));
@@ -124,7 +126,6 @@ pub(super) fn check(
         // It has no event.
         cx.event_id -= 1;
     }
-    cx.taken.push(message);
     Ok(())
 }
 
@@ -133,10 +134,8 @@ pub(super) fn check(
 fn stage_after(
     ms: &MutableState,
     update_id: &str,
-    earlier: &[&Message],
+    last: Option<&Message>,
 ) -> (UpdateStage, &'static str) {
-    let mut earlier = earlier.iter().rev();
-    let last = earlier.find(|m| m.protocol_instance_id == update_id);
     let stage = match last.and_then(|m| Said::read(m).ok()) {
         // A worker that kept its task alive meanwhile may answer late what an event asked it.
         None => match ms.updates.get(update_id) {
@@ -206,7 +205,8 @@ pub(super) fn write(
 
 fn reject(cx: &mut Write<'_, '_>, update_id: String, rejection: Rejection) {
     cx.decision.ms.updates_in_flight.remove(&update_id);
-    let failure = Box::new(rejection.failure.unwrap_or_default());
+    let mut failure = Box::new(rejection.failure.unwrap_or_default());
+    bound_requested_delays(&mut failure);
     cx.done.answers.push(MessageAnswer {
         protocol_instance_id: update_id,
         end: MessageEnd::Rejected(failure),
@@ -249,7 +249,17 @@ fn accept(
     .map(|_| ())
 }
 
-fn complete(cx: &mut Write<'_, '_>, update_id: &str, response: Response) -> Result<(), Refusal> {
+fn complete(
+    cx: &mut Write<'_, '_>,
+    update_id: &str,
+    mut response: Response,
+) -> Result<(), Refusal> {
+    if let Some(Outcome {
+        value: Some(Value::Failure(failure)),
+    }) = &mut response.outcome
+    {
+        bound_requested_delays(failure);
+    }
     let accepted = cx.decision.ms.updates.get(update_id);
     let attributes = WorkflowExecutionUpdateCompletedEventAttributes {
         accepted_event_id: accepted.map_or(0, |u| u.accepted_event_id.get()),
