@@ -94,7 +94,7 @@ pub fn read(headers: &HeaderMap, body: Bytes) -> Result<Completion, String> {
     };
     match text(headers, header::STATE) {
         "succeeded" => {
-            completion.result = Some(content::read(headers, body).ok_or("invalid result content")?)
+            completion.result = Some(content::read(headers, body, "invalid result content")?)
         }
         "failed" | "canceled" if !header::is_json(headers) => {
             return Err(format!(

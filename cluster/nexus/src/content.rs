@@ -4,7 +4,10 @@ use std::collections::HashMap;
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue};
-use prost::Message;
+use prost::{
+    Message,
+    encoding::{DecodeContext, decode_key, skip_field},
+};
 use proto_messages::temporal::api::common::v1::Payload;
 
 use crate::header;
@@ -14,6 +17,10 @@ const WHOLE: &str = "application/x-temporal-payload";
 const UNKNOWN: &str = "unknown/nexus-content";
 /// So many of them it may have.
 const TOLD_MAX: usize = 32;
+/// The fields of a whole payload. A metadata entry is a few bytes on the wire, and hundreds in memory.
+const FIELDS_MAX: usize = 100_000;
+const TOO_MANY_FIELDS: &str =
+    "a payload with more than 100,000 metadata entries or external payloads";
 
 /// The payload that no content stands for.
 pub fn nothing() -> Payload {
@@ -69,8 +76,12 @@ fn is_header((key, value): (&String, &Bytes)) -> bool {
     HeaderName::try_from(key).is_ok() && HeaderValue::from_bytes(value).is_ok()
 }
 
-/// The payload; `None` for one that says it is whole, and is not.
-pub(crate) fn read(headers: &HeaderMap, data: Bytes) -> Option<Payload> {
+/// Returns the payload. The error is `malformed` if content that claims to be a whole payload is not.
+pub(crate) fn read(
+    headers: &HeaderMap,
+    data: Bytes,
+    malformed: &'static str,
+) -> Result<Payload, &'static str> {
     let told = headers.keys().filter_map(|name| {
         let key = name.as_str().strip_prefix("content-")?;
         (key != "length" && key != "encoding").then(|| (key, header::text(headers, name.as_str())))
@@ -78,18 +89,35 @@ pub(crate) fn read(headers: &HeaderMap, data: Bytes) -> Option<Payload> {
     let told: Vec<_> = told.collect();
     let known = match told[..] {
         [] if data.is_empty() => Some(vec![("encoding", "binary/null")]),
-        [("type", WHOLE)] => return Payload::decode(data).ok(),
+        [("type", WHOLE)] => {
+            return match count_fields(&data) {
+                Some(..=FIELDS_MAX) => Payload::decode(data).map_err(|_| malformed),
+                Some(_) => Err(TOO_MANY_FIELDS),
+                None => Err(malformed),
+            };
+        }
         [("type", media_type)] => metadata_of(media_type),
         _ => None,
     };
     let metadata = known.unwrap_or_else(|| [&told[..], &[("encoding", UNKNOWN)]].concat());
     let owned =
         |(key, value): (&str, &str)| (key.to_owned(), Bytes::copy_from_slice(value.as_bytes()));
-    Some(Payload {
+    Ok(Payload {
         metadata: metadata.into_iter().map(owned).collect::<HashMap<_, _>>(),
         data,
         ..Payload::default()
     })
+}
+
+/// Counts the fields of a message, up to one above the limit. Returns `None` if it is malformed.
+fn count_fields(mut encoded: &[u8]) -> Option<usize> {
+    let mut count = 0;
+    while !encoded.is_empty() && count <= FIELDS_MAX {
+        let (number, wire_type) = decode_key(&mut encoded).ok()?;
+        skip_field(wire_type, number, &mut encoded, DecodeContext::default()).ok()?;
+        count += 1;
+    }
+    Some(count)
 }
 
 fn metadata_of(media_type: &str) -> Option<Vec<(&str, &str)>> {
@@ -171,8 +199,22 @@ mod tests {
             let mut headers = HeaderMap::new();
             let body = write(Some(payload.clone()), &mut headers).expect("is written");
             assert_eq!(header::text(&headers, "content-type"), media_type);
-            assert_eq!(read(&headers, body), Some(payload));
+            assert_eq!(read(&headers, body, ""), Ok(payload));
         }
+    }
+
+    #[test]
+    fn a_whole_payload_has_at_most_100_000_fields() {
+        let mut headers = HeaderMap::new();
+        header::set(&mut headers, "content-type", WHOLE).expect("is set");
+        let read = |body: Vec<u8>| read(&headers, body.into(), "malformed").map(drop);
+        let empty_entry = [0x0a, 0];
+        assert_eq!(read(empty_entry.repeat(FIELDS_MAX)), Ok(()));
+        assert_eq!(
+            read(empty_entry.repeat(FIELDS_MAX + 1)),
+            Err(TOO_MANY_FIELDS)
+        );
+        assert_eq!(read(vec![0x0a, 5]), Err("malformed"));
     }
 
     #[test]
@@ -184,6 +226,6 @@ mod tests {
         };
         let mut headers = HeaderMap::new();
         let body = write(Some(payload.clone()), &mut headers).expect("is written");
-        assert_eq!(read(&headers, body), Some(payload));
+        assert_eq!(read(&headers, body, ""), Ok(payload));
     }
 }

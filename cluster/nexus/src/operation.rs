@@ -111,7 +111,7 @@ pub(crate) fn read_start(
         operation: name.to_owned(),
         request_id: text(headers, REQUEST_ID).to_owned(),
         callback: header::parameter(head.uri.query().unwrap_or_default(), "callback"),
-        payload: Some(content::read(headers, body).ok_or("invalid input")?),
+        payload: Some(content::read(headers, body, "invalid input")?),
         callback_header: chosen(headers, |name| name.strip_prefix(OF_CALLBACK)),
         links: link::read(headers).ok_or("invalid \"nexus-link\" header")?,
     };
@@ -256,7 +256,7 @@ fn read_started(response: Response<Bytes>) -> Result<Started, &'static str> {
     let links = link::read(response.headers()).ok_or("an invalid links header")?;
     if response.status() == StatusCode::OK {
         let (head, body) = response.into_parts();
-        let payload = content::read(&head.headers, body).ok_or("an invalid result")?;
+        let payload = content::read(&head.headers, body, "an invalid result")?;
         return Ok(Started::SyncSuccess(Sync {
             payload: Some(payload),
             links,
