@@ -125,6 +125,17 @@ fn text_that_may_be_misread_is_reported() {
 }
 
 #[test]
+fn a_template_cannot_multiply_its_work_without_limit() {
+    let doubling = "{{ $a = print $a $a }}".repeat(24);
+    let nested = "{{ range split $a \"\" }}".repeat(9) + &"{{ end }}".repeat(9);
+    for actions in [doubling, nested] {
+        let text = format!("# enable-template\n{{{{ $a := \"abc\" }}}}{actions}\n{STORE}");
+        let error = load_text(&text).map(drop).unwrap_err();
+        assert!(error.contains("more than 8 MiB"), "{error}");
+    }
+}
+
+#[test]
 fn templates_have_conditions_variables_and_loops() {
     for (actions, expected) in [
         (

@@ -18,6 +18,9 @@ const MARKER_WITHIN: usize = 1_024;
 const UNSUPPORTED: &str = "this template action is not supported, or uses an undefined variable; \
     see the functions in docs/reference/configuration.md, or render the file first";
 
+const TOO_LARGE: &str =
+    "this template repeats or copies more than 8 MiB of text; render the file first";
+
 /// A part of the rendered file.
 pub(crate) enum Piece<'a> {
     Text(&'a str),
@@ -76,6 +79,7 @@ pub(crate) fn render<'a>(
         scope: Scope {
             environment,
             variables: Vec::new(),
+            work: Default::default(),
         },
         blocks: Vec::new(),
         pieces: Vec::new(),
@@ -85,9 +89,12 @@ pub(crate) fn render<'a>(
             true => renderer.pieces.push(Piece::Text(before)),
             false => renderer.keep_line_breaks(before),
         }
-        renderer
-            .execute(action)
-            .ok_or_else(|| problem_before(action, UNSUPPORTED))?;
+        let executed = renderer.execute(action);
+        let lines = before.matches('\n').count();
+        if renderer.scope.charge(before.len(), lines + 1).is_none() {
+            return Err(problem_before(action, TOO_LARGE));
+        }
+        executed.ok_or_else(|| problem_before(action, UNSUPPORTED))?;
     }
     if let Some(open) = renderer.blocks.last() {
         return Err(problem_before(
@@ -112,9 +119,11 @@ impl<'a> Renderer<'a, '_> {
     fn execute(&mut self, action: &'a str) -> Option<()> {
         use Token::Word;
         let (tokens, rest) = expression::tokenize(action)?;
+        let text = &action[..action.len() - rest.len()];
+        self.scope.charge(text.len(), text.matches('\n').count())?;
         self.rest = rest;
         match tokens.as_slice() {
-            [] => self.keep_line_breaks(&action[..action.len() - rest.len()]),
+            [] => self.keep_line_breaks(text),
             [Word("if"), condition @ ..] => {
                 self.open_block();
                 self.enter_branch(condition)?;

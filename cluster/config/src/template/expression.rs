@@ -1,5 +1,10 @@
 //! Evaluates the pipeline of one template action. `None` means that it is invalid or unsupported.
 
+use std::cell::Cell;
+
+/// The bytes that one rendering may read and copy. Loops and variables multiply a short template.
+const WORK_MAX: usize = 8 << 20;
+
 /// Maximum nesting of parentheses.
 const DEPTH_MAX: usize = 16;
 
@@ -32,6 +37,8 @@ pub(super) struct Scope<'a, 'e> {
     pub(super) environment: &'e Environment<'e>,
     /// Innermost last.
     pub(super) variables: Vec<(&'a str, Value)>,
+    /// The bytes that were read and copied so far.
+    pub(super) work: Cell<usize>,
 }
 
 /// Splits the action that follows `{{`. Also returns the text after `}}`.
@@ -95,6 +102,21 @@ impl Value {
 }
 
 impl Scope<'_, '_> {
+    /// Adds `bytes` of text in `values` separate values to the work. Returns `None` beyond the limit.
+    pub(super) fn charge(&self, bytes: usize, values: usize) -> Option<()> {
+        self.work
+            .set(self.work.get() + bytes + values * size_of::<Value>());
+        (self.work.get() <= WORK_MAX).then_some(())
+    }
+
+    fn charge_for(&self, value: &Value) -> Option<()> {
+        match value {
+            Value::List(items) => items.iter().try_for_each(|item| self.charge_for(item)),
+            Value::Variable { name, value } => self.charge(name.len() + value.len(), 1),
+            other => self.charge(other.text().len(), 1),
+        }
+    }
+
     pub(super) fn evaluate(&self, mut tokens: &[Token<'_>]) -> Option<Value> {
         let value = self.pipeline(&mut tokens, 0)?;
         tokens.is_empty().then_some(value)
@@ -136,7 +158,8 @@ impl Scope<'_, '_> {
         if function == "default" && starts_with_field {
             arguments.reverse();
         }
-        self.call(function, &arguments)
+        let value = self.call(function, &arguments)?;
+        self.charge_for(&value).map(|()| value)
     }
 
     fn call(&self, function: &str, arguments: &[Value]) -> Option<Value> {
@@ -174,6 +197,7 @@ impl Scope<'_, '_> {
             }
             ("split", [value, separator]) | ("splitList", [separator, value]) => {
                 let parts = value.text().split(separator.text());
+                self.charge(0, parts.clone().count())?;
                 Value::List(parts.map(|part| value.with_text(part)).collect())
             }
             _ => return None,
@@ -196,7 +220,7 @@ impl Scope<'_, '_> {
             Some(Value::Yaml(word.to_owned()))
         } else {
             let (_, value) = self.variables.iter().rfind(|(name, _)| *name == word)?;
-            Some(value.clone())
+            self.charge_for(value).map(|()| value.clone())
         }
     }
 
