@@ -82,7 +82,11 @@ impl Search<'_> {
                 .groups
                 .insert(group, bucket["doc_count"].as_i64().ok_or_else(malformed)?);
         }
-        let without_value = total - count.groups.values().sum::<i64>();
+        let mut counts = count.groups.values();
+        let without_value = counts.try_fold(total, |rest, group| {
+            rest.checked_sub(*group).filter(|_| 0 <= *group)
+        });
+        let without_value = without_value.ok_or_else(malformed)?;
         if 0 < without_value {
             *count.groups.entry(Value::Text(String::new())).or_default() += without_value;
         }
