@@ -11,6 +11,7 @@ mod dice;
 mod impostor;
 mod make;
 mod nexus;
+mod parsers;
 mod stream;
 mod texts;
 mod wire;
@@ -67,6 +68,13 @@ impl Findings {
         *count += 1;
     }
 
+    fn assert_none(&self) {
+        for (kind, (count, input)) in &*self.wrong.lock() {
+            println!("{count} x {kind}\n    {input:.2000}");
+        }
+        assert!(self.wrong.lock().is_empty(), "see above");
+    }
+
     /// Counts an answer.
     pub fn count(&self, path: &str, answer: &Status) {
         let mut answers = self.answers.lock();
@@ -92,10 +100,10 @@ fn from_environment(name: &str, otherwise: usize) -> usize {
     given.map_or(otherwise, |text| text.parse().expect("a number"))
 }
 
-/// The memory of this process that is in use.
-fn resident_mb() -> usize {
+/// A figure of this process's memory: `VmRSS:` is resident now, and `VmHWM:` is its peak.
+fn status_mb(field: &str) -> usize {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let line = status.lines().find_map(|l| l.strip_prefix("VmRSS:"));
+    let line = status.lines().find_map(|l| l.strip_prefix(field));
     let kilobytes = line.and_then(|l| l.trim().strip_suffix(" kB")?.parse::<usize>().ok());
     kilobytes.unwrap_or(0) / 1024
 }
@@ -201,18 +209,32 @@ async fn serves(to: &Channel) {
     assert_eq!(events.len(), 2);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_input_breaks_a_server_on_sqlite() {
-    let _alone = ALONE.lock().await;
-    let folder = tempfile::tempdir().expect("a folder");
-    let mut config = config::load(&configure(folder.path())).expect("a configuration");
+async fn start_on_sqlite(folder: &Path) -> Node {
+    let mut config = config::load(&configure(folder)).expect("a configuration");
     for at in config.roles.values_mut() {
         at.grpc.set_port(0);
         at.membership.set_port(0);
     }
     let roles = Role::ALL.into_iter().collect();
     let west = Node::start(Env::system(), NodeStore::Configured, config, &roles).await;
-    let west = west.expect("starts");
+    west.expect("starts")
+}
+
+#[tokio::test]
+async fn no_input_breaks_a_parser() {
+    let _alone = ALONE.lock().await;
+    let (seed, findings) = (seed(), Findings::default());
+    let count = from_environment("MERIDIAN_FUZZ_INPUTS", INPUTS) / 4;
+    println!("{count} inputs for each parser from seed {seed}");
+    parsers::parsers(seed, count, &findings).await;
+    findings.assert_none();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_input_breaks_a_server_on_sqlite() {
+    let _alone = ALONE.lock().await;
+    let folder = tempfile::tempdir().expect("a folder");
+    let west = start_on_sqlite(folder.path()).await;
     let address = west.address(Role::Frontend).expect("a frontend");
     let options = ChannelOptions::between_clusters();
     feed(SystemNetwork::shared(), &address.to_string(), options).await;
@@ -280,12 +302,12 @@ async fn feed(network: SharedNetwork, address: &str, options: ChannelOptions) {
     // Caches fill in the first part.
     calls::calls(&to, "orders", seed, inputs / 4, &findings).await;
     stream::stream(&network, &to, seed, inputs / 8, &findings).await;
-    let before = resident_mb();
+    let before = status_mb("VmRSS:");
     calls::calls(&to, "orders", seed + 1, inputs / 2, &findings).await;
     texts::texts(seed, inputs / 8, &findings);
     nexus::messages(seed, inputs / 8);
     serves(&to).await;
-    let after = resident_mb();
+    let after = status_mb("VmRSS:");
 
     println!("{inputs} inputs from seed {seed}: {before} MB before, {after} MB after");
     for (path, answers) in &*findings.answers.lock() {
@@ -299,10 +321,7 @@ async fn feed(network: SharedNetwork, address: &str, options: ChannelOptions) {
     {
         println!("{count} x {text}");
     }
-    for (kind, (count, input)) in &*findings.wrong.lock() {
-        println!("{count} x {kind}\n    {input:.2000}");
-    }
-    assert!(findings.wrong.lock().is_empty(), "see above");
+    findings.assert_none();
     assert!(
         after <= before + GROWTH_MB_MAX,
         "{before} MB grew to {after}"
