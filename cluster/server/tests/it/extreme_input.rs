@@ -1,15 +1,32 @@
 //! Requests with extreme sizes and numbers either work or get a clear error.
 
+mod accepted;
+mod case;
+#[path = "../fuzz/dice.rs"]
+mod dice;
+mod long_lists;
+mod mutation;
+mod scenario;
+mod stored;
+#[path = "../fuzz/wire.rs"]
+mod wire;
+
 use prost::{Message as _, Name};
+use prost_reflect::{DescriptorPool, MessageDescriptor};
 use proto_failover::meridian::failover::v1::PreflightRequest;
 use proto_failover_service::meridian::failover::v1::failover_service_client::FailoverServiceClient;
 use proto_messages::{
     nexus::SYSTEM_ENDPOINT,
     temporal::api::{
-        command::v1::{Command, ScheduleNexusOperationCommandAttributes, command::Attributes},
+        command::v1::{
+            Command, RecordMarkerCommandAttributes, ScheduleNexusOperationCommandAttributes,
+            command::Attributes,
+        },
         common::v1::{Payload, Payloads, Priority},
+        failure::v1::{ApplicationFailureInfo, Failure, failure::FailureInfo},
+        history::v1::history_event::Attributes as Event,
         protocol::v1::Message,
-        update::v1::{Outcome, Response, outcome::Value},
+        update::v1::{Acceptance, Meta, Outcome, Response, outcome::Value},
         workflowservice::v1 as api,
     },
 };
@@ -122,4 +139,105 @@ async fn embedded_messages_have_at_most_100_000_elements() {
         assert_eq!(is_refused, 100_000 < in_result + in_operation);
     }
     stop([west, east]).await;
+}
+
+/// JSON cannot show a duration whose parts have different signs, so the run could not be archived.
+#[tokio::test]
+async fn a_malformed_retry_delay_is_stored_as_zero() {
+    fn message<M: Name>(body: &M) -> Message {
+        Message {
+            id: M::NAME.into(),
+            protocol_instance_id: "u".into(),
+            body: Some(prost_types::Any {
+                type_url: format!("type.googleapis.com/{}", M::full_name()),
+                value: body.encode_to_vec(),
+            }),
+            ..Default::default()
+        }
+    }
+    let failure = |seconds, nanos| {
+        let info = ApplicationFailureInfo {
+            next_retry_delay: Some(prost_types::Duration { seconds, nanos }),
+            ..Default::default()
+        };
+        let cause = Failure {
+            failure_info: Some(FailureInfo::ApplicationFailureInfo(info)),
+            ..Default::default()
+        };
+        Failure {
+            cause: Some(cause.into()),
+            ..Default::default()
+        }
+    };
+    let outcome = |failure| Outcome {
+        value: Some(Value::Failure(failure)),
+    };
+    let marker = RecordMarkerCommandAttributes {
+        marker_name: "m".into(),
+        failure: Some(failure(i64::MIN, 1)),
+        ..Default::default()
+    };
+    let acceptance = Acceptance {
+        accepted_request_message_id: "u/request".into(),
+        accepted_request_sequencing_event_id: 2,
+        accepted_request: Some(Default::default()),
+    };
+    let response = Response {
+        meta: Some(Meta {
+            update_id: "u".into(),
+            ..Default::default()
+        }),
+        outcome: Some(outcome(failure(1, i32::MIN))),
+    };
+    let (west, east) = pair(|_| {}).await;
+    let completion = api::RespondWorkflowTaskCompletedRequest {
+        namespace: "orders".into(),
+        task_token: west.first_task("delay").await.task_token,
+        commands: vec![Command {
+            attributes: Some(Attributes::RecordMarkerCommandAttributes(marker)),
+            ..Default::default()
+        }],
+        messages: vec![message(&acceptance), message(&response)],
+        ..Default::default()
+    };
+    let mut client = west.workflows();
+    client
+        .respond_workflow_task_completed(completion)
+        .await
+        .unwrap();
+    let (events, _) = stored::history(&west, "delay", "").await.unwrap();
+    let stored = events
+        .into_iter()
+        .filter_map(|event| match event.attributes? {
+            Event::MarkerRecordedEventAttributes(a) => a.failure.map(outcome),
+            Event::WorkflowExecutionUpdateCompletedEventAttributes(a) => a.outcome,
+            _ => None,
+        });
+    assert_eq!(Vec::from_iter(stored), vec![outcome(failure(0, 0)); 2]);
+    stop([west, east]).await;
+}
+
+/// Only unary calls have a decoding budget. Without lists, maps and recursion, a decoded request is
+/// about as large as its encoding.
+#[test]
+fn streaming_calls_have_no_requests_that_expand_in_memory() {
+    fn assert_flat(message: &MessageDescriptor, depth: usize) {
+        assert!(depth < 8, "{} is recursive", message.full_name());
+        for field in message.fields() {
+            let is_repeated = field.is_list() || field.is_map();
+            assert!(!is_repeated, "{} needs a budget", field.full_name());
+            if let Some(nested) = field.kind().as_message() {
+                assert_flat(nested, depth + 1);
+            }
+        }
+    }
+    let pool = DescriptorPool::decode(proto_failover::DESCRIPTORS).unwrap();
+    let mut checked = 0;
+    for service in pool.services() {
+        for method in service.methods().filter(|m| m.is_server_streaming()) {
+            assert_flat(&method.input(), 0);
+            checked += 1;
+        }
+    }
+    assert!(6 <= checked, "{checked}");
 }
