@@ -88,6 +88,12 @@ impl Expanded {
         self.unrendered.drain(..).find(is_used).map_or(Ok(()), Err)
     }
 
+    /// Returns the first template action at or below `key` that nothing rendered.
+    pub(crate) fn unrendered_within(&self, key: &str) -> Option<Problem> {
+        let found = self.unrendered.iter().find(|p| is_within(&p.key, key))?;
+        Some(Problem::new(found.line, &found.key, &found.text))
+    }
+
     /// If the error quotes a value that its key took from the environment, shows the variable's
     /// name instead. Other text is never changed: a gap in a known message would reveal the value.
     pub(crate) fn redact(&self, mut problem: Problem) -> Problem {

@@ -4,8 +4,9 @@ use crate::{
     ConfigError,
     datastore::{DatastoreConfig, datastore},
     elasticsearch::{ElasticsearchConfig, elasticsearch},
+    environment::Expanded,
     file::{Elasticsearch, Persistence},
-    yaml::{Content, Entry, Node},
+    yaml::{self, Content, Entry, Node, Problem},
 };
 
 const PRIMARY: &str = "persistence.visibilityStore";
@@ -58,6 +59,46 @@ pub(crate) fn stores(
         }
     }
     Ok((primary, secondary))
+}
+
+/// Removes `secondaryVisibilityStore`, with a notice, if it or the Elasticsearch section that only it
+/// selects cannot be read. Releases up to 0.3.0 accepted anything in both.
+pub(crate) fn remove_malformed_secondary(expanded: &mut Expanded) {
+    let Some(problem) = secondary_problem(expanded) else {
+        return;
+    };
+    let problem = expanded.redact(problem);
+    let notice = format!("ignoring the secondary visibility store: {problem}");
+    expanded.notices.push(notice);
+    let persistence = child(&mut expanded.root, "persistence");
+    if let Some(name) = persistence.and_then(|node| child(node, "secondaryVisibilityStore")) {
+        name.content = Content::Null;
+    }
+}
+
+fn secondary_problem(expanded: &mut Expanded) -> Option<Problem> {
+    let persistence = child(&mut expanded.root, "persistence")?;
+    let name = child(persistence, "secondaryVisibilityStore")?;
+    let Some(name) = name.text().map(str::to_owned) else {
+        return Some(Problem::new(
+            name.line,
+            SECONDARY,
+            "must be the name of a datastore",
+        ));
+    };
+    let datastore = child(child(persistence, "datastores")?, &name)?;
+    if child(datastore, "sql").is_some() {
+        return None;
+    }
+    let key = format!("persistence.datastores.{name}.elasticsearch");
+    match yaml::read::<Elasticsearch>(child(datastore, "elasticsearch")?) {
+        Ok(_) => expanded.unrendered_within(&key),
+        Err(problem) if problem.key.is_empty() => Some(Problem { key, ..problem }),
+        Err(problem) => Some(Problem {
+            key: yaml::child_key(&key, &problem.key),
+            ..problem
+        }),
+    }
 }
 
 /// Removes the Elasticsearch and Cassandra sections that no key selects, and returns their keys. They

@@ -40,6 +40,8 @@ fn an_invalid_section_is_an_error_only_for_the_primary() {
         ("9200", "92000", "url.host"),
         ("runs", "'a*'", "not an index name"),
         ("runs", "''", "indices.visibility"),
+        ("url:", "colour: red, url:", "colour"),
+        ("url:", "urls: 7, url:", "es.elasticsearch.urls"),
         (
             "url: {",
             "tls: { caFile: ca }, url: { scheme: http,",
@@ -66,4 +68,11 @@ fn an_invalid_section_is_an_error_only_for_the_primary() {
 fn a_section_that_is_not_selected_may_hold_anything() {
     let config = load_with("", "url: [1], colour: red").unwrap();
     assert!(config.notices[0].ends_with("datastores.es.elasticsearch"));
+}
+
+#[test]
+fn a_secondary_that_is_not_a_name_is_ignored() {
+    let config = load_with("secondaryVisibilityStore: [es]", VALID).unwrap();
+    assert_eq!(config.secondary_visibility, None);
+    assert!(config.notices.concat().contains("name of a datastore"));
 }

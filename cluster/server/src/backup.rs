@@ -10,7 +10,10 @@ use clap::Args;
 use futures::future::LocalBoxFuture;
 use schema_sql::Options;
 
-use crate::{config, datastore::sql_databases};
+use crate::{
+    config,
+    datastore::{self, sql_databases},
+};
 
 /// The source and the destination of a backup.
 #[derive(Clone, Debug, Args)]
@@ -35,6 +38,7 @@ pub fn backup(args: BackupArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCo
 }
 
 async fn run_backup(args: BackupArgs) -> anyhow::Result<ExitCode> {
+    let mut is_last_optional = false;
     let sources = match (&args.config, &args.data) {
         (Some(file), _) => {
             let config = config::load(file)?;
@@ -42,15 +46,24 @@ async fn run_backup(args: BackupArgs) -> anyhow::Result<ExitCode> {
                 !matches!(config.datastore, config::DatastoreConfig::Cassandra(_)),
                 "back up Cassandra with its own tools, such as `nodetool snapshot`"
             );
+            is_last_optional = matches!(
+                config.secondary_visibility,
+                Some(config::VisibilityConfig::Sql(_))
+            ) && datastore::is_secondary_unused(&config);
             sql_databases(&config)
         }
         (None, Some(folder)) => databases(folder)?,
         (None, None) => Vec::new(),
     };
-    for source in sources {
-        let copied = schema_sql::backup(&source, &args.to)
-            .await
-            .with_context(|| format!("cannot write the backup to {}", args.to.display()))?;
+    for (number, source) in (1..).zip(&sources) {
+        let copied = match schema_sql::backup(source, &args.to).await {
+            Err(error) if is_last_optional && number == sources.len() => {
+                datastore::warn_of_skipped_secondary(&error.into());
+                continue;
+            }
+            copied => copied
+                .with_context(|| format!("cannot write the backup to {}", args.to.display()))?,
+        };
         for file in copied {
             println!("{}  {} bytes", file.path.display(), file.bytes);
         }

@@ -275,13 +275,16 @@ async fn audited(
 
 /// Applies the action to each datastore, and prints its schema version.
 async fn of_each(config: &NodeConfig, action: SchemaAction) -> anyhow::Result<ExitCode> {
-    datastore::schema(config, action, |status| {
+    let skipped = datastore::schema(config, action, |status| {
         println!(
             "{}: version {} of {}",
             status.database, status.version, status.latest
         );
     })
     .await?;
+    if let Some(error) = skipped {
+        datastore::warn_of_skipped_secondary(&error.into());
+    }
     Ok(ExitCode::SUCCESS)
 }
 

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use anyhow::Context;
+use cluster_runtime::terminal::escape;
 use schema_sql::{Options, Pem, Plugin, SchemaStatus, Stats, WalCounters};
 use schema_store::{Store, StoreError, cluster::MemberRecord};
 
@@ -48,25 +49,51 @@ pub(crate) async fn open_default(
     opened.with_context(|| format!("cannot open the {} store", name(&config.datastore)))
 }
 
-/// Applies the action to each datastore in turn, and reports the resulting status.
+/// Applies the action to each datastore in turn, and reports the resulting status. Returns the
+/// error of a secondary visibility store that is not in use.
 pub(crate) async fn schema(
     config: &NodeConfig,
     action: SchemaAction,
     mut report: impl FnMut(SchemaStatus),
-) -> Result<(), StoreError> {
+) -> Result<Option<StoreError>, StoreError> {
     let default = schema_of(&config.datastore, action).await?;
     default.into_iter().for_each(&mut report);
-    for store in config.visibility_stores() {
-        let statuses = match store {
-            VisibilityConfig::Default => Vec::new(),
-            VisibilityConfig::Sql(datastore) => schema_of(datastore, action).await?,
-            VisibilityConfig::Elasticsearch(index) => {
-                vec![elasticsearch::schema(index, action).await?]
-            }
-        };
-        statuses.into_iter().for_each(&mut report);
+    let primary = visibility_schema(&config.visibility, action).await?;
+    primary.into_iter().for_each(&mut report);
+    if let Some(secondary) = &config.secondary_visibility {
+        match visibility_schema(secondary, action).await {
+            Ok(statuses) => statuses.into_iter().for_each(&mut report),
+            Err(error) if is_secondary_unused(config) => return Ok(Some(error)),
+            Err(error) => return Err(error),
+        }
     }
-    Ok(())
+    Ok(None)
+}
+
+async fn visibility_schema(
+    store: &VisibilityConfig,
+    action: SchemaAction,
+) -> Result<Vec<SchemaStatus>, StoreError> {
+    Ok(match store {
+        VisibilityConfig::Default => Vec::new(),
+        VisibilityConfig::Sql(datastore) => schema_of(datastore, action).await?,
+        VisibilityConfig::Elasticsearch(index) => vec![elasticsearch::schema(index, action).await?],
+    })
+}
+
+/// Whether the live settings are readable and send no writes to the secondary visibility store.
+/// A server then starts without that store, so commands must not fail because of it either.
+pub(crate) fn is_secondary_unused(config: &NodeConfig) -> bool {
+    let settings = crate::dynamic::settings(config.dynamic.as_ref());
+    settings.is_ok_and(|settings| !schema_dual::is_secondary_enabled(&settings))
+}
+
+/// Prints why a command skips the secondary visibility store.
+pub(crate) fn warn_of_skipped_secondary(error: &anyhow::Error) {
+    eprintln!(
+        "warning: skipping the secondary visibility store, which receives no writes: {}",
+        escape(&format!("{error:#}"))
+    );
 }
 
 /// Lists the hosts that have announced themselves, at any schema version.
@@ -82,24 +109,45 @@ pub(crate) fn check_files(config: &NodeConfig) -> anyhow::Result<()> {
     if let DatastoreConfig::Cassandra(keyspace) = &config.datastore {
         cassandra::check(keyspace)?;
     }
-    for store in config.visibility_stores() {
-        if let VisibilityConfig::Elasticsearch(index) = store {
-            elasticsearch::tls(index)?;
-        }
-    }
-    for server in config.datastores().filter_map(DatastoreConfig::server) {
-        let certificate = server.tls.certificate.as_ref();
-        let all = certificate.into_iter().flat_map(|(file, key)| [file, key]);
-        for pem in all.chain(server.tls.root_ca.as_ref().filter(|ca| !ca.is_system())) {
-            let Pem::File(file) = pem else { continue };
-            std::fs::File::open(file)
-                .with_context(|| format!("cannot read the database TLS file {}", file.display()))?;
-        }
+    check_database_files(&config.datastore)?;
+    check_visibility_files(&config.visibility)?;
+    match config
+        .secondary_visibility
+        .as_ref()
+        .map(check_visibility_files)
+    {
+        Some(Err(error)) if is_secondary_unused(config) => warn_of_skipped_secondary(&error),
+        Some(checked) => checked?,
+        None => {}
     }
     Ok(())
 }
 
-/// The SQL databases of a configuration, for checkpoints and backups.
+fn check_visibility_files(store: &VisibilityConfig) -> anyhow::Result<()> {
+    match store {
+        VisibilityConfig::Default => {}
+        VisibilityConfig::Sql(datastore) => check_database_files(datastore)?,
+        VisibilityConfig::Elasticsearch(index) => drop(elasticsearch::tls(index)?),
+    }
+    Ok(())
+}
+
+fn check_database_files(datastore: &DatastoreConfig) -> anyhow::Result<()> {
+    let Some(server) = datastore.server() else {
+        return Ok(());
+    };
+    let certificate = server.tls.certificate.as_ref();
+    let all = certificate.into_iter().flat_map(|(file, key)| [file, key]);
+    for pem in all.chain(server.tls.root_ca.as_ref().filter(|ca| !ca.is_system())) {
+        let Pem::File(file) = pem else { continue };
+        std::fs::File::open(file)
+            .with_context(|| format!("cannot read the database TLS file {}", file.display()))?;
+    }
+    Ok(())
+}
+
+/// The SQL databases of a configuration, for checkpoints and backups. A secondary visibility store
+/// comes last.
 pub(crate) fn sql_databases(config: &NodeConfig) -> Vec<Options> {
     let sql = |datastore| match backend(datastore) {
         Backend::Sql(options) => Some(*options),

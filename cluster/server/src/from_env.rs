@@ -154,7 +154,7 @@ impl AutoSetup {
         }
         schema_guard::check_running_hosts(config).await?;
         let upgraded = datastore::schema(config, SchemaAction::Upgrade, drop).await;
-        upgraded.context("cannot set up the schema")
+        upgraded.map(drop).context("cannot set up the schema")
     }
 
     async fn connect(&self, config: &NodeConfig) -> Result<(), StoreError> {
@@ -163,7 +163,9 @@ impl AutoSetup {
                 schema_sql::create_database(&database).await?;
             }
         }
-        datastore::schema(config, SchemaAction::Status, drop).await
+        datastore::schema(config, SchemaAction::Status, drop)
+            .await
+            .map(drop)
     }
 
     /// Registers the default namespace. An existing namespace is left unchanged.

@@ -32,6 +32,10 @@ impl Setting for WritingMode {
     const KIND: &'static str = "off, dual or on";
 
     fn read(value: &Value) -> Option<Self> {
+        // Tools that use YAML 1.1 rewrite an unquoted `off` or `on` as a boolean.
+        if let Value::Bool(is_on) = value {
+            return Some(if *is_on { Self::On } else { Self::Off });
+        }
         match String::read(value)?.to_ascii_lowercase().as_str() {
             "off" => Some(Self::Off),
             "dual" => Some(Self::Dual),

@@ -33,6 +33,8 @@ frontend.namespaceRPS:
 ";
 
 fn kind(key: &dyn AnyKey) -> &'static str {
+    // A key that takes words may also accept the booleans that YAML 1.1 makes of them.
+    let is_boolean = key.default_text().parse::<bool>().is_ok();
     [
         (Value::Bool(true), "boolean"),
         (Value::Duration(std::time::Duration::ZERO), "duration"),
@@ -41,6 +43,7 @@ fn kind(key: &dyn AnyKey) -> &'static str {
         (Value::List(Vec::new()), "list"),
     ]
     .into_iter()
+    .filter(|(_, kind)| is_boolean || *kind != "boolean")
     .find(|(sample, _)| key.accepts(sample))
     .map_or("string", |(_, kind)| kind)
 }
