@@ -12,6 +12,7 @@ use proto_failover::meridian::failover::v1::{
 use proto_messages::time;
 use proto_replication::meridian::replication::v1::SwitchoverRequest;
 use serde::Serialize;
+use tonic::{Code, Status};
 
 use crate::{
     Format, GlobalArgs, REFUSED, ROLLED_BACK, UNCONFIRMED, UNKNOWN,
@@ -111,10 +112,15 @@ pub(super) async fn run(mut args: SwitchoverArgs) -> anyhow::Result<ExitCode> {
         Some(operation) => operation,
         None => run_on_older_server(&server, &action, request, print).await?,
     };
+    let rejection = rejection(&operation);
     let report = Report::new(&args, operation);
     args.global
         .output
         .print(&report, |r| conclusion(r, args.dry_run))?;
+    // Programs read the code of a rejected request from the JSON error.
+    if let Some(status) = rejection.filter(|_| args.global.output == Format::Json) {
+        return Err(status).context(server.cannot(&action));
+    }
     Ok(match report {
         Report {
             unconfirmed: true, ..
@@ -127,6 +133,17 @@ pub(super) async fn run(mut args: SwitchoverArgs) -> anyhow::Result<ExitCode> {
         Report { reason, .. } if args.dry_run && reason.is_empty() => ExitCode::SUCCESS,
         Report { .. } => ExitCode::from(REFUSED),
     })
+}
+
+/// The error with which the active cluster rejected the request, before any check ran.
+fn rejection(operation: &Operation) -> Option<Status> {
+    let step = operation
+        .steps
+        .iter()
+        .find(|step| step.name == "rejected")?;
+    let mut codes = (0..=Code::Unauthenticated as i32).map(Code::from);
+    let code = codes.find(|code| format!("{code:?}") == step.detail)?;
+    Some(Status::new(code, &operation.detail))
 }
 
 /// Follows the `Switchover` stream of releases before 0.4.0.

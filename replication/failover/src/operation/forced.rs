@@ -2,19 +2,23 @@
 
 use std::sync::Arc;
 
-use cluster_audit::Action;
+use cluster_audit::{Action, Begun};
 use namespaces::{
     Namespace, Refusal,
     rules::{ReplicationChange, Update},
 };
-use proto_failover::meridian::failover::v1::{Outcome, StartOperationRequest};
+use proto_failover::meridian::failover::v1::{LossForecast, Outcome, StartOperationRequest};
 use replication_verify::completeness::is_complete;
 
 use super::{
     journal::{Conclusion, Journal},
     loss_limits, planned,
 };
-use crate::{context::MoveContext, preflight::evidence::Evidence, switchover::announce};
+use crate::{
+    context::MoveContext,
+    preflight::{checks, evidence::Evidence, gather},
+    switchover::announce,
+};
 
 pub(super) async fn run(
     context: &MoveContext,
@@ -30,18 +34,82 @@ pub(super) async fn run(
         .facts
         .as_ref()
         .is_ok_and(|f| f.is_in_handover && f.recovery.is_some());
-    if request.accept_loss == Some(0)
-        && !is_paused
-        && forecast.comparison.as_ref().is_some_and(is_complete)
-    {
-        return match planned::run(context, request, journal).await {
-            Conclusion(outcome @ (Outcome::Refused | Outcome::RolledBack), cause) => Conclusion(
-                outcome,
-                format!("--accept-loss is 0, which needs a switchover: {cause}"),
-            ),
+    if request.accept_loss == Some(0) && !is_paused && has_every_run(forecast) {
+        return match drain(context, request, journal).await {
+            Conclusion(outcome @ (Outcome::Refused | Outcome::RolledBack), cause) => {
+                without_drain(context, request, journal, Conclusion(outcome, cause)).await
+            }
             conclusion => conclusion,
         };
     }
+    within_limits(context, request, forecast, journal).await
+}
+
+fn has_every_run(forecast: &LossForecast) -> bool {
+    forecast.comparison.as_ref().is_some_and(is_complete)
+}
+
+/// Runs the switchover protocol, and audits it here as a forced failover.
+async fn drain(
+    context: &MoveContext,
+    request: &StartOperationRequest,
+    journal: &Journal,
+) -> Conclusion {
+    if request.dry_run {
+        return planned::run(context, request, journal).await;
+    }
+    let begun = match begin_audit(context, request).await {
+        Ok(begun) => begun,
+        Err(refusal) => return failure(&refusal),
+    };
+    let conclusion = planned::run(context, request, journal).await;
+    let (failure, after) = match &conclusion {
+        Conclusion(Outcome::Done | Outcome::Open, _) => {
+            let manager = &context.deps.cluster().manager;
+            let stored = manager.get_by_id(&context.namespace.id).await;
+            let after = stored.map(|namespace| audited_result(&namespace, journal));
+            (None, after.unwrap_or_default())
+        }
+        Conclusion(_, cause) => (Some(cause.as_str()), String::new()),
+    };
+    let audit = &context.deps.services().audit;
+    audit.end(begun, failure, after).await;
+    conclusion
+}
+
+/// Decides after a switchover has failed. Writes continue in the active cluster, so the loss is
+/// unknown even if a new comparison finds nothing missing.
+async fn without_drain(
+    context: &MoveContext,
+    request: &StartOperationRequest,
+    journal: &Journal,
+    Conclusion(outcome, cause): Conclusion,
+) -> Conclusion {
+    let refusal = format!("--accept-loss is 0, which needs a switchover: {cause}");
+    if !request.accept_unknown {
+        let remedy = "To rely on a comparison of the runs instead, pass --accept-unknown";
+        return Conclusion(outcome, format!("{refusal}. {remedy}"));
+    }
+    let evidence = Box::pin(gather::with_comparison(context)).await;
+    if !has_every_run(&evidence.forecast) {
+        return Conclusion(outcome, refusal);
+    }
+    journal.edit(|operation| {
+        // The ledger tracks only operations without a switchover result.
+        operation.switchover = None;
+        operation.preflight = Some(checks::report(&evidence, request.strict));
+    });
+    let detail = format!("continuing without a switchover (--accept-unknown): {cause}");
+    journal.step("force", detail);
+    within_limits(context, request, &evidence.forecast, journal).await
+}
+
+async fn within_limits(
+    context: &MoveContext,
+    request: &StartOperationRequest,
+    forecast: &LossForecast,
+    journal: &Journal,
+) -> Conclusion {
     match loss_limits::check(request, forecast) {
         Err(refusal) => refusal,
         Ok(()) if request.dry_run => Conclusion(Outcome::Ready, String::new()),
@@ -83,23 +151,10 @@ async fn activate(
     request: &StartOperationRequest,
     journal: &Journal,
 ) -> Conclusion {
-    let (audit, name, target) = (
-        &context.deps.services().audit,
-        &context.namespace.name,
-        &context.target,
-    );
-    let mut actor = context.actor();
-    actor.why.clone_from(&request.reason);
-    // Audit queries find every forced failover under this name, whichever client requested it.
-    let action = Action {
-        what: "UpdateNamespace".to_owned(),
-        namespace: name.to_string(),
-        target: name.to_string(),
-        before: context.namespace.brief(),
-    };
-    let begun = match audit.begin(&actor, action).await {
+    let (audit, target) = (&context.deps.services().audit, &context.target);
+    let begun = match begin_audit(context, request).await {
         Ok(begun) => begun,
-        Err(error) => return failure(&error.into()),
+        Err(refusal) => return failure(&refusal),
     };
     let changed = match change_active(context).await {
         Ok(changed) => changed,
@@ -111,11 +166,7 @@ async fn activate(
         }
     };
     journal.changed_active(target.as_str(), changed.failover_version.get());
-    let after = format!(
-        "{}; forced failover {}",
-        changed.brief(),
-        journal.snapshot().id
-    );
+    let after = audited_result(&changed, journal);
     audit.end(begun, None, after).await;
     if !context.is_here(target) {
         if let Err(error) = announce::wait_until_active(context.remotes(), &changed).await {
@@ -127,6 +178,28 @@ async fn activate(
         journal.step("announce", format!("{target} confirmed the change"));
     }
     Conclusion(Outcome::Done, String::new())
+}
+
+async fn begin_audit(
+    context: &MoveContext,
+    request: &StartOperationRequest,
+) -> Result<Begun, Refusal> {
+    let name = &context.namespace.name;
+    let mut actor = context.actor();
+    actor.why.clone_from(&request.reason);
+    // Audit queries find every forced failover under this name, whichever client requested it.
+    let action = Action {
+        what: "UpdateNamespace".to_owned(),
+        namespace: name.to_string(),
+        target: name.to_string(),
+        before: context.namespace.brief(),
+    };
+    Ok(context.deps.services().audit.begin(&actor, action).await?)
+}
+
+fn audited_result(namespace: &Namespace, journal: &Journal) -> String {
+    let id = journal.snapshot().id;
+    format!("{}; forced failover {id}", namespace.brief())
 }
 
 /// Makes the target active, unless another failover has happened since the checks.

@@ -35,19 +35,21 @@ pub(super) async fn run(
         Err(error) => error,
     };
     let cause = error.message();
+    let reject = |detail: String| {
+        // Clients read the gRPC code from this step.
+        journal.step("rejected", format!("{:?}", error.code()));
+        Conclusion(Outcome::Refused, detail)
+    };
     match error.code() {
         Code::InvalidArgument
         | Code::FailedPrecondition
         | Code::NotFound
         | Code::PermissionDenied
-        | Code::Unauthenticated => Conclusion(Outcome::Refused, cause.to_owned()),
-        Code::Unimplemented => Conclusion(
-            Outcome::Refused,
-            format!(
-                "{} is a Temporal cluster and cannot run a switchover; see docs/guides/migrate-from-temporal.md",
-                context.source()
-            ),
-        ),
+        | Code::Unauthenticated => reject(cause.to_owned()),
+        Code::Unimplemented => reject(format!(
+            "{} is a Temporal cluster and cannot run a switchover; see docs/guides/migrate-from-temporal.md",
+            context.source()
+        )),
         // Once replication has drained, the active cluster proceeds without the link.
         _ if journal.has_step("drain") && !journal.has_step("rollback") => Conclusion(
             Outcome::Open,
