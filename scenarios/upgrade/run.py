@@ -1,4 +1,5 @@
-"""Tests upgrades from the released binaries to the binary in MERIDIAN_BIN, under Python SDK load.
+"""Tests upgrades from the released binaries to the binary in MERIDIAN_BIN, under Python SDK load, and compares
+their failing commands.
 
 Needs PostgreSQL, the packages of scenarios/python/requirements.txt, and this repository's history.
 """
@@ -19,11 +20,14 @@ sys.path += [str(Path(__file__).resolve().parents[1] / folder) for folder in ("p
 
 from program import run_and_exit
 from releases import RELEASES, ROOT
+from test_failures import compare_failures
 from test_pair import upgrade_pair
 from test_rolling import guard_the_schema, replace_every_process
 
 TESTS = {
     **{f"pair-{release.version}": (upgrade_pair, release) for release in RELEASES},
+    # Earlier releases lack most of the commands and the JSON errors.
+    **{f"failures-{release.version}": (compare_failures, release) for release in RELEASES if release.format_level >= 3},
     "rolling": (replace_every_process, RELEASES[-1]),
     "schema-guard": (guard_the_schema, RELEASES[0]),
 }
