@@ -145,3 +145,47 @@ impl Cursor {
         Ok(cursor)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{FileModes, Providers};
+
+    const HISTORY: &str = r#"[{"events":[{"eventId":"1","eventType":"EVENT_TYPE_WORKFLOW_EXECUTION_STARTED"},
+        {"eventId":"2","eventType":"EVENT_TYPE_WORKFLOW_EXECUTION_COMPLETED"}]}]"#;
+
+    #[tokio::test]
+    async fn a_wrong_token_is_invalid_and_a_damaged_archive_is_not_blamed_on_the_token() {
+        let folder = tempfile::tempdir().unwrap();
+        let providers = Providers {
+            file: Some(Ok(FileModes {
+                file: 0o600,
+                directory: 0o700,
+            })),
+            ..Providers::default()
+        };
+        let uri = format!("file://{}", folder.path().display());
+        let (location, run) = (providers.open(&uri).unwrap(), RunKey::new("n", "w", "r"));
+        let file = folder
+            .path()
+            .join(location.layout.history(&run, 1.into(), 0));
+        std::fs::write(&file, HISTORY).unwrap();
+        let read = async |version: i64, next_event_id: i64, position: u64| {
+            let cursor = Cursor {
+                version,
+                next_event_id,
+                positions: vec![position],
+            };
+            let token = [TOKEN_PREFIX, &serde_json::to_vec(&cursor).unwrap()].concat();
+            HistoryPage::read(&location, &run, Order::Forward, 1, &token).await
+        };
+        assert_eq!(read(1, 2, 0).await.unwrap().unwrap().events[0].event_id, 2);
+        for (version, event, position) in [(7, 2, 0), (1, 9, 0), (1, 2, 3), (1, 2, u64::MAX)] {
+            let error = read(version, event, position).await.unwrap_err();
+            assert!(matches!(error, ArchiveError::Invalid(_)), "{error}");
+        }
+        std::fs::write(&file, &HISTORY[..40]).unwrap();
+        let error = read(1, 2, 0).await.unwrap_err();
+        assert!(matches!(error, ArchiveError::Damaged(_)), "{error}");
+    }
+}
