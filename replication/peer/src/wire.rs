@@ -30,6 +30,10 @@ pub use incoming::{
 };
 pub use run::{non_history_from_wire, non_history_to_wire};
 
+/// The detail with which `CompareRuns` confirms that it has deleted a run that the caller marked as
+/// `gone`. Releases before 0.5.0 never return it.
+pub const DELETED_DETAIL: &str = "deleted";
+
 /// A message that cannot be what its sender meant. The task goes to the dead letters at once.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]

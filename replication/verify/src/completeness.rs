@@ -23,6 +23,7 @@ use tokio::time::Instant;
 use tonic::Status;
 
 mod calls;
+mod delivery;
 mod described;
 mod key;
 mod repair;

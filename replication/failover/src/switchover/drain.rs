@@ -14,6 +14,9 @@ use super::{DEADLINE_SLACK, Run};
 /// How often acknowledgements are looked at.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 
+/// How long deletions may be unacknowledged before the target is asked for its tombstones.
+const TOMBSTONE_CHECK_INTERVAL: Duration = Duration::from_millis(200);
+
 /// That the namespace may change hands now: every shard is frozen and the target has everything, or an operator
 /// takes responsibility for what is unknown. The flip demands one.
 pub(super) enum Drained {
@@ -49,12 +52,12 @@ impl Run {
                 let complete = check.wait_until_complete(until).await;
                 let complete = complete.map_err(|fault| fault.to_string())?;
                 // A run that is gone here is not compared, and may still be open there.
-                self.acknowledged(until, "deletions", |n| n.pending_deletions)
+                self.acknowledged(until, "deletions", |n| n.pending_deletions, Some(check))
                     .await?;
                 Drained::Compared(complete)
             }
             None => {
-                self.acknowledged(until, "changes", |n| n.pending_tasks)
+                self.acknowledged(until, "changes", |n| n.pending_tasks, None)
                     .await?;
                 Drained::Acknowledged(Accepted(()))
             }
@@ -90,18 +93,30 @@ impl Run {
         Ok(())
     }
 
-    /// Waits until no task of a kind is unacknowledged on any shard. Other namespaces do not count.
+    /// Waits until no task of a kind is unacknowledged on any shard. Other namespaces do not count, but
+    /// their tasks can delay the acknowledgements. `tombstones` can confirm deletions without them.
     async fn acknowledged(
         &self,
         until: Instant,
         kind: &str,
         count: fn(&NamespaceStatus) -> i64,
+        tombstones: Option<&Check>,
     ) -> Result<(), String> {
+        let mut checked = Instant::now();
         loop {
             let status = tokio::time::timeout_at(until, self.standing()).await;
             let open = self.unacknowledged(&status.unwrap_or_default(), count);
             if open.is_ok_and(|open| open == 0) {
                 return Ok(());
+            }
+            if let (Some(check), Ok(Ok(open))) = (tombstones, open.map(usize::try_from))
+                && checked.elapsed() >= TOMBSTONE_CHECK_INTERVAL
+            {
+                let applied = tokio::time::timeout_at(until, check.has_applied_deletions(open));
+                if applied.await == Ok(Ok(true)) {
+                    return Ok(());
+                }
+                checked = Instant::now();
             }
             if Instant::now() + LOOK_EVERY >= until {
                 let what = match open {

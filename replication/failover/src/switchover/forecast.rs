@@ -9,7 +9,7 @@ use proto_replication::meridian::replication::v1::{
     GetShardReplicationStatusResponse, NamespaceStatus, SwitchoverResult, run_difference::Kind,
     switchover_progress::Step,
 };
-use replication_peer::{remotes, tally};
+use replication_peer::{pause, remotes, tally};
 use replication_verify::completeness::{self, Check, ComparisonError, Purpose};
 use tokio::time::Instant;
 
@@ -17,6 +17,8 @@ use super::{Run, Stop, refused};
 
 /// A target that is further behind than this does not get to the hold.
 pub(crate) const LAG_MAX: Duration = Duration::from_secs(10);
+/// A longer lag of acknowledgements is checked by comparing runs.
+const MEASURE_ABOVE: Duration = Duration::from_secs(1);
 /// How long a stream may be away that is only being renewed.
 const REOPENED_WITHIN: Duration = Duration::from_secs(1);
 /// How long the rehearsal of a freeze may take.
@@ -75,7 +77,13 @@ impl Run {
         if let Some(recovery) = check.target_recovery() {
             return Err(refused(recovery.to_owned()));
         }
-        let lag = self.lag(&self.standing().await);
+        let mut lag = self.lag(&self.standing().await);
+        // Another namespace's stuck task delays acknowledgements, but not this namespace's writes.
+        if completeness.is_some() && lag > MEASURE_ABOVE.min(self.max_pause / 2) {
+            let measured = check.measure_lag().await;
+            let measured = measured.map_err(|error| refused(error.to_string()))?;
+            lag = measured.map_or(lag, |measured| measured.min(lag));
+        }
         if lag > LAG_MAX {
             return Err(refused(format!(
                 "{} is {lag:?} behind; retry when the replication lag is below {LAG_MAX:?}",
@@ -181,8 +189,18 @@ impl Run {
         if completeness::is_complete(&found) {
             return Ok(Some(found));
         }
+        let reason = match pause::describe(&self.namespace, self.now()) {
+            Some(pause) => {
+                let names = completeness::names(&found);
+                format!(
+                    "{} is missing data of {names}, and {pause}; retry after the pause",
+                    self.to
+                )
+            }
+            None => explain_incomplete(&found, self.namespace.name.as_str(), self.to.as_str()),
+        };
         Err(Stop::Refused(Box::new(SwitchoverResult {
-            reason: explain_incomplete(&found, self.namespace.name.as_str(), self.to.as_str()),
+            reason,
             completeness: Some(found),
             ..Default::default()
         })))
@@ -233,7 +251,7 @@ impl Run {
         (self.deps.shards.shard_count() as usize).saturating_sub(connected.count())
     }
 
-    /// How long the oldest change of this namespace has waited. Other namespaces do not count.
+    /// How long the oldest change of this namespace has been unacknowledged. An upper bound of its lag.
     fn lag(&self, status: &GetShardReplicationStatusResponse) -> Duration {
         let (id, to) = (self.namespace.id.as_str(), self.to.as_str());
         let ours = status.namespaces.iter();

@@ -33,6 +33,8 @@ struct Comparison<'a> {
     their_items: Vec<VersionItem>,
     /// The failover version that this cluster writes under, if it is active.
     own_version: Option<FailoverVersion>,
+    /// The namespace's failover version, whichever cluster is active.
+    version: Option<FailoverVersion>,
 }
 
 /// What the comparison reads from this cluster's copy.
@@ -64,6 +66,9 @@ impl ReplicationHost {
         let (shard, namespace_id) = (&shard, &request.namespace_id);
         let here = self.deps.clusters.current_name();
         let namespace = self.deps.registry.by_id(&NamespaceId::new(namespace_id));
+        let version = namespace
+            .as_ref()
+            .map(|namespace| namespace.failover_version);
         let active = namespace.filter(|namespace| namespace.is_active_in(&here));
         let own_version = active.map(|namespace| namespace.failover_version);
         let found: Vec<Option<RunDifference>> = stream::iter(request.runs)
@@ -74,6 +79,7 @@ impl ReplicationHost {
                     theirs: &theirs,
                     their_items: wire::items_from_wire(&theirs.items),
                     own_version,
+                    version,
                 };
                 comparison.run().await
             })
@@ -92,6 +98,9 @@ impl Comparison<'_> {
     async fn run(&self) -> Result<Option<RunDifference>, Status> {
         let difference = match self.difference().await {
             Ok(difference) => difference,
+            Err(ReadError::NotFound) if self.theirs.gone && self.has_tombstone().await? => {
+                Some((Kind::Missing, 1, wire::DELETED_DETAIL.to_owned()))
+            }
             Err(ReadError::NotFound) => Some((Kind::Missing, 1, String::new())),
             Err(ReadError::Shard(ShardError::Corrupt(damage))) => Some((Kind::Damaged, 1, damage)),
             Err(ReadError::Shard(error)) => return Err(status::shard(error)),
@@ -105,6 +114,13 @@ impl Comparison<'_> {
                 detail,
             }),
         )
+    }
+
+    /// Ignores a tombstone from before the last failover, after which the run may have been resent.
+    async fn has_tombstone(&self) -> Result<bool, Status> {
+        let deleted_under = Box::pin(self.shard.deleted_under(&self.key.run_id)).await;
+        let deleted_under = deleted_under.map_err(status::shard)?;
+        Ok(deleted_under.is_some() && deleted_under == self.version)
     }
 
     async fn difference(&self) -> Result<Option<Difference>, ReadError> {

@@ -103,7 +103,13 @@ pub(super) fn streams(evidence: &Evidence) -> Result<Finding, Finding> {
 pub(super) fn lag(evidence: &Evidence) -> Result<Finding, Finding> {
     let lag = streams_of(evidence)?.lag;
     let detail = format!("{} ms (limit {} s)", lag.as_millis(), LAG_MAX.as_secs());
+    let comparison = evidence.forecast.comparison.as_ref();
     let finding = match LAG_MAX < lag {
+        // Another namespace's stuck task delays acknowledgements, but not this namespace's writes.
+        true if comparison.is_some_and(completeness::is_complete) => Finding::pass(format!(
+            "acknowledgements are {} ms behind, but the target has every run",
+            lag.as_millis()
+        )),
         true => Finding::fail(detail, "Follow docs/runbooks/replication-lag.md"),
         false => Finding::pass(detail),
     };

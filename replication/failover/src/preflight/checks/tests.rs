@@ -79,7 +79,7 @@ const FAULTS: &[Fault] = &[
     ("write-pause", Verdict::GoWithLoss, |e| facts(&mut e.source).is_in_handover = true),
     ("write-pause", Verdict::GoWithLoss, |e| facts(&mut e.source).recovery = Some(Default::default())),
     ("streams", Verdict::GoWithLoss, |e| e.streams.as_mut().unwrap().connected = 3),
-    ("lag", Verdict::GoWithLoss, |e| e.streams.as_mut().unwrap().lag += Duration::from_millis(1)),
+    ("lag", Verdict::GoWithLoss, |e| { e.streams.as_mut().unwrap().lag += Duration::from_millis(1); e.forecast.comparison = None }),
     ("runs", Verdict::GoWithLoss, |e| e.forecast.comparison.as_mut().unwrap().lacking_runs = 1),
     ("replication-dlq", Verdict::Go, |e| facts(&mut e.source).replication_dead_letters = 1),
     ("replication-dlq", Verdict::Go, |e| facts(&mut e.target).replication_dead_letters = 1),
