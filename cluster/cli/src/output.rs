@@ -8,6 +8,7 @@ use std::{
 use clap::ValueEnum;
 use cluster_runtime::terminal;
 use comfy_table::{ContentArrangement, Table, presets};
+use proto_services::WARNING_HEADER;
 use serde::Serialize;
 
 use crate::{grpc_error, inside};
@@ -67,6 +68,13 @@ pub(crate) fn explain(error: &anyhow::Error) -> String {
         }
     }
     parts.join(": ")
+}
+
+/// The lines for operators in the headers of a response.
+pub(crate) fn warnings<T>(response: &tonic::Response<T>) -> Vec<String> {
+    let values = response.metadata().get_all(WARNING_HEADER).iter();
+    let lines = values.filter_map(|line| Some(line.to_str().ok()?.to_owned()));
+    lines.collect()
 }
 
 /// The name of a protobuf enum value in lower case, without the enum's prefix.

@@ -12,7 +12,6 @@ use clap::Subcommand;
 use proto_replication::meridian::replication::v1::{
     GetReplicationStatusRequest, GetReplicationStatusResponse, GetVerificationRequest,
 };
-use proto_services::WARNING_HEADER;
 use serde::Serialize;
 use tokio::time::Instant;
 
@@ -176,9 +175,7 @@ impl Status {
         };
         let status = server.replication().get_replication_status(request).await;
         let status = status.context(server.cannot("read the replication status"))?;
-        let warnings = status.metadata().get_all(WARNING_HEADER).iter();
-        let warnings = warnings.filter_map(|line| Some(line.to_str().ok()?.to_owned()));
-        let warnings = warnings.collect();
+        let warnings = output::warnings(&status);
         let mut status = status.into_inner();
         let recoveries = Recovery::all(&status);
         let peers = std::mem::take(&mut status.peers).into_iter();

@@ -23,7 +23,7 @@ use proto_services::{
         replication_extension_service_server::ReplicationExtensionService,
     },
 };
-use replication_peer::{dlq::ReplicationDlq, remotes, replaced::ReplacedCopies, tally};
+use replication_peer::{dlq::ReplicationDlq, pause, remotes, replaced::ReplacedCopies, tally};
 use replication_verify::{compared::check_completeness, completeness::Check, lacking::lacking};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -110,17 +110,8 @@ impl Extension {
 
     /// Tells what operators should know; other clusters have nothing to do with it.
     fn warn<T>(&self, request: &Request<T>, told: &mut MetadataMap) {
-        if self.is_from_other_cluster(request) {
-            return;
-        }
-        for line in (self.0.warnings)() {
-            let line: String = line
-                .chars()
-                .map(|c| if c.is_ascii_graphic() { c } else { ' ' })
-                .collect();
-            if let Ok(line) = AsciiMetadataValue::try_from(line) {
-                told.append(WARNING_HEADER, line);
-            }
+        if !self.is_from_other_cluster(request) {
+            add_warnings(told, (self.0.warnings)());
         }
     }
 
@@ -166,6 +157,16 @@ impl Extension {
             stream,
             move |error: Status| status::name_peer(error, &peer),
         ))
+    }
+}
+
+/// Adds lines for operators to the headers of a response.
+pub(crate) fn add_warnings(headers: &mut MetadataMap, lines: impl IntoIterator<Item = String>) {
+    for line in lines {
+        let line = line.replace(|c: char| !c.is_ascii_graphic(), " ");
+        if let Ok(line) = AsciiMetadataValue::try_from(line) {
+            headers.append(WARNING_HEADER, line);
+        }
     }
 }
 
@@ -301,7 +302,12 @@ impl ReplicationExtensionService for Extension {
         &self,
         request: Request<GetVerificationRequest>,
     ) -> Result<Response<GetVerificationResponse>, Status> {
-        self.verifications(&request).await.map(Response::new)
+        let mut response = Response::new(self.verifications(&request).await?);
+        let name = request.get_ref().namespace.as_str();
+        let namespace = self.0.registry.by_name(&name.into());
+        let paused = namespace.and_then(|namespace| pause::describe(&namespace, self.wall_time()));
+        add_warnings(response.metadata_mut(), paused);
+        Ok(response)
     }
 
     async fn verify(

@@ -21,6 +21,7 @@ use proto_messages::{
 use proto_replication::meridian::replication::v1::{
     Verification, VerificationFinding, run_difference::Kind, verification::State,
 };
+use replication_peer::pause;
 use schema_store::{StoreError, queue::QueueStore};
 use tokio::time::Instant;
 
@@ -206,7 +207,8 @@ impl Results {
         let passes = self.record.passes.iter();
         let counts = passes.filter_map(|pass| pass.namespaces.get(namespace.id.as_str()));
         let recovery = self.own.recovery([namespace]).map(|r| r.description);
-        let is_blocked = recovery.is_some() || self.obstacle(stored).is_some();
+        let blocker = recovery.or_else(|| pause::describe(namespace, now));
+        let is_blocked = blocker.is_some() || self.obstacle(stored).is_some();
         let is_recent = age.is_some_and(|age| age <= CURRENT_WITHIN);
         let is_rescanning = self.rescan().is_some();
         let is_outdated = predates_failover(stored, namespace);
@@ -229,7 +231,7 @@ impl Results {
             from_cluster: self.from.to_string(),
             to_cluster: self.to.to_string(),
             state: state as i32,
-            detail: recovery
+            detail: blocker
                 .unwrap_or_else(|| self.detail(&namespace.id, stored, is_current, is_catching_up)),
             verified_time: at(stored.verified_time).map(time::to_proto),
             age: age.map(time::duration_to_proto),

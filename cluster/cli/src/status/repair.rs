@@ -1,17 +1,22 @@
 //! `meridian replication repair`: sends again what a cluster lacks of a namespace, or runs that are named.
 
-use std::process::ExitCode;
+use std::{process::ExitCode, time::Duration};
 
 use anyhow::Context;
 use cluster_cli_connection::{DEFAULT_NAMESPACE, Flag};
 use proto_messages::temporal::api::{
     common::v1::WorkflowExecution, workflowservice::v1::ListWorkflowExecutionsRequest,
 };
-use proto_replication::temporal::server::api::adminservice::v1::GenerateLastHistoryReplicationTasksRequest;
+use proto_replication::{
+    meridian::replication::v1::GetVerificationRequest,
+    temporal::server::api::adminservice::v1::GenerateLastHistoryReplicationTasksRequest,
+};
 use serde::Serialize;
 use tonic::{Code, Status};
 
-use crate::{GlobalArgs, completeness, connect::Server};
+use crate::{GlobalArgs, completeness, connect::Server, output};
+
+const WARNING_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Sends again what is lacking.
 #[derive(Clone, Debug, clap::Args)]
@@ -49,15 +54,38 @@ struct Sent {
 pub(super) async fn run(mut args: RepairArgs) -> anyhow::Result<ExitCode> {
     args.global.connect.resolve_namespace(&mut args.namespace)?;
     let server = args.global.connect.connect().await?;
-    let sent_again = match (&args.to, &args.query) {
-        (Some(to), _) => return send_lacking(&server, &args, to).await,
-        (_, Some(query)) => send_found(&server, &args.namespace, query).await?,
-        _ => {
+    let code = match &args.to {
+        Some(to) => send_lacking(&server, &args, to).await?,
+        None => send_named(&server, &args).await?,
+    };
+    warn_of_pause(&server, &args.namespace).await;
+    Ok(code)
+}
+
+/// A replication pause also holds resent runs. The repair does not depend on this call.
+async fn warn_of_pause(server: &Server, namespace: &str) {
+    let request = GetVerificationRequest {
+        namespace: namespace.to_owned(),
+        local_only: true,
+    };
+    let mut client = server.replication();
+    let response = tokio::time::timeout(WARNING_TIMEOUT, client.get_verification(request));
+    if let Ok(Ok(response)) = response.await {
+        for warning in output::warnings(&response) {
+            tell!("warning: {warning}");
+        }
+    }
+}
+
+async fn send_named(server: &Server, args: &RepairArgs) -> anyhow::Result<ExitCode> {
+    let sent_again = match &args.query {
+        Some(query) => send_found(server, &args.namespace, query).await?,
+        None => {
             let run = WorkflowExecution {
-                workflow_id: args.workflow_id.unwrap_or_default(),
-                run_id: args.run_id.unwrap_or_default(),
+                workflow_id: args.workflow_id.clone().unwrap_or_default(),
+                run_id: args.run_id.clone().unwrap_or_default(),
             };
-            send(&server, &args.namespace, Some(run))
+            send(server, &args.namespace, Some(run))
                 .await
                 .context(server.cannot("resend the run"))?;
             1

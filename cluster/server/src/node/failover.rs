@@ -96,6 +96,7 @@ impl FailoverState {
                 })
             },
         });
+        context.log_pauses(tasks);
         mount.add_service(ByMethod::new(|limit| {
             tuned!(
                 ReplicationExtensionServiceServer::from_arc(extension.clone()),

@@ -1,5 +1,8 @@
-//! Reports paused replication in the status and in preflight.
+//! Reports paused replication in the status, in preflight and in the log.
 
+use std::{collections::BTreeMap, time::Duration};
+
+use cluster_runtime::{TaskKind, Tasks};
 use proto_failover::meridian::failover::v1::Severity;
 use proto_ids::Timestamp;
 use replication_failover::{Finding, TargetCheck};
@@ -9,6 +12,8 @@ use super::context::NodeContext;
 
 /// Warnings travel in response headers, which are small.
 const WARNINGS_MAX: usize = 5;
+
+const LOG_INTERVAL: Duration = Duration::from_secs(1);
 
 const REMEDY: &str = "Wait until then, or set the key to the current time as a cluster admin";
 
@@ -22,6 +27,31 @@ impl NodeContext {
             let result = finding.map(|f| f.into_result("replication-pause", Severity::Warning));
             Box::pin(std::future::ready(result))
         })
+    }
+
+    /// Logs when a pause begins, changes or ends, until `tasks` stops.
+    pub(super) fn log_pauses(&self, tasks: &Tasks) {
+        let (registry, clock) = (self.registry.clone(), self.env.clock.clone());
+        tasks.spawn(TaskKind::Background, "replication-pauses", async move {
+            let mut logged = BTreeMap::new();
+            loop {
+                let now = Timestamp::from_nanos(clock.now_nanos());
+                let all = registry.all().into_iter();
+                let paused: BTreeMap<_, _> = all
+                    .filter_map(|n| pause::describe(&n, now).map(|text| (n.name.clone(), text)))
+                    .collect();
+                for (namespace, detail) in &paused {
+                    if logged.remove(namespace).as_ref() != Some(detail) {
+                        tracing::warn!(%namespace, detail, "replication is paused");
+                    }
+                }
+                for namespace in logged.keys() {
+                    tracing::info!(%namespace, "the replication pause has ended");
+                }
+                logged = paused;
+                tokio::time::sleep(LOG_INTERVAL).await;
+            }
+        });
     }
 
     /// Returns a function that lists a status line for each paused namespace.

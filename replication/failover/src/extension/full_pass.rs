@@ -12,7 +12,7 @@ use proto_ids::ClusterName;
 use proto_replication::meridian::replication::v1::{
     Verification, VerifyProgress, VerifyRequest, verification::State,
 };
-use replication_peer::dlq::unavailable;
+use replication_peer::{dlq::unavailable, pause};
 use replication_verify::results::RequestState;
 use tokio::{sync::mpsc, time::Instant};
 use tonic::{Request, Status, metadata::MetadataMap};
@@ -125,6 +125,9 @@ impl Extension {
                 }
                 RequestState::Queued => QUEUED_MAX,
                 RequestState::Blocked => BLOCKED_MAX,
+                RequestState::Confirming if pause::is_paused(namespace, self.wall_time()) => {
+                    BLOCKED_MAX
+                }
                 RequestState::Confirming => STALLED_MAX,
                 RequestState::Running {
                     checked_runs,
