@@ -225,9 +225,9 @@ impl FailoverService for Failovers {
     ) -> Result<Response<GetLedgerResponse>, Status> {
         let message = request.get_ref();
         let namespace = self.namespace(&request, &message.namespace).await?;
-        Ok(Response::new(
-            query::page(&self.0, &namespace, message).await?,
-        ))
+        let mut response = Response::new(query::page(&self.0, &namespace, message).await?);
+        crate::extension::add_warnings(response.metadata_mut(), query::level_warning(&self.0));
+        Ok(response)
     }
 
     async fn accept_ledger(

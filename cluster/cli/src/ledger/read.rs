@@ -100,9 +100,13 @@ pub(super) async fn ledger(query: &mut Query) -> anyhow::Result<Ledger> {
     let mut last_progress = Instant::now();
     loop {
         let page = server.failover().get_ledger(request.clone()).await;
-        let page = page
-            .map_err(|status| server.failover_error("read the ledger", status))?
-            .into_inner();
+        let page = page.map_err(|status| server.failover_error("read the ledger", status))?;
+        if request.next_page_token.is_empty() {
+            for warning in output::warnings(&page) {
+                tell!("warning: {warning}");
+            }
+        }
+        let page = page.into_inner();
         ledger
             .failovers
             .extend(page.coverage.into_iter().map(Coverage::from));

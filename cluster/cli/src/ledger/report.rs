@@ -98,7 +98,8 @@ impl LedgerReport {
                 "writes that arrived after a failover: {}",
                 counts.join(", ")
             ),
-            (true, false) => "no write arrived after a failover".to_owned(),
+            (true, false) if self.is_complete => "no write arrived after a failover".to_owned(),
+            (true, false) => "the ledger lists no write, which does not rule out a loss".to_owned(),
             (true, true) => {
                 "no entry matches; writes that were replicated before a failover have none, and some entries have no request ID"
                     .to_owned()
@@ -304,6 +305,11 @@ mod tests {
             Disposition::Pending,
             SideEffect::Unspecified,
         );
+        let denies_writes = |state| {
+            let text = report(state, &[]).lines(false, 1).concat();
+            text.contains("no write arrived")
+        };
+        assert!(denies_writes(CoverageState::Complete) && !denies_writes(CoverageState::Waiting));
         assert!(!report(CoverageState::Waiting, &[]).is_complete);
         assert!(!report(CoverageState::SourceLost, &[]).is_complete);
         assert!(!report(CoverageState::Complete, &[pending]).is_complete);

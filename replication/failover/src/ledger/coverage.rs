@@ -5,13 +5,13 @@
 
 use std::{sync::Arc, time::Duration};
 
-use cluster_runtime::{TaskKind, Tasks};
+use cluster_runtime::{TaskKind, Tasks, terminal::shell_option};
 use futures::{StreamExt, stream};
 use namespaces::{Clusters, Registry};
 use proto_failover::meridian::failover::v1::{
     CoverageState, GetDeliveryRequest, LedgerCoverage, Operation, OperationKind,
 };
-use proto_ids::ClusterName;
+use proto_ids::{ClusterName, FormatLevel};
 use replication_peer::{
     releases,
     remotes::{self, Remotes},
@@ -61,7 +61,9 @@ impl CoverageStore {
         let is_forced =
             request.kind() != OperationKind::Switchover && operation.switchover.is_none();
         let is_target = request.target_cluster == here.as_str() && operation.failover_version != 0;
-        let Some(source) = source.filter(|_| is_forced && is_target) else {
+        // Below level 4 this cluster writes no entries, so its ledger can never be complete.
+        let has_ledger = clusters.format_level() >= FormatLevel::V4;
+        let Some(source) = source.filter(|_| is_forced && is_target && has_ledger) else {
             return Ok(());
         };
         let forecast = operation
@@ -200,8 +202,9 @@ impl CoverageStore {
             _ => format!("{source} has not delivered its unreplicated writes yet"),
         };
         Ok(Some(format!(
-            "after forced failover {} of {name}, {problem}; see `meridian ledger show -n {name}`",
-            coverage.operation_id
+            "after forced failover {} of {name}, {problem}; see `meridian ledger show {}`",
+            coverage.operation_id,
+            shell_option("-n", name.as_str())
         )))
     }
 }

@@ -6,7 +6,7 @@ use proto_failover::meridian::failover::v1::{
     CoverageState, GetDeliveryResponse, GetLedgerRequest, GetLedgerResponse, LedgerCoverage,
     LedgerEntry, Operation,
 };
-use proto_ids::ClusterName;
+use proto_ids::{ClusterName, FormatLevel};
 
 use crate::{context::FailoverDeps, error::FailoverError};
 
@@ -47,6 +47,19 @@ pub(crate) async fn page(
         entries,
         coverage,
         next_page_token,
+    })
+}
+
+/// Explains that this cluster writes no entries, if its format level is too low.
+pub(crate) fn level_warning(deps: &FailoverDeps) -> Option<String> {
+    let clusters = &deps.cluster().clusters;
+    let level = clusters.format_level();
+    (level < FormatLevel::V4).then(|| {
+        format!(
+            "cluster {} is at format level {level} and writes no ledger entries below level 4; \
+             finish the upgrade, and remove system.maxFormatLevel",
+            clusters.current_name()
+        )
     })
 }
 

@@ -5,7 +5,10 @@ use std::sync::Arc;
 use futures::future::join_all;
 use namespaces::{Namespace, rules::Endpoints};
 use proto_failover::meridian::failover::v1::ClusterFacts;
-use proto_messages::time;
+use proto_messages::{
+    temporal::api::nexus::v1::{EndpointSpec, endpoint_target::Variant},
+    time,
+};
 use replication_peer::dlq::NAMESPACE_DEAD_LETTERS;
 use schema_store::StoreError;
 
@@ -30,7 +33,7 @@ pub(crate) async fn collect(
         recovery: clusters.current().recovery([&**namespace]),
         certificates: (deps.certificates)(),
         settings: settings(deps, namespace).collect(),
-        nexus_endpoints: endpoints(deps).into_iter().collect(),
+        nexus_endpoints: endpoints(deps, namespace).into_iter().collect(),
         ..Default::default()
     };
     let checks = if is_target {
@@ -138,11 +141,24 @@ fn settings(deps: &FailoverDeps, namespace: &Namespace) -> impl Iterator<Item = 
         .map(|(key, value)| (key, fingerprint(&value)))
 }
 
-fn endpoints(deps: &FailoverDeps) -> Vec<(String, String)> {
+/// Digests the endpoints that every cluster of the namespace can serve: those with an external URL,
+/// and those whose target namespace is replicated to all these clusters. A peer must not see others.
+fn endpoints(deps: &FailoverDeps, namespace: &Namespace) -> Vec<(String, String)> {
+    let registry = &deps.services().registry;
+    let is_shared =
+        |spec: &&EndpointSpec| match spec.target.as_ref().and_then(|t| t.variant.as_ref()) {
+            Some(Variant::Worker(worker)) => registry
+                .by_name(&worker.namespace.as_str().into())
+                .is_some_and(|target| {
+                    target.is_global && namespace.clusters.iter().all(|c| target.lives_in(c))
+                }),
+            _ => true,
+        };
     let here = deps.cluster().clusters.current_name();
-    let endpoints = Endpoints::of(deps.services().registry.all(), &here);
+    let endpoints = Endpoints::of(registry.all(), &here);
     let specs = endpoints.all().into_values().map(|endpoint| endpoint.spec);
     specs
+        .filter(is_shared)
         .map(|spec| {
             (
                 spec.name.clone(),
