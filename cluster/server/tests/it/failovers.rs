@@ -3,16 +3,21 @@
 mod clients;
 mod many;
 mod operations;
+mod pause;
 mod plans;
 mod preflight;
+mod stuck_run;
 
 use std::{process::ExitCode, time::SystemTime};
 
 use cluster_cli::{Inside, run_inside};
+use proto_messages::temporal::api::{
+    common::v1::WorkflowExecution, workflowservice::v1::DeleteWorkflowExecutionRequest,
+};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::cluster::{Cluster, register, settings, start_with_worker, until};
+use crate::cluster::{Cluster, register, settings, start_request, start_with_worker, until};
 
 /// Runs a command on `orders`. Returns its exit code, and its JSON output or its error text.
 async fn cli(cluster: &Cluster, line: &str) -> (u8, Value) {
@@ -45,6 +50,35 @@ async fn expect(cluster: &Cluster, expected: u8, line: &str) -> Value {
     let (code, output) = cli(cluster, line).await;
     assert_eq!(code, expected, "{line}: {output:#}");
     output
+}
+
+/// Waits until a cluster has exactly `count` runs.
+async fn until_runs(cluster: &Cluster, count: usize) {
+    until("the runs are replicated", async || {
+        cluster.runs().await.len() == count
+    })
+    .await;
+}
+
+async fn start_workflow(cluster: &Cluster, namespace: &str, workflow_id: &str) {
+    let mut request = start_request(workflow_id);
+    request.namespace = namespace.into();
+    let started = cluster.workflows().start_workflow_execution(request).await;
+    started.unwrap();
+}
+
+/// Deletes a workflow of `orders`, and waits until it is gone in that cluster. Returns its run.
+async fn delete_workflow(cluster: &Cluster, workflow_id: &str) -> WorkflowExecution {
+    let info = cluster.describe(workflow_id).await.workflow_execution_info;
+    let (run, count) = (info.unwrap().execution, cluster.runs().await.len());
+    let request = DeleteWorkflowExecutionRequest {
+        namespace: "orders".into(),
+        workflow_execution: run.clone(),
+    };
+    let deleted = cluster.workflows().delete_workflow_execution(request).await;
+    deleted.unwrap();
+    until_runs(cluster, count - 1).await;
+    run.unwrap()
 }
 
 /// Starts west and east, and waits until east has a watermark. Keep the folders of the settings.

@@ -110,6 +110,64 @@ async fn accepting_no_loss_drains_a_reachable_cluster() {
         column(&records[0]["steps"], "step").contains(&"drain"),
         "{records:#}"
     );
+    let (_, audit) = printed(&east, "audit list --what UpdateNamespace --here").await;
+    let entry = format!("forced failover {}", records[0]["id"].as_str().unwrap());
+    assert!(audit.concat().contains(&entry), "{audit:?}");
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn without_streams_accepting_no_loss_relies_on_the_comparison_only_if_asked() {
+    let (west, east) = pair(|_| {}).await;
+    let line = "namespace failover --to east --accept-loss 0";
+    let unknown = format!("{line} --accept-unknown");
+    expect(&east, 1, line).await;
+    start_workflow(&west, "orders", "unsent").await;
+    expect(&east, 1, &unknown).await;
+    assert_eq!(active(&east).await, "west");
+
+    delete_workflow(&west, "unsent").await;
+    let report = expect(&east, 0, &unknown).await;
+    assert_eq!(active(&east).await, "east");
+    let ledger = cli(&east, "ledger show").await.1;
+    assert_eq!(
+        ledger["failovers"][0]["operation_id"],
+        report["operation_id"]
+    );
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn the_ledger_names_a_format_level_that_is_too_low() {
+    let folder = tempfile::tempdir().unwrap();
+    let limit = settings(folder.path(), &[("system.maxFormatLevel", "3")]);
+    let (west, east) = pair(|config| config.dynamic.clone_from(&limit)).await;
+    expect(&east, 0, "namespace failover --to east").await;
+    let (code, output) = printed(&east, "ledger show -n orders").await;
+    assert_eq!(code, 3);
+    assert!(
+        output.concat().contains("east is at format level 3"),
+        "{output:?}"
+    );
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn the_ledger_warning_quotes_the_namespace() {
+    let (west, east) = pair(|_| {}).await;
+    register(&west, "a;b", &["west", "east"]).await;
+    east.pull(&west).await;
+    assert_eq!(
+        printed(&east, "namespace failover --to east -n a;b")
+            .await
+            .0,
+        0
+    );
+    until("the status has a quoted command", async || {
+        let (_, status) = printed(&east, "replication status --streams-only").await;
+        status.concat().contains("ledger show -n 'a;b'")
+    })
+    .await;
     stop([west, east]).await;
 }
 

@@ -67,14 +67,18 @@ async fn drift_and_dead_letters_are_found_in_the_other_cluster() {
 
     register(&west, "local", &[]).await;
     let worker = json!({"namespace": "local", "taskQueue": "billing"});
-    let endpoint = json!({"spec": {"name": "billing", "target": {"worker": worker}}});
-    let created = json_of(
-        &west,
-        "POST /cluster/nexus/endpoints",
-        &endpoint.to_string(),
+    let create = async |name: &str, target: Value| {
+        let endpoint = json!({"spec": {"name": name, "target": target}}).to_string();
+        let created = json_of(&west, "POST /cluster/nexus/endpoints", &endpoint).await;
+        assert_eq!(created.0, 200, "{}", created.1);
+    };
+    create("billing", json!({"worker": worker})).await;
+    assert_eq!(not_passed(&east).await, ["settings"]);
+    create(
+        "payments",
+        json!({"external": {"url": "http://payments.invalid"}}),
     )
     .await;
-    assert_eq!(created.0, 200, "{}", created.1);
     assert_eq!(not_passed(&east).await, ["settings", "nexus-endpoints"]);
 
     let queues = &east.store.queue;
