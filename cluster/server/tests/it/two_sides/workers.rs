@@ -1,5 +1,6 @@
 //! Workers that keep running through a failover: their tokens, caches and tasks in flight.
 
+use cluster_server::config::RedirectionPolicy;
 use proto_messages::temporal::api::{
     command::v1::{Command, command::Attributes},
     enums::v1::{EventType as E, QueryResultType, TaskQueueKind},
@@ -10,7 +11,7 @@ use proto_messages::temporal::api::{
 use tonic::Code;
 
 use super::pair::*;
-use crate::cluster::{Cluster, activity, stop, until, within};
+use crate::cluster::{Cluster, activity, settings, stop, until, within};
 
 const PYTHON: &str = "temporal-python";
 
@@ -161,9 +162,8 @@ async fn after_a_forced_failover_each_worker_drops_the_run_once_before_it_gets_a
     stop([west, east]).await;
 }
 
-#[tokio::test]
-async fn a_query_reaches_a_worker_only_after_it_has_dropped_the_run() {
-    let (west, east) = forced().await;
+/// Sends a query, and expects its worker to get an eviction task first.
+async fn query_after_eviction(east: &Cluster) {
     let query = api::QueryWorkflowRequest {
         namespace: "orders".into(),
         execution: run("a", ""),
@@ -175,10 +175,10 @@ async fn a_query_reaches_a_worker_only_after_it_has_dropped_the_run() {
     };
     let mut client = east.workflows();
     let (queried, ()) = tokio::join!(client.query_workflow(within(query, 30_000)), async {
-        let eviction = poll(&east, PYTHON, "one", queue("a")).await;
+        let eviction = poll(east, PYTHON, "one", queue("a")).await;
         assert_eq!(eviction.query, None);
-        evict(&east, &eviction).await;
-        let task = poll(&east, PYTHON, "one", queue("a")).await;
+        evict(east, &eviction).await;
+        let task = poll(east, PYTHON, "one", queue("a")).await;
         assert_eq!((first_event(&task), task.query.is_some()), (FULL, true));
         let response = api::RespondQueryTaskCompletedRequest {
             namespace: "orders".into(),
@@ -192,7 +192,34 @@ async fn a_query_reaches_a_worker_only_after_it_has_dropped_the_run() {
             .unwrap();
     });
     queried.unwrap();
+}
+
+#[tokio::test]
+async fn a_query_reaches_a_worker_only_after_it_has_dropped_the_run() {
+    let (west, east) = forced().await;
+    query_after_eviction(&east).await;
     stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn a_query_evicts_even_if_its_history_host_has_not_yet_read_the_failover() {
+    let (west, east) = replicating().await;
+    west.begin(starting("a")).await;
+    west.work("a", Vec::new()).await;
+    alike(&west, &east, &["a"]).await;
+    let folder = tempfile::tempdir().unwrap();
+    let never = [("system.namespaceCacheRefreshInterval", "1h")];
+    let east = east
+        .restart(|config| {
+            config.redirection = RedirectionPolicy::Noop;
+            config.dynamic = settings(folder.path(), &never);
+        })
+        .await;
+    alike(&west, &east, &["a"]).await;
+    let frontend = east.another_frontend().await;
+    frontend.fail_over_to("east").await;
+    query_after_eviction(&east).await;
+    stop([west, east, frontend]).await;
 }
 
 #[tokio::test]
