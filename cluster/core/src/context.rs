@@ -161,6 +161,9 @@ pub struct Limits {
     /// Whether runs store the request ids of pauses and unpauses. False below format level 3, whose
     /// hosts would report them as signals to other clusters.
     pub stores_pause_request_ids: bool,
+    /// Whether large activity inputs stay out of the state. False below format level 5, whose hosts
+    /// would start such an activity without its input.
+    pub bounds_activity_payloads: bool,
 }
 
 /// A namespace in which a run of another one may start children, signal and cancel.
@@ -264,6 +267,7 @@ impl Default for Limits {
             deployments: Deployments::default(),
             replicated: false,
             stores_pause_request_ids: true,
+            bounds_activity_payloads: true,
         }
     }
 }

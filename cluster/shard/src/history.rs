@@ -15,7 +15,7 @@ use schema_store::{
 use crate::{
     cache::Slot,
     error::{ReadError, ShardError},
-    record,
+    large_batch, record,
     shard::{Shard, key_of},
     txn::Locked,
 };
@@ -165,7 +165,7 @@ impl Shard {
             limit,
             direction,
         };
-        let nodes = self.0.host.deps.store.history.history_read(range).await?;
+        let nodes = large_batch::read_batches(&*self.0.host.deps.store.history, range).await?;
         nodes.into_iter().map(|node| cut(branch, node)).collect()
     }
 }

@@ -38,6 +38,7 @@ mod gate;
 mod handover;
 mod history;
 mod host;
+mod large_batch;
 mod limits;
 mod metrics;
 mod notify;

@@ -89,6 +89,7 @@ pub(crate) struct NamespaceLimits {
 struct Known {
     namespace: Arc<Namespace>,
     settings: u64,
+    level: FormatLevel,
     limits: Arc<Limits>,
 }
 
@@ -109,26 +110,24 @@ impl NamespaceLimits {
         if let Some(found) = known.get(&namespace.id)
             && found.settings == settings
             && Arc::ptr_eq(&found.namespace, namespace)
-            // The format level never falls, so it is read again only until it has reached 3.
-            && (found.limits.stores_pause_request_ids || !self.is_level_3())
+            // The format level never falls, so it is read again only until it is the latest.
+            && (found.level == FormatLevel::LATEST || found.level == self.clusters.format_level())
         {
             return found.limits.clone();
         }
-        let limits = Arc::new(self.build(namespace));
+        let level = self.clusters.format_level();
+        let limits = Arc::new(self.build(namespace, level));
         let made = Known {
             namespace: namespace.clone(),
             settings,
+            level,
             limits: limits.clone(),
         };
         known.insert(namespace.id.clone(), made);
         limits
     }
 
-    fn is_level_3(&self) -> bool {
-        self.clusters.format_level() >= FormatLevel::V3
-    }
-
-    fn build(&self, namespace: &Namespace) -> Limits {
+    fn build(&self, namespace: &Namespace, level: FormatLevel) -> Limits {
         let name = namespace.name.as_str();
         let s = &self.settings;
         Limits {
@@ -172,7 +171,8 @@ impl NamespaceLimits {
             workflow_rules: workflow_rules::of(namespace),
             deployments: namespace.deployments.clone(),
             replicated: namespace.is_replicated(),
-            stores_pause_request_ids: self.is_level_3(),
+            stores_pause_request_ids: level >= FormatLevel::V3,
+            bounds_activity_payloads: level >= FormatLevel::V5,
             ..Limits::default()
         }
     }

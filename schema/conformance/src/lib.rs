@@ -31,6 +31,7 @@ mod namespace;
 mod queue;
 mod record;
 mod rollback;
+mod sizes;
 mod task_queue;
 mod tasks;
 mod visibility;
@@ -131,6 +132,8 @@ cases! {
     batch::runs_are_listed_once_each,
     batch::odd_texts_and_bytes_come_back,
     batch::runs_at_once_get_their_own,
+    sizes::the_largest_state_is_one_commit,
+    sizes::history_does_not_count_toward_the_size_of_a_commit,
     history::branches_share_nodes,
     history::pages_go_both_ways,
     history::ranges_at_once_get_their_own,

@@ -15,6 +15,14 @@
 
 use crate::{error::CommitError, execution::CommitBatch};
 
+/// Every store accepts a history node or an item of this size. MariaDB's default packet holds 16 MiB
+/// of hexadecimal text.
+pub const ROW_BYTES_MAX: usize = 7 << 20;
+
+/// Every store accepts a commit with this much state, beside any amount of history. Cassandra's
+/// mutations hold 16 MiB.
+pub const STATE_BYTES_MAX: usize = 14 << 20;
+
 /// What an [`ExecutionStore`](crate::execution::ExecutionStore) declares about itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Capabilities {

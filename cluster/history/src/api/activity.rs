@@ -5,7 +5,7 @@ use bytes::Bytes;
 use proto_ids::EventId;
 use proto_messages::{
     meridian::history::v1::{self as internal, Empty},
-    temporal::api::workflowservice::v1 as public,
+    temporal::api::{history::v1::history_event::Attributes, workflowservice::v1 as public},
 };
 use tonic::Status;
 
@@ -24,7 +24,7 @@ use crate::{
     api::{self, required, run_key},
     attempts::{self, Attempt},
     engine::Engine,
-    poll, token,
+    events, poll, token,
 };
 
 /// A worker takes an activity: RecordActivityTaskStarted, called by matching.
@@ -65,13 +65,29 @@ pub async fn started(
             .activities
             .get(&scheduled)
             .ok_or(Refusal::ActivityNotFound)?;
-        let task = || poll::activity_task(ms, activity, namespace.name.as_str());
+        let task = || {
+            let stored = activity.payloads_in_history.then(|| {
+                let branch = ms.versions.current().branch.clone();
+                (ms.key.clone(), branch, activity.scheduled_batch_id)
+            });
+            let task = poll::activity_task(ms, activity, namespace.name.as_str());
+            (task, stored)
+        };
         Ok((transition, activity.is_started().then(task)))
     });
-    let task = updated.await?.value;
-    task.ok_or_else(|| {
+    let (mut task, stored) = updated.await?.value.ok_or_else(|| {
         status::not_found("the activity is paused, or waits for a version transition")
-    })
+    })?;
+    if let Some((key, branch, batch)) = stored {
+        let event = Box::pin(events::one(&shard, &key, &branch, batch, scheduled)).await?;
+        let Some(Attributes::ActivityTaskScheduledEventAttributes(a)) = event.attributes else {
+            return Err(Status::data_loss(format!(
+                "event {scheduled} of run {key} does not schedule an activity"
+            )));
+        };
+        (task.input, task.header) = (a.input, a.header);
+    }
+    Ok(task)
 }
 
 /// RecordActivityTaskHeartbeat, by token or id.

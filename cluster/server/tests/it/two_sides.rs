@@ -2,6 +2,7 @@
 
 mod clusters;
 mod endpoints;
+mod large_runs;
 mod ledger;
 mod losing_side;
 mod nexus;

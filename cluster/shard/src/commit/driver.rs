@@ -5,7 +5,10 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use cluster_runtime::{CancellationToken, retry};
 use cluster_shard_state::merge;
-use proto_ids::mutant::{self, Mutant};
+use proto_ids::{
+    FormatLevel,
+    mutant::{self, Mutant},
+};
 use schema_store::{CommitError, execution::CommitBatch};
 use tokio::time::Instant;
 use tracing::Instrument;
@@ -19,7 +22,10 @@ use super::{
     ticket::{Committed, Failure},
     write::{Progress, Write},
 };
-use crate::host::{Host, MISSING_COMMIT, ROLLED_BACK};
+use crate::{
+    host::{Host, MISSING_COMMIT, ROLLED_BACK},
+    large_batch,
+};
 
 /// Pauses while the store cannot be reached.
 const PAUSES: retry::Policy =
@@ -99,6 +105,18 @@ impl<S: Owner + Followers> Driver<S> {
         self.round = begun.elapsed();
     }
 
+    /// Below format level 5, a host would replicate each part as a batch of its own.
+    fn split_large_batches(&self, batch: &mut CommitBatch) {
+        for update in &mut batch.updates {
+            if update.history.iter().any(large_batch::is_large)
+                && self.host.deps.clusters.format_level() >= FormatLevel::V5
+            {
+                let nodes = std::mem::take(&mut update.history).into_iter();
+                update.history = nodes.flat_map(large_batch::split).collect();
+            }
+        }
+    }
+
     /// Brings every write to an end, in order. Parts that fail together are split, so that only those at
     /// fault fail.
     async fn commit_all(&mut self, writes: Vec<Write<S>>, mut progress: Vec<Progress<S>>) {
@@ -123,7 +141,8 @@ impl<S: Owner + Followers> Driver<S> {
                 self.lane.name(),
                 self.host.now().plus(self.host.options.near_timer),
             );
-            let prepared = match Prepared::new(lane, self.next_seq(), near, &part, merged, with) {
+            let mut prepared = match Prepared::new(lane, self.next_seq(), near, &part, merged, with)
+            {
                 Ok(prepared) => prepared,
                 // A range was used up. The part goes again, without the shard if that was lost meanwhile.
                 Err(shard) => {
@@ -133,6 +152,7 @@ impl<S: Owner + Followers> Driver<S> {
                 }
             };
             self.seq = prepared.batch.seq;
+            self.split_large_batches(&mut prepared.batch);
             if mutant::is(Mutant::AnswerBeforeCommit) {
                 let proof = Committed::by_store();
                 part.iter().for_each(|write| write.ticket.end(Ok(&proof)));

@@ -235,6 +235,7 @@ fn activity(v: &mut Values) -> ActivityInfo {
         task_queue: v.text(),
         input: Some(v.payloads()),
         header: Some(v.header()),
+        payloads_in_history: false,
         scheduled_time: v.at(),
         attempt_scheduled_time: v.at(),
         started_event_id: v.event(),

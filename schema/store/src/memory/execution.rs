@@ -15,12 +15,25 @@ use proto_ids::{
 use super::{CurrentKey, MemoryStore, Run, State};
 use crate::{
     Atomicity, Capabilities,
+    capability::{ROW_BYTES_MAX, STATE_BYTES_MAX},
     error::{CommitError, StoreError},
     execution::{
         CommitBatch, CurrentExpected, CurrentRecord, ExecutionStore, Expected, Fence,
         LANE_COMMITS_KEPT, OutboxRow, RowWrite, RunRecord, RunUpdate, ShardProgress, TimerRow,
     },
 };
+
+/// Refuses what some real store would.
+fn check_sizes(batch: &CommitBatch) -> Result<(), CommitError> {
+    let nodes = batch.updates.iter().flat_map(|update| &update.history);
+    let items = batch.updates.iter().flat_map(|update| &update.items);
+    let items = items.filter_map(|item| Some(item.value.as_ref()?.len()));
+    let mut rows = nodes.map(|node| node.data.len()).chain(items.clone());
+    if rows.any(|bytes| ROW_BYTES_MAX < bytes) || STATE_BYTES_MAX < items.sum() {
+        return Err(CommitError::Refused("the write is too large".to_owned()));
+    }
+    Ok(())
+}
 
 #[async_trait]
 impl ExecutionStore for MemoryStore {
@@ -31,6 +44,9 @@ impl ExecutionStore for MemoryStore {
     async fn commit(&self, batch: CommitBatch) -> Result<(), CommitError> {
         batch.check()?;
         self.capabilities.check(&batch)?;
+        if self.capabilities == Capabilities::WEAKEST {
+            check_sizes(&batch)?;
+        }
         let mut batch = batch;
         let mut state = self.state();
         state.check_follows(&batch)?;

@@ -1,6 +1,7 @@
 //! Activities in history. What happens between scheduling and closing (attempts, heartbeats) is mostly
 //! outside history and changes state through requests or through `sync_activity`.
 
+use prost::Message;
 use proto_ids::{EventId, FailoverVersion, Timestamp};
 use proto_messages::{
     temporal::api::{
@@ -86,6 +87,18 @@ pub(super) fn place(ms: &mut MutableState, event: &mut HistoryEvent, placing: &m
     }
 }
 
+/// Whether the state keeps a copy of the input and header, which spares the start a read of history.
+///
+/// A rebuilt state is one write, so the copies must stay bounded. The allowance shrinks with the
+/// number of `pending` activities; 2,000 of them hold less than 4 MiB.
+fn is_small(a: &ActivityTaskScheduledEventAttributes, pending: usize) -> bool {
+    const FIRST_BYTES_MAX: usize = 256 << 10;
+    const ALWAYS_BYTES_MAX: usize = 1 << 10;
+    let bytes = a.input.as_ref().map_or(0, Message::encoded_len)
+        + a.header.as_ref().map_or(0, Message::encoded_len);
+    bytes <= ALWAYS_BYTES_MAX.max(FIRST_BYTES_MAX / (pending + 1))
+}
+
 impl MutableState {
     fn activity_scheduled(
         &mut self,
@@ -102,6 +115,9 @@ impl MutableState {
             false => event_time(event),
         };
         let schedule_to_close = duration_from_proto(a.schedule_to_close_timeout.as_ref());
+        let is_copied = !scope.limits.bounds_activity_payloads
+            || self.standalone.is_some()
+            || is_small(a, self.activities.len());
         let mut activity = ActivityInfo {
             version: FailoverVersion::new(event.version),
             scheduled_event_id: id,
@@ -113,8 +129,9 @@ impl MutableState {
                 .as_ref()
                 .map(|q| q.name.clone())
                 .unwrap_or_default(),
-            input: a.input.clone(),
-            header: a.header.clone(),
+            input: is_copied.then(|| a.input.clone()).flatten(),
+            header: is_copied.then(|| a.header.clone()).flatten(),
+            payloads_in_history: !is_copied,
             scheduled_time: at,
             attempt_scheduled_time: at,
             attempt: 1,

@@ -152,10 +152,12 @@ pub(super) fn write(
     let eager = a.request_eager_execution && may_be_eager;
     let run_timeout = cx.decision.ms.start.run_timeout;
     let id = cx.write(scheduled(a, run_timeout, cx.completed, limits))?;
-    if eager {
-        if let Some(activity) = cx.decision.ms.activities.0.get_mut(&id) {
-            activity.eager = true;
-        }
+    // An eager task is built from the state alone.
+    if eager
+        && let Some(activity) = cx.decision.ms.activities.0.get_mut(&id)
+        && !activity.payloads_in_history
+    {
+        activity.eager = true;
         cx.done.eager.push(id);
     }
     Ok(())

@@ -31,6 +31,8 @@ pub struct ActivityInfo {
     pub input: Option<Payloads>,
     /// The header.
     pub header: Option<Header>,
+    /// The input and the header were too large to copy here, and are only in the scheduled event.
+    pub payloads_in_history: bool,
     /// When it was first scheduled.
     pub scheduled_time: Timestamp,
     /// When the current attempt was (or will be) scheduled.
