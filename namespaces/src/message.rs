@@ -171,6 +171,11 @@ fn cluster_configs(namespace: &Namespace) -> Vec<ClusterReplicationConfig> {
 }
 
 impl Namespace {
+    /// The namespace as an update for another cluster.
+    pub fn update_message(&self) -> NamespaceTaskAttributes {
+        attributes(self, NamespaceOperation::Update)
+    }
+
     /// The configuration of its task queues, for other clusters.
     pub fn task_queues_message(&self) -> ConfiguredTaskQueues {
         task_queue::to_message(self)

@@ -13,6 +13,11 @@ use proto_ids::{ClusterName, FailoverVersion};
 pub struct SuspectVersions(BTreeMap<ClusterName, FailoverVersion>);
 
 impl SuspectVersions {
+    /// Whether no cluster has a suspect version.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Records that the events of `cluster` up to `version` are suspect.
     pub fn raise(&mut self, cluster: &ClusterName, version: FailoverVersion) {
         let highest = self.0.entry(cluster.clone()).or_insert(version);

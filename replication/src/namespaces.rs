@@ -402,21 +402,39 @@ impl Refresher {
         source: &ClusterName,
         id: &NamespaceId,
     ) -> Result<Refreshed, Status> {
+        match self.fetch_one(source, id).await? {
+            Some(task) => self.merge(source, &task).await,
+            None => Ok(Refreshed::NotOurs),
+        }
+    }
+
+    /// Returns `None` if the source has no such global namespace.
+    pub(crate) async fn fetch_one(
+        &self,
+        source: &ClusterName,
+        id: &NamespaceId,
+    ) -> Result<Option<NamespaceTaskAttributes>, Status> {
         let wanted = GetNamespaceRequest {
             attributes: Some(By::Id(id.to_string())),
         };
         let mut admin = self.remotes.admin(source)?;
         let answer = match admin.get_namespace(request(wanted)).await {
             Ok(answer) => answer.into_inner(),
-            Err(status) if status.code() == Code::NotFound => return Ok(Refreshed::NotOurs),
+            Err(status) if status.code() == Code::NotFound => return Ok(None),
             Err(status) => return Err(status),
         };
         let state = answer.info.as_ref().map(|info| info.state());
-        if !answer.is_global_namespace || state == Some(NamespaceState::Deleted) {
-            return Ok(Refreshed::NotOurs);
-        }
-        let task = attributes(id, answer);
-        let merged = self.collisions.merge(&self.manager, source, &task).await;
+        let is_shared = answer.is_global_namespace && state != Some(NamespaceState::Deleted);
+        Ok(is_shared.then(|| attributes(id, answer)))
+    }
+
+    /// UNAVAILABLE means that another attempt may succeed.
+    pub(crate) async fn merge(
+        &self,
+        source: &ClusterName,
+        task: &NamespaceTaskAttributes,
+    ) -> Result<Refreshed, Status> {
+        let merged = self.collisions.merge(&self.manager, source, task).await;
         match merged {
             Ok(Changed::Ignored) => Ok(Refreshed::NotOurs),
             Ok(_) => Ok(Refreshed::Known),

@@ -20,6 +20,7 @@ const SIMULATED: &[&str] = &[
     "cluster/history",
     "cluster/matching",
     "cluster/membership",
+    "cluster/probe",
     "cluster/rpc",
     "cluster/server",
     "cluster/shard",

@@ -57,7 +57,8 @@ const INTRODUCTION: &str = "DescribeCluster";
 
 /// What the replication service answers to other clusters; the rest is for operators.
 const EXTENSION: &str = "meridian.replication.v1.ReplicationExtensionService";
-const EXTENSION_BETWEEN_CLUSTERS: [&str; 6] = [
+const EXTENSION_BETWEEN_CLUSTERS: [&str; 7] = [
+    "CompareNamespaces",
     "CompareRuns",
     "GetVerification",
     "GetHistoryDigests",

@@ -249,6 +249,8 @@ impl Host {
         let left = || left(incoming.deadline);
         let is_long = rpc.is_long() || rpc.row().quota == QuotaClass::Long;
         let admitted = match () {
+            // A peer takes a cluster that fails this call for dead.
+            () if rpc.row().name == "DescribeCluster" => Ok(None),
             () if is_long => self.overload.admit_long(class).map(|()| None),
             () if incoming.is_gated && class == Class::Start => {
                 self.overload.place(class, left()).map(Some)

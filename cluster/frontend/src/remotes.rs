@@ -1,6 +1,6 @@
-//! The frontends of the other clusters: a connection per cluster, at the address the directory has now.
+//! The frontends of the other clusters, at the address the directory has now.
 
-use cluster_rpc::{Channels, ClusterToken, nexus::Remote, status};
+use cluster_rpc::{Channels, ClusterToken, Traffic, nexus::Remote, status};
 use namespaces::Clusters;
 use proto_ids::ClusterName;
 use proto_replication::temporal::server::api::adminservice::v1::{
@@ -40,7 +40,9 @@ impl RemoteFrontends {
             ))
         })?;
         Ok(Remote {
-            channel: self.channels.get(info.address.as_str())?,
+            lease: self
+                .channels
+                .lease(info.address.as_str(), Traffic::Forwarded)?,
             http_address: info.http_address.clone(),
             channels: self.channels.clone(),
         })

@@ -72,6 +72,10 @@ macro_rules! serve {
                 answer.map(Response::new)
             })*
 
+            async fn probe_host(&self, _: Request<Empty>) -> Result<Response<ProbeHostResponse>, Status> {
+                Ok(Response::new(api::admin::probe_host(&self.engine).await))
+            }
+
             async fn describe_shards(
                 &self,
                 request: Request<DescribeShardsRequest>,

@@ -3,6 +3,7 @@
 
 mod acquisitions;
 mod owners;
+mod probe;
 mod rounds;
 mod sticky;
 mod versions;

@@ -8,6 +8,7 @@ use futures::future::BoxFuture;
 use proto_ids::TaskId;
 use proto_messages::{
     Wire,
+    meridian::history::v1::ProbeHostResponse,
     meridian::{matching::v1::*, nexus::v1::NexusAnswer},
     temporal::api::{
         enums::v1::{TaskQueueKind, TaskQueueType},
@@ -265,6 +266,10 @@ impl matching_service_server::MatchingService for MatchingService {
     ) -> Result<Response<Empty>, Status> {
         self.release(request.into_inner());
         Ok(Response::new(Empty {}))
+    }
+
+    async fn probe_host(&self, _: Request<Empty>) -> Result<Response<ProbeHostResponse>, Status> {
+        self.engine.probe().await.map(Response::new)
     }
 
     async fn dispatch_nexus_task(

@@ -1,4 +1,4 @@
-//! Connections to other processes: one lazy channel per address (or several, when asked), kept alive by
+//! Connections to other processes: lazy channels by address and kind of traffic, kept alive by
 //! pings so that a network that heals is noticed, and secured with the TLS configuration of the moment
 //! at every new connection.
 
@@ -26,6 +26,9 @@ use crate::{
 
 /// The largest message accepted from another server.
 pub const INTERNAL_MESSAGE_BYTES_MAX: usize = 128 * 1024 * 1024;
+
+/// A quarter of a frontend's default limit on the concurrent calls of one connection.
+const LEASES_PER_CONNECTION: usize = 500;
 
 /// Where a process listens.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -84,7 +87,36 @@ struct ChannelsInner {
     web: WebClient,
     security: Security,
     options: ChannelOptions,
-    open: RwLock<HashMap<(Address, usize), Channel>>,
+    open: RwLock<HashMap<(Address, Traffic, usize), Lease>>,
+}
+
+/// Kinds of calls that never share a connection, so that none waits behind another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Traffic {
+    /// Probes, namespace changes and failovers. Within a cluster, every call.
+    Control,
+    /// Reads and comparisons of histories.
+    Bulk,
+    /// Replication streams.
+    Streams,
+    /// Calls made for clients, including long polls.
+    Forwarded,
+}
+
+/// A place on a connection, which is taken until this is dropped. A clone takes another.
+#[derive(Clone, Debug)]
+pub struct Lease(Arc<Channel>);
+
+impl Lease {
+    /// The connection. Keep the lease for as long as the call lasts.
+    pub fn channel(&self) -> Channel {
+        Channel::clone(&self.0)
+    }
+
+    /// The pool holds one reference itself.
+    fn is_full(&self) -> bool {
+        LEASES_PER_CONNECTION < Arc::strong_count(&self.0)
+    }
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -153,18 +185,24 @@ impl Channels {
         }))
     }
 
-    /// The channel to this address. It connects at its first use, and again whenever it must.
+    /// The control channel to this address. It connects at its first use, and again whenever it must.
     pub fn get(&self, to: impl Into<Address>) -> Result<Channel, Status> {
-        self.get_nth(to, 0)
+        Ok(self.lease(to, Traffic::Control)?.channel())
     }
 
-    /// One of several connections to the same address, each with its own number.
-    pub fn get_nth(&self, to: impl Into<Address>, nth: usize) -> Result<Channel, Status> {
-        let key = (to.into(), nth);
-        if let Some(channel) = self.0.open.read().get(&key) {
-            return Ok(channel.clone());
+    /// Takes a place on the first connection for this traffic that has room, or on a new one.
+    pub fn lease(&self, to: impl Into<Address>, traffic: Traffic) -> Result<Lease, Status> {
+        let mut key = (to.into(), traffic, 0);
+        {
+            let open = self.0.open.read();
+            while let Some(lease) = open.get(&key) {
+                if !lease.is_full() {
+                    return Ok(lease.clone());
+                }
+                key.2 += 1;
+            }
         }
-        let made = self.0.channel(&key.0)?;
+        let made = Lease(Arc::new(self.0.channel(&key.0)?));
         Ok(self.0.open.write().entry(key).or_insert(made).clone())
     }
 
@@ -184,7 +222,8 @@ impl Channels {
             return self.0.web.call(request).await;
         }
         let request = request.map(|body| tonic::body::Body::new(Full::new(body)));
-        let (head, body) = self.get(to)?.oneshot(request).await?.into_parts();
+        let lease = self.lease(to, Traffic::Forwarded)?;
+        let (head, body) = lease.channel().oneshot(request).await?.into_parts();
         let body = Limited::new(body, web::BYTES_MAX).collect().await?;
         Ok(http::Response::from_parts(head, body.to_bytes()))
     }
@@ -192,7 +231,10 @@ impl Channels {
     /// Closes the channels to this address once they are not in use, for a peer that has gone or moved.
     pub fn forget(&self, to: impl Into<Address>) {
         let to = to.into();
-        self.0.open.write().retain(|(address, _), _| *address != to);
+        self.0
+            .open
+            .write()
+            .retain(|(address, ..), _| *address != to);
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::{borrow::Cow, sync::Arc};
 
-use cluster_membership::{Membership, Role};
+use cluster_membership::{Member, Membership, Role};
 use proto_ids::{NamespaceId, ShardId, WorkflowId};
 use proto_messages::{
     meridian::history::v1::*,
@@ -78,6 +78,15 @@ impl HistoryClient {
         let mut shards: Vec<_> = answers.await.into_iter().flat_map(|a| a.shards).collect();
         shards.sort_by_key(|s| s.shard_id);
         DescribeShardsResponse { shards }
+    }
+
+    /// Asks one member whether it can commit.
+    pub async fn probe_host(&self, member: &Member) -> Result<ProbeHostResponse, Status> {
+        let response = match self.0.route.member(member)? {
+            Target::Local(service) => service.probe_host(Empty {}.into_request()).await,
+            Target::Remote(channel) => client(channel).probe_host(Empty {}).await,
+        };
+        response.map(Response::into_inner)
     }
 
     fn key(&self, namespace_id: &str, workflow_id: Option<Cow<'_, str>>) -> Result<String, Status> {

@@ -23,7 +23,7 @@ pub mod status;
 pub mod trace;
 pub mod web;
 
-pub use channel::{ChannelOptions, Channels, INTERNAL_MESSAGE_BYTES_MAX, Security};
+pub use channel::{ChannelOptions, Channels, INTERNAL_MESSAGE_BYTES_MAX, Lease, Security, Traffic};
 pub use credentials::ClusterToken;
 pub use history::HistoryClient;
 pub use matching::MatchingClient;

@@ -6,9 +6,9 @@ mod partitions;
 
 use std::sync::Arc;
 
-use cluster_membership::{Membership, Role};
+use cluster_membership::{Member, Membership, Role};
 use proto_messages::{
-    meridian::{matching::v1::*, nexus::v1::NexusAnswer},
+    meridian::{history::v1::ProbeHostResponse, matching::v1::*, nexus::v1::NexusAnswer},
     temporal::api::{
         enums::v1::TaskQueueType, taskqueue::v1::TaskQueue, workflowservice::v1 as api,
     },
@@ -71,6 +71,15 @@ impl MatchingClient {
     /// Names the service in this process; once, when it is built.
     pub fn set_local(&self, service: Arc<dyn MatchingService>) {
         self.route.set_local(service);
+    }
+
+    /// Asks one member whether it can dispatch a task.
+    pub async fn probe_host(&self, member: &Member) -> Result<ProbeHostResponse, Status> {
+        let response = match self.route.member(member)? {
+            Target::Local(service) => service.probe_host(Empty {}.into_request()).await,
+            Target::Remote(channel) => client(channel).probe_host(Empty {}).await,
+        };
+        response.map(Response::into_inner)
     }
 
     /// Tells every matching member that a worker has stopped, since its polls may wait anywhere.

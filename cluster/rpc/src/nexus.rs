@@ -11,9 +11,9 @@ use proto_messages::meridian::nexus::v1::{
     CompleteNexusOperationRequest, DispatchNexusTaskRequest, NexusAnswer,
 };
 use proto_services::{Caller, Rpc};
-use tonic::{Code, Request, Status, metadata::MetadataMap, transport::Channel};
+use tonic::{Code, Request, Status, metadata::MetadataMap};
 
-use crate::{Channels, INTERNAL_MESSAGE_BYTES_MAX, deadline, status};
+use crate::{Channels, INTERNAL_MESSAGE_BYTES_MAX, Lease, deadline, status};
 
 pub use headers::{ALLOWED_CREDENTIALS, BLACKLIST, HeaderFilter};
 
@@ -23,8 +23,8 @@ const HTTP_TIMEOUT: Duration = Duration::from_secs(60);
 /// Another cluster.
 #[derive(Clone, Debug)]
 pub struct Remote {
-    /// To its frontend.
-    pub channel: Channel,
+    /// A place on a connection to its frontend.
+    pub lease: Lease,
     /// Where its HTTP port is; empty when it does not say.
     pub http_address: String,
     /// The ways to other clusters.
@@ -56,7 +56,7 @@ impl Remote {
         let all = MetadataMap::from_headers(all);
         let request = Request::from_parts(all.clone(), Default::default(), call.clone());
         let mut caller =
-            Caller::new(self.channel.clone()).max_decoding_message_size(INTERNAL_MESSAGE_BYTES_MAX);
+            Caller::new(self.lease.channel()).max_decoding_message_size(INTERNAL_MESSAGE_BYTES_MAX);
         match caller.call(request).await {
             Err(refused) if refused.code() == Code::Unimplemented => {
                 let headers = if C::IS_SEEN_BY_WORKERS { headers } else { all };

@@ -288,8 +288,7 @@ impl Overload {
 
     /// Refuses new work for a queue that is behind, whatever its kind, while the process is overloaded.
     pub fn admit_to_queue(&self, owner: &str, queue: &str) -> Result<(), Refused> {
-        let is_overloaded = self.0.shares.of(Class::Start) < WHOLE;
-        if !is_overloaded && !self.0.is_busy.load(Ordering::Relaxed) {
+        if !self.is_shedding() && !self.0.is_busy.load(Ordering::Relaxed) {
             return Ok(());
         }
         let queues = self.0.queues.lock();
@@ -323,6 +322,11 @@ impl Overload {
         self.0.watched.refused.with_label_values(&labels).inc();
         self.0.refused[why as usize].fetch_add(1, Ordering::Relaxed);
         why
+    }
+
+    /// Whether some new work is being rejected because of the load.
+    pub fn is_shedding(&self) -> bool {
+        self.0.shares.of(Class::Start) < WHOLE
     }
 
     /// How long a call that comes now has to expect to wait.

@@ -2,29 +2,58 @@
 
 use std::sync::{Arc, OnceLock};
 
+use cluster_probe::Probe;
 use http::StatusCode;
 use namespaces::Registry;
+use proto_failover::meridian::failover::v1::{ServiceReport, ServingState};
 use proto_ids::ClusterName;
+
+const UNAVAILABLE: StatusCode = StatusCode::SERVICE_UNAVAILABLE;
+const NOT_READY: &str = "not ready; see /health/ready";
 
 /// Serves the route from the namespace cache. Clones share their state.
 #[derive(Clone, Default)]
-pub(crate) struct ActiveHealth(Arc<OnceLock<(Registry, ClusterName)>>);
+pub(crate) struct ActiveHealth {
+    cluster: Arc<OnceLock<(Registry, ClusterName)>>,
+    probe: Arc<OnceLock<Probe>>,
+}
 
 impl ActiveHealth {
     /// The port opens before the namespaces are loaded.
     pub(crate) fn attach(&self, registry: Registry, cluster: ClusterName) {
-        self.0.get_or_init(|| (registry, cluster));
+        self.cluster.get_or_init(|| (registry, cluster));
     }
 
-    pub(crate) fn respond(&self, query: &str, is_ready: bool) -> (StatusCode, &'static str) {
-        const UNAVAILABLE: StatusCode = StatusCode::SERVICE_UNAVAILABLE;
+    /// Only a frontend has a probe.
+    pub(crate) fn follow(&self, probe: Probe) {
+        self.probe.get_or_init(|| probe);
+    }
+
+    /// Returns the first service that makes the cluster count as down.
+    fn outage(&self) -> Option<ServiceReport> {
+        let report = self.probe.get()?.report();
+        let is_down = report.state() == ServingState::Down;
+        let mut services = report.services.into_iter();
+        services.find(|service| is_down && service.state() == ServingState::Down)
+    }
+
+    pub(crate) fn respond(&self, query: &str, is_ready: bool) -> (StatusCode, String) {
+        match (self.role(query, is_ready), self.outage()) {
+            ((StatusCode::OK, _) | (_, NOT_READY), Some(outage)) => {
+                (UNAVAILABLE, format!("down: {}", outage.cause))
+            }
+            ((status, text), _) => (status, text.to_owned()),
+        }
+    }
+
+    fn role(&self, query: &str, is_ready: bool) -> (StatusCode, &'static str) {
         let mut parameters = form_urlencoded::parse(query.as_bytes());
         let Some((_, name)) = parameters.find(|(key, name)| key == "namespace" && !name.is_empty())
         else {
             return (StatusCode::BAD_REQUEST, "use /health/active?namespace=NAME");
         };
-        let Some((registry, cluster)) = self.0.get().filter(|_| is_ready) else {
-            return (UNAVAILABLE, "not ready; see /health/ready");
+        let Some((registry, cluster)) = self.cluster.get().filter(|_| is_ready) else {
+            return (UNAVAILABLE, NOT_READY);
         };
         match registry
             .by_name(&(*name).into())

@@ -11,6 +11,7 @@ mod ground;
 mod health;
 mod memory;
 mod observing;
+mod probe;
 mod reflection;
 mod replication_pause;
 mod request_limit;
@@ -157,6 +158,9 @@ impl Node {
             );
         }
         let running = roles::run(config, roles, &context, &membership, tasks).await?;
+        if let Some(probe) = &running.probe {
+            active.follow(probe.clone());
+        }
         let addresses = listeners.addresses();
         let (peer_address, http_address) = (listeners.peer_address(), listeners.http_address());
         health

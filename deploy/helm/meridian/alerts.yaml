@@ -10,6 +10,14 @@ groups:
           summary: Prometheus cannot reach {{ $labels.instance }}.
           runbook_url: docs/guides/monitoring.md#health
 
+      - alert: MeridianServiceDown
+        expr: min by (cluster, service) (meridian_service_state) == 4
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: No {{ $labels.service }} host of cluster {{ $labels.cluster }} works.
+          runbook_url: docs/guides/monitoring.md#service-states
+
       - alert: MeridianPeerDown
         expr: sum by (cluster, remote_cluster) (meridian_replication_streams_open) == 0
         for: 1m

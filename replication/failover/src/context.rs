@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use cluster_audit::Actor;
+use cluster_probe::Probe;
 use cluster_rpc::origin;
 use futures::future::BoxFuture;
 use namespaces::Namespace;
@@ -10,7 +11,7 @@ use proto_failover::meridian::failover::v1::{CertificateFacts, CheckResult};
 use proto_ids::{ClusterName, Timestamp};
 use replication_peer::{ledger::LedgerStore, remotes::Remotes};
 use schema_store::queue::QueueStore;
-use tonic::{Extensions, Request, metadata::MetadataMap};
+use tonic::{Extensions, Request, Status, metadata::MetadataMap};
 
 use crate::{
     error::FailoverError,
@@ -40,6 +41,8 @@ pub struct FailoverDeps {
     pub watermarks: WatermarkStore,
     /// The task queues that workers poll.
     pub polled_queues: PolledQueues,
+    /// Observes whether this cluster can run workflows.
+    pub probe: Probe,
     /// Lists the certificates that this process uses.
     pub certificates: Box<dyn Fn() -> Vec<CertificateFacts> + Send + Sync>,
     /// The preflight checks of other components.
@@ -47,6 +50,7 @@ pub struct FailoverDeps {
 }
 
 /// A validated request to move a namespace.
+#[derive(Clone)]
 pub(crate) struct MoveContext {
     pub deps: Arc<FailoverDeps>,
     /// As stored when the request arrived.
@@ -54,6 +58,8 @@ pub(crate) struct MoveContext {
     pub target: ClusterName,
     /// A plan outlives its operator's credentials, so it may make only calls between clusters.
     pub is_for_plan: bool,
+    /// Why the plan counts the active cluster as down. It is then not called again.
+    pub source_outage: Option<Status>,
     metadata: MetadataMap,
     extensions: Extensions,
 }
@@ -96,6 +102,7 @@ impl MoveContext {
             namespace,
             target,
             is_for_plan: false,
+            source_outage: None,
             metadata: origin::onward(request.metadata()),
             extensions: request.extensions().clone(),
         })

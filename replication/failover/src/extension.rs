@@ -36,6 +36,7 @@ use tonic::{
 use crate::{operation::log::OperationLog, switchover::Switchovers};
 
 mod access;
+mod changed_namespaces;
 mod comparison;
 mod full_pass;
 pub(crate) mod peers;
@@ -427,6 +428,13 @@ impl ReplicationExtensionService for Extension {
         request: Request<SwitchoverRequest>,
     ) -> Result<Response<BoxStream<SwitchoverProgress>>, Status> {
         self.start_switchover(request).await.map(Response::new)
+    }
+
+    async fn compare_namespaces(
+        &self,
+        request: Request<CompareNamespacesRequest>,
+    ) -> Result<Response<CompareNamespacesResponse>, Status> {
+        self.changed_namespaces(request).await.map(Response::new)
     }
 
     async fn tally(

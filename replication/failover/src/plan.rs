@@ -7,6 +7,7 @@
 
 pub(crate) mod control;
 pub(crate) mod coordinator;
+mod probes;
 mod schedule;
 mod selection;
 mod step;

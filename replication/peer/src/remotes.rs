@@ -3,7 +3,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use cluster_rpc::{Channels, ClusterToken, INTERNAL_MESSAGE_BYTES_MAX};
+use cluster_rpc::{Channels, ClusterToken, INTERNAL_MESSAGE_BYTES_MAX, Lease, Traffic};
 use cluster_runtime::{Key, Settings};
 use namespaces::{ClusterInfo, Clusters};
 use proto_ids::{ClusterName, NamespaceId};
@@ -51,6 +51,7 @@ pub struct Remotes {
     contacts: Option<Contacts>,
     token: ClusterToken,
     tallies: Option<Tallies>,
+    traffic: Traffic,
 }
 
 impl Remotes {
@@ -70,7 +71,15 @@ impl Remotes {
             contacts: None,
             token: ClusterToken::default(),
             tallies: None,
+            traffic: Traffic::Control,
         }
+    }
+
+    /// The same on a connection for large or numerous calls, which must not delay control calls.
+    #[must_use]
+    pub fn for_bulk(self) -> Self {
+        let traffic = Traffic::Bulk;
+        Self { traffic, ..self }
     }
 
     /// The same, storing when each cluster last responded.
@@ -181,6 +190,11 @@ impl Remotes {
 
     /// A connection to a cluster's frontend, for calls that say themselves who makes them.
     pub fn channel_to(&self, cluster: &ClusterName) -> Result<Channel, Status> {
+        Ok(self.lease(cluster, self.traffic)?.channel())
+    }
+
+    /// A place on a connection to a cluster's frontend.
+    pub fn lease(&self, cluster: &ClusterName, traffic: Traffic) -> Result<Lease, Status> {
         let known = self.clusters.get(cluster).filter(|c| c.connection_enabled);
         let known = known.ok_or_else(|| {
             Status::unavailable(format!(
@@ -188,7 +202,7 @@ impl Remotes {
                  `meridian cluster list`"
             ))
         })?;
-        (self.channels)(&known.address).get(known.address.as_str())
+        (self.channels)(&known.address).lease(known.address.as_str(), traffic)
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use cluster_rpc::INTERNAL_MESSAGE_BYTES_MAX;
+use cluster_rpc::{INTERNAL_MESSAGE_BYTES_MAX, Traffic};
 use proto_ids::{
     TaskId,
     mutant::{self, Mutant},
@@ -68,7 +68,8 @@ impl PullStream {
     }
 
     async fn connect_and_work(&self) -> Result<std::convert::Infallible, Ended> {
-        let channel = self.deps.remotes.channel_to(&self.cluster)?;
+        let lease = self.deps.remotes.lease(&self.cluster, Traffic::Streams)?;
+        let channel = lease.channel();
         let (acks, outbound) = mpsc::channel(8);
         let mut request = Request::new(ReceiverStream::new(outbound));
         *request.metadata_mut() = self.deps.remotes.token()?;

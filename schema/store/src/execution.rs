@@ -230,6 +230,9 @@ pub struct RunRecord {
 /// unknown one, so more than one is comfort.
 pub const LANE_COMMITS_KEPT: i64 = 16;
 
+/// Ends the name of a lane whose batches are empty, and only show that the store can commit.
+pub const PROBE_LANE_SUFFIX: &str = "-probe";
+
 impl CommitBatch {
     /// Refuses a batch that breaks the contract of its fields; every backend asks before it writes.
     pub fn check(&self) -> Result<(), CommitError> {

@@ -73,11 +73,15 @@ pub(crate) trait Serve: Rpc {
         headers: MetadataMap,
     ) -> BoxFuture<'static, Result<Self::Answer, Status>> {
         let request = Request::from_parts(headers, Default::default(), self);
-        let mut caller = Caller::new(to.channel)
+        let mut caller = Caller::new(to.lease.channel())
             .accept_compressed(CompressionEncoding::Gzip)
             .max_decoding_message_size(INTERNAL_MESSAGE_BYTES_MAX)
             .max_encoding_message_size(INTERNAL_MESSAGE_BYTES_MAX);
-        async move { Ok(caller.call(request).await?.into_inner()) }.boxed()
+        async move {
+            let _lease = to.lease;
+            Ok(caller.call(request).await?.into_inner())
+        }
+        .boxed()
     }
 
     /// The task queue for which it begins new work.

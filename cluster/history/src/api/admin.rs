@@ -2,7 +2,7 @@
 
 use proto_ids::RunId;
 use proto_messages::meridian::history::v1::{
-    DescribeShardsRequest, DescribeShardsResponse, Empty, RebuildTasksRequest,
+    DescribeShardsRequest, DescribeShardsResponse, Empty, ProbeHostResponse, RebuildTasksRequest,
     describe_shards_response,
 };
 use tonic::Status;
@@ -14,6 +14,21 @@ use crate::{
     engine::Engine,
     error::{self, HistoryError},
 };
+
+/// Reports whether this host can commit.
+pub async fn probe_host(engine: &Engine) -> ProbeHostResponse {
+    let health = engine.deps.shards.probe_commit().await;
+    let fault = match (health.error, health.missing_shards) {
+        (Some(error), _) => format!("cannot commit: {error}"),
+        (None, 0) => String::new(),
+        (None, missing) => format!("has yet to acquire {missing} of its shards"),
+    };
+    ProbeHostResponse {
+        work_age: Some(proto_messages::time::duration_to_proto(health.age)),
+        fault,
+        is_overloaded: health.is_overloaded,
+    }
+}
 
 /// The shards this process owns.
 pub async fn describe_shards(

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cluster_nexus::refusal;
 use cluster_rpc::{
-    Channels, ClusterToken,
+    Channels, ClusterToken, Traffic,
     nexus::{NexusCall, Remote},
     status,
     web::{self, WebClient},
@@ -127,9 +127,9 @@ impl Outbound {
             ))
         })?;
         let remote = Remote {
-            channel: self
+            lease: self
                 .channels
-                .get(cluster.address.as_str())
+                .lease(cluster.address.as_str(), Traffic::Forwarded)
                 .map_err(|refused| status::unavailable(refused.message()))?,
             http_address: cluster.http_address.clone(),
             channels: self.channels.clone(),

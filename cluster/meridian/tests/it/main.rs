@@ -15,6 +15,7 @@ mod ledger;
 mod live_drills;
 mod older;
 mod postgres;
+mod probe;
 mod process;
 mod processes;
 mod readiness;

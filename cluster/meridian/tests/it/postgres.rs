@@ -75,6 +75,16 @@ impl Postgres {
         })
     }
 
+    /// Sends a signal, such as STOP or CONT, to the server and its sessions.
+    pub(crate) fn signal(&self, name: &str) {
+        let pid = self.child.id();
+        let script = format!(
+            "kill -{name} {pid} && for child in $(cat /proc/{pid}/task/{pid}/children); do kill -{name} $child || true; done"
+        );
+        let sent = Command::new("sh").args(["-c", &script]).status();
+        assert!(sent.is_ok_and(|s| s.success()), "the signal was not sent");
+    }
+
     /// Creates a physical replica that receives nothing after this call.
     pub(crate) fn create_lagging_replica(&self) {
         let port = self.port.to_string();

@@ -24,7 +24,9 @@ async fn seen(call: impl NexusCall) -> String {
         .unwrap();
     let (web, channels) = (TcpListener::bind(at).await.unwrap(), plain());
     let remote = Remote {
-        channel: channels.get(grpc.address()).unwrap(),
+        lease: channels
+            .lease(grpc.address(), cluster_rpc::Traffic::Forwarded)
+            .unwrap(),
         http_address: web.local_addr().unwrap().to_string(),
         channels,
     };

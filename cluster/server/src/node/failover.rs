@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use cluster_audit::Actor;
 use cluster_frontend::FailoverHooks;
 use cluster_membership::Membership;
+use cluster_probe::Probe;
 use cluster_rpc::{ReplicationClient, tuned};
 use cluster_runtime::Tasks;
 use namespaces::Namespace;
@@ -29,24 +30,32 @@ use super::{context::NodeContext, request_limit::ByMethod};
 pub(super) struct FailoverState {
     operations: OperationLog,
     polled_queues: PolledQueues,
+    probe: Probe,
 }
 
 impl FailoverState {
     pub(super) fn start(
         context: &NodeContext,
         membership: &Membership,
+        probe: Probe,
         tasks: &Tasks,
     ) -> Arc<Self> {
         let (records, env) = (&context.store.record, &context.env);
         let tasks = tasks.child("failover");
         Arc::new(Self {
+            probe,
             polled_queues: PolledQueues::start(
                 records.clone(),
                 membership.clone(),
                 env.clock.clone(),
                 &tasks,
             ),
-            operations: OperationLog::new(records.clone(), context.remotes(), env.clone(), tasks),
+            operations: OperationLog::new(
+                records.clone(),
+                context.remotes().for_bulk(),
+                env.clone(),
+                tasks,
+            ),
         })
     }
 
@@ -119,6 +128,7 @@ impl FailoverState {
             queues: context.store.queue.clone(),
             watermarks: WatermarkStore::new(context.store.record.clone()),
             polled_queues: self.polled_queues.clone(),
+            probe: self.probe.clone(),
             certificates: Box::new(move || certificates.expiries()),
             target_checks: vec![
                 context.archive_check(),

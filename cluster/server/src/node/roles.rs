@@ -63,6 +63,7 @@ pub(super) struct Running {
     pub(super) readiness: Readiness,
     pub(super) shards: Option<Shards>,
     pub(super) gate: Option<Arc<dyn Gate>>,
+    pub(super) probe: Option<cluster_probe::Probe>,
 }
 
 /// Handles on the internal services, wherever they are.
@@ -87,6 +88,7 @@ pub(super) async fn run(
         readiness: Readiness::new(),
         shards: None,
         gate: None,
+        probe: None,
     };
     if roles.contains(&Role::Matching) {
         let service = MatchingService::new(MatchingDeps {
@@ -217,7 +219,7 @@ fn history(
         shards: shards.clone(),
         registry: context.registry.clone(),
         clusters: context.clusters.clone(),
-        remotes: context.remotes(),
+        remotes: context.remotes().for_bulk(),
         refresher: Refresher::new(context.remotes(), context.manager.clone()),
         audit: context.audit.clone(),
         dead_letters: ReplicationDlq::new(
@@ -348,7 +350,7 @@ fn worker(
     replication::recovery::start(recovery(context, membership), &tasks);
     replication_verify::resync::start(ResyncDeps {
         store: VerificationStore::new(context.store.queue.clone()),
-        remotes: context.remotes(),
+        remotes: context.remotes().for_bulk(),
         membership: membership.clone(),
         shards: clients.replication.clone(),
         registry: context.registry.clone(),
@@ -370,7 +372,15 @@ fn frontend(
     running: &mut Running,
     tasks: &Tasks,
 ) {
-    let failover = FailoverState::start(context, membership, tasks);
+    let hosts = super::probe::Hosts {
+        membership: membership.clone(),
+        channels: clients.channels.clone(),
+        history: clients.history.clone(),
+        matching: clients.matching.clone(),
+    };
+    let probe = hosts.start_probe(&context.metrics, tasks);
+    running.probe = Some(probe.clone());
+    let failover = FailoverState::start(context, membership, probe, tasks);
     let frontend = Frontend::new(FrontendDeps {
         registry: context.registry.clone(),
         manager: context.manager.clone(),

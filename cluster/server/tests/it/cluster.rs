@@ -105,6 +105,12 @@ pub async fn start_with_worker_on(name: &'static str, store: Store) -> Cluster {
     serve(name, store, configuration(name), roles).await
 }
 
+/// A cluster that replicates, but cannot dispatch tasks.
+pub async fn start_without_matching(name: &'static str) -> Cluster {
+    let roles = [Role::Frontend, Role::History, Role::Worker];
+    serve(name, MemoryStore::new().store(), configuration(name), roles).await
+}
+
 /// Stops the cluster and starts it on the same store with the worker role, at a new address.
 pub async fn restart_with_worker(
     cluster: Cluster,

@@ -6,6 +6,7 @@ mod operations;
 mod pause;
 mod plans;
 mod preflight;
+mod readiness;
 mod stuck_run;
 
 use std::{process::ExitCode, time::SystemTime};

@@ -180,6 +180,7 @@ fn is_for_clusters(path: &str, rpc: &Rpc, shares: bool, is_authorized: bool) -> 
     let (service, method) = path[1..].split_once('/').unwrap();
     match (method, service == ADMIN_SERVICE.name) {
         ("GetAuditReplicationEntries" | "GetWriteProgress" | "Tally", _) => true,
+        ("CompareNamespaces", _) => true,
         ("CompareRuns" | "GetHistoryDigests" | "GetNamespaceView" | "GetHandoff", _) => shares,
         ("GetVerification" | "GetClusterFacts" | "CopyOperation", _) => shares,
         ("CopyLedgerEntries" | "GetDelivery" | "GetStreams" | "RequestSwitchover", _) => shares,

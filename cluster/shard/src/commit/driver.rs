@@ -100,7 +100,9 @@ impl<S: Owner + Followers> Driver<S> {
             .first()
             .map_or(Duration::ZERO, |w| begun.saturating_duration_since(w.since));
         overload.commit_begins(waited.saturating_sub(self.round));
+        *self.lane.busy_since.lock() = Some(begun);
         self.commit_all(writes, progress).await;
+        *self.lane.busy_since.lock() = None;
         overload.commit_ended();
         self.round = begun.elapsed();
     }

@@ -38,6 +38,8 @@ pub(crate) struct Lane<S: Owner> {
     queue: Mutex<LaneQueue<S>>,
     pub(super) ready: Notify,
     pub(super) last: Mutex<Option<LastCommit>>,
+    /// When the round in flight began.
+    pub(super) busy_since: Mutex<Option<Instant>>,
     capacity: usize,
     capacity_bytes: usize,
     most_updates: usize,
@@ -68,6 +70,7 @@ impl<S: Owner> Lane<S> {
             }),
             ready: Notify::new(),
             last: Mutex::default(),
+            busy_since: Mutex::default(),
             capacity: options.lane_capacity,
             capacity_bytes: options.lane_capacity_bytes,
             most_updates: options.batch_updates,
@@ -83,6 +86,17 @@ impl<S: Owner> Lane<S> {
     pub(crate) fn last_commit(&self, epoch: i64) -> Option<LastCommit> {
         let last = *self.last.lock();
         last.filter(|last| last.epoch == epoch && last.at.elapsed() < REMEMBERED_FOR)
+    }
+
+    /// When the store last acknowledged a batch.
+    pub(crate) fn committed_at(&self) -> Option<Instant> {
+        self.last.lock().map(|last| last.at)
+    }
+
+    /// Since when writes have been waiting for the store; `None` while the lane is idle.
+    pub(crate) fn waiting_since(&self) -> Option<Instant> {
+        let busy_since = (*self.busy_since.lock())?;
+        self.committed_at().max(Some(busy_since))
     }
 
     /// Its number within the process, for metrics: the name is another one after each start.

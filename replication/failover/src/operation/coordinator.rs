@@ -1,7 +1,7 @@
 //! Starts an operation: validation, idempotency, and the steps that both kinds share.
 
 use proto_failover::meridian::failover::v1::{
-    CheckStatus, Operation, OperationKind, Outcome, StartOperationRequest,
+    CheckResult, CheckStatus, Operation, OperationKind, Outcome, StartOperationRequest,
 };
 
 use super::{
@@ -117,10 +117,6 @@ async fn run(context: MoveContext, request: StartOperationRequest, journal: Jour
         true => gather::with_comparison(&context).await,
         false => gather::without_comparison(&context).await,
     };
-    if is_forced && context.is_for_plan && !evidence.source.is_down() {
-        let detail = format!("{active} responds again, so the plan does not force the failover");
-        return Conclusion(Outcome::Refused, detail);
-    }
     if let Some(refusal) = preflight(&evidence, &request, &journal) {
         return refusal;
     }
@@ -141,7 +137,7 @@ async fn run(context: MoveContext, request: StartOperationRequest, journal: Jour
     conclusion
 }
 
-/// Records the checks. Returns the refusal of strict mode.
+/// Records the checks. Refuses in strict mode, and if a switchover would stop the application.
 fn preflight(
     evidence: &Evidence,
     request: &StartOperationRequest,
@@ -158,8 +154,18 @@ fn preflight(
     if !failed.is_empty() {
         summary = format!("{summary}: {}", failed.join(", "));
     }
+    let stops_work =
+        |c: &&CheckResult| c.name == checks::TARGET_SERVICES && c.status() == CheckStatus::Fail;
+    let outage = report.checks.iter().find(stops_work).cloned();
     journal.edit(|operation| operation.preflight = Some(report));
     journal.step("preflight", summary);
+    if let Some(check) = outage.filter(|_| request.kind() != OperationKind::Forced) {
+        let detail = format!(
+            "the target cannot run workflows: {}. {}",
+            check.detail, check.remedy
+        );
+        return Some(Conclusion(Outcome::Refused, detail));
+    }
     (request.strict && !failures.is_empty()).then(|| {
         let detail = format!(
             "--strict is set, and these checks did not pass: {failures}. See `meridian preflight`"

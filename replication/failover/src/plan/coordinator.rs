@@ -11,10 +11,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::{
-    schedule,
-    step::{Probes, StepRunner},
-};
+use super::{probes::Probes, schedule, step::StepRunner};
 use crate::{context::FailoverDeps, error::FailoverError};
 
 /// How soon a change that was made on another frontend is noticed.
@@ -92,7 +89,8 @@ impl Coordinator {
     /// Runs a plan. Returns true when it is idle, and false if another frontend has taken over.
     async fn drive(&self, name: &str) -> bool {
         let (sender, mut receiver) = mpsc::unbounded_channel();
-        let (probes, mut busy, mut reports) = (Probes::default(), BTreeSet::new(), Vec::new());
+        let probes = Probes::new(self.tasks.clone());
+        let (mut busy, mut reports) = (BTreeSet::new(), Vec::new());
         while self.is_owner() {
             match self.save(name, &reports).await {
                 Ok(plan) if schedule::is_idle(&plan) => return true,

@@ -1,6 +1,6 @@
 //! Checks or moves one namespace of a plan. Safe to repeat, and to run twice at once.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use cluster_audit::Actor;
 use namespaces::{Namespace, Refusal};
@@ -8,19 +8,15 @@ use proto_failover::meridian::failover::v1::{
     CheckResult, CheckStatus, Operation, OperationKind, Outcome, Plan, PlanOptions, PlanState,
     PlanStep, PlanStepState, Severity, StartOperationRequest,
 };
-use proto_ids::{ClusterName, NamespaceId};
+use proto_ids::NamespaceId;
 use proto_messages::time;
-use tokio::{
-    sync::Mutex,
-    time::{Instant, sleep},
-};
+use tokio::time::sleep;
 
+use super::probes::{Probes, Source};
 use crate::{
     context::{FailoverDeps, MoveContext},
     error::FailoverError,
     operation::coordinator,
-    peer,
-    preflight::gather,
 };
 
 /// The pauses between attempts. They outlast the reconnection of a cluster that has restarted.
@@ -31,22 +27,7 @@ const BACKOFFS: [Duration; 3] = [
 ];
 /// After this silence, an operation of an earlier coordinator is no longer awaited.
 const SILENCE_MAX: Duration = Duration::from_secs(4);
-const PROBE_AGE_MAX: Duration = Duration::from_secs(1);
-/// A cluster counts as down only if two probes, this far apart, find it so.
-const OUTAGE_MIN: Duration = Duration::from_secs(2);
 const DETAIL_BYTES_MAX: usize = 400;
-
-/// The state of a step's active cluster.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Source {
-    Up,
-    TooOld,
-    Down,
-}
-
-/// Recent probes, which the steps of a plan share.
-#[derive(Clone, Default)]
-pub(super) struct Probes(Arc<Mutex<BTreeMap<ClusterName, (Instant, Source)>>>);
 
 pub(super) struct StepRunner {
     deps: Arc<FailoverDeps>,
@@ -144,13 +125,17 @@ impl StepRunner {
         if let Some(ended) = self.without_operation(&namespace) {
             return Ok(ended);
         }
-        let context = MoveContext::for_plan(
+        let mut context = MoveContext::for_plan(
             self.deps.clone(),
             namespace,
             &self.step.target_cluster,
             &self.actor,
         )?;
-        let mut request = match self.request(self.probes.source(&context).await) {
+        let source = self.probes.source(&context).await;
+        if let Source::Down(cause) = &source {
+            context.source_outage = Some(cause.clone());
+        }
+        let mut request = match self.request(&source) {
             Ok(request) => request,
             Err(cause) => return Ok(Attempt::Failed(cause)),
         };
@@ -201,7 +186,7 @@ impl StepRunner {
         Some(Attempt::Ended(state, detail))
     }
 
-    fn request(&self, source: Source) -> Result<StartOperationRequest, String> {
+    fn request(&self, source: &Source) -> Result<StartOperationRequest, String> {
         let (step, options) = (&self.step, &self.options);
         let switchover = StartOperationRequest {
             namespace: step.namespace.clone(),
@@ -216,13 +201,13 @@ impl StepRunner {
         };
         match source {
             Source::Up => Ok(switchover),
-            Source::Down if options.force_if_down => Ok(StartOperationRequest {
+            Source::Down(_) if options.force_if_down => Ok(StartOperationRequest {
                 kind: OperationKind::Forced.into(),
                 accept_loss_window: options.accept_loss_window,
                 accept_partial: options.accept_partial,
                 ..switchover
             }),
-            Source::Down => Err(format!(
+            Source::Down(_) => Err(format!(
                 "{} does not respond, or cannot read its database. Resume the plan when it is back, or create a plan with --force-if-down",
                 step.source_cluster
             )),
@@ -311,39 +296,5 @@ fn gate(operation: &Operation) -> Attempt {
             check.name, check.detail, check.remedy
         )),
         _ => Attempt::Ended(PlanStepState::Ready, String::new()),
-    }
-}
-
-impl Probes {
-    async fn source(&self, context: &MoveContext) -> Source {
-        let mut known = self.0.lock().await;
-        if let Some((_, source)) = known
-            .get(context.source())
-            .filter(|(at, _)| at.elapsed() < PROBE_AGE_MAX)
-        {
-            return *source;
-        }
-        let was_down = known
-            .get(context.source())
-            .is_some_and(|(_, source)| *source == Source::Down);
-        let mut side = Box::pin(gather::source(context)).await;
-        if side.is_down() && !was_down {
-            sleep(OUTAGE_MIN).await;
-            side = Box::pin(gather::source(context)).await;
-        }
-        let release = side
-            .probe
-            .as_ref()
-            .ok()
-            .and_then(|probe| probe.release.as_ref());
-        let source = if side.is_down() {
-            Source::Down
-        } else if context.is_here(context.source()) || peer::has_service(release) {
-            Source::Up
-        } else {
-            Source::TooOld
-        };
-        known.insert(context.source().clone(), (Instant::now(), source));
-        source
     }
 }

@@ -14,9 +14,11 @@ use super::{
 
 mod deployment;
 mod replication;
+mod serving;
 
 pub(super) use deployment::{TASK_DLQ, WORKERS};
 pub(super) use replication::REPLICATION_DLQ;
+pub(crate) use serving::TARGET_SERVICES;
 
 const RUNS: &str = "runs";
 
@@ -27,6 +29,8 @@ const CHECKS: &[(&str, Severity, Check)] = &[
     ("active-cluster", Loss, replication::source_responds),
     ("target-cluster", Blocker, replication::target_responds),
     (TARGET_DATABASE, Blocker, replication::target_database),
+    (TARGET_SERVICES, Blocker, serving::workflow_services),
+    ("target-worker-service", Warning, serving::worker_service),
     ("backfill", Blocker, replication::backfill),
     ("write-pause", Loss, replication::write_pause),
     ("streams", Loss, replication::streams),

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use proto_failover::meridian::failover::v1::{ClusterFacts, LossForecast};
+use proto_failover::meridian::failover::v1::{
+    ClusterFacts, LossForecast, ServiceReport, ServingState,
+};
 use proto_ids::{ClusterName, NamespaceName, Release, Timestamp};
 use tonic::{Code, Status};
 
@@ -46,11 +48,29 @@ pub(crate) struct Streams {
 }
 
 impl Side {
-    /// Whether the cluster does not respond, or cannot read its database.
-    pub fn is_down(&self) -> bool {
+    /// What the cluster's probe has observed of a service.
+    pub fn service(&self, name: &str) -> Option<&ServiceReport> {
+        let serving = self.facts.as_ref().ok()?.serving.as_ref()?;
+        serving.services.iter().find(|s| s.service == name)
+    }
+
+    /// Why no history host can commit, if that is so. Such a cluster cannot switch over.
+    pub fn commit_outage(&self) -> Option<&str> {
+        let history = self.service("history")?;
+        (history.state() == ServingState::Down).then_some(&history.cause)
+    }
+
+    /// The cause, if the cluster does not respond or cannot use its database.
+    pub fn outage(&self) -> Option<Status> {
         match &self.facts {
-            Ok(facts) => facts.errors.contains_key(TARGET_DATABASE),
-            Err(error) => self.probe.is_err() || error.code() == Code::Unavailable,
+            Ok(facts) => {
+                let cause = facts.errors.get(TARGET_DATABASE).map(String::as_str);
+                let cause = cause.or(self.commit_outage())?;
+                Some(Status::unavailable(format!("in {}, {cause}", self.name)))
+            }
+            Err(error) => {
+                (self.probe.is_err() || error.code() == Code::Unavailable).then(|| error.clone())
+            }
         }
     }
 

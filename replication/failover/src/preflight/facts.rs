@@ -45,7 +45,8 @@ pub(crate) async fn collect(
         .iter()
         .map(|check| check(namespace.clone()))
         .collect();
-    let (queues, replication, tasks, checks) = tokio::join!(
+    let (serving, queues, replication, tasks, checks) = tokio::join!(
+        deps.probe.confirmed_report(),
         deps.polled_queues.list(&namespace.id),
         replication_dead_letters(deps, namespace),
         task_dead_letters(deps),
@@ -72,6 +73,7 @@ pub(crate) async fn collect(
     facts.task_queues = or_note(&mut facts, WORKERS, queues);
     facts.replication_dead_letters = or_note(&mut facts, REPLICATION_DLQ, replication);
     facts.task_dead_letters = or_note(&mut facts, TASK_DLQ, tasks);
+    facts.serving = Some(serving);
     facts.checks = checks.into_iter().flatten().collect();
     facts
 }

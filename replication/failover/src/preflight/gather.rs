@@ -99,6 +99,13 @@ pub(crate) async fn source(context: &MoveContext) -> Side {
 
 async fn probe(context: &MoveContext, cluster: &ClusterName) -> Result<Probe, Status> {
     let own = context.deps.cluster();
+    if let Some(outage) = context
+        .source_outage
+        .as_ref()
+        .filter(|_| cluster == context.source())
+    {
+        return Err(outage.clone());
+    }
     if context.is_here(cluster) {
         return Ok(Probe {
             release: Some(Release {

@@ -8,7 +8,10 @@ mod statements;
 use proto_ids::{RunKey, ShardId};
 use schema_store::{
     CommitError,
-    execution::{CommitBatch, Expected, LANE_COMMITS_KEPT, RowWrite, RunUpdate, ShardProgress},
+    execution::{
+        CommitBatch, Expected, LANE_COMMITS_KEPT, PROBE_LANE_SUFFIX, RowWrite, RunUpdate,
+        ShardProgress,
+    },
 };
 use sqlx::{AssertSqlSafe, SqliteConnection};
 
@@ -68,7 +71,10 @@ impl Backend {
         let Err(error) = outcome else {
             writer.in_doubt = false;
             // With the connection still held, so that marks come in the order of commits.
-            self.mark.note(&batch.lane, batch.seq);
+            // A copy that lacks only the probe's empty commits has lost nothing.
+            if !batch.lane.ends_with(PROBE_LANE_SUFFIX) {
+                self.mark.note(&batch.lane, batch.seq);
+            }
             drop(writer);
             self.stats.committed(batch.updates.len());
             Stats::add(&self.stats.transactions, 1);

@@ -17,7 +17,11 @@ const RESTORE_RUNBOOK: &str = "Follow docs/runbooks/restored-database.md";
 
 pub(super) fn source_responds(evidence: &Evidence) -> Result<Finding, Finding> {
     let remedy = "Restore the cluster or the link, or run `meridian namespace failover`";
-    Ok(responds(&evidence.source, remedy))
+    let source = &evidence.source;
+    Ok(match source.commit_outage() {
+        Some(cause) => Finding::fail(format!("in {}, {cause}", source.name), remedy),
+        None => responds(source, remedy),
+    })
 }
 
 pub(super) fn target_responds(evidence: &Evidence) -> Result<Finding, Finding> {

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use proto_failover::meridian::failover::v1::{
-    CertificateFacts, ClusterFacts, LossForecast, TaskQueueFacts,
+    CertificateFacts, ClusterFacts, LossForecast, ServiceReport, ServingReport, ServingState,
+    TaskQueueFacts,
 };
 use proto_ids::{FormatLevel, Release, Timestamp};
 use tonic::Status;
@@ -20,6 +21,14 @@ fn healthy() -> Evidence {
         }),
         facts: Ok(ClusterFacts {
             task_queues: vec![TaskQueueFacts::default()],
+            serving: Some(ServingReport {
+                services: Vec::from(["history", "matching", "worker"].map(|name| ServiceReport {
+                    service: name.to_owned(),
+                    state: ServingState::Slow.into(),
+                    cause: "a host is shedding load".to_owned(),
+                })),
+                ..Default::default()
+            }),
             certificates: vec![CertificateFacts {
                 name: "CN=server".into(),
                 expiry_time: Some(time::to_proto(Timestamp::from_millis(7 * 86_400_000))),
@@ -53,6 +62,10 @@ fn facts(side: &mut Side) -> &mut ClusterFacts {
     side.facts.as_mut().unwrap()
 }
 
+fn observe(side: &mut Side, service: usize, state: ServingState) {
+    facts(side).serving.as_mut().unwrap().services[service].set_state(state);
+}
+
 fn stop(side: &mut Side) {
     side.probe = Err(Status::unavailable("down"));
     side.facts = Err(Status::unavailable("down"));
@@ -75,6 +88,10 @@ const FAULTS: &[Fault] = &[
     ("target-database", Verdict::NoGo, |e| e.forecast.comparison.as_mut().unwrap().old_copy = true),
     ("target-database", Verdict::NoGo, |e| facts(&mut e.target).recovery = Some(Default::default())),
     ("target-database", Verdict::NoGo, |e| facts(&mut e.target).errors = [(TARGET_DATABASE.into(), "down".into())].into()),
+    ("active-cluster", Verdict::GoWithLoss, |e| observe(&mut e.source, 0, ServingState::Down)),
+    ("target-services", Verdict::NoGo, |e| observe(&mut e.target, 0, ServingState::Degraded)),
+    ("target-services", Verdict::NoGo, |e| observe(&mut e.target, 1, ServingState::Down)),
+    ("target-worker-service", Verdict::Go, |e| observe(&mut e.target, 2, ServingState::Down)),
     ("backfill", Verdict::NoGo, |e| e.forecast.target_is_partial = Some(true)),
     ("write-pause", Verdict::GoWithLoss, |e| facts(&mut e.source).is_in_handover = true),
     ("write-pause", Verdict::GoWithLoss, |e| facts(&mut e.source).recovery = Some(Default::default())),

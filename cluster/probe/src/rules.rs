@@ -1,0 +1,291 @@
+//! Turns the responses of a service's hosts into its state. Pure: the caller supplies the time.
+//!
+//! One failure ends SERVING, because "ready" must rest on observed work. DOWN takes several seconds
+//! and several attempts, because a failover may follow from it.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use cluster_membership::Role;
+use proto_failover::meridian::failover::v1::{ServiceReport, ServingState};
+use tokio::time::Instant;
+
+/// A host without work for this long is slow.
+const SLOW_AFTER: Duration = Duration::from_millis(2_500);
+/// A host without work for this long has failed.
+pub(crate) const FAILED_AFTER: Duration = Duration::from_secs(4);
+/// It must also have missed this many rounds. A frontend that was itself frozen has started none.
+const ROUNDS_MIN: u32 = 3;
+
+/// A host's response to the probe.
+#[derive(Clone, Debug, Default)]
+pub struct HostResponse {
+    /// How long ago the host last completed the probe's work.
+    pub work_age: Duration,
+    /// What it cannot do at the moment.
+    pub fault: Option<String>,
+    /// Whether it is shedding load.
+    pub is_overloaded: bool,
+}
+
+/// What is known about one service.
+pub(crate) struct Service {
+    role: Role,
+    /// The latest work of any host, including those that have left.
+    any: Work,
+    hosts: BTreeMap<String, Host>,
+}
+
+#[derive(Clone, Copy)]
+struct Work {
+    /// The last work, or the beginning of the observation.
+    at: Instant,
+    /// The rounds that have started since.
+    rounds: u32,
+}
+
+struct Host {
+    work: Work,
+    /// The latest response, and when it arrived.
+    last: Option<(Instant, Result<HostResponse, String>)>,
+}
+
+impl Work {
+    fn has_stopped(self, now: Instant) -> bool {
+        ROUNDS_MIN <= self.rounds && self.at + FAILED_AFTER <= now
+    }
+
+    fn observe(&mut self, at: Instant) {
+        // The same commit is reported with slightly different times, because responses are delayed.
+        const JITTER: Duration = Duration::from_millis(250);
+        if self.at + JITTER < at {
+            self.rounds = 0;
+        }
+        self.at = self.at.max(at);
+    }
+}
+
+impl Service {
+    pub(crate) fn new(role: Role, now: Instant) -> Self {
+        Self {
+            role,
+            any: Work { at: now, rounds: 0 },
+            hosts: BTreeMap::new(),
+        }
+    }
+
+    pub(crate) fn role(&self) -> Role {
+        self.role
+    }
+
+    /// Follows the ring.
+    pub(crate) fn set_hosts(&mut self, ids: &[&str], now: Instant) {
+        self.hosts.retain(|id, _| ids.contains(&id.as_str()));
+        for id in ids {
+            let work = Work { at: now, rounds: 0 };
+            let new = || Host { work, last: None };
+            self.hosts.entry((*id).to_owned()).or_insert_with(new);
+        }
+    }
+
+    pub(crate) fn begin_round(&mut self) {
+        let hosts = self.hosts.values_mut().map(|host| &mut host.work);
+        for work in hosts.chain([&mut self.any]) {
+            work.rounds = work.rounds.saturating_add(1);
+        }
+    }
+
+    pub(crate) fn observe(
+        &mut self,
+        id: &str,
+        response: Result<HostResponse, String>,
+        now: Instant,
+    ) {
+        let Some(host) = self.hosts.get_mut(id) else {
+            return;
+        };
+        if let Some(at) = (response.as_ref().ok()).and_then(|r| now.checked_sub(r.work_age)) {
+            host.work.observe(at);
+            self.any.observe(at);
+        }
+        host.last = Some((now, response));
+    }
+
+    pub(crate) fn report(&self, now: Instant) -> ServiceReport {
+        let role = self.role;
+        let states = self.hosts.iter().map(|(id, host)| {
+            let (state, cause) = host.state(now);
+            (state, format!("{role} host {id} {cause}"))
+        });
+        let (mut state, cause) = match states.rev().max_by_key(|(state, _)| *state) {
+            None => (ServingState::Degraded, format!("no {role} host is running")),
+            Some((ServingState::Serving, _)) => (ServingState::Serving, String::new()),
+            Some(worst) => worst,
+        };
+        if self.any.has_stopped(now) && state != ServingState::Serving {
+            state = ServingState::Down;
+        }
+        ServiceReport {
+            service: role.to_string(),
+            state: state.into(),
+            cause,
+        }
+    }
+}
+
+impl Host {
+    fn state(&self, now: Instant) -> (ServingState, String) {
+        use ServingState::{Degraded, Serving, Slow};
+        let (responded_at, response) = match &self.last {
+            None => return (Degraded, "has not responded yet".to_owned()),
+            Some((_, Err(error))) => return (Degraded, format!("failed: {error}")),
+            Some((at, Ok(response))) => (*at, response),
+        };
+        if let Some(fault) = &response.fault {
+            return (Degraded, fault.clone());
+        }
+        let idle = now.saturating_duration_since(self.work.at);
+        if idle < SLOW_AFTER {
+            return match response.is_overloaded {
+                true => (Slow, "is shedding load".to_owned()),
+                false => (Serving, String::new()),
+            };
+        }
+        let seconds = idle.as_secs();
+        let cause = match now < responded_at + SLOW_AFTER {
+            true => format!("has waited {seconds} s for the database to commit"),
+            false => format!("has not responded for {seconds} s"),
+        };
+        let state = if self.work.has_stopped(now) {
+            Degraded
+        } else {
+            Slow
+        };
+        (state, cause)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ServingState::{Degraded, Down, Serving, Slow};
+
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    struct Observed {
+        service: Service,
+        now: Instant,
+    }
+
+    type Response = Option<Result<HostResponse, String>>;
+
+    fn worked(seconds_ago: u32) -> Response {
+        Some(Ok(HostResponse {
+            work_age: SECOND * seconds_ago,
+            ..Default::default()
+        }))
+    }
+
+    impl Observed {
+        /// Two hosts that have just worked.
+        fn new() -> Self {
+            let now = Instant::now();
+            let service = Service::new(Role::History, now);
+            let mut observed = Self { service, now };
+            assert_eq!(
+                observed.round(&[("a", worked(0)), ("b", worked(0))]),
+                Serving
+            );
+            observed
+        }
+
+        /// One second passes, and these hosts are in the ring. `None` is silence.
+        fn round(&mut self, hosts: &[(&str, Response)]) -> ServingState {
+            self.now += SECOND;
+            let ids = Vec::from_iter(hosts.iter().map(|(id, _)| *id));
+            self.service.set_hosts(&ids, self.now);
+            self.service.begin_round();
+            for (id, response) in hosts {
+                if let Some(response) = response {
+                    self.service.observe(id, response.clone(), self.now);
+                }
+            }
+            self.service.report(self.now).state()
+        }
+
+        fn cause(&self) -> String {
+            self.service.report(self.now).cause
+        }
+    }
+
+    #[test]
+    fn silent_hosts_are_down_after_four_seconds_and_recover_at_once() {
+        let mut o = Observed::new();
+        let states = [(); 4].map(|()| o.round(&[("a", None), ("b", None)]));
+        assert_eq!(states, [Serving, Serving, Slow, Down]);
+        assert_eq!(o.cause(), "history host a has not responded for 4 s");
+        assert_eq!(o.round(&[("a", worked(0)), ("b", worked(0))]), Serving);
+    }
+
+    #[test]
+    fn a_hung_database_is_named() {
+        let mut o = Observed::new();
+        let states = [1, 2, 3, 4].map(|age| o.round(&[("a", worked(age)), ("b", worked(age))]));
+        assert_eq!(states, [Serving, Serving, Slow, Down]);
+        assert_eq!(
+            o.cause(),
+            "history host a has waited 4 s for the database to commit"
+        );
+    }
+
+    #[test]
+    fn slow_commits_and_shedding_are_never_down() {
+        let mut o = Observed::new();
+        for age in [1, 2, 3].repeat(5) {
+            assert!(o.round(&[("a", worked(age)), ("b", worked(age))]) <= Slow);
+        }
+        let shedding = Some(Ok(HostResponse {
+            is_overloaded: true,
+            ..Default::default()
+        }));
+        for _ in 0..10 {
+            assert_eq!(o.round(&[("a", shedding.clone())]), Slow);
+        }
+        assert_eq!(o.cause(), "history host a is shedding load");
+    }
+
+    #[test]
+    fn replacing_a_host_is_never_down() {
+        let mut o = Observed::new();
+        let refused = Some(Err("connection refused".to_owned()));
+        for _ in 0..10 {
+            assert_eq!(
+                o.round(&[("a", worked(0)), ("b", refused.clone())]),
+                Degraded
+            );
+        }
+        assert_eq!(o.cause(), "history host b failed: connection refused");
+        assert_eq!(o.round(&[("a", worked(0))]), Serving);
+        // Even the only host may be replaced, if that is quick.
+        assert_eq!(o.round(&[]), Degraded);
+        assert_eq!(o.round(&[("c", None)]), Degraded);
+        assert_eq!(o.round(&[("c", worked(0))]), Serving);
+    }
+
+    #[test]
+    fn an_empty_ring_is_down_after_four_seconds() {
+        let mut o = Observed::new();
+        assert_eq!(
+            [(); 4].map(|()| o.round(&[])),
+            [Degraded, Degraded, Degraded, Down]
+        );
+        assert_eq!(o.cause(), "no history host is running");
+    }
+
+    #[test]
+    fn a_frontend_that_was_frozen_blames_nobody() {
+        let mut o = Observed::new();
+        o.now += 60 * SECOND;
+        assert_eq!(o.round(&[("a", None), ("b", None)]), Slow);
+    }
+}

@@ -1,0 +1,111 @@
+//! A cluster counts as ready only if it can work, and as down only if it cannot.
+
+use cluster_server::config::{NodeConfig, RedirectionPolicy};
+use futures::future::join_all;
+use proto_services::temporal::api::workflowservice::v1::workflow_service_client::WorkflowServiceClient;
+use tonic::Code;
+
+use super::*;
+use crate::cluster::{
+    BEING_SERVED, channel, pair, poll_request, start_request, start_without_matching, stop, within,
+};
+
+async fn check(cluster: &Cluster, name: &str) -> Value {
+    let report = cli(cluster, "preflight --to east").await.1;
+    let mut checks = report["checks"].as_array().unwrap().iter();
+    checks.find(|check| check["name"] == name).unwrap().clone()
+}
+
+#[tokio::test]
+async fn a_target_that_cannot_dispatch_tasks_gets_no_switchover() {
+    let west = start_with_worker("west", |_| {}).await;
+    let east = start_without_matching("east").await;
+    west.connect(&east).await;
+    east.connect(&west).await;
+    register(&west, "orders", &["west", "east"]).await;
+    until("east replicates", async || {
+        check(&west, "runs").await["status"] == "pass"
+    })
+    .await;
+
+    let cause = "no matching host is running";
+    until("preflight names the cause", async || {
+        let check = check(&west, "target-services").await;
+        check["status"] == "fail" && check["detail"] == format!("in east, {cause}")
+    })
+    .await;
+    for cluster in [&west, &east] {
+        let (code, output) = cli(cluster, "namespace switchover --to east").await;
+        assert_ne!(code, 0, "{output:#}");
+        assert!(
+            output.to_string().contains("cannot run workflows"),
+            "{output:#}"
+        );
+    }
+    west.first_task("a").await;
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn forwarded_polls_block_neither_forwarded_calls_nor_control_calls() {
+    const POLLS: u16 = 520;
+    let folder = tempfile::tempdir().unwrap();
+    let values = [
+        ("frontend.maxConcurrentStreams", "500"),
+        ("frontend.preflightProbeTimeout", "20s"),
+    ];
+    let dynamic = settings(folder.path(), &values);
+    let (west, east) = pair(|config| {
+        config.dynamic = dynamic.clone();
+        config.redirection = RedirectionPolicy::AllApisForwarding;
+    })
+    .await;
+    let channels = [(); 2].map(|()| channel(&east.address, Default::default()));
+    let polls = (0..usize::from(POLLS)).map(|n| {
+        let mut client = WorkflowServiceClient::new(channels[n % 2].clone());
+        async move {
+            let mut request = poll_request();
+            request.task_queue.as_mut().unwrap().name = "idle".into();
+            client
+                .poll_workflow_task_queue(within(request, 70_000))
+                .await
+        }
+    });
+    let polls = tokio::spawn(join_all(polls));
+    west.wait_until_more(BEING_SERVED, f64::from(POLLS - 1))
+        .await;
+
+    let mut client = east.workflows();
+    let started = client.start_workflow_execution(within(start_request("a"), 20_000));
+    started.await.unwrap();
+    assert_eq!(check(&east, "active-cluster").await["status"], "pass");
+    polls.abort();
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn a_restarted_cluster_learns_of_all_failovers_in_one_call() {
+    let noop = |config: &mut NodeConfig| {
+        config.redirection = RedirectionPolicy::Noop;
+    };
+    let (west, east) = pair(noop).await;
+    for name in ["billing", "stock"] {
+        register(&west, name, &["west", "east"]).await;
+    }
+    east.pull(&west).await;
+    east.fail_over_to("east").await;
+
+    // Without the worker role, only the check at the start can tell west.
+    let west = west.restart(noop).await;
+    let mut client = west.workflows();
+    until("west rejects writes to orders", async || {
+        let started = client.start_workflow_execution(start_request("a")).await;
+        started.unwrap_err().code() == Code::FailedPrecondition
+    })
+    .await;
+    let mut elsewhere = start_request("a");
+    elsewhere.namespace = "stock".into();
+    client.start_workflow_execution(elsewhere).await.unwrap();
+    assert!(!east.node.metrics().text().contains("\"GetNamespace\""));
+    stop([west, east]).await;
+}

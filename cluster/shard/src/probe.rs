@@ -1,0 +1,140 @@
+//! Shows that this host can commit.
+//!
+//! Real commits count, so a busy host does no extra work. An idle host commits an empty batch under
+//! one shard's fence. That batch has a lane name of its own, so losing it in a restore is no rollback.
+
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use proto_ids::ShardId;
+use schema_store::{
+    CommitError,
+    execution::{CommitBatch, Fence, PROBE_LANE_SUFFIX},
+};
+use tokio::{
+    sync::Notify,
+    time::{Instant, timeout},
+};
+
+use crate::controller::Shards;
+
+/// A commit this recent makes another one unnecessary.
+const FRESH: Duration = Duration::from_millis(500);
+/// How long a caller waits for the empty commit, which continues without it.
+const WAIT: Duration = Duration::from_millis(500);
+
+/// What a host knows about its ability to commit.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CommitHealth {
+    /// The time since the last commit, or the longest wait of a commit lane if that is longer.
+    pub age: Duration,
+    /// Why the last empty commit failed, if none has succeeded since.
+    pub error: Option<String>,
+    /// The shards that this host should serve and does not.
+    pub missing_shards: usize,
+    /// Whether the process is shedding load.
+    pub is_overloaded: bool,
+}
+
+/// The state of the empty commits. At most one is in flight, however many callers ask.
+pub(crate) struct CommitProbe {
+    wanted: Notify,
+    ended: Notify,
+    last: Mutex<Last>,
+}
+
+struct Last {
+    seq: i64,
+    /// The last success; at first the start of the host.
+    committed_at: Instant,
+    failure: Option<(Instant, String)>,
+}
+
+impl CommitProbe {
+    pub(crate) fn new() -> Self {
+        Self {
+            wanted: Notify::new(),
+            ended: Notify::new(),
+            last: Mutex::new(Last {
+                seq: 0,
+                committed_at: Instant::now(),
+                failure: None,
+            }),
+        }
+    }
+}
+
+impl Shards {
+    /// Commits unless the host has just done so, and returns within half a second.
+    pub async fn probe_commit(&self) -> CommitHealth {
+        let probe = self.probe();
+        if FRESH < self.committed_at().elapsed() {
+            let ended = probe.ended.notified();
+            probe.wanted.notify_one();
+            let _ = timeout(WAIT, ended).await;
+        }
+        let committed_at = self.committed_at();
+        let waits = self.lanes().iter().filter_map(|lane| lane.waiting_since());
+        let failure = probe.last.lock().failure.clone();
+        CommitHealth {
+            age: waits.fold(committed_at, Instant::min).elapsed(),
+            error: failure.and_then(|(at, error)| (committed_at < at).then_some(error)),
+            missing_shards: self.missing().len(),
+            is_overloaded: self.host().deps.overload.is_shedding(),
+        }
+    }
+
+    fn committed_at(&self) -> Instant {
+        let real = self.lanes().iter().filter_map(|lane| lane.committed_at());
+        real.fold(self.probe().last.lock().committed_at, Instant::max)
+    }
+
+    /// Makes the empty commits that [`Self::probe_commit`] asks for.
+    pub(crate) async fn serve_probes(self) {
+        let probe = self.probe();
+        loop {
+            probe.wanted.notified().await;
+            let ended = self.commit_nothing().await;
+            {
+                let mut last = probe.last.lock();
+                match ended {
+                    Ok(()) => last.committed_at = Instant::now(),
+                    Err(error) => last.failure = Some((Instant::now(), error)),
+                }
+            }
+            probe.ended.notify_waiters();
+        }
+    }
+
+    async fn commit_nothing(&self) -> Result<(), String> {
+        let store = &self.host().deps.store;
+        let Some(shard) = self.any_owned() else {
+            // A cluster can have more hosts than shards. Such a host only has to reach the database.
+            let read = store.shard.shard_get(ShardId::new(1)).await;
+            read.map_err(|error| error.to_string())?;
+            return match self.missing().is_empty() {
+                true => Ok(()),
+                false => Err("it has not acquired any shard".to_owned()),
+            };
+        };
+        let seq = {
+            let mut last = self.probe().last.lock();
+            last.seq += 1;
+            last.seq
+        };
+        let batch = CommitBatch {
+            lane: format!("{}{PROBE_LANE_SUFFIX}", self.lanes()[0].name()),
+            seq,
+            fences: vec![Fence {
+                shard: shard.id(),
+                range: shard.range(),
+            }],
+            ..CommitBatch::default()
+        };
+        match store.execution.commit(batch).await {
+            // The database works, and the shard has just moved or renewed its range.
+            Ok(()) | Err(CommitError::Fenced(_)) => Ok(()),
+            Err(error) => Err(error.to_string()),
+        }
+    }
+}
