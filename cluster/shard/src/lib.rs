@@ -42,6 +42,7 @@ mod large_batch;
 mod limits;
 mod metrics;
 mod notify;
+mod opaque;
 mod options;
 mod probe;
 mod queue;
