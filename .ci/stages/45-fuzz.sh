@@ -1,11 +1,11 @@
 # shellcheck shell=bash
-stage heavy 7 '210,000 malformed requests'
+stage heavy 7 '210,000 malformed requests, and malformed files'
 needs debug
 covers cluster/server/tests/fuzz cluster/frontend cluster/http cluster/nexus cluster/rpc proto
 
-# fuzz simulated|sqlite SEED INPUTS
+# fuzz simulated|sqlite|parser SEED INPUTS
 fuzz() {
-  echo "$1 server, seed $2, $3 inputs"
+  echo "$1, seed $2, $3 inputs"
   MERIDIAN_FUZZ_SEED=$2 MERIDIAN_FUZZ_INPUTS=$3 "$FUZZER" "$1" >"$WORK/seed-$2.log" 2>&1 \
     || fail_with_log "$WORK/seed-$2.log" "the fuzzer failed with seed $2"
   grep -q 'test result: ok\. [1-9]' "$WORK/seed-$2.log" || fail "no fuzz test matches '$1'"
@@ -21,4 +21,5 @@ run() {
   done
   for job in "${jobs[@]}"; do wait "$job"; done
   fuzz sqlite 90 10000
+  fuzz parser 100 20000
 }

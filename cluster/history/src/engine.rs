@@ -16,7 +16,7 @@ use cluster_runtime::{
     Metrics, Overload, Settings, SharedClock, Tasks,
     overload::{Class, InFlight},
 };
-use cluster_shard::{Shard, Shards, Updated};
+use cluster_shard::{CommitProbe, Shard, Shards, Updated};
 use namespaces::{Clusters, Namespace, Registry};
 
 use crate::{
@@ -66,6 +66,8 @@ pub struct Engine {
     pub message_waiters: MessageWaiters,
     /// Completions of workflow tasks that wait for their last page.
     pub completion_pages: CompletionPages,
+    /// Shows that this host can commit.
+    pub probe: Arc<CommitProbe>,
     /// Metrics.
     pub meters: Meters,
     /// Metrics of activities.
@@ -81,6 +83,7 @@ impl Engine {
             queries: QueryRegistry::default(),
             message_waiters: MessageWaiters::default(),
             completion_pages: CompletionPages::default(),
+            probe: CommitProbe::start(deps.shards.clone()),
             deps,
         })
     }

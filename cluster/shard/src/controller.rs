@@ -28,7 +28,6 @@ use crate::{
     flush,
     host::{Host, ShardsDeps},
     options::ShardsOptions,
-    probe::CommitProbe,
     queue::{Executors, timer, transfer, visibility},
     record, regenerate, rollback,
     shard::{Shard, TimerAction, ring_key},
@@ -78,7 +77,6 @@ struct ShardsInner {
     /// One per shard of the cluster.
     slots: Vec<Slot>,
     draining: CancellationToken,
-    probe: CommitProbe,
 }
 
 #[derive(Default)]
@@ -127,7 +125,6 @@ impl Shards {
             executes: AtomicBool::new(false),
             slots,
             draining: CancellationToken::new(),
-            probe: CommitProbe::new(),
         }));
         let (ring, namespaces) = (shards.clone(), shards.clone());
         tasks.spawn_restarting(TaskKind::Background, "shard-ownership", move || {
@@ -136,10 +133,6 @@ impl Shards {
         let confirming = shards.clone();
         tasks.spawn_restarting(TaskKind::Background, "shard-confirmation", move || {
             confirming.clone().confirm_ownership()
-        });
-        let probing = shards.clone();
-        tasks.spawn_restarting(TaskKind::Background, "commit-probe", move || {
-            probing.clone().serve_probes()
         });
         let watching = shards.clone();
         tasks.spawn_restarting(TaskKind::Background, "rollback-watch", move || {
@@ -244,15 +237,6 @@ impl Shards {
         store.shard.shard_get(ShardId::new(1)).await?;
         join_all(self.0.lanes.iter().map(|lane| lane.barrier())).await;
         Ok(())
-    }
-
-    pub(crate) fn any_owned(&self) -> Option<Shard> {
-        let mut ids = (1..=self.count()).map(ShardId::new);
-        ids.find_map(|id| self.live(id).ok().flatten())
-    }
-
-    pub(crate) fn probe(&self) -> &CommitProbe {
-        &self.0.probe
     }
 
     pub(crate) fn host(&self) -> &Arc<Host> {

@@ -72,7 +72,7 @@ pub use history::HistoryPage;
 pub use host::ShardsDeps;
 pub use limits::{EXTERNAL_PAYLOADS, SETTINGS};
 pub use options::ShardsOptions;
-pub use probe::CommitHealth;
+pub use probe::{CommitHealth, CommitProbe};
 pub use queue::{Executor, Executors, Removal};
 pub use record::{DlqEntry, RecordError};
 pub use schema_store::execution::CurrentRecord;

@@ -3,8 +3,9 @@
 //! Real commits count, so a busy host does no extra work. An idle host commits an empty batch under
 //! one shard's fence. That batch has a lane name of its own, so losing it in a restore is no rollback.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
+use cluster_runtime::TaskKind;
 use parking_lot::Mutex;
 use proto_ids::ShardId;
 use schema_store::{
@@ -37,7 +38,8 @@ pub struct CommitHealth {
 }
 
 /// The state of the empty commits. At most one is in flight, however many callers ask.
-pub(crate) struct CommitProbe {
+pub struct CommitProbe {
+    shards: Shards,
     wanted: Notify,
     ended: Notify,
     last: Mutex<Last>,
@@ -51,8 +53,11 @@ struct Last {
 }
 
 impl CommitProbe {
-    pub(crate) fn new() -> Self {
-        Self {
+    /// Starts the task that makes the empty commits.
+    pub fn start(shards: Shards) -> Arc<Self> {
+        let tasks = shards.host().deps.tasks.clone();
+        let probe = Arc::new(Self {
+            shards,
             wanted: Notify::new(),
             ended: Notify::new(),
             last: Mutex::new(Last {
@@ -60,70 +65,79 @@ impl CommitProbe {
                 committed_at: Instant::now(),
                 failure: None,
             }),
-        }
+        });
+        let serving = probe.clone();
+        tasks.spawn_restarting(TaskKind::Background, "commit-probe", move || {
+            serving.clone().serve()
+        });
+        probe
     }
-}
 
-impl Shards {
     /// Commits unless the host has just done so, and returns within half a second.
-    pub async fn probe_commit(&self) -> CommitHealth {
-        let probe = self.probe();
+    pub async fn check(&self) -> CommitHealth {
         if FRESH < self.committed_at().elapsed() {
-            let ended = probe.ended.notified();
-            probe.wanted.notify_one();
+            let ended = self.ended.notified();
+            self.wanted.notify_one();
             let _ = timeout(WAIT, ended).await;
         }
         let committed_at = self.committed_at();
-        let waits = self.lanes().iter().filter_map(|lane| lane.waiting_since());
-        let failure = probe.last.lock().failure.clone();
+        let waits = self
+            .shards
+            .lanes()
+            .iter()
+            .filter_map(|lane| lane.waiting_since());
+        let failure = self.last.lock().failure.clone();
         CommitHealth {
             age: waits.fold(committed_at, Instant::min).elapsed(),
             error: failure.and_then(|(at, error)| (committed_at < at).then_some(error)),
-            missing_shards: self.missing().len(),
-            is_overloaded: self.host().deps.overload.is_shedding(),
+            missing_shards: self.shards.missing().len(),
+            is_overloaded: self.shards.host().deps.overload.is_shedding(),
         }
     }
 
     fn committed_at(&self) -> Instant {
-        let real = self.lanes().iter().filter_map(|lane| lane.committed_at());
-        real.fold(self.probe().last.lock().committed_at, Instant::max)
+        let real = self
+            .shards
+            .lanes()
+            .iter()
+            .filter_map(|lane| lane.committed_at());
+        real.fold(self.last.lock().committed_at, Instant::max)
     }
 
-    /// Makes the empty commits that [`Self::probe_commit`] asks for.
-    pub(crate) async fn serve_probes(self) {
-        let probe = self.probe();
+    /// Makes the empty commits that [`Self::check`] asks for.
+    async fn serve(self: Arc<Self>) {
         loop {
-            probe.wanted.notified().await;
+            self.wanted.notified().await;
             let ended = self.commit_nothing().await;
             {
-                let mut last = probe.last.lock();
+                let mut last = self.last.lock();
                 match ended {
                     Ok(()) => last.committed_at = Instant::now(),
                     Err(error) => last.failure = Some((Instant::now(), error)),
                 }
             }
-            probe.ended.notify_waiters();
+            self.ended.notify_waiters();
         }
     }
 
     async fn commit_nothing(&self) -> Result<(), String> {
-        let store = &self.host().deps.store;
-        let Some(shard) = self.any_owned() else {
+        let store = &self.shards.host().deps.store;
+        let Some(shard) = self.shards.owned().pop() else {
             // A cluster can have more hosts than shards. Such a host only has to reach the database.
             let read = store.shard.shard_get(ShardId::new(1)).await;
             read.map_err(|error| error.to_string())?;
-            return match self.missing().is_empty() {
+            return match self.shards.missing().is_empty() {
                 true => Ok(()),
                 false => Err("it has not acquired any shard".to_owned()),
             };
         };
         let seq = {
-            let mut last = self.probe().last.lock();
+            let mut last = self.last.lock();
             last.seq += 1;
             last.seq
         };
         let batch = CommitBatch {
-            lane: format!("{}{PROBE_LANE_SUFFIX}", self.lanes()[0].name()),
+            lane: format!("{}{PROBE_LANE_SUFFIX}", self.shards.lanes()[0].name()),
             seq,
             fences: vec![Fence {
                 shard: shard.id(),

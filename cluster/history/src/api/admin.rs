@@ -17,7 +17,7 @@ use crate::{
 
 /// Reports whether this host can commit.
 pub async fn probe_host(engine: &Engine) -> ProbeHostResponse {
-    let health = engine.deps.shards.probe_commit().await;
+    let health = engine.probe.check().await;
     let fault = match (health.error, health.missing_shards) {
         (Some(error), _) => format!("cannot commit: {error}"),
         (None, 0) => String::new(),
