@@ -145,6 +145,7 @@ fn about(descriptors: &DescriptorPool, path: &str, name: &str, id: &str, cluster
         "CopyLedgerEntries",
         "GetDelivery",
         "GetStreams",
+        "CompareNamespaces",
         "Tally",
     ]
     .contains(&method.name());

@@ -2,7 +2,13 @@
 
 use cluster_server::config::{NodeConfig, RedirectionPolicy};
 use futures::future::join_all;
-use proto_services::temporal::api::workflowservice::v1::workflow_service_client::WorkflowServiceClient;
+use proto_replication::meridian::replication::v1::{
+    CompareNamespacesRequest, compare_namespaces_request::Known,
+};
+use proto_services::{
+    meridian::replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient,
+    temporal::api::workflowservice::v1::workflow_service_client::WorkflowServiceClient,
+};
 use tonic::Code;
 
 use super::*;
@@ -107,5 +113,29 @@ async fn a_restarted_cluster_learns_of_all_failovers_in_one_call() {
     elsewhere.namespace = "stock".into();
     client.start_workflow_execution(elsewhere).await.unwrap();
     assert!(!east.node.metrics().text().contains("\"GetNamespace\""));
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn a_cluster_learns_only_of_changes_to_its_own_namespaces() {
+    let (west, east) = pair(|_| {}).await;
+    let orders = west.node.registry().by_name(&"orders".into()).unwrap();
+    let changed = async |cluster: &str, failover_version| {
+        let known = Known {
+            namespace_id: orders.id.to_string(),
+            failover_version,
+            config_version: orders.config_version,
+        };
+        let request = CompareNamespacesRequest {
+            cluster_name: cluster.into(),
+            namespaces: vec![known; 2],
+        };
+        let mut client = ReplicationExtensionServiceClient::new(west.channel.clone());
+        let response = client.compare_namespaces(request).await;
+        response.unwrap().into_inner().namespaces.len()
+    };
+    assert_eq!(changed("east", 0).await, 1);
+    assert_eq!(changed("east", orders.failover_version.get()).await, 0);
+    assert_eq!(changed("north", 0).await, 0);
     stop([west, east]).await;
 }
