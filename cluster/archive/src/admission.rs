@@ -3,7 +3,7 @@
 //! A namespace's administrator chooses the URI, and the server writes to it with its own rights.
 //! Only new URIs are confined, so stored ones keep working.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use namespaces::{Archival, Namespace};
 
@@ -63,11 +63,13 @@ impl Archives {
 /// A URI that a namespace has already names an existing archive. If that is missing, so is its volume.
 fn root_of<'a>(uri: &str, settings: impl Iterator<Item = &'a Archival>) -> Root {
     let uri = normalize(uri);
-    let mut known = settings.flat_map(|settings| Kind::ALL.map(|kind| kind.setting(settings).1));
-    match known.any(|known| normalize(known) == uri) {
-        true => Root::Existing,
-        false => Root::New,
+    let known = settings.flat_map(|settings| Kind::ALL.map(|kind| kind.setting(settings)));
+    let known = BTreeSet::from_iter(known);
+    if known.iter().any(|(_, known)| normalize(known) == uri) {
+        return Root::Existing;
     }
+    let in_use = known.into_iter().filter(|(state, _)| *state == ENABLED);
+    Root::New(in_use.map(|(_, uri)| uri.to_owned()).collect())
 }
 
 /// Returns why a namespace may not choose `uri`.

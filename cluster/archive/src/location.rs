@@ -78,7 +78,11 @@ impl Providers {
                 );
                 return Ok(Location {
                     layout: Layout::File,
-                    storage: Storage::Directory(Directory { root, modes }),
+                    storage: Storage::Directory(Directory {
+                        root,
+                        modes,
+                        must_exist: false,
+                    }),
                 });
             }
             "s3" if is_bucket => (Layout::S3, configured(&self.s3, "s3store")?),
@@ -131,6 +135,13 @@ impl Location {
             _ => Err(ArchiveError::unavailable(
                 "a written object cannot be read back",
             )),
+        }
+    }
+
+    /// Makes a read fail while the directory is missing, instead of finding nothing.
+    pub(crate) fn require_root(&mut self) {
+        if let Storage::Directory(directory) = &mut self.storage {
+            directory.must_exist = true;
         }
     }
 

@@ -27,9 +27,9 @@ pub enum Kind {
 }
 
 /// Whether a probe may create a directory.
-#[derive(Clone, Copy)]
 pub(crate) enum Root {
-    New,
+    /// With the URIs that namespaces archive to already.
+    New(Vec<String>),
     Existing,
 }
 
@@ -121,9 +121,14 @@ impl Archives {
     /// The archive that the API reads. It stays readable after the namespace disables archival.
     pub fn for_reading(&self, kind: Kind, settings: &Archival) -> Result<Option<Location>> {
         let (policy, (_, uri)) = (self.policy(kind), kind.setting(settings));
-        (policy.is_readable && !uri.is_empty())
-            .then(|| policy.providers.open(uri))
-            .transpose()
+        if !policy.is_readable || uri.is_empty() {
+            return Ok(None);
+        }
+        let mut location = policy.providers.open(uri)?;
+        if policy.is_enabled && kind.is_requested(settings) {
+            location.require_root();
+        }
+        Ok(Some(location))
     }
 
     /// Checks that this host can write to every archive that the namespace enables.
@@ -160,13 +165,16 @@ impl Archives {
         let policy = self.enabled(kind)?;
         let probe = async {
             let location = policy.providers.open(uri)?;
-            if let (Some(directory), Root::New) = (location.directory(), root) {
+            if let (Some(directory), Root::New(in_use)) = (location.directory(), root) {
                 if directory.extends_any(policy.server_files.clone()).await? {
                     return Err(ArchiveError::invalid(
                         "the server's database uses this name",
                     ));
                 }
-                directory.create_root().await?;
+                let in_use = in_use.iter().filter_map(|uri| {
+                    Some(policy.providers.open(uri).ok()?.directory()?.root.clone())
+                });
+                directory.create_root(in_use.collect()).await?;
             }
             location.probe().await
         };

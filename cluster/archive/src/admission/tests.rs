@@ -160,3 +160,49 @@ async fn a_list_skips_directories() {
     let listing = location.unwrap().unwrap().list("folder/", None).await;
     assert_eq!(listing.unwrap().names, ["folder/run"]);
 }
+
+#[tokio::test]
+async fn no_directory_is_created_in_or_beside_an_archive_that_is_missing() {
+    let (mount, archives) = (tempfile::tempdir().unwrap(), archives(|_| {}));
+    let first = mount.path().join("runs");
+    let (others, new) = (
+        other(at(&first)),
+        [first.join("team"), mount.path().join("team")],
+    );
+    for root in &new {
+        let error = enable(&archives, root, &others).await.unwrap_err();
+        assert!(error.to_string().contains("/runs's marker file"), "{error}");
+        assert_eq!(fs::read_dir(&mount).unwrap().count(), 0);
+    }
+    enable(&archives, &first, &[]).await.unwrap();
+    for root in &new {
+        enable(&archives, root, &others).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_missing_archive_is_unavailable_rather_than_empty() {
+    let (mount, archives) = (
+        tempfile::tempdir().unwrap(),
+        archives(|p| p.is_readable = true),
+    );
+    let mut settings = at(mount.path());
+    let read = async |settings: &Archival| {
+        let location = archives
+            .for_reading(Kind::History, settings)
+            .unwrap()
+            .unwrap();
+        let (listing, file) = (location.list("id/", None).await, location.get("run").await);
+        assert_eq!(listing.is_ok(), file.is_ok());
+        file
+    };
+    assert!(matches!(
+        read(&settings).await,
+        Err(ArchiveError::Unavailable(_))
+    ));
+    // A URI that is not enabled may never have been created.
+    settings.history_state = 0;
+    assert_eq!(read(&settings).await.unwrap(), None);
+    enable(&archives, mount.path(), &[]).await.unwrap();
+    assert_eq!(read(&at(mount.path())).await.unwrap(), None);
+}

@@ -41,6 +41,8 @@ pub struct FileModes {
 pub(crate) struct Directory {
     pub(crate) root: PathBuf,
     pub(crate) modes: FileModes,
+    /// Whether a file that is not found is an error unless the root is an archive.
+    pub(crate) must_exist: bool,
 }
 
 /// A file that readers cannot see yet. Dropping it deletes it.
@@ -48,9 +50,23 @@ pub(crate) struct PartialFile(NamedTempFile);
 
 impl Directory {
     /// Creates the root and its marker. Only the first use of a URI may call this.
-    pub(crate) async fn create_root(&self) -> Result<()> {
+    ///
+    /// Refuses if one of the archives `in_use` is missing and may be on the same volume: it contains
+    /// the root, or is below the root's nearest existing directory.
+    pub(crate) async fn create_root(&self, in_use: Vec<PathBuf>) -> Result<()> {
         let modes = self.modes;
         self.blocking("", move |root| {
+            if is_archive(root)? {
+                return write_marker(root, modes);
+            }
+            let existing = root.ancestors().find(|path| path.is_dir()).unwrap_or(root);
+            for other in in_use {
+                if (root.starts_with(&other) || other.starts_with(existing)) && !is_archive(&other)?
+                {
+                    let other = other.display();
+                    return Err(missing_marker(&format!("the archive {other}")));
+                }
+            }
             create_directory(root, modes)?;
             write_marker(root, modes)
         })
@@ -122,8 +138,12 @@ impl Directory {
         name: &str,
         call: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
     ) -> Result<Option<T>> {
-        self.blocking(name, |path| match call(path) {
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        let required = self.must_exist.then(|| self.root.clone());
+        self.blocking(name, move |path| match call(path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => match required {
+                Some(root) if !is_archive(&root)? => Err(missing_marker("the archive")),
+                _ => Ok(None),
+            },
             result => result.map(Some),
         })
         .await
@@ -202,10 +222,18 @@ fn check_root(root: &Path, modes: FileModes) -> io::Result<()> {
     if root.try_exists()? && has_archived_files(root)? {
         return write_marker(root, modes);
     }
-    Err(io::Error::other(format!(
-        "the archive's marker file {MARKER} is missing. Mount the archive's volume; to start a new \
+    Err(missing_marker("the archive"))
+}
+
+fn is_archive(root: &Path) -> io::Result<bool> {
+    Ok(root.join(MARKER).try_exists()? || root.try_exists()? && has_archived_files(root)?)
+}
+
+fn missing_marker(archive: &str) -> io::Error {
+    io::Error::other(format!(
+        "{archive}'s marker file {MARKER} is missing. Mount the archive's volume; to start a new \
          archive here instead, create the directory and an empty file of that name in it"
-    )))
+    ))
 }
 
 fn has_archived_files(root: &Path) -> io::Result<bool> {
