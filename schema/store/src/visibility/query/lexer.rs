@@ -34,6 +34,9 @@ impl Token {
     }
 }
 
+/// More than any filter within the parser's limits has. Bounds the memory of one that is not.
+const TOKENS_MAX: usize = 200_000;
+
 const SIGNS: [(&str, &str); 12] = [
     ("!=", "!="),
     ("<>", "!="),
@@ -70,6 +73,11 @@ pub(super) fn tokens(text: &str) -> Result<Vec<Placed>, QueryError> {
                 None => return Err(QueryError::syntax(at, &first.to_string())),
             },
         };
+        if TOKENS_MAX <= all.len() {
+            return Err(QueryError(format!(
+                "query has more than {TOKENS_MAX} words, values and signs"
+            )));
+        }
         all.push(Placed { token, at });
         rest = &rest[len..];
     }

@@ -242,6 +242,7 @@ fn size_is_limited() {
         error(list(10_001)),
         "invalid query: query has more than 10000 values"
     );
+    assert!(error(list(500_000)).contains("more than 200000 words"));
     assert!(parse(&" ".repeat(1 << 20)).is_ok());
     assert_eq!(
         error(" ".repeat((1 << 20) + 1)),
