@@ -27,8 +27,10 @@ const WAIT: Duration = Duration::from_millis(500);
 /// What a host knows about its ability to commit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommitHealth {
-    /// The time since the last commit, or the longest wait of a commit lane if that is longer.
+    /// The time since the last commit.
     pub age: Duration,
+    /// How long the slowest commit lane has been waiting for the store.
+    pub longest_wait: Duration,
     /// Why the last empty commit failed, if none has succeeded since.
     pub error: Option<String>,
     /// The shards that this host should serve and does not.
@@ -88,7 +90,8 @@ impl CommitProbe {
             .filter_map(|lane| lane.waiting_since());
         let failure = self.last.lock().failure.clone();
         CommitHealth {
-            age: waits.fold(committed_at, Instant::min).elapsed(),
+            age: committed_at.elapsed(),
+            longest_wait: waits.min().map_or(Duration::ZERO, |since| since.elapsed()),
             error: failure.and_then(|(at, error)| (committed_at < at).then_some(error)),
             missing_shards: self.shards.missing().len(),
             is_overloaded: self.shards.host().deps.overload.is_shedding(),

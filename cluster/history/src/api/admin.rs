@@ -1,5 +1,7 @@
 //! Calls of operators.
 
+use std::time::Duration;
+
 use proto_ids::RunId;
 use proto_messages::meridian::history::v1::{
     DescribeShardsRequest, DescribeShardsResponse, Empty, ProbeHostResponse, RebuildTasksRequest,
@@ -15,11 +17,20 @@ use crate::{
     error::{self, HistoryError},
 };
 
+/// A commit lane that waits this long is a fault, even if the database accepts other commits.
+const STALLED_AFTER: Duration = Duration::from_secs(4);
+
 /// Reports whether this host can commit.
 pub async fn probe_host(engine: &Engine) -> ProbeHostResponse {
     let health = engine.probe.check().await;
     let fault = match (health.error, health.missing_shards) {
         (Some(error), _) => format!("cannot commit: {error}"),
+        (None, 0) if STALLED_AFTER <= health.longest_wait => {
+            format!(
+                "has waited {} s for a commit",
+                health.longest_wait.as_secs()
+            )
+        }
         (None, 0) => String::new(),
         (None, missing) => format!("has yet to acquire {missing} of its shards"),
     };

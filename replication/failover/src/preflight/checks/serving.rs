@@ -37,7 +37,10 @@ fn check(target: &Side, services: &[&str], passed: String) -> Result<Finding, Fi
         ServingState::Slow => Finding::pass(cause),
         ServingState::Degraded | ServingState::Down | ServingState::Unspecified => Finding::fail(
             cause,
-            format!("Restore the {} service of {}", worst.service, target.name),
+            format!(
+                "Repeat when the {} service of {} works again",
+                worst.service, target.name
+            ),
         ),
     })
 }
