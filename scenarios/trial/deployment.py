@@ -113,6 +113,7 @@ class Deployment:
         self.binary = binary
         self.folder = folder
         self.address = f"127.0.0.1:{port + BALANCER_OFFSET}"
+        self.closed_address = f"127.0.0.1:{port + PORT_COUNT - 1}"
         self.postgres = stack.enter_context(postgres_server(folder, port + POSTGRES_OFFSET))
         self.active = Cluster("west", binary, folder, port, self.postgres)
         self.standby = Cluster("east", binary, folder, port + 100, self.postgres)
@@ -136,6 +137,7 @@ class Deployment:
     def _start_balancer(self) -> None:
         # The socket's path is relative because its length is limited.
         variables = {"NAMESPACE": NAMESPACE, "LISTEN_ADDRESS": self.address, "ADMIN_SOCKET": "unix@haproxy.sock"}
+        variables["CLOSED_ADDRESS"] = self.closed_address
         for cluster in self.clusters:
             variables[f"{cluster.name.upper()}_ADDRESS"] = cluster.address
             variables[f"{cluster.name.upper()}_HEALTH_PORT"] = str(cluster.health_port)
