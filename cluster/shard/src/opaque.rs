@@ -5,8 +5,8 @@ use std::{borrow::Borrow, ops::Deref};
 /// A value behind a trait object, at the cost of a virtual call for each access.
 ///
 /// A shard contains queues that contain the shard. The compiler cannot cache a proof about such a
-/// cycle, and would repeat it for every future that holds a shard. That doubled the build time of
-/// the crates above this one.
+/// cycle, and would repeat it for every future that holds a shard. That would add about half to
+/// the build time of `replication`.
 pub(crate) struct Opaque<T>(Box<dyn Borrow<T> + Send + Sync>);
 
 impl<T: Send + Sync + 'static> Opaque<T> {
