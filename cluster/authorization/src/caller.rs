@@ -87,6 +87,7 @@ const READ_ONLY: [(&str, &[&str]); 2] = [
             "GetLedger",
             "GetOperation",
             "GetPlan",
+            "GetReadiness",
             "ListOperations",
             "ListPlans",
             "Preflight",

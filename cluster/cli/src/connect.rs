@@ -205,6 +205,18 @@ impl Server {
             .max_decoding_message_size(ANSWER_BYTES_MAX)
     }
 
+    /// Limits a call. A frontend whose database hangs keeps its connections alive.
+    pub(crate) async fn within<T>(
+        &self,
+        limit: std::time::Duration,
+        call: impl Future<Output = Result<T, tonic::Status>>,
+    ) -> Result<T, tonic::Status> {
+        tokio::time::timeout(limit, call).await.unwrap_or_else(|_| {
+            let text = format!("the server did not respond within {} s", limit.as_secs());
+            Err(tonic::Status::unavailable(text))
+        })
+    }
+
     /// Explains an error of the failover service, which older servers do not have.
     pub(crate) fn failover_error(&self, action: &str, status: tonic::Status) -> anyhow::Error {
         let cause = match status.code() {

@@ -12,6 +12,20 @@ Exit codes:
 
 Reference: docs/reference/failover.md";
 
+pub(crate) const READINESS: &str = "\
+Examples:
+  meridian readiness --address east:7233
+
+  # Wait until one namespace can switch over
+  until meridian readiness --namespace orders; do sleep 1; done
+
+Exit codes:
+  0  Every replicated namespace has the verdict GO
+  1  One has another verdict, none is replicated, or the request failed
+  4  The server at --address is unreachable
+
+Reference: docs/reference/failover.md";
+
 pub(crate) const SWITCHOVER: &str = "\
 Examples:
   # Run the checks without changing anything
@@ -109,8 +123,8 @@ Examples:
 
 Exit codes:
   0  Every compared namespace is complete (lag and pending verifications do not affect this)
-  1  A namespace is incomplete, differs or could not be compared, its active cluster is
-     unreachable or cannot read its database, or a cluster's database is stale
+  1  A namespace is incomplete, differs or could not be compared; its active cluster is down;
+     its standby is down, cannot run workflows or is disconnected; or a database is stale
   4  The server at --address is unreachable
 
 Runbook: docs/runbooks/replication-lag.md";

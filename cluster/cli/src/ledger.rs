@@ -9,6 +9,7 @@ use crate::{Format, UNKNOWN, inside, namespaces::OneArgs};
 
 mod branch;
 mod csv;
+pub(crate) mod plan;
 mod read;
 mod report;
 

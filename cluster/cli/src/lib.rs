@@ -33,6 +33,7 @@ mod operations;
 mod output;
 mod plans;
 mod preflight;
+mod readiness;
 mod recovery;
 mod replaced;
 mod status;
@@ -74,6 +75,12 @@ pub enum Command {
     /// the target: it reports the time up to which it has every write.
     #[command(after_help = help::PREFLIGHT)]
     Preflight(preflight::PreflightArgs),
+    /// Show for every namespace whether its standbys can take over, and if not, why.
+    ///
+    /// This runs the checks of `meridian preflight` with one call to each cluster. It uses the stored
+    /// results of `meridian verify` instead of comparing runs.
+    #[command(after_help = help::READINESS)]
+    Readiness(readiness::ReadinessArgs),
     /// List and show past switchovers and forced failovers.
     ///
     /// To start one, use `meridian namespace switchover` or `meridian namespace failover`.
@@ -136,6 +143,7 @@ async fn run_command(command: Command) -> anyhow::Result<ExitCode> {
     match command {
         Command::Namespace(command) => namespaces::run(command).await,
         Command::Preflight(args) => preflight::run(args).await,
+        Command::Readiness(args) => readiness::run(args).await,
         Command::Failover(command) => operations::run(command).await,
         Command::Plan(command) => plans::run(command).await,
         Command::Ledger(command) => ledger::run(command).await,

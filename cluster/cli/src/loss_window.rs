@@ -13,10 +13,10 @@ pub(crate) struct Window {
     complete_through: String,
     last_heard: String,
     /// From `complete_through` until the forecast.
-    length_ms: u64,
+    pub length_ms: u64,
     writes_per_second: f64,
     /// If the active cluster stopped when it fell silent.
-    estimated_writes: i64,
+    pub estimated_writes: i64,
 }
 
 impl From<LossWindow> for Window {

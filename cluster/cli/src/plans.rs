@@ -2,6 +2,7 @@
 
 mod create;
 mod file;
+mod forecast;
 mod report;
 
 use std::{process::ExitCode, time::Duration};
@@ -10,10 +11,11 @@ use clap::{Args, Subcommand};
 use proto_failover::meridian::failover::v1::{
     GetPlanRequest, ListPlansRequest, Plan, PlanAction, PlanState, UpdatePlanRequest,
 };
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 use tonic::{Code, Status};
 
-use crate::{GlobalArgs, REFUSED, connect::Server};
+use crate::{GlobalArgs, REFUSED, connect::Server, ledger};
+use forecast::Forecast;
 use report::{PlanRecord, Progress};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -37,6 +39,10 @@ pub enum PlanCommand {
         #[command(flatten)]
         args: PlanArgs,
     },
+    /// Summarize the ledgers of all namespaces that a plan forced.
+    ///
+    /// Exits with 3 unless every one of them is complete. JSON output has every entry.
+    Ledger(PlanArgs),
     /// List the plans of the cluster at --address.
     List(GlobalArgs),
     /// Start no further moves, and wait for those in progress.
@@ -83,6 +89,7 @@ pub(crate) async fn run(command: PlanCommand) -> anyhow::Result<ExitCode> {
     let (action, skip_failed, wait, args) = match command {
         PlanCommand::Create(args) => return create::run(*args).await,
         PlanCommand::List(global) => return list(global).await,
+        PlanCommand::Ledger(args) => return show_ledger(args).await,
         PlanCommand::Status { wait, args } => (None, false, wait, args),
         PlanCommand::Run(args) => (Some(PlanAction::Run), false, !args.no_wait, args.plan),
         PlanCommand::Resume { skip_failed, args } => (
@@ -96,17 +103,24 @@ pub(crate) async fn run(command: PlanCommand) -> anyhow::Result<ExitCode> {
         PlanCommand::Abort(args) => (Some(PlanAction::Abort), false, true, args),
     };
     let server = args.global.connect.connect().await?;
+    let mut forecast = None;
+    if matches!(action, Some(PlanAction::Run | PlanAction::Resume)) {
+        forecast = Forecast::of(&server, &read(&server, &args.name).await?).await;
+        for line in forecast.iter().flat_map(Forecast::lines) {
+            tell!("{line}");
+        }
+    }
     let mut plan = match action {
-        None => get(&server, &args.name)
-            .await
-            .map_err(|status| server.failover_error("read the plan", status))?,
+        None => read(&server, &args.name).await?,
         Some(action) => {
             let request = UpdatePlanRequest {
                 name: args.name,
                 action: action.into(),
                 skip_failed,
             };
-            let response = server.failover().update_plan(request).await;
+            let response = server
+                .within(CALL_TIMEOUT, server.failover().update_plan(request))
+                .await;
             let response =
                 response.map_err(|status| server.failover_error("change the plan", status))?;
             response.into_inner().plan.unwrap_or_default()
@@ -126,18 +140,31 @@ pub(crate) async fn run(command: PlanCommand) -> anyhow::Result<ExitCode> {
     } else {
         PlanRecord::summary_lines
     };
-    args.global.output.print(&PlanRecord::from(plan), lines)?;
+    let mut record = PlanRecord::from(plan);
+    record.forecast = forecast;
+    args.global.output.print(&record, lines)?;
     Ok(ExitCode::from(code))
+}
+
+async fn show_ledger(args: PlanArgs) -> anyhow::Result<ExitCode> {
+    let server = args.global.connect.connect().await?;
+    let plan = read(&server, &args.name).await?;
+    ledger::plan::show(&server, &plan, args.global.output).await
+}
+
+async fn read(server: &Server, name: &str) -> anyhow::Result<Plan> {
+    let plan = get(server, name).await;
+    plan.map_err(|status| server.failover_error("read the plan", status))
 }
 
 async fn get(server: &Server, name: &str) -> Result<Plan, Status> {
     let request = GetPlanRequest {
         name: name.to_owned(),
     };
-    match timeout(CALL_TIMEOUT, server.failover().get_plan(request)).await {
-        Ok(response) => Ok(response?.into_inner().plan.unwrap_or_default()),
-        Err(_) => Err(Status::unavailable("the server did not respond")),
-    }
+    let response = server
+        .within(CALL_TIMEOUT, server.failover().get_plan(request))
+        .await?;
+    Ok(response.into_inner().plan.unwrap_or_default())
 }
 
 /// Prints progress until the plan has stopped and no move is in progress.
@@ -173,7 +200,9 @@ async fn list(global: GlobalArgs) -> anyhow::Result<ExitCode> {
     let server = global.connect.connect().await?;
     let (mut plans, mut request) = (Vec::new(), ListPlansRequest::default());
     loop {
-        let page = server.failover().list_plans(request.clone()).await;
+        let page = server
+            .within(CALL_TIMEOUT, server.failover().list_plans(request.clone()))
+            .await;
         let page = page
             .map_err(|status| server.failover_error("list the plans", status))?
             .into_inner();

@@ -11,6 +11,7 @@ use crate::{
     GlobalArgs, REFUSED, UNKNOWN, grpc_error,
     loss_window::Window,
     output::{self, enum_name},
+    readiness::Readiness,
 };
 
 /// The options of a preflight.
@@ -38,6 +39,8 @@ pub(crate) struct Preflight {
     failover_version: i64,
     time: Option<String>,
     verdict: String,
+    /// `None` with a server before 0.5.0.
+    readiness: Option<Readiness>,
     checks: Vec<PreflightCheck>,
     pub loss_window: Option<Window>,
 }
@@ -73,7 +76,13 @@ pub(crate) async fn run(mut args: PreflightArgs) -> anyhow::Result<ExitCode> {
         _ => (REFUSED, "NO GO  fix the checks above first"),
     };
     args.global.output.print(&report, |report| {
-        [report.lines(), vec![verdict.to_owned()]].concat()
+        let reason = report.readiness.as_ref().and_then(Readiness::reason);
+        [
+            report.lines(),
+            Vec::from_iter(reason),
+            vec![verdict.to_owned()],
+        ]
+        .concat()
     })?;
     Ok(ExitCode::from(code))
 }
@@ -100,6 +109,7 @@ impl From<PreflightReport> for Preflight {
             failover_version: report.failover_version,
             time: output::moment(report.time.as_ref()),
             verdict,
+            readiness: report.readiness.map(Readiness::from),
             checks: checks.collect(),
             loss_window: report.forecast.and_then(|f| f.window).map(Window::from),
         }

@@ -1,14 +1,11 @@
 //! `meridian replication`: how far the other clusters are with what this one wrote, what they lack, and sending
 //! it again. That streams are caught up says nothing about what was never sent, so the runs are compared.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    process::ExitCode,
-    time::Duration,
-};
+use std::{collections::BTreeSet, process::ExitCode, time::Duration};
 
 use anyhow::Context;
 use clap::Subcommand;
+use proto_failover::meridian::failover::v1::ReadinessState;
 use proto_replication::meridian::replication::v1::{
     GetReplicationStatusRequest, GetReplicationStatusResponse, GetVerificationRequest,
 };
@@ -20,6 +17,7 @@ use crate::{
     completeness::Found,
     connect::Server,
     output,
+    readiness::{self, Readiness},
     recovery::Recovery,
     verification::{self, ReadError, RunFinding, Verification, VerificationState},
 };
@@ -27,11 +25,13 @@ use crate::{
 mod comparisons;
 mod incoming;
 mod releases;
+mod remote;
 mod repair;
 mod watch;
 
 use comparisons::Comparisons;
 use incoming::{Incoming, UnreachableActive};
+use remote::{Remote, summary};
 pub use repair::RepairArgs;
 
 /// Commands on replication.
@@ -45,7 +45,7 @@ pub enum ReplicationCommand {
     ///
     /// The third table compares runs. It covers each namespace that is active in this cluster, and
     /// each namespace whose active cluster is a partial replica. The fourth table shows the stored
-    /// results of `meridian verify`.
+    /// results of `meridian verify`, and the last one the verdicts of `meridian readiness`.
     #[command(after_help = crate::help::STATUS)]
     Status {
         /// Show only the replication streams. Skips all checks of namespaces, so an unreachable
@@ -99,6 +99,8 @@ struct Status {
     verifications: Vec<Verification>,
     /// Why the verification results could not be read.
     verification_error: Option<String>,
+    /// `None` if the server is older than 0.5.0, or did not respond.
+    readiness: Option<Vec<Readiness>>,
     releases: releases::Releases,
 }
 
@@ -108,26 +110,6 @@ struct Held {
     namespace: String,
     cluster: String,
     completeness: Found,
-}
-
-#[derive(Debug, Default, Serialize)]
-struct Remote {
-    cluster: String,
-    shards: usize,
-    connected_shards: usize,
-    /// Shards whose newest task is acknowledged.
-    caught_up_shards: usize,
-    /// None when a reader never connected or came back empty, or not all that waits was looked at.
-    lag_ms_max: Option<u128>,
-    pending_tasks: i64,
-    /// Not all that is pending was counted.
-    pending_at_least: bool,
-    /// Shards whose reader came back with an empty store, after rows it needs were gone.
-    needs_resync_shards: usize,
-    /// Shards whose reader never connected.
-    never_connected_shards: usize,
-    /// Tasks that could not be sent and wait among the dead letters here; none when they cannot be counted.
-    set_aside_tasks: Option<u64>,
 }
 
 pub(crate) async fn run(command: ReplicationCommand) -> anyhow::Result<ExitCode> {
@@ -147,7 +129,7 @@ pub(crate) async fn run(command: ReplicationCommand) -> anyhow::Result<ExitCode>
         ReplicationCommand::Repair(args) => return repair::run(args).await,
     };
     let server = global.connect.connect().await?;
-    let (mut shown, status) = Status::read(&server).await?;
+    let (mut shown, status) = Status::read(&server, streams_only).await?;
     if !streams_only {
         shown.check_namespaces(&server, timeout).await?;
     }
@@ -166,14 +148,28 @@ pub(crate) async fn run(command: ReplicationCommand) -> anyhow::Result<ExitCode>
 }
 
 impl Status {
-    /// Reads the streams. Also returns the response, from which the caller fills `remotes`.
-    async fn read(server: &Server) -> anyhow::Result<(Self, GetReplicationStatusResponse)> {
+    /// Reads the streams and the verdicts. Also returns the response, from which the caller fills `remotes`.
+    async fn read(
+        server: &Server,
+        streams_only: bool,
+    ) -> anyhow::Result<(Self, GetReplicationStatusResponse)> {
         let request = GetReplicationStatusRequest {
             by_namespace: true,
             include_peers: true,
             ..Default::default()
         };
-        let status = server.replication().get_replication_status(request).await;
+        let verdicts = async {
+            match streams_only {
+                true => None,
+                false => readiness::read(server, String::new()).await.ok(),
+            }
+        };
+        let mut client = server.replication();
+        let (status, mut readiness) =
+            tokio::join!(client.get_replication_status(request), verdicts);
+        if let Some(all) = &mut readiness {
+            all.retain(|one| one.to.is_some());
+        }
         let status = status.context(server.cannot("read the replication status"))?;
         let warnings = output::warnings(&status);
         let mut status = status.into_inner();
@@ -183,6 +179,7 @@ impl Status {
         let shown = Status {
             cluster: status.cluster.clone(),
             releases: releases::Releases::of(&status),
+            readiness,
             warnings,
             recoveries,
             old_copies: status.old_copies.clone(),
@@ -248,9 +245,25 @@ impl Status {
     fn is_healthy(&self) -> bool {
         let mut compared = self.namespaces.iter();
         compared.all(|held| held.completeness.is_complete())
+            && !self
+                .readiness
+                .iter()
+                .flatten()
+                .any(|one| self.is_outage(one))
             && self.old_copies.is_empty()
             && self.unreachable_active_clusters.is_empty()
             && !self.verifications.iter().any(|v| self.still_differs(v))
+    }
+
+    /// The other states are either harmless, or superseded by this command's own comparison.
+    fn is_outage(&self, readiness: &Readiness) -> bool {
+        use ReadinessState::{ActiveDown, Disconnected, StandbyDown, StandbyFailing};
+        let is_own = readiness.from == self.cluster || readiness.to.as_ref() == Some(&self.cluster);
+        is_own
+            && matches!(
+                readiness.wire_state,
+                ActiveDown | StandbyDown | StandbyFailing | Disconnected
+            )
     }
 
     /// False if this command's own, newer comparison has checked every stored difference again.
@@ -302,51 +315,6 @@ impl Status {
     }
 }
 
-impl Remote {
-    /// The cells for streams, caught-up shards, lag and pending tasks.
-    fn cells(&self) -> [String; 4] {
-        [
-            format!("{}/{}", self.connected_shards, self.shards),
-            format!("{}/{}", self.caught_up_shards, self.shards),
-            match self.lag_ms_max {
-                Some(lag) => output::span(Duration::from_millis(lag as u64)),
-                None => "unknown".into(),
-            },
-            match self.pending_at_least {
-                true => format!("at least {}", self.pending_tasks),
-                false => self.pending_tasks.to_string(),
-            },
-        ]
-    }
-
-    /// Warnings that the numbers of streams do not show.
-    fn lines(&self) -> Vec<String> {
-        let mut lines = Vec::new();
-        if self.needs_resync_shards > 0 {
-            lines.push(format!(
-                "needs a resync ({} of {} shards) because it lost its database or was \
-                 disconnected for too long; the missing runs are resent automatically",
-                self.needs_resync_shards, self.shards
-            ));
-        }
-        if self.never_connected_shards > 0 {
-            lines.push(format!(
-                "{} of {} shards never connected; check that `meridian cluster upsert` was run \
-                 on that cluster",
-                self.never_connected_shards, self.shards
-            ));
-        }
-        match self.set_aside_tasks {
-            Some(0) => {}
-            Some(tasks) => lines.push(format!(
-                "{tasks} tasks could not be sent and are in the dead-letter queue; run `meridian dlq list`"
-            )),
-            None => lines.push("it is unknown how many tasks could not be sent; run `meridian dlq list`".to_owned()),
-        }
-        lines
-    }
-}
-
 fn text(status: &Status) -> Vec<String> {
     let mut text = match status.remotes.is_empty() {
         true => vec!["no other cluster replicates from this one; run `meridian cluster list` to check for disabled connections".into()],
@@ -386,6 +354,11 @@ fn text(status: &Status) -> Vec<String> {
     }
     text.extend(comparison_text(status));
     text.extend(status.verification_text());
+    let verdicts = readiness::lines(status.readiness.iter().flatten());
+    if !verdicts.is_empty() {
+        text.push(String::new());
+        text.extend(verdicts);
+    }
     text
 }
 
@@ -439,51 +412,6 @@ fn complete(namespaces: &[Held]) -> BTreeSet<String> {
     let mut complete: BTreeSet<_> = has.into_iter().map(|held| held.cluster.clone()).collect();
     complete.retain(|cluster| lacks.iter().all(|held| held.cluster != *cluster));
     complete
-}
-
-/// A cluster that came back empty is told as such until a comparison has found it complete again.
-fn summary(status: GetReplicationStatusResponse, complete: &BTreeSet<String>) -> Vec<Remote> {
-    let mut remotes: BTreeMap<String, Remote> = BTreeMap::new();
-    for shard in &status.shards {
-        for remote in &shard.remotes {
-            let entry = remotes
-                .entry(remote.cluster.clone())
-                .or_insert_with(|| Remote {
-                    cluster: remote.cluster.clone(),
-                    lag_ms_max: Some(0),
-                    set_aside_tasks: Some(0),
-                    ..Remote::default()
-                });
-            entry.shards += 1;
-            entry.connected_shards += usize::from(remote.connected);
-            let is_empty = remote.needs_resync && !complete.contains(&remote.cluster);
-            entry.needs_resync_shards += usize::from(is_empty);
-            // Release 0.1.0 does not set `ever_connected`.
-            let has_connected = remote.ever_connected || remote.connected;
-            entry.never_connected_shards += usize::from(!has_connected);
-            let aside = u64::try_from(remote.set_aside_tasks).ok();
-            let all_aside = entry.set_aside_tasks.zip(aside);
-            entry.set_aside_tasks = all_aside.map(|(all, tasks)| all + tasks);
-            let behind = if is_empty || !has_connected {
-                // What is left of the queue says nothing of what went before.
-                None
-            } else if remote.acked_task_id >= shard.max_task_id {
-                entry.caught_up_shards += 1;
-                Some(Duration::ZERO)
-            } else {
-                output::ago(remote.acked_task_time.as_ref())
-            };
-            let lag = entry.lag_ms_max.zip(behind);
-            entry.lag_ms_max = lag.map(|(max, lag)| max.max(lag.as_millis()));
-        }
-    }
-    for namespace in &status.namespaces {
-        if let Some(remote) = remotes.get_mut(&namespace.cluster) {
-            remote.pending_tasks += namespace.pending_tasks;
-            remote.pending_at_least |= namespace.at_least;
-        }
-    }
-    remotes.into_values().collect()
 }
 
 #[cfg(test)]

@@ -49,6 +49,7 @@ fn node(cluster: &Cluster, note: &str, namespaces: &[Namespace]) -> Markup {
         Health::Checking => (Tone::Busy, "Checking"),
         Health::Unreachable(_) => (Tone::Bad, "Unreachable"),
         Health::DatabaseDown(_) => (Tone::Bad, "Database down"),
+        Health::ServiceDown(_) => (Tone::Bad, "Down"),
         Health::Restored => (Tone::Bad, "Restored"),
     };
     let replicated = || {

@@ -10,5 +10,6 @@ pub(crate) mod new_plan;
 pub(crate) mod operation;
 pub(crate) mod overview;
 pub(crate) mod plan_action;
+mod plan_forecast;
 pub(crate) mod plans;
 pub(crate) mod preflight;

@@ -1,17 +1,16 @@
-//! Summarises a namespace from the snapshot. Only a preflight decides whether it can move.
+//! Shows the server's verdict on a namespace, with its backlog and its verification result.
 
 use std::time::Duration;
 
 use maud::{Markup, html};
-use proto_messages::temporal::api::{
-    enums::v1::ReplicationState, workflowservice::v1::DescribeNamespaceResponse,
-};
+use proto_failover::meridian::failover::v1::{LossWindow, Readiness, ReadinessState, Verdict};
+use proto_messages::temporal::api::workflowservice::v1::DescribeNamespaceResponse;
 use proto_replication::meridian::replication::v1::{Verification, verification::State};
 
 use crate::{
     format,
     snapshot::Snapshot,
-    topology::{Backlog, Health},
+    topology::Backlog,
     widgets::{self, Tone},
 };
 
@@ -24,30 +23,13 @@ pub(crate) struct Namespace {
     pub active: String,
     pub standbys: Vec<String>,
     pub failover_version: i64,
-    is_paused: bool,
-}
-
-/// An earlier variant is more urgent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Readiness {
-    ActiveDown,
-    Restored,
-    Differs,
-    DeadLetters,
-    StandbyDown,
-    Disconnected,
-    Lagging,
-    Unverified,
-    Paused,
-    Checking,
-    Ready,
-    NotReplicated,
 }
 
 /// The state of one standby of a namespace.
 pub(crate) struct Replica<'a> {
     pub cluster: &'a str,
-    pub readiness: Readiness,
+    /// `None` until the server has given its verdict.
+    pub readiness: Option<&'a Readiness>,
     pub backlog: Option<Backlog>,
     pub verification: Option<&'a Verification>,
 }
@@ -56,7 +38,6 @@ impl From<DescribeNamespaceResponse> for Namespace {
     fn from(described: DescribeNamespaceResponse) -> Self {
         let info = described.namespace_info.unwrap_or_default();
         let replication = described.replication_config.unwrap_or_default();
-        let is_paused = replication.state() == ReplicationState::Handover;
         let active = replication.active_cluster_name;
         let clusters = replication
             .clusters
@@ -68,7 +49,6 @@ impl From<DescribeNamespaceResponse> for Namespace {
             standbys: clusters.filter(|cluster| *cluster != active).collect(),
             active,
             failover_version: described.failover_version,
-            is_paused,
         }
     }
 }
@@ -82,14 +62,12 @@ impl Namespace {
             .iter()
             .filter(|name| self.active == *here || *name == here);
         let replicas = known.map(|cluster| self.replica(snapshot, cluster));
-        replicas
-            .min_by_key(|replica| replica.readiness)
-            .unwrap_or(Replica {
-                cluster: "",
-                readiness: Readiness::NotReplicated,
-                backlog: None,
-                verification: None,
-            })
+        replicas.min_by_key(Replica::urgency).unwrap_or(Replica {
+            cluster: "",
+            readiness: None,
+            backlog: None,
+            verification: None,
+        })
     }
 
     pub fn replica<'a>(&self, snapshot: &'a Snapshot, cluster: &'a str) -> Replica<'a> {
@@ -114,77 +92,81 @@ impl Namespace {
         let link = topology.link(&self.active, cluster);
         let backlog = link.filter(|link| is_verified || !link.needs_resync);
         let backlog = backlog.and_then(|link| link.backlog(&self.id));
-        let (active, standby) = (topology.health(&self.active), topology.health(cluster));
-        let is_either = |health| active == Some(&health) || standby == Some(&health);
-        let has_dead_letters = snapshot
-            .dead_letters
-            .get(&self.id)
-            .is_some_and(|count| 0 < *count)
-            || verification.is_some_and(|result| 0 < result.dead_letters);
-        let conditions = [
-            (Readiness::ActiveDown, active.is_some_and(Health::is_down)),
-            (Readiness::Restored, is_either(Health::Restored)),
-            (
-                Readiness::Differs,
-                verification.is_some_and(|v| v.state() == State::Different),
-            ),
-            (Readiness::DeadLetters, has_dead_letters),
-            (Readiness::StandbyDown, standby.is_some_and(Health::is_down)),
-            (
-                Readiness::Disconnected,
-                active.is_none() || standby.is_none(),
-            ),
-            (Readiness::Paused, self.is_paused),
-            (Readiness::Checking, !snapshot.is_complete),
-            (
-                Readiness::Disconnected,
-                link.is_some_and(|link| link.connected < link.streams),
-            ),
-            (
-                Readiness::Lagging,
-                backlog.is_some_and(|b| LAG_MAX < b.lag || b.is_lower_bound),
-            ),
-            (Readiness::Unverified, !is_verified || backlog.is_none()),
-        ];
-        let first = conditions.into_iter().find(|(_, holds)| *holds);
+        let mut verdicts = snapshot.verdicts.get(&self.id).into_iter().flatten();
         Replica {
             cluster,
-            readiness: first.map_or(Readiness::Ready, |(readiness, _)| readiness),
+            readiness: verdicts.find(|verdict| verdict.standby_cluster == cluster),
             backlog,
             verification,
         }
     }
 }
 
-impl Readiness {
-    pub fn needs_attention(self) -> bool {
-        self < Self::Checking
-    }
-
-    pub fn badge(self) -> Markup {
-        let (tone, text) = match self {
-            Self::ActiveDown => (Tone::Bad, "Active is down"),
-            Self::Restored => (Tone::Bad, "Database restored"),
-            Self::Differs => (Tone::Bad, "Copies differ"),
-            Self::DeadLetters => (Tone::Warn, "Dead letters"),
-            Self::StandbyDown => (Tone::Warn, "Standby is down"),
-            Self::Disconnected => (Tone::Warn, "Disconnected"),
-            Self::Lagging => (Tone::Warn, "Lagging"),
-            Self::Unverified => (Tone::Unknown, "Not verified"),
-            Self::Paused => (Tone::Busy, "Writes paused"),
-            Self::Checking => (Tone::Busy, "Checking"),
-            Self::Ready => (Tone::Good, "Ready"),
-            Self::NotReplicated => (Tone::Neutral, "Not replicated"),
-        };
-        widgets::badge(tone, text)
-    }
+pub(crate) fn badge(readiness: &Readiness) -> Markup {
+    use ReadinessState::*;
+    let (tone, text) = match readiness.state() {
+        Unspecified => (Tone::Unknown, "Unknown"),
+        ActiveDown => (Tone::Bad, "Active is down"),
+        Restored => (Tone::Bad, "Database restored"),
+        StandbyDown => (Tone::Warn, "Standby is down"),
+        StandbyFailing => (Tone::Warn, "Standby is failing"),
+        ActiveFailing => (Tone::Warn, "Active is failing"),
+        Partial => (Tone::Warn, "Partial replica"),
+        Disconnected => (Tone::Warn, "Disconnected"),
+        Differs => (Tone::Bad, "Copies differ"),
+        DeadLetters => (Tone::Warn, "Dead letters"),
+        WritesPaused => (Tone::Busy, "Writes paused"),
+        Lagging => (Tone::Warn, "Lagging"),
+        Unverified => (Tone::Unknown, "Not verified"),
+        Degraded => (Tone::Warn, "Degraded"),
+        Warning => (Tone::Warn, "Ready, with warnings"),
+        Ready => (Tone::Good, "Ready"),
+        NotReplicated => (Tone::Neutral, "Not replicated"),
+    };
+    widgets::badge(tone, text)
 }
 
 impl Replica<'_> {
+    pub fn state(&self) -> Option<ReadinessState> {
+        match self.cluster {
+            "" => Some(ReadinessState::NotReplicated),
+            _ => self.readiness.map(Readiness::state),
+        }
+    }
+
+    /// Orders replicas with the most urgent first.
+    pub fn urgency(&self) -> ReadinessState {
+        self.state().unwrap_or(ReadinessState::Unverified)
+    }
+
+    pub fn is_ready(&self) -> bool {
+        self.readiness
+            .is_some_and(|found| found.verdict() == Verdict::Go)
+    }
+
+    pub fn is_not_ready(&self) -> bool {
+        !self.cluster.is_empty() && self.readiness.is_some() && !self.is_ready()
+    }
+
+    /// Whether only a forced failover can move the namespace.
+    pub fn is_stranded(&self) -> bool {
+        self.state() == Some(ReadinessState::ActiveDown) && !self.is_ready()
+    }
+
+    pub fn badge(&self) -> Markup {
+        match self.readiness {
+            _ if self.cluster.is_empty() => widgets::badge(Tone::Neutral, "Not replicated"),
+            Some(readiness) => badge(readiness),
+            None => widgets::badge(Tone::Busy, "Checking"),
+        }
+    }
+
     pub fn lag(&self) -> Markup {
         match self.backlog {
             // Nothing is waiting, but "0 ms" would look like a healthy standby.
-            Some(backlog) if backlog.changes == 0 && self.readiness == Readiness::StandbyDown => {
+            Some(backlog)
+                if backlog.changes == 0 && self.state() == Some(ReadinessState::StandbyDown) =>
+            {
                 html! { span.muted { "–" } }
             }
             Some(backlog) => html! { (lag(backlog)) },
@@ -192,18 +174,26 @@ impl Replica<'_> {
         }
     }
 
+    /// The period whose writes may be missing, if the backlog is unknown.
+    pub fn window(&self) -> Option<LossWindow> {
+        self.readiness?.window.filter(|_| self.backlog.is_none())
+    }
+
     pub fn at_risk(&self) -> Markup {
+        use ReadinessState::{DeadLetters, Differs, Partial, Restored};
         // Dead letters and missing runs are acknowledged, so the backlog does not count them.
         let has_more = matches!(
-            self.readiness,
-            Readiness::Differs | Readiness::DeadLetters | Readiness::Restored
-        );
-        match self.backlog {
-            Some(backlog) if backlog.changes == 0 && has_more => self.missing(),
-            Some(backlog) => {
+            self.state(),
+            Some(Differs | DeadLetters | Restored | Partial)
+        ) || (self.verification)
+            .is_some_and(|v| v.state() == State::Different || 0 < v.dead_letters);
+        match (self.backlog, self.window()) {
+            (Some(backlog), _) if backlog.changes == 0 && has_more => self.missing(),
+            (Some(backlog), _) => {
                 html! { (at_risk(Backlog { is_lower_bound: backlog.is_lower_bound || has_more, ..backlog })) }
             }
-            None => self.missing(),
+            (None, Some(window)) => html! { "Last " (format::wire_span(window.length.as_ref())) },
+            (None, None) => self.missing(),
         }
     }
 
@@ -221,8 +211,8 @@ impl Replica<'_> {
     }
 
     fn missing(&self) -> Markup {
-        match self.readiness {
-            Readiness::NotReplicated | Readiness::Checking => html! { span.muted { "–" } },
+        match self.state() {
+            Some(ReadinessState::NotReplicated) | None => html! { span.muted { "–" } },
             _ => html! { span.muted { "Unknown" } },
         }
     }

@@ -49,6 +49,7 @@ service! { "meridian.failover.v1.FailoverService" in failover:
     "GetLedger" GetLedgerRequest => GetLedgerResponse,
     "GetOperation" GetOperationRequest => GetOperationResponse,
     "GetPlan" GetPlanRequest => GetPlanResponse,
+    "GetReadiness" GetReadinessRequest => GetReadinessResponse,
     "ListOperations" ListOperationsRequest => ListOperationsResponse,
     "ListPlans" ListPlansRequest => ListPlansResponse,
     "Preflight" PreflightRequest => PreflightResponse,

@@ -5,16 +5,20 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use proto_failover::meridian::failover::v1::{GetReadinessRequest, Readiness};
 use proto_replication::meridian::replication::v1::{
     GetReplicationStatusRequest, GetVerificationRequest, Verification,
 };
 use proto_services::WARNING_HEADER;
+use tokio::time::timeout;
 use tonic::Status;
 
 use crate::{layout, topology::Topology, visit::Visit};
 
 /// Longer than the 0.4 s in which the server finds that a peer refuses connections.
 const PAGE_LOAD_WAIT: Duration = Duration::from_millis(600);
+/// Longer than the 3 s after which the server gives up on a silent peer.
+const STATUS_WAIT: Duration = Duration::from_secs(4);
 
 pub(crate) struct Snapshot {
     pub topology: Topology,
@@ -24,12 +28,12 @@ pub(crate) struct Snapshot {
     pub warnings: Vec<String>,
     /// By namespace id.
     pub verifications: BTreeMap<String, Vec<Verification>>,
-    /// This cluster's dead-lettered replication tasks, by namespace id.
-    pub dead_letters: BTreeMap<String, i64>,
+    /// By namespace id, one for each standby.
+    pub verdicts: BTreeMap<String, Vec<Readiness>>,
 }
 
 impl Snapshot {
-    /// Reads the verification results of `namespace`, or of all namespaces if it is empty.
+    /// Reads the verdicts and verification results of `namespace`, or of all namespaces if it is empty.
     pub async fn read(visit: &Visit, namespace: &str) -> Result<Self, Status> {
         let status = GetReplicationStatusRequest {
             by_namespace: true,
@@ -40,19 +44,27 @@ impl Snapshot {
             namespace: namespace.to_owned(),
             local_only: false,
         };
-        let (status, verification) = tokio::join!(
-            briefly(
-                visit,
-                visit.call_with(status, &[("meridian-include-writes", "1")])
-            ),
-            briefly(visit, visit.call(verification)),
+        let readiness = GetReadinessRequest {
+            namespace: namespace.to_owned(),
+        };
+        // These two hang with this cluster's history hosts or database. The verdicts do not.
+        let status = visit.call_with(status, &[("meridian-include-writes", "1")]);
+        let (status, verification, readiness) = tokio::join!(
+            briefly(visit, timeout(STATUS_WAIT, status)),
+            briefly(visit, timeout(STATUS_WAIT, visit.call(verification))),
+            briefly(visit, visit.call(readiness)),
+        );
+        let is_complete = status.is_some() && verification.is_some() && readiness.is_some();
+        let (status, verification) = (
+            status.and_then(Result::ok),
+            verification.and_then(Result::ok),
         );
         let mut snapshot = Self {
             topology: Topology::unchecked(&visit.contacts.clone().unwrap_or_default()),
-            is_complete: status.is_some() && verification.is_some(),
+            is_complete,
             warnings: Vec::new(),
             verifications: BTreeMap::new(),
-            dead_letters: BTreeMap::new(),
+            verdicts: BTreeMap::new(),
         };
         if let Some((metadata, status)) = status.transpose()? {
             snapshot.topology = Topology::measured(&status, visit.shared.options.shard_count);
@@ -60,9 +72,15 @@ impl Snapshot {
             let warnings = metadata.get_all(WARNING_HEADER).into_iter();
             let warnings = warnings.filter_map(|line| Some(line.to_str().ok()?.to_owned()));
             snapshot.warnings = status.old_copies.into_iter().chain(warnings).collect();
-            for queue in status.dead_letters {
-                *snapshot.dead_letters.entry(queue.namespace_id).or_default() += queue.count;
-            }
+        }
+        for verdict in readiness
+            .transpose()?
+            .into_iter()
+            .flat_map(|response| response.namespaces)
+        {
+            snapshot.topology.apply(&verdict);
+            let id = verdict.namespace_id.clone();
+            snapshot.verdicts.entry(id).or_default().push(verdict);
         }
         match verification {
             Some(Ok(response)) => {

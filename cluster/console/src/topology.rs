@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use proto_failover::meridian::failover::v1::{Readiness, ReadinessState};
 use proto_messages::time;
 use proto_replication::meridian::replication::v1::{
     GetReplicationStatusResponse, NamespaceStatus, PeerStatus, ShardStatus,
@@ -26,6 +27,8 @@ pub(crate) enum Health {
     Checking,
     Unreachable(String),
     DatabaseDown(String),
+    /// It cannot run workflows, for another reason.
+    ServiceDown(String),
     /// Its database went back in time.
     Restored,
 }
@@ -129,11 +132,18 @@ impl Topology {
         self.peers.iter().find(|peer| peer.cluster.name == name)
     }
 
-    /// `None` if the connection to the cluster is disabled or was removed.
-    pub fn health(&self, name: &str) -> Option<&Health> {
-        match name == self.here.name {
-            true => Some(&self.here.health),
-            false => self.peer(name).map(|peer| &peer.cluster.health),
+    /// Marks the cluster that a verdict finds down, unless its fault is known already.
+    pub fn apply(&mut self, verdict: &Readiness) {
+        let name = match verdict.state() {
+            ReadinessState::ActiveDown => &verdict.active_cluster,
+            ReadinessState::StandbyDown => &verdict.standby_cluster,
+            _ => return,
+        };
+        let peers = self.peers.iter_mut().map(|peer| &mut peer.cluster);
+        for cluster in peers.chain([&mut self.here]) {
+            if cluster.name == *name && matches!(cluster.health, Health::Up | Health::Checking) {
+                cluster.health = Health::ServiceDown(verdict.cause.clone());
+            }
         }
     }
 

@@ -1,7 +1,8 @@
 //! Observes whether this cluster can run workflows.
 //!
 //! Once a second, a frontend asks every history host to commit, every matching host to dispatch a
-//! task, and every worker host to respond. docs/internals/probe.md has the design.
+//! task, every worker host to respond, and the visibility store to count. docs/internals/probe.md
+//! has the design.
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
@@ -20,16 +21,22 @@ use parking_lot::Mutex;
 use proto_failover::meridian::failover::v1::{ServiceReport, ServingReport, ServingState};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
-pub use rules::HostResponse;
-use rules::{FAILED_AFTER, Service};
+use rules::{ESSENTIAL, FAILED_AFTER, Service, VISIBILITY};
+pub use rules::{HostResponse, failure, is_failing, outage, stall};
 
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
+/// The services that have hosts, with the essential ones first. Visibility follows them.
 const ROLES: [Role; 3] = [Role::History, Role::Matching, Role::Worker];
+const SERVICES: usize = ROLES.len() + 1;
 
-/// Probes one host in one role.
-pub type AskHost = Box<
-    dyn Fn(Role, Arc<Member>) -> BoxFuture<'static, Result<HostResponse, String>> + Send + Sync,
->;
+/// How the probe reaches what it observes.
+pub trait Targets: Send + Sync + 'static {
+    /// Probes one host in one role.
+    fn ask(&self, role: Role, host: Arc<Member>) -> BoxFuture<'_, Result<HostResponse, String>>;
+
+    /// Makes a cheap query of the visibility store.
+    fn read_visibility(&self) -> BoxFuture<'_, Result<(), String>>;
+}
 
 /// The probe of one frontend. Clones share their state.
 #[derive(Clone)]
@@ -37,18 +44,37 @@ pub struct Probe(Arc<Inner>);
 
 struct Inner {
     membership: Membership,
-    ask: AskHost,
-    services: Mutex<[Service; 3]>,
+    targets: Box<dyn Targets>,
+    services: Mutex<[Service; SERVICES]>,
+    /// When the last round for [`Probe::fresh_report`] began. It is locked during a round.
+    fresh_round: tokio::sync::Mutex<Option<Instant>>,
+}
+
+/// Sets `meridian_service_state` for a service.
+pub fn export_state(metrics: &Metrics, service: &str, state: ServingState) {
+    let gauges = metrics.gauges(
+        "meridian_service_state",
+        "State of each service, as this frontend observes it: 1 serving, 2 slow, 3 degraded, 4 down.",
+        &["service"],
+    );
+    gauges.with_label_values(&[service]).set(state as i64);
 }
 
 impl Probe {
     /// Starts probing in a task of the group.
-    pub fn start(membership: Membership, ask: AskHost, metrics: &Metrics, tasks: &Tasks) -> Self {
-        let services = Mutex::new(ROLES.map(|role| Service::new(role, Instant::now())));
+    pub fn start(
+        membership: Membership,
+        targets: impl Targets,
+        metrics: &Metrics,
+        tasks: &Tasks,
+    ) -> Self {
+        let [history, matching, worker] = ROLES.map(Role::as_str);
+        let names = [history, matching, worker, VISIBILITY];
         let probe = Self(Arc::new(Inner {
             membership,
-            ask,
-            services,
+            targets: Box::new(targets),
+            services: Mutex::new(names.map(|name| Service::new(name, Instant::now()))),
+            fresh_round: Default::default(),
         }));
         let (running, metrics) = (probe.clone(), metrics.clone());
         tasks.spawn_restarting(TaskKind::Background, "probe", move || {
@@ -59,17 +85,7 @@ impl Probe {
 
     /// Returns what has been observed so far.
     pub fn report(&self) -> ServingReport {
-        let now = Instant::now();
-        let services = self.with_services(|service| service.report(now));
-        let states = services.iter().map(|report| match report.state() {
-            // Workflows run without worker hosts.
-            ServingState::Down if report.service == Role::Worker.as_str() => ServingState::Degraded,
-            state => state,
-        });
-        ServingReport {
-            state: states.max().unwrap_or_default().into(),
-            services: services.into(),
-        }
+        self.report_since(None)
     }
 
     /// Probes again unless every service is working or down, so that a fault that has just ended is
@@ -82,17 +98,42 @@ impl Probe {
         self.report()
     }
 
+    /// Reports on history and matching by the work that they do from now on. Concurrent callers
+    /// share rounds. Takes at most two seconds.
+    pub async fn fresh_report(&self) -> ServingReport {
+        let start = Instant::now();
+        let mut last = self.0.fresh_round.lock().await;
+        if last.is_none_or(|last| last < start) {
+            let began = Instant::now();
+            let _ = timeout(ROUND_INTERVAL, self.ask_hosts(&ROLES[..ESSENTIAL.len()])).await;
+            *last = Some(began);
+        }
+        let mut report = self.report_since(Some(start));
+        report.services.truncate(ESSENTIAL.len());
+        report
+    }
+
+    fn report_since(&self, since: Option<Instant>) -> ServingReport {
+        let now = Instant::now();
+        let services = self.with_services(|service| service.report(now, since));
+        let states = services.iter().map(|report| match report.state() {
+            ServingState::Down if !ESSENTIAL.contains(&report.service.as_str()) => {
+                ServingState::Degraded
+            }
+            state => state,
+        });
+        ServingReport {
+            state: states.max().unwrap_or_default().into(),
+            services: services.into(),
+        }
+    }
+
     /// Rounds overlap, so that a response counts even if it takes longer than the interval.
     async fn run(self, metrics: Metrics) {
-        let gauges = metrics.gauges(
-            "meridian_service_state",
-            "State of each service, as this frontend's probe observes it: 1 serving, 2 slow, 3 degraded, 4 down.",
-            &["service"],
-        );
         let mut ticks = interval(ROUND_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut rounds = FuturesUnordered::new();
-        let mut was_down = [false; 3];
+        let mut known = [ServingState::Unspecified; SERVICES];
         loop {
             tokio::select! {
                 biased;
@@ -102,20 +143,37 @@ impl Probe {
                     rounds.push(timeout(FAILED_AFTER, self.ask_all()));
                 }
             }
-            for (report, was_down) in self.report().services.iter().zip(&mut was_down) {
-                let gauge = gauges.with_label_values(&[&report.service]);
-                gauge.set(report.state.into());
-                log_change(report, was_down);
+            for (report, known) in self.report().services.iter().zip(&mut known) {
+                let before = std::mem::replace(known, report.state());
+                if before != report.state() {
+                    export_state(&metrics, &report.service, report.state());
+                    log_change(report, before);
+                }
             }
         }
     }
 
     async fn ask_all(&self) {
+        let visibility = async {
+            let read = self.0.targets.read_visibility().await;
+            let [history, .., visibility] = &mut *self.0.services.lock();
+            let response = read.map(|()| HostResponse {
+                fault: history.visibility_fault(),
+                ..Default::default()
+            });
+            visibility.observe("", response, Instant::now());
+        };
+        tokio::join!(self.ask_hosts(&ROLES), visibility);
+    }
+
+    /// `roles` is a prefix of [`ROLES`].
+    async fn ask_hosts(&self, roles: &[Role]) {
+        self.with_services(|_| ());
         let mut calls = Vec::new();
-        for (index, role) in ROLES.into_iter().enumerate() {
+        for (index, role) in roles.iter().copied().enumerate() {
             for member in self.0.membership.ring(role).members().cloned() {
                 calls.push(async move {
-                    let response = (self.0.ask)(role, member.clone()).await;
+                    let response = self.0.targets.ask(role, member.clone()).await;
                     self.0.services.lock()[index].observe(&member.id, response, Instant::now());
                 });
             }
@@ -124,22 +182,23 @@ impl Probe {
     }
 
     /// Visits each service, after updating its hosts from the ring.
-    fn with_services<T>(&self, mut visit: impl FnMut(&mut Service) -> T) -> [T; 3] {
-        self.0.services.lock().each_mut().map(|service| {
-            let ring = self.0.membership.ring(service.role());
+    fn with_services<T>(&self, visit: impl FnMut(&mut Service) -> T) -> [T; SERVICES] {
+        let (mut services, now) = (self.0.services.lock(), Instant::now());
+        for (service, role) in services.iter_mut().zip(ROLES) {
+            let ring = self.0.membership.ring(role);
             let ids = Vec::from_iter(ring.members().map(|member| member.id.as_str()));
-            service.set_hosts(&ids, Instant::now());
-            visit(service)
-        })
+            service.set_hosts(&ids, now);
+        }
+        services[ROLES.len()].set_hosts(&[""], now);
+        services.each_mut().map(visit)
     }
 }
 
-fn log_change(report: &ServiceReport, was_down: &mut bool) {
+fn log_change(report: &ServiceReport, before: ServingState) {
     let (service, cause) = (&report.service, &report.cause);
-    let is_down = report.state() == ServingState::Down;
-    match (std::mem::replace(was_down, is_down), is_down) {
-        (false, true) => tracing::warn!(service, cause, "a service is down"),
-        (true, false) => tracing::info!(service, "a service works again"),
+    match (before, report.state()) {
+        (_, ServingState::Down) => tracing::warn!(service, cause, "a service is down"),
+        (ServingState::Down, _) => tracing::info!(service, "a service works again"),
         _ => {}
     }
 }

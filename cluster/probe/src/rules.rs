@@ -5,8 +5,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use cluster_membership::Role;
-use proto_failover::meridian::failover::v1::{ServiceReport, ServingState};
+use proto_failover::meridian::failover::v1::{ServiceReport, ServingReport, ServingState};
 use tokio::time::Instant;
 
 /// A host without work for this long is slow.
@@ -16,6 +15,38 @@ pub(crate) const FAILED_AFTER: Duration = Duration::from_secs(4);
 /// It must also have missed this many rounds. A frontend that was itself frozen has started none.
 const ROUNDS_MIN: u32 = 3;
 
+/// A history host does not commit again if its last commit is this recent.
+const RECENT: Duration = Duration::from_millis(500);
+
+/// The services without which no workflow runs.
+pub(crate) const ESSENTIAL: [&str; 2] = ["history", "matching"];
+/// The service that stands for the visibility store. It has one host, with an empty id.
+pub(crate) const VISIBILITY: &str = "visibility";
+
+/// Returns the service whose outage makes the cluster count as down.
+pub fn outage(report: &ServingReport) -> Option<&ServiceReport> {
+    essential(report).find(|service| service.state() == ServingState::Down)
+}
+
+/// Returns a service that keeps some workflows from running.
+pub fn failure(report: &ServingReport) -> Option<&ServiceReport> {
+    outage(report).or_else(|| essential(report).find(|service| is_failing(service)))
+}
+
+/// Returns the history service if calls to it would wait.
+pub fn stall(report: &ServingReport) -> Option<&ServiceReport> {
+    (report.services.iter()).find(|service| service.service == ESSENTIAL[0] && service.is_stalled)
+}
+
+/// Whether some of the service's work fails.
+pub fn is_failing(service: &ServiceReport) -> bool {
+    service.is_stalled || !matches!(service.state(), ServingState::Serving | ServingState::Slow)
+}
+
+fn essential(report: &ServingReport) -> impl Iterator<Item = &ServiceReport> {
+    (report.services.iter()).filter(|service| ESSENTIAL.contains(&service.service.as_str()))
+}
+
 /// A host's response to the probe.
 #[derive(Clone, Debug, Default)]
 pub struct HostResponse {
@@ -23,13 +54,15 @@ pub struct HostResponse {
     pub work_age: Duration,
     /// What it cannot do at the moment.
     pub fault: Option<String>,
-    /// Whether it is shedding load.
-    pub is_overloaded: bool,
+    /// Why it counts as slow although it works, such as "is shedding load".
+    pub caveat: Option<&'static str>,
+    /// Why it cannot write visibility rows.
+    pub visibility_fault: Option<String>,
 }
 
 /// What is known about one service.
 pub(crate) struct Service {
-    role: Role,
+    name: &'static str,
     /// The latest work of any host, including those that have left.
     any: Work,
     hosts: BTreeMap<String, Host>,
@@ -54,6 +87,10 @@ impl Work {
         ROUNDS_MIN <= self.rounds && self.at + FAILED_AFTER <= now
     }
 
+    fn is_stalled(self, now: Instant) -> bool {
+        ROUNDS_MIN - 1 <= self.rounds && self.at + SLOW_AFTER <= now
+    }
+
     fn observe(&mut self, at: Instant) {
         // The same commit is reported with slightly different times, because responses are delayed.
         const JITTER: Duration = Duration::from_millis(250);
@@ -65,16 +102,19 @@ impl Work {
 }
 
 impl Service {
-    pub(crate) fn new(role: Role, now: Instant) -> Self {
+    pub(crate) fn new(name: &'static str, now: Instant) -> Self {
         Self {
-            role,
+            name,
             any: Work { at: now, rounds: 0 },
             hosts: BTreeMap::new(),
         }
     }
 
-    pub(crate) fn role(&self) -> Role {
-        self.role
+    /// The first visibility fault that a host has reported.
+    pub(crate) fn visibility_fault(&self) -> Option<String> {
+        let responses = self.hosts.values().filter_map(|host| host.last.as_ref());
+        let mut responses = responses.filter_map(|(_, response)| response.as_ref().ok());
+        responses.find_map(|response| response.visibility_fault.clone())
     }
 
     /// Follows the ring.
@@ -110,11 +150,19 @@ impl Service {
         host.last = Some((now, response));
     }
 
-    pub(crate) fn report(&self, now: Instant) -> ServiceReport {
-        let role = self.role;
+    /// With `since`, a host that has not worked since then is degraded.
+    pub(crate) fn report(&self, now: Instant, since: Option<Instant>) -> ServiceReport {
+        let role = self.name;
         let states = self.hosts.iter().map(|(id, host)| {
-            let (state, cause) = host.state(now);
-            (state, format!("{role} host {id} {cause}"))
+            let (mut state, mut cause) = host.state(now);
+            if state < ServingState::Degraded && since.is_some_and(|at| !host.has_worked_since(at))
+            {
+                (state, cause) = (ServingState::Degraded, "has done no new work".to_owned());
+            }
+            match role {
+                VISIBILITY => (state, format!("the visibility store {cause}")),
+                _ => (state, format!("{role} host {id} {cause}")),
+            }
         });
         let (mut state, cause) = match states.rev().max_by_key(|(state, _)| *state) {
             None => (ServingState::Degraded, format!("no {role} host is running")),
@@ -128,11 +176,18 @@ impl Service {
             service: role.to_string(),
             state: state.into(),
             cause,
+            is_stalled: state == ServingState::Down
+                || self.hosts.values().any(|host| host.work.is_stalled(now)),
         }
     }
 }
 
 impl Host {
+    fn has_worked_since(&self, start: Instant) -> bool {
+        let has_responded = self.last.as_ref().is_some_and(|(at, _)| start <= *at);
+        has_responded && start <= self.work.at + RECENT
+    }
+
     fn state(&self, now: Instant) -> (ServingState, String) {
         use ServingState::{Degraded, Serving, Slow};
         let (responded_at, response) = match &self.last {
@@ -145,9 +200,9 @@ impl Host {
         }
         let idle = now.saturating_duration_since(self.work.at);
         if idle < SLOW_AFTER {
-            return match response.is_overloaded {
-                true => (Slow, "is shedding load".to_owned()),
-                false => (Serving, String::new()),
+            return match response.caveat {
+                Some(caveat) => (Slow, caveat.to_owned()),
+                None => (Serving, String::new()),
             };
         }
         let seconds = idle.as_secs();
@@ -190,7 +245,7 @@ mod tests {
         /// Two hosts that have just worked.
         fn new() -> Self {
             let now = Instant::now();
-            let service = Service::new(Role::History, now);
+            let service = Service::new("history", now);
             let mut observed = Self { service, now };
             assert_eq!(
                 observed.round(&[("a", worked(0)), ("b", worked(0))]),
@@ -210,11 +265,11 @@ mod tests {
                     self.service.observe(id, response.clone(), self.now);
                 }
             }
-            self.service.report(self.now).state()
+            self.service.report(self.now, None).state()
         }
 
         fn cause(&self) -> String {
-            self.service.report(self.now).cause
+            self.service.report(self.now, None).cause
         }
     }
 
@@ -245,7 +300,7 @@ mod tests {
             assert!(o.round(&[("a", worked(age)), ("b", worked(age))]) <= Slow);
         }
         let shedding = Some(Ok(HostResponse {
-            is_overloaded: true,
+            caveat: Some("is shedding load"),
             ..Default::default()
         }));
         for _ in 0..10 {
@@ -283,9 +338,33 @@ mod tests {
     }
 
     #[test]
+    fn one_silent_host_stalls_calls_before_it_counts_as_failed() {
+        let mut o = Observed::new();
+        let stalls = [(); 3].map(|()| {
+            o.round(&[("a", worked(0)), ("b", None)]);
+            o.service.report(o.now, None).is_stalled
+        });
+        assert_eq!(stalls, [false, false, true]);
+    }
+
+    #[test]
+    fn a_fresh_report_ignores_earlier_work() {
+        let mut o = Observed::new();
+        let start = o.now + SECOND;
+        let mut fresh = |hosts: &[(&str, Response)]| {
+            assert_eq!(o.round(hosts), Serving);
+            o.service.report(o.now, Some(start)).state()
+        };
+        assert_eq!(fresh(&[("a", worked(0)), ("b", None)]), Degraded);
+        assert_eq!(fresh(&[("a", worked(0)), ("b", worked(2))]), Degraded);
+        assert_eq!(fresh(&[("a", worked(0)), ("b", worked(0))]), Serving);
+    }
+
+    #[test]
     fn a_frontend_that_was_frozen_blames_nobody() {
         let mut o = Observed::new();
         o.now += 60 * SECOND;
         assert_eq!(o.round(&[("a", None), ("b", None)]), Slow);
+        assert!(!o.service.report(o.now, None).is_stalled);
     }
 }

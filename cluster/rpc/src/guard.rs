@@ -77,6 +77,7 @@ pub fn is_failover_peer_call(service: &str, method: &str) -> bool {
             "GetDelivery",
             "GetStreams",
             "RequestSwitchover",
+            "SurveyCluster",
         ]
         .contains(&method)
 }

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use cluster_probe::Probe;
 use http::StatusCode;
 use namespaces::Registry;
-use proto_failover::meridian::failover::v1::{ServiceReport, ServingState};
+use proto_failover::meridian::failover::v1::ServiceReport;
 use proto_ids::ClusterName;
 
 const UNAVAILABLE: StatusCode = StatusCode::SERVICE_UNAVAILABLE;
@@ -31,10 +31,7 @@ impl ActiveHealth {
 
     /// Returns the first service that makes the cluster count as down.
     fn outage(&self) -> Option<ServiceReport> {
-        let report = self.probe.get()?.report();
-        let is_down = report.state() == ServingState::Down;
-        let mut services = report.services.into_iter();
-        services.find(|service| is_down && service.state() == ServingState::Down)
+        cluster_probe::outage(&self.probe.get()?.report()).cloned()
     }
 
     pub(crate) fn respond(&self, query: &str, is_ready: bool) -> (StatusCode, String) {

@@ -87,6 +87,16 @@ impl Shards {
         }
     }
 
+    /// Keeps exactly these replicated namespaces waiting, whatever [`Self::act_until`] allows.
+    pub fn block_only(&self, namespaces: impl IntoIterator<Item = NamespaceId>) {
+        let released = (self.host().gate).block_only(namespaces.into_iter().collect());
+        if !released.is_empty() {
+            for shard in self.owned() {
+                shard.wake_namespaces(|id| released.contains(id));
+            }
+        }
+    }
+
     /// Waits until everything handed to the lanes so far has ended.
     pub async fn barrier(&self) {
         join_all(self.lanes().iter().map(|lane| lane.barrier())).await;

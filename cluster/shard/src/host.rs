@@ -22,6 +22,14 @@ use crate::{
     metrics::Meters, options::ShardsOptions,
 };
 
+/// Visibility rows that the store has not accepted yet.
+#[derive(Clone)]
+pub(crate) struct UnwrittenRows {
+    pub(crate) since: tokio::time::Instant,
+    /// The last failure that was not the fault of a row.
+    pub(crate) error: Option<String>,
+}
+
 /// The dependencies of the kernel.
 #[derive(Clone)]
 pub struct ShardsDeps {
@@ -54,6 +62,8 @@ pub(crate) struct Host {
     /// Namespaces frozen by an explicit barrier.
     pub(crate) frozen: Frozen,
     pub(crate) gate: Gate,
+    /// Set while visibility rows are being written or retried.
+    pub(crate) unwritten_rows: parking_lot::Mutex<Option<UnwrittenRows>>,
     /// Notified when a shard is lost.
     pub(crate) lost: tokio::sync::Notify,
     pub(crate) cache_bytes: AtomicUsize,
@@ -80,6 +90,7 @@ impl Host {
             background: Background::new(),
             frozen: Frozen::default(),
             gate: Gate::default(),
+            unwritten_rows: Default::default(),
             lost: tokio::sync::Notify::new(),
             cache_bytes: AtomicUsize::new(0),
             event_cache_bytes: AtomicUsize::new(0),

@@ -37,6 +37,10 @@ pub struct CommitHealth {
     pub missing_shards: usize,
     /// Whether the process is shedding load.
     pub is_overloaded: bool,
+    /// How long visibility rows have been waiting for their store.
+    pub visibility_wait: Duration,
+    /// That store's last error during the wait.
+    pub visibility_error: Option<String>,
 }
 
 /// The state of the empty commits. At most one is in flight, however many callers ask.
@@ -89,7 +93,11 @@ impl CommitProbe {
             .iter()
             .filter_map(|lane| lane.waiting_since());
         let failure = self.last.lock().failure.clone();
+        let unwritten = self.shards.host().unwritten_rows.lock().clone();
         CommitHealth {
+            visibility_wait: (unwritten.as_ref())
+                .map_or(Duration::ZERO, |rows| rows.since.elapsed()),
+            visibility_error: unwritten.and_then(|rows| rows.error),
             age: committed_at.elapsed(),
             longest_wait: waits.min().map_or(Duration::ZERO, |since| since.elapsed()),
             error: failure.and_then(|(at, error)| (committed_at < at).then_some(error)),

@@ -1,6 +1,6 @@
 //! The dependencies of the failover service, and the context of one operator's request.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use cluster_audit::Actor;
 use cluster_probe::Probe;
@@ -8,9 +8,10 @@ use cluster_rpc::origin;
 use futures::future::BoxFuture;
 use namespaces::Namespace;
 use proto_failover::meridian::failover::v1::{CertificateFacts, CheckResult};
-use proto_ids::{ClusterName, Timestamp};
+use proto_ids::{ClusterName, NamespaceId, Timestamp};
 use replication_peer::{ledger::LedgerStore, remotes::Remotes};
 use schema_store::queue::QueueStore;
+use tokio::sync::watch;
 use tonic::{Extensions, Request, Status, metadata::MetadataMap};
 
 use crate::{
@@ -23,9 +24,13 @@ use crate::{
 };
 
 /// A preflight check that the target cluster runs on itself. Returns `None` if it does not apply to
-/// the namespace. It must bound its own duration, to about a second.
+/// the namespace. It must bound its own duration, to about a second. A costly check may
+/// reuse a result that is no older than the given duration.
 pub type TargetCheck =
-    Box<dyn Fn(Arc<Namespace>) -> BoxFuture<'static, Option<CheckResult>> + Send + Sync>;
+    Box<dyn Fn(Arc<Namespace>, Duration) -> BoxFuture<'static, Option<CheckResult>> + Send + Sync>;
+
+/// For each namespace whose runs wait for a failing archive, the cause.
+pub type ArchivalFailures = watch::Receiver<BTreeMap<NamespaceId, String>>;
 
 /// The dependencies of the failover service.
 pub struct FailoverDeps {
@@ -43,6 +48,8 @@ pub struct FailoverDeps {
     pub polled_queues: PolledQueues,
     /// Observes whether this cluster can run workflows.
     pub probe: Probe,
+    /// The state of the archival backlog.
+    pub archival_failures: ArchivalFailures,
     /// Lists the certificates that this process uses.
     pub certificates: Box<dyn Fn() -> Vec<CertificateFacts> + Send + Sync>,
     /// The preflight checks of other components.
@@ -71,6 +78,10 @@ impl FailoverDeps {
 
     pub(crate) fn cluster(&self) -> &Switchovers {
         &self.services().switchovers
+    }
+
+    pub(crate) fn is_here(&self, cluster: &ClusterName) -> bool {
+        *cluster == self.cluster().clusters.current_name()
     }
 
     pub(crate) fn now(&self) -> Timestamp {
@@ -142,7 +153,7 @@ impl MoveContext {
     }
 
     pub fn is_here(&self, cluster: &ClusterName) -> bool {
-        *cluster == self.deps.cluster().clusters.current_name()
+        self.deps.is_here(cluster)
     }
 
     pub fn remotes(&self) -> &Remotes {

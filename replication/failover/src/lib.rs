@@ -1,6 +1,6 @@
 //! Moves a namespace to another cluster.
 //!
-//! - [`Failovers`] is the gRPC service for preflight checks and for stored operations: switchovers
+//! - [`Failovers`] is the gRPC service for preflight checks, readiness, and for stored operations: switchovers
 //!   and forced failovers. It also serves the ledger of the writes that those left behind, and
 //!   runs plans, which move many namespaces.
 //! - [`Switchovers`] is the protocol that the active cluster runs. It pauses writes, waits until the
@@ -21,14 +21,16 @@ mod operation;
 mod peer;
 mod plan;
 mod preflight;
+mod readiness;
 mod records;
 mod service;
+mod serving;
 mod settings;
 mod switchover;
 pub mod watermark;
 pub mod webhook;
 
-pub use context::{FailoverDeps, TargetCheck};
+pub use context::{ArchivalFailures, FailoverDeps, TargetCheck};
 pub use extension::{Extension, ExtensionDeps};
 pub use ledger::coverage::CoverageStore;
 pub use operation::log::OperationLog;

@@ -13,6 +13,18 @@ pub(crate) fn has_service(release: Option<&Release>) -> bool {
     release.is_some_and(|release| release.format_level >= FormatLevel::V4)
 }
 
+/// Whether the release reports on its services and takes part in surveys. A cluster's format level
+/// can be held back, so the version counts too.
+pub(crate) fn has_probe(release: Option<&Release>) -> bool {
+    release.is_some_and(|release| {
+        let numbers = release
+            .version
+            .split('.')
+            .map_while(|n| n.parse::<u32>().ok());
+        release.format_level >= FormatLevel::V5 || numbers.ge([0, 5])
+    })
+}
+
 /// Returns a client that authenticates as this cluster.
 pub(crate) fn client(
     remotes: &Remotes,

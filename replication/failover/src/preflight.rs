@@ -2,6 +2,7 @@
 //!
 //! Each cluster reports [`facts`] about itself. The addressed cluster collects them as
 //! [`evidence`] ([`gather`], [`loss`]), and the [`checks`] are pure functions of that evidence.
+//! So is the [`verdict`] that follows from their results.
 
 pub(crate) mod checks;
 pub(crate) mod evidence;
@@ -10,4 +11,5 @@ pub(crate) mod finding;
 pub(crate) mod gather;
 pub(crate) mod loss;
 pub(crate) mod polled_queues;
+pub(crate) mod verdict;
 pub(crate) mod worker_versions;

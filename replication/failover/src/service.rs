@@ -7,8 +7,8 @@ use cluster_rpc::{
     guard::{check_speaks_for, not_shared},
     origin, status,
 };
-use cluster_runtime::Tasks;
-use namespaces::Namespace;
+use cluster_runtime::{Metrics, TaskKind, Tasks};
+use namespaces::{Namespace, Refusal};
 use proto_failover::meridian::failover::v1::*;
 use proto_failover_service::meridian::failover::v1::failover_service_server::FailoverService;
 use proto_ids::ClusterName;
@@ -25,12 +25,15 @@ use crate::{
     operation::coordinator,
     peer, plan,
     preflight::{checks, facts, gather},
+    readiness,
     watermark::source,
 };
 
 /// Makes `GetClusterFacts` return the facts of another cluster of the namespace.
 const CLUSTER_HEADER: &str = "meridian-cluster";
 const FACTS_TIMEOUT: Duration = Duration::from_secs(2);
+/// After this time a forecast uses the cached namespace.
+const STORE_WAIT: Duration = Duration::from_millis(400);
 const PAGE_SIZE_MAX: usize = 50;
 const PLANS_PER_PAGE: usize = 20;
 const RUN_ID_BYTES_MAX: usize = 255;
@@ -44,6 +47,14 @@ impl Failovers {
         let deps = Arc::new(deps);
         plan::coordinator::start(deps.clone(), membership, tasks);
         Arc::new(Self(deps))
+    }
+
+    /// Keeps the readiness metrics current until `tasks` stops.
+    pub fn export_metrics(&self, membership: Membership, metrics: Metrics, tasks: &Tasks) {
+        let deps = self.0.clone();
+        tasks.spawn_restarting(TaskKind::Background, "readiness-metrics", move || {
+            readiness::metrics::export(deps.clone(), membership.clone(), metrics.clone())
+        });
     }
 
     /// Returns the cached namespace, if the caller may access it.
@@ -100,15 +111,24 @@ impl Failovers {
         }
     }
 
-    /// Reads the namespace from the store, because the cache may predate the last failover.
+    /// Reads the namespace from the store, because the cache may predate the last failover. A
+    /// forecast changes nothing, so it does without a store that hangs or fails.
     async fn context<T>(
         &self,
         request: &Request<T>,
         namespace: &str,
         target: &str,
+        is_forecast: bool,
     ) -> Result<MoveContext, Status> {
         let cached = self.namespace(request, namespace).await?;
-        let stored = self.0.cluster().manager.get(&cached.name).await;
+        let read = self.0.cluster().manager.get(&cached.name);
+        let stored = match is_forecast {
+            true => match tokio::time::timeout(STORE_WAIT, read).await {
+                Ok(Err(Refusal::Store(_))) | Err(_) => Ok(cached.clone()),
+                Ok(stored) => stored,
+            },
+            false => read.await,
+        };
         let stored = stored.map_err(FailoverError::from)?;
         Ok(MoveContext::new(self.0.clone(), request, stored, target)?)
     }
@@ -122,12 +142,34 @@ impl FailoverService for Failovers {
     ) -> Result<Response<PreflightResponse>, Status> {
         let message = request.get_ref();
         let context = self
-            .context(&request, &message.namespace, &message.target_cluster)
+            .context(&request, &message.namespace, &message.target_cluster, true)
             .await?;
         context.check_target_is_standby()?;
         let evidence = gather::with_comparison(&context).await;
         let report = Some(checks::report(&evidence, message.strict));
         Ok(Response::new(PreflightResponse { report }))
+    }
+
+    async fn get_readiness(
+        &self,
+        request: Request<GetReadinessRequest>,
+    ) -> Result<Response<GetReadinessResponse>, Status> {
+        let only = match request.get_ref().namespace.as_str() {
+            "" => None,
+            name => Some(self.namespace(&request, name).await?),
+        };
+        Ok(Response::new(readiness::assess(&self.0, only).await))
+    }
+
+    async fn survey_cluster(
+        &self,
+        request: Request<SurveyClusterRequest>,
+    ) -> Result<Response<ClusterSurvey>, Status> {
+        let message = request.get_ref();
+        check_speaks_for(request.extensions(), &message.cluster_name)?;
+        let caller = ClusterName::new(&message.cluster_name);
+        let survey = readiness::survey::take(&self.0, &caller, &message.namespace_id);
+        Ok(Response::new(survey.await))
     }
 
     async fn start_operation(
@@ -136,7 +178,12 @@ impl FailoverService for Failovers {
     ) -> Result<Response<StartOperationResponse>, Status> {
         let message = request.get_ref();
         let context = self
-            .context(&request, &message.namespace, &message.target_cluster)
+            .context(
+                &request,
+                &message.namespace,
+                &message.target_cluster,
+                message.dry_run,
+            )
             .await?;
         let operation = Some(coordinator::start(context, request.into_inner()).await?);
         Ok(Response::new(StartOperationResponse { operation }))
@@ -188,9 +235,19 @@ impl FailoverService for Failovers {
             let call = client.get_cluster_facts(remotes::request(message.clone()));
             return peer::within(FACTS_TIMEOUT, &cluster, call).await;
         }
-        Ok(Response::new(
-            facts::collect(&self.0, &namespace, message.is_target).await,
-        ))
+        let serving = match (message.serving_only, message.is_fresh) {
+            (false, _) => {
+                return Ok(Response::new(
+                    facts::of(&self.0, namespace, message.is_target).await,
+                ));
+            }
+            (true, false) => self.0.probe.report(),
+            (true, true) => self.0.probe.fresh_report().await,
+        };
+        Ok(Response::new(ClusterFacts {
+            serving: Some(serving),
+            ..Default::default()
+        }))
     }
 
     async fn get_write_progress(

@@ -31,6 +31,8 @@ use tokio::{sync::mpsc, time::Instant};
 use tonic::Status;
 use tracing::Instrument;
 
+use crate::serving;
+
 pub(crate) mod announce;
 mod drain;
 mod flip;
@@ -232,6 +234,10 @@ impl Run {
 
     async fn go_on(&self, check: &mut Check, dry_run: bool) -> Result<SwitchoverResult, Stop> {
         let forecast = self.forecast(check).await?;
+        let failure = serving::failure_of_peer(&self.deps.remotes, &self.to, &self.namespace);
+        if let Some(cause) = failure.await {
+            return Err(refused(format!("the target cannot run workflows: {cause}")));
+        }
         if dry_run {
             return Ok(SwitchoverResult {
                 completeness: forecast.completeness,

@@ -15,3 +15,4 @@ mod tracker;
 
 pub use poller::WatermarkPoller;
 pub use store::WatermarkStore;
+pub(crate) use store::window;

@@ -18,7 +18,8 @@ use crate::{
     output::{self, enum_name},
 };
 
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
+const PAGE_TIMEOUT: Duration = Duration::from_secs(25);
+pub(super) const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The matching part of one cluster's ledger.
 pub(super) struct Ledger {
@@ -73,7 +74,7 @@ pub(super) async fn ledger(query: &mut Query) -> anyhow::Result<Ledger> {
     let args = &mut query.args;
     args.global.connect.resolve_namespace(&mut args.namespace)?;
     let server = args.global.connect.connect().await?;
-    let mut request = GetLedgerRequest {
+    let request = GetLedgerRequest {
         namespace: args.namespace.to_string(),
         operation_id: query.operation.clone().unwrap_or_default(),
         workflow_id: query.workflow_id.clone().unwrap_or_default(),
@@ -88,18 +89,33 @@ pub(super) async fn ledger(query: &mut Query) -> anyhow::Result<Ledger> {
         .await;
     let info = info.context(server.cannot("describe the cluster"))?;
     let cluster = info.into_inner().cluster_name;
+    let other_target = last_target(&server, &request)
+        .await?
+        .filter(|target| *target != cluster);
+    Ok(Ledger {
+        other_target,
+        ..pages(&server, cluster, request).await?
+    })
+}
+
+/// Reads all pages from `server`, which belongs to `cluster`.
+pub(super) async fn pages(
+    server: &Server,
+    cluster: String,
+    mut request: GetLedgerRequest,
+) -> anyhow::Result<Ledger> {
     let mut ledger = Ledger {
         namespace: request.namespace.clone(),
-        other_target: last_target(&server, &request)
-            .await?
-            .filter(|target| *target != cluster),
+        other_target: None,
         cluster,
         failovers: Vec::new(),
         entries: Vec::new(),
     };
     let mut last_progress = Instant::now();
     loop {
-        let page = server.failover().get_ledger(request.clone()).await;
+        let page = server
+            .within(PAGE_TIMEOUT, server.failover().get_ledger(request.clone()))
+            .await;
         let page = page.map_err(|status| server.failover_error("read the ledger", status))?;
         if request.next_page_token.is_empty() {
             for warning in output::warnings(&page) {

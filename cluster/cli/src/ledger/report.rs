@@ -10,7 +10,7 @@ use crate::output;
 
 #[derive(Debug, Serialize)]
 pub(super) struct LedgerReport {
-    namespace: String,
+    pub namespace: String,
     cluster: String,
     /// True only if this cluster can confirm that every write is accounted for.
     pub is_complete: bool,
@@ -18,7 +18,7 @@ pub(super) struct LedgerReport {
     other_target: Option<String>,
     failovers: Vec<Coverage>,
     /// The number of writes, by disposition.
-    counts: BTreeMap<String, usize>,
+    pub counts: BTreeMap<String, usize>,
     repeated_activities: Vec<RepeatedActivity>,
     reopened_workflows: Vec<String>,
     workers_to_restart: Vec<String>,
@@ -83,6 +83,13 @@ impl LedgerReport {
             workers_to_restart: workers.into_iter().collect(),
             entries: ledger.entries,
         }
+    }
+
+    /// The repeated activities, reopened workflows and stale workers.
+    pub(super) fn side_effects(&self) -> usize {
+        self.repeated_activities.len()
+            + self.reopened_workflows.len()
+            + self.workers_to_restart.len()
     }
 
     /// A lookup lists every matching write. Otherwise only the requests that no run has received.

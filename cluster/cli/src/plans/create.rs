@@ -7,7 +7,7 @@ use clap::{ArgGroup, Args};
 use proto_failover::meridian::failover::v1::{CreatePlanRequest, PlanProblem, WaveSelector};
 use proto_messages::time;
 
-use super::{file::PlanFile, report::PlanRecord};
+use super::{CALL_TIMEOUT, file::PlanFile, forecast::Forecast, report::PlanRecord};
 use crate::GlobalArgs;
 
 const PROBLEMS_SHOWN: usize = 10;
@@ -84,7 +84,9 @@ pub(super) async fn run(args: CreateArgs) -> anyhow::Result<ExitCode> {
         .unwrap_or_default();
     args.apply(&mut request)?;
     let server = args.global.connect.connect().await?;
-    let response = server.failover().create_plan(request).await;
+    let response = server
+        .within(CALL_TIMEOUT, server.failover().create_plan(request))
+        .await;
     let response = response
         .map_err(|status| server.failover_error("create the plan", status))?
         .into_inner();
@@ -94,9 +96,12 @@ pub(super) async fn run(args: CreateArgs) -> anyhow::Result<ExitCode> {
             describe(&response.problems, file.as_ref())
         );
     };
-    args.global.output.print(&PlanRecord::from(plan), |plan| {
-        plan.created_lines(args.dry_run)
-    })?;
+    let forecast = Forecast::of(&server, &plan).await;
+    let mut record = PlanRecord::from(plan);
+    record.forecast = forecast;
+    args.global
+        .output
+        .print(&record, |plan| plan.created_lines(args.dry_run))?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -7,6 +7,7 @@ use proto_failover::meridian::failover::v1::{Plan, PlanState, PlanStep, PlanStep
 use proto_messages::time;
 use serde::Serialize;
 
+use super::forecast::Forecast;
 use crate::{
     grpc_error,
     output::{self, enum_name},
@@ -35,6 +36,8 @@ pub(super) struct PlanRecord {
     moved: u32,
     failed: u32,
     skipped: u32,
+    /// From before the plan was created, run or resumed by this command.
+    pub forecast: Option<Forecast>,
     /// Empty in a list of plans.
     steps: Vec<PlanStepRecord>,
 }
@@ -84,6 +87,7 @@ impl From<Plan> for PlanRecord {
             moved: counts.moved,
             failed: counts.failed,
             skipped: counts.skipped,
+            forecast: None,
             steps: plan.steps.iter().map(PlanStepRecord::from).collect(),
         }
     }
@@ -120,6 +124,7 @@ impl PlanStepRecord {
 impl PlanRecord {
     pub fn created_lines(&self, is_dry_run: bool) -> Vec<String> {
         let (name, mut lines) = (&self.name, self.step_table());
+        lines.extend(self.forecast.iter().flat_map(Forecast::lines));
         let size = format!(
             "{} in {}",
             counted(self.total as usize, "namespace"),
@@ -190,9 +195,9 @@ impl PlanRecord {
             _ => {}
         }
         if forced != 0 {
-            lines.push(
-                "forced failovers can lose writes; see `meridian ledger show -n NAMESPACE`".into(),
-            );
+            lines.push(format!(
+                "forced failovers can lose writes; see `meridian plan ledger {name}`"
+            ));
         }
         lines
     }

@@ -40,7 +40,7 @@ pub(super) async fn run(global: GlobalArgs, streams_only: bool) -> anyhow::Resul
 
 async fn read(server: &Server, streams_only: bool) -> anyhow::Result<Status> {
     let read = async {
-        let (mut status, response) = Status::read(server).await?;
+        let (mut status, response) = Status::read(server, streams_only).await?;
         if !streams_only {
             let request = GetVerificationRequest {
                 namespace: String::new(),

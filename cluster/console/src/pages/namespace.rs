@@ -16,7 +16,7 @@ use crate::{
     format,
     layout::{Page, Section},
     plot,
-    readiness::{Namespace, Readiness, Replica},
+    readiness::{Namespace, Replica},
     snapshot::{Snapshot, briefly},
     url::{self, ROOT},
     visit::Visit,
@@ -66,12 +66,12 @@ pub(crate) async fn page(visit: &Visit) -> Result<Page, Status> {
     let body = html! {
         (heading(name, actions(visit, &namespace, &replica)))
         (tabs(name, "/namespace"))
-        div.notices { (choice(&namespace, target)) (findings(replica.verification)) }
-        (figures(&namespace, &replica, &facts[1]))
+        div.notices { (choice(&namespace, target)) (reason(&replica)) (findings(replica.verification)) }
+        (figures(&namespace, &replica))
         (plots(visit, &namespace, target))
         // A new key discards the loaded report when the situation has changed.
         div #preflight data-load=(preflight)
-            data-key={ (namespace.failover_version) (replica.readiness == Readiness::ActiveDown) } {
+            data-key={ (namespace.failover_version) " " (replica.urgency().as_str_name()) } {
             (widgets::card("Preflight", html! { a href=(preflight) { "Open" } },
                 widgets::empty(Icon::Spinner, "Running the checks", "This compares both clusters, and changes nothing.")))
         }
@@ -107,7 +107,7 @@ pub(crate) fn tabs(name: &str, current: &str) -> Markup {
 }
 
 fn actions(visit: &Visit, namespace: &Namespace, replica: &Replica) -> Markup {
-    let is_down = replica.readiness == Readiness::ActiveDown;
+    let is_down = replica.is_stranded();
     let address = |path| url::moving(path, &namespace.name, replica.cluster);
     html! {
         @if visit.is_read_only() {
@@ -115,7 +115,7 @@ fn actions(visit: &Visit, namespace: &Namespace, replica: &Replica) -> Markup {
         } @else {
             a.button.danger[is_down] href=(address("/failover")) { "Force failover…" }
             @if !is_down {
-                a.button.primary[!replica.readiness.needs_attention()] href=(address("/switchover")) {
+                a.button.primary[replica.is_ready()] href=(address("/switchover")) {
                     "Switch over to " (replica.cluster) "…"
                 }
             }
@@ -141,27 +141,33 @@ fn choice(namespace: &Namespace, target: &str) -> Markup {
 async fn facts(visit: &Visit, namespace: &Namespace, cluster: &str) -> Facts {
     let request = GetClusterFactsRequest {
         namespace: namespace.name.clone(),
-        is_target: cluster != namespace.active,
+        ..Default::default()
     };
     let metadata = [("meridian-cluster", cluster)];
     let response = briefly(visit, visit.call_with(request, &metadata)).await?;
     Some(response.map(|(_, facts)| facts))
 }
 
-fn figures(namespace: &Namespace, replica: &Replica, standby: &Facts) -> Markup {
-    let window = standby.iter().flatten().find_map(|facts| facts.window);
-    let at_risk = match window.filter(|_| replica.backlog.is_none()) {
-        Some(window) if replica.readiness != Readiness::Checking => (
-            html! { "Last " (format::wire_span(window.length.as_ref())) },
-            format!(
-                "Writes of this period may be missing in {}",
-                replica.cluster
-            ),
+fn reason(replica: &Replica) -> Markup {
+    let Some(readiness) = replica.readiness.filter(|found| !found.cause.is_empty()) else {
+        return html! {};
+    };
+    let title = if replica.is_ready() {
+        "Ready, but check this first"
+    } else {
+        "Not ready"
+    };
+    let body = html! { p { (widgets::sentence(&readiness.cause)) } p.muted { (widgets::sentence(&readiness.remedy)) } };
+    widgets::notice(Tone::Warn, title, body)
+}
+
+fn figures(namespace: &Namespace, replica: &Replica) -> Markup {
+    let at_risk = match replica.window() {
+        Some(_) => format!(
+            "Writes of this period may be missing in {}",
+            replica.cluster
         ),
-        _ => (
-            replica.at_risk(),
-            format!("Changes that {} has not stored", replica.cluster),
-        ),
+        None => format!("Changes that {} has not stored", replica.cluster),
     };
     let verified = replica
         .verification
@@ -176,10 +182,10 @@ fn figures(namespace: &Namespace, replica: &Replica, standby: &Facts) -> Markup 
         ),
         (
             "Readiness",
-            replica.readiness.badge(),
+            replica.badge(),
             format!("To move to {}", replica.cluster),
         ),
-        ("Data at risk", at_risk.0, at_risk.1),
+        ("Data at risk", replica.at_risk(), at_risk),
         (
             "Verification",
             replica.verified(),

@@ -172,7 +172,7 @@ fn conclusion(operation: &Operation, request: &StartOperationRequest) -> Markup 
         Outcome::Done => (Tone::Good, format!("{to} became active")),
         Outcome::Open => (
             Tone::Warn,
-            format!("{to} has not confirmed that it is active"),
+            format!("{to} has not confirmed that it is active and working"),
         ),
         Outcome::Refused | Outcome::LossUnknown => (Tone::Bad, "Nothing changed".to_owned()),
         Outcome::RolledBack => (Tone::Warn, format!("Writes resumed in {from}")),

@@ -1,6 +1,7 @@
 //! The overview: the diagram, and a table of namespaces with the most urgent first.
 
 use maud::{Markup, html};
+use proto_failover::meridian::failover::v1::ReadinessState;
 use proto_messages::temporal::api::workflowservice::v1::ListNamespacesRequest;
 use tonic::Status;
 
@@ -9,7 +10,7 @@ use crate::{
     diagram::diagram,
     format,
     layout::{Page, Section},
-    readiness::{Namespace, Readiness, Replica},
+    readiness::{Namespace, Replica},
     snapshot::Snapshot,
     topology::Health,
     url::{self, ROOT},
@@ -26,9 +27,9 @@ type Row<'a> = (&'a Namespace, Replica<'a>);
 pub(crate) async fn page(visit: &Visit) -> Result<Page, Status> {
     let (snapshot, namespaces) = tokio::try_join!(Snapshot::read(visit, ""), list(visit))?;
     let mut rows = Vec::from_iter(namespaces.iter().map(|n| (n, n.worst_replica(&snapshot))));
-    rows.sort_by_key(|(namespace, replica)| (replica.readiness, &namespace.name));
+    rows.sort_by_key(|(namespace, replica)| (replica.urgency(), &namespace.name));
     let body = html! {
-        (headline(visit, &snapshot, &rows))
+        (headline(visit, &rows))
         div.notices { (outages(visit, &snapshot, &rows)) (warnings(&snapshot)) }
         (diagram(&snapshot.topology, &namespaces))
         (namespace_table(visit, &rows))
@@ -53,17 +54,23 @@ async fn list(visit: &Visit) -> Result<Vec<Namespace>, Status> {
     }
 }
 
-fn count(rows: &[Row], holds: impl Fn(Readiness) -> bool) -> usize {
-    rows.iter()
-        .filter(|(_, replica)| holds(replica.readiness))
-        .count()
+fn count<'a>(rows: &[Row<'a>], holds: impl Fn(&Replica<'a>) -> bool) -> usize {
+    rows.iter().filter(|(_, replica)| holds(replica)).count()
 }
 
 /// Says in one sentence whether a failover is possible now.
-fn headline(visit: &Visit, snapshot: &Snapshot, rows: &[Row]) -> Markup {
-    let replicated = count(rows, |readiness| readiness != Readiness::NotReplicated);
-    let stranded = count(rows, |readiness| readiness == Readiness::ActiveDown);
-    let urgent = count(rows, Readiness::needs_attention);
+fn headline(visit: &Visit, rows: &[Row]) -> Markup {
+    let replicated = count(rows, |replica| !replica.cluster.is_empty());
+    let is_in = |state| move |replica: &Replica| replica.state() == Some(state);
+    let (down, stranded) = (
+        count(rows, is_in(ReadinessState::ActiveDown)),
+        count(rows, Replica::is_stranded),
+    );
+    let (ready, not_ready) = (
+        count(rows, Replica::is_ready),
+        count(rows, Replica::is_not_ready),
+    );
+    let warned = ready - count(rows, is_in(ReadinessState::Ready));
     let all = format::counted(replicated, "namespace");
     let of = |part| match part == replicated {
         true => all.clone(),
@@ -71,14 +78,18 @@ fn headline(visit: &Visit, snapshot: &Snapshot, rows: &[Row]) -> Markup {
     };
     let (tone, text) = match () {
         () if replicated == 0 => (Tone::Neutral, "No namespace is replicated".to_owned()),
-        () if 0 < stranded => (
+        () if 0 < down => (
             Tone::Bad,
-            format!("The active cluster is down for {}", of(stranded)),
+            format!("The active cluster is down for {}", of(down)),
         ),
-        () if !snapshot.is_complete => (Tone::Busy, "Waiting for the other clusters".to_owned()),
-        () if 0 < urgent => (
+        () if 0 < not_ready => (
             Tone::Warn,
-            format!("Not ready to fail over: {}", of(urgent)),
+            format!("Not ready to fail over: {}", of(not_ready)),
+        ),
+        () if ready < replicated => (Tone::Busy, "Waiting for the other clusters".to_owned()),
+        () if 0 < warned => (
+            Tone::Warn,
+            format!("Ready to fail over, with warnings for {}", of(warned)),
         ),
         () => (Tone::Good, "Ready to fail over".to_owned()),
     };
@@ -100,11 +111,12 @@ fn outages(visit: &Visit, snapshot: &Snapshot, rows: &[Row]) -> Markup {
         .chain([&topology.here]);
     html! {
         @for cluster in clusters {
-            @if let Health::Unreachable(cause) | Health::DatabaseDown(cause) = &cluster.health {
+            @if let Health::Unreachable(cause) | Health::DatabaseDown(cause) | Health::ServiceDown(cause) = &cluster.health {
                 @let name = cluster.name.as_str();
-                @let is_active = rows.iter().any(|(n, _)| n.active == name && !n.standbys.is_empty());
+                @let is_active = rows.iter().any(|(n, replica)| n.active == name && !replica.cluster.is_empty() && !replica.is_ready());
                 @let title = match cluster.health {
                     Health::Unreachable(_) => format!("{name} does not respond"),
+                    Health::ServiceDown(_) => format!("{name} cannot run workflows"),
                     _ => format!("{name} cannot read its database"),
                 };
                 (widgets::notice(if is_active { Tone::Bad } else { Tone::Warn }, &title, html! {
@@ -143,7 +155,7 @@ fn namespace_table(visit: &Visit, all: &[Row]) -> Markup {
     let wanted = search.to_lowercase();
     let rows = Vec::from_iter(all.iter().filter(|(namespace, replica)| {
         namespace.name.to_lowercase().contains(&wanted)
-            && (show != "attention" || replica.readiness.needs_attention())
+            && (show != "attention" || replica.is_not_ready())
     }));
     let pages = rows.len().div_ceil(ROWS).max(1);
     let page = visit.param("page").parse().unwrap_or(1).clamp(1, pages);
@@ -155,11 +167,7 @@ fn namespace_table(visit: &Visit, all: &[Row]) -> Markup {
     };
     let views = [
         ("", "All", all.len()),
-        (
-            "attention",
-            "Not ready",
-            count(all, Readiness::needs_attention),
-        ),
+        ("attention", "Not ready", count(all, Replica::is_not_ready)),
     ];
     let controls = html! {
         nav.segments aria-label="Filter by readiness" {
@@ -207,7 +215,12 @@ fn namespace_table(visit: &Visit, all: &[Row]) -> Markup {
 fn cells((namespace, replica): &Row) -> [Markup; 7] {
     [
         html! { a.name href=(url::namespace(&namespace.name)) { (namespace.name) } },
-        replica.readiness.badge(),
+        html! {
+            (replica.badge())
+            @if let Some(readiness) = replica.readiness.filter(|found| !found.cause.is_empty() && !replica.cluster.is_empty()) {
+                small { (widgets::sentence(&readiness.cause)) }
+            }
+        },
         html! { (namespace.active) },
         html! { span.muted { @if namespace.standbys.is_empty() { "–" } (namespace.standbys.join(", ")) } },
         replica.lag(),

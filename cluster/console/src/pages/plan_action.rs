@@ -5,7 +5,7 @@ use maud::html;
 use proto_failover::meridian::failover::v1::{Plan, PlanAction, UpdatePlanRequest};
 use tonic::Status;
 
-use super::plans;
+use super::{plan_forecast, plans};
 use crate::{
     command::Command,
     format,
@@ -100,9 +100,14 @@ pub(crate) async fn page(visit: &Visit, problem: Option<&str>) -> Result<Page, S
         format::counted(counts.total, "namespace"),
         format::counted(counts.waves, "wave")
     );
+    let forecast = match action {
+        PlanAction::Run | PlanAction::Resume => plan_forecast::card(visit, &plan).await,
+        _ => html! {},
+    };
     let body = html! {
         (widgets::heading(&[("Plans", &url::page("/plans", &[])), (&plan.name, &url::plan(&plan.name))],
             html! { (title) }, html! {}))
+        (forecast)
         div.columns.wide-left {
             (widgets::card("Confirm", html! { (size) }, form))
             (widgets::card("Settings", html! {}, plans::settings(&plan)))

@@ -88,7 +88,8 @@ pub(crate) async fn page(visit: &Visit) -> Result<Page, Status> {
             ("Skipped", html! { (format::number(counts.skipped)) }, String::new()),
         ]))
         div.columns.wide-left { (steps(visit, &plan)) (widgets::card("Settings", html! {}, settings(&plan))) }
-        (Command::new(visit, "plan status").argument(&plan.name))
+        @let has_ledger = plan.state() != PlanState::Running && plan.steps.iter().any(|step| step.is_forced);
+        (Command::new(visit, if has_ledger { "plan ledger" } else { "plan status" }).argument(&plan.name))
     };
     let refresh = match plan.state() {
         PlanState::Running => REFRESH_FAST * 2,

@@ -34,7 +34,16 @@ pub async fn probe_host(engine: &Engine) -> ProbeHostResponse {
         (None, 0) => String::new(),
         (None, missing) => format!("has yet to acquire {missing} of its shards"),
     };
+    let visibility_fault = match health.visibility_error {
+        _ if health.visibility_wait < STALLED_AFTER => String::new(),
+        Some(error) => format!("refuses writes: {error:.200}"),
+        None => format!(
+            "has accepted no write for {} s",
+            health.visibility_wait.as_secs()
+        ),
+    };
     ProbeHostResponse {
+        visibility_fault,
         work_age: Some(proto_messages::time::duration_to_proto(health.age)),
         fault,
         is_overloaded: health.is_overloaded,

@@ -85,6 +85,18 @@ impl Postgres {
         assert!(sent.is_ok_and(|s| s.success()), "the signal was not sent");
     }
 
+    /// Ends the server and its sessions without a checkpoint.
+    pub(crate) fn crash(&mut self) {
+        self.run("pg_ctl", "data", &["stop", "--mode=immediate", "--no-wait"]);
+        self.child.wait().expect("the server ends");
+    }
+
+    /// Starts the server again after [`Self::crash`].
+    pub(crate) fn restart(&mut self) {
+        let bin = binaries().expect("installed");
+        self.child = spawn(&bin, &self.folder.path().join("data"), self.port);
+    }
+
     /// Creates a physical replica that receives nothing after this call.
     pub(crate) fn create_lagging_replica(&self) {
         let port = self.port.to_string();
@@ -99,8 +111,7 @@ impl Postgres {
 
     /// Crashes the primary, starts the replica at its address, and promotes the replica.
     pub(crate) fn promote_replica(&mut self) {
-        self.run("pg_ctl", "data", &["stop", "--mode=immediate", "--no-wait"]);
-        self.child.wait().expect("the primary ends");
+        self.crash();
         let bin = binaries().expect("installed");
         self.child = spawn(&bin, &self.folder.path().join("replica"), self.port);
         let begun = Instant::now();
@@ -133,6 +144,10 @@ impl Postgres {
 
 impl Drop for Postgres {
     fn drop(&mut self) {
+        // A frozen session would outlive the server.
+        if std::thread::panicking() && matches!(self.child.try_wait(), Ok(None)) {
+            self.signal("CONT");
+        }
         // Both fail only when it is gone already.
         let _ = self.child.kill();
         let _ = self.child.wait();

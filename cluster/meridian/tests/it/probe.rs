@@ -1,85 +1,262 @@
-//! A frontend notices which of its cluster's processes has stopped working.
+//! The verdict names the process or database of either cluster that has stopped working.
 
-use std::time::{Duration, Instant};
+use std::{
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::{Duration, Instant},
+};
+
+use serde_json::Value;
 
 use crate::{
     postgres::Postgres,
     process::{NAMESPACE, port, run},
-    roles::{Node, register_namespace},
+    roles::Node,
 };
 
-/// The rules' own tests check the delays, in simulated time.
-const PATIENCE: Duration = Duration::from_secs(60);
-const SERVICES: [&str; 3] = ["history", "matching", "worker"];
-const SERVING: &str = "1";
-const DOWN: &str = "4";
+/// The rules' own tests check the delays, in simulated time. These tests only print them.
+const PATIENCE: Duration = Duration::from_secs(90);
+const SERVICES: [&str; 4] = ["frontend", "history", "matching", "worker"];
 
-/// Waits until the services have these states, and `/health/active` contains the text.
-async fn observes(frontend: &Node, states: [&str; 3], health: &str) {
+/// One process for each service, and a database server.
+struct Cluster {
+    name: &'static str,
+    address: String,
+    nodes: Vec<Node>,
+    postgres: Postgres,
+}
+
+impl Cluster {
+    async fn start(
+        name: &'static str,
+        version: u32,
+        dir: &Path,
+        services: &[&'static str],
+    ) -> Option<Self> {
+        let postgres = Postgres::start()?;
+        let (store, first) = (postgres.datastore(), port());
+        let node = |service: &&'static str| {
+            let grpc = if *service == "frontend" {
+                first
+            } else {
+                port()
+            };
+            Node::new(service, dir, grpc, first, &store).in_cluster(name, version, first)
+        };
+        let mut nodes = Vec::from_iter(services.iter().map(node));
+        succeed(&format!("schema setup --config {}", nodes[0].config)).await;
+        nodes.iter_mut().for_each(Node::start);
+        let address = format!("127.0.0.1:{first}");
+        Some(Self {
+            name,
+            address,
+            nodes,
+            postgres,
+        })
+    }
+
+    async fn health(&self) -> String {
+        self.nodes[0]
+            .get(&format!("/health/active?namespace={NAMESPACE}"))
+            .await
+    }
+}
+
+async fn output(command: &str) -> (bool, String, String) {
+    run(&Vec::from_iter(command.split(' '))).await
+}
+
+async fn succeed(command: &str) {
+    let begun = Instant::now();
+    while let (false, _, errors) = output(command).await {
+        assert!(begun.elapsed() < PATIENCE, "{command}: {errors}");
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+}
+
+async fn pair(dir: &Path, west: &[&'static str]) -> Option<[Cluster; 2]> {
+    let west = Cluster::start("west", 1, dir, west).await?;
+    let east = Cluster::start("east", 2, dir, &SERVICES).await?;
+    for (here, there) in [(&west, &east), (&east, &west)] {
+        let (here, there) = (&here.address, &there.address);
+        succeed(&format!(
+            "cluster upsert --address {here} --frontend-address {there}"
+        ))
+        .await;
+    }
+    let address = &west.address;
+    succeed(&format!(
+        "namespace register --address {address} -n {NAMESPACE} --clusters west,east"
+    ))
+    .await;
+    Some([west, east])
+}
+
+async fn verdict(address: &str) -> Value {
+    let command = format!("readiness --address {address} -n {NAMESPACE} -o json");
+    let all = serde_json::from_str::<Value>(&output(&command).await.1);
+    all.unwrap_or_default()[0].clone()
+}
+
+/// Waits until the verdict has one of the states, with all the words in its cause.
+async fn observe(address: &str, what: &str, states: &[&str], words: &[&str]) -> Value {
     let begun = Instant::now();
     loop {
-        let metrics = frontend.get("/metrics").await;
-        let found = SERVICES.map(|service| {
-            let label = format!("service=\"{service}\"");
-            let mut lines = metrics.lines();
-            let line =
-                lines.find(|l| l.starts_with("meridian_service_state") && l.contains(&label));
-            line.and_then(|line| line.rsplit(' ').next())
-                .unwrap_or_default()
-        });
-        let active = frontend
-            .get(&format!("/health/active?namespace={NAMESPACE}"))
-            .await;
-        if found == states && active.contains(health) {
-            return;
+        let found = verdict(address).await;
+        let cause = found["cause"].as_str().unwrap_or_default();
+        if states.iter().any(|state| found["state"] == *state)
+            && words.iter().all(|w| cause.contains(w))
+        {
+            eprintln!(
+                "{:>5} ms  {what}: {} {cause}",
+                begun.elapsed().as_millis(),
+                found["state"]
+            );
+            return found;
         }
         assert!(
             begun.elapsed() < PATIENCE,
-            "expected {states:?} and {health:?}, found {found:?} and {active}"
+            "{what}: expected {states:?} with {words:?}, found {found:#}"
         );
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }
 
+async fn recover(clusters: &[Cluster; 2]) {
+    for cluster in clusters {
+        observe(&cluster.address, "recovery", &["ready"], &[]).await;
+    }
+    assert!(clusters[0].health().await.contains("200 OK"));
+}
+
+/// Checks what the other cluster says about a fault, and that preflight and the health route agree.
+async fn expect_fault(clusters: &[Cluster; 2], side: usize, part: &str, how: &str) {
+    let (name, observer) = (clusters[side].name, &clusters[1 - side].address);
+    let (state, cause) = match (side, part) {
+        (0, "worker") => ("degraded", "worker host"),
+        (_, "worker") => ("disconnected", "worker host"),
+        (_, part) => (
+            ["active_down", "standby_down"][side],
+            match part {
+                "frontend" => "",
+                "database" => "commit",
+                service => service,
+            },
+        ),
+    };
+    let found = observe(
+        observer,
+        &format!("{name} {part} {how}"),
+        &[state],
+        &[name, cause],
+    )
+    .await;
+    // A switchover needs neither service of the active cluster.
+    let is_ready = side == 0 && ["matching", "worker"].contains(&part);
+    assert_eq!(found["is_ready"], is_ready, "{found:#}");
+
+    let begun = Instant::now();
+    let command = format!("preflight --address {observer} -n {NAMESPACE} --to east -o json");
+    let report: Value = serde_json::from_str(&output(&command).await.1).unwrap();
+    eprintln!("{:>5} ms  preflight", begun.elapsed().as_millis());
+    assert_eq!(report["readiness"]["state"], state, "{report:#}");
+    assert_eq!(report["verdict"], found["verdict"], "{report:#}");
+    if (side, part) != (0, "frontend") {
+        let expected = if state == "active_down" {
+            "down: "
+        } else {
+            "200 OK"
+        };
+        assert!(clusters[0].health().await.contains(expected));
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_stopped_or_frozen_service_and_a_frozen_database_are_named() {
-    let Some(postgres) = Postgres::start() else {
+async fn each_stopped_or_frozen_service_and_database_is_named() {
+    let dir = tempfile::tempdir().unwrap();
+    let Some(mut clusters) = pair(dir.path(), &SERVICES).await else {
         return;
     };
-    let (dir, store, first) = (tempfile::tempdir().unwrap(), postgres.datastore(), port());
-    let mut frontend = Node::new("frontend", dir.path(), first, first, &store);
-    let mut nodes = SERVICES.map(|service| Node::new(service, dir.path(), port(), first, &store));
-    let (set_up, _, errors) = run(&["schema", "setup", "--config", &frontend.config]).await;
-    assert!(set_up, "{errors}");
-    nodes
-        .iter_mut()
-        .chain([&mut frontend])
-        .for_each(Node::start);
-    register_namespace(first).await;
-    let recovers = async || observes(&frontend, [SERVING; 3], "200 OK").await;
-    recovers().await;
+    recover(&clusters).await;
+    for side in 0..2 {
+        for (index, service) in SERVICES.into_iter().enumerate() {
+            clusters[side].nodes[index]
+                .process
+                .take()
+                .unwrap()
+                .kill()
+                .await;
+            expect_fault(&clusters, side, service, "stopped").await;
+            clusters[side].nodes[index].start();
+            recover(&clusters).await;
 
-    for (index, node) in nodes.iter_mut().enumerate() {
-        let mut states = [SERVING; 3];
-        states[index] = DOWN;
-        let health = match SERVICES[index] {
-            // Workflows still run, so a load balancer must keep the cluster.
-            "worker" => "200 OK".to_owned(),
-            service => format!("{service} host"),
-        };
-        node.process.as_ref().unwrap().freeze().await;
-        observes(&frontend, states, &health).await;
-        node.process.as_ref().unwrap().thaw().await;
-        recovers().await;
+            let process = clusters[side].nodes[index].process.as_ref().unwrap();
+            process.freeze().await;
+            expect_fault(&clusters, side, service, "frozen").await;
+            process.thaw().await;
+            recover(&clusters).await;
+        }
+        clusters[side].postgres.crash();
+        expect_fault(&clusters, side, "database", "stopped").await;
+        clusters[side].postgres.restart();
+        recover(&clusters).await;
 
-        node.process.take().unwrap().kill().await;
-        observes(&frontend, states, &health).await;
-        node.start();
-        recovers().await;
+        clusters[side].postgres.signal("STOP");
+        expect_fault(&clusters, side, "database", "frozen").await;
+        let state = ["active_down", "standby_down"][side];
+        observe(
+            &clusters[side].address,
+            "its own view",
+            &[state],
+            &["commit"],
+        )
+        .await;
+        clusters[side].postgres.signal("CONT");
+        recover(&clusters).await;
     }
+}
 
-    postgres.signal("STOP");
-    observes(&frontend, [DOWN, DOWN, SERVING], "commit").await;
-    postgres.signal("CONT");
-    recovers().await;
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rolling_restart_never_counts_as_down() {
+    let dir = tempfile::tempdir().unwrap();
+    let services = [&SERVICES[..], &SERVICES[1..]].concat();
+    let Some(mut clusters) = pair(dir.path(), &services).await else {
+        return;
+    };
+    recover(&clusters).await;
+    let (observer, is_done) = (
+        clusters[1].address.clone(),
+        Arc::new(AtomicBool::new(false)),
+    );
+    let watching = tokio::spawn({
+        let is_done = is_done.clone();
+        async move {
+            let mut seen = Vec::new();
+            while !is_done.load(Ordering::Relaxed) {
+                seen.push(verdict(&observer).await);
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+            seen
+        }
+    });
+    for index in 1..services.len() {
+        let node = &mut clusters[0].nodes[index];
+        node.process.take().unwrap().interrupt().await;
+        node.start();
+        while !node.get("/health/ready").await.contains("200 OK") {
+            assert!(node.process.as_mut().unwrap().running());
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        recover(&clusters).await;
+    }
+    is_done.store(true, Ordering::Relaxed);
+    let seen = watching.await.unwrap();
+    assert!(seen.iter().any(|found| found["state"] == "ready"));
+    assert_eq!(
+        seen.iter().find(|found| found["state"] == "active_down"),
+        None
+    );
 }

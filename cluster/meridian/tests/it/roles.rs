@@ -86,6 +86,23 @@ impl Node {
         }
     }
 
+    /// Makes the process part of a cluster that can replicate.
+    pub(crate) fn in_cluster(self, name: &str, version: u32, frontend: u16) -> Self {
+        let text = std::fs::read_to_string(&self.config).expect("read");
+        let mut document: Value = serde_json::from_str(&text).expect("JSON");
+        document["clusterMetadata"] = json!({
+            "enableGlobalNamespace": true,
+            "masterClusterName": "west",
+            "currentClusterName": name,
+            "clusterInformation": { name: {
+                "initialFailoverVersion": version,
+                "rpcAddress": format!("127.0.0.1:{frontend}"),
+            }},
+        });
+        std::fs::write(&self.config, document.to_string()).expect("write");
+        self
+    }
+
     pub(crate) fn start(&mut self) {
         let arguments = [
             "server",

@@ -1,6 +1,6 @@
 //! Builds the configured archives, and reports those that fail.
 
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
 use cluster_archive::{
     ArchiveError, Archives, Backlog, FileModes, Gcs, ObjectStore, Policy, Providers, S3,
@@ -8,12 +8,14 @@ use cluster_archive::{
 use cluster_history::Archiver;
 use cluster_runtime::{Env, TaskKind, Tasks};
 use cluster_shard::Shards;
-use namespaces::Registry;
-use proto_failover::meridian::failover::v1::Severity;
-use replication_failover::{Finding, TargetCheck};
+use namespaces::{Archival, Registry};
+use parking_lot::Mutex;
+use proto_failover::meridian::failover::v1::{CheckResult, ServingState, Severity};
+use proto_ids::NamespaceId;
+use replication_failover::{ArchivalFailures, Finding, TargetCheck};
 use schema_http::{Client, Tls, TlsOptions};
 use schema_store::StoreError;
-use tokio::sync::watch;
+use tokio::{sync::watch, time::Instant};
 
 use super::context::NodeContext;
 use crate::config::{ArchiveConfig, DatastoreConfig, NodeConfig};
@@ -101,41 +103,50 @@ impl NodeContext {
         )
     }
 
-    /// The preflight check that this cluster can archive a namespace.
+    /// The preflight check that this cluster can archive a namespace. It writes to the archive.
     pub(super) fn archive_check(&self) -> TargetCheck {
-        const REMEDY: &str =
-            "Check the target's `archival` configuration and its access to the archive";
         let archives = self.archives.clone();
-        Box::new(move |namespace| {
-            let archives = archives.clone();
+        let known = Arc::new(Mutex::new(BTreeMap::<NamespaceId, Checked>::new()));
+        Box::new(move |namespace, age_max| {
+            let (archives, known) = (archives.clone(), known.clone());
             Box::pin(async move {
-                let settings = &namespace.archival;
-                if !cluster_archive::is_requested(settings) {
+                if !cluster_archive::is_requested(&namespace.archival) {
                     return None;
                 }
-                let finding =
-                    match tokio::time::timeout(PREFLIGHT_TIMEOUT, archives.check(settings)).await {
-                        Ok(Ok(())) => Finding::pass("the target can write to the archive"),
-                        Ok(Err(error)) => Finding::fail(error.to_string(), REMEDY),
-                        Err(_) => Finding::unknown("the archive did not respond in time", REMEDY),
-                    };
-                Some(finding.into_result("archive", Severity::Warning))
+                if let Some(last) = known.lock().get(&namespace.id)
+                    && last.settings == namespace.archival
+                    && last.at.elapsed() < age_max
+                {
+                    return Some(last.result.clone());
+                }
+                let finding = check_archive(&archives, &namespace.archival).await;
+                let result = finding.into_result("archive", Severity::Warning);
+                let checked = Checked {
+                    at: Instant::now(),
+                    settings: namespace.archival.clone(),
+                    result: result.clone(),
+                };
+                known.lock().insert(namespace.id.clone(), checked);
+                Some(result)
             })
         })
     }
 
-    /// Returns a status line for each namespace whose archive fails, kept up to date.
-    pub(super) fn watch_archival(&self, tasks: &Tasks) -> watch::Receiver<Vec<String>> {
-        let (sender, receiver) = watch::channel(Vec::new());
-        let (backlog, registry) = (
-            Backlog::new(self.store.record.clone()),
-            self.registry.clone(),
-        );
+    /// Follows the backlog, and exports its state as that of the service `archival`.
+    pub(super) fn watch_archival(&self, tasks: &Tasks) -> ArchivalFailures {
+        let (sender, receiver) = watch::channel(BTreeMap::new());
+        let backlog = Backlog::new(self.store.record.clone());
+        let (registry, metrics) = (self.registry.clone(), self.metrics.clone());
         tasks.spawn(TaskKind::Background, "archival-status", async move {
             cluster_archive::until_in_use(&registry).await;
             loop {
-                if let Ok(lines) = failures(&backlog, &registry).await {
-                    sender.send_replace(lines);
+                if let Ok(found) = failures(&backlog, &registry).await {
+                    let state = match found.is_empty() {
+                        true => ServingState::Serving,
+                        false => ServingState::Degraded,
+                    };
+                    cluster_probe::export_state(&metrics, "archival", state);
+                    sender.send_replace(found);
                 }
                 tokio::time::sleep(STATUS_INTERVAL).await;
             }
@@ -144,21 +155,50 @@ impl NodeContext {
     }
 }
 
-async fn failures(backlog: &Backlog, registry: &Registry) -> Result<Vec<String>, StoreError> {
-    let mut lines = Vec::new();
+/// The last result of the check for a namespace.
+struct Checked {
+    at: Instant,
+    settings: Archival,
+    result: CheckResult,
+}
+
+async fn check_archive(archives: &Archives, settings: &Archival) -> Finding {
+    const REMEDY: &str =
+        "Check the target's `archival` configuration and its access to the archive";
+    match tokio::time::timeout(PREFLIGHT_TIMEOUT, archives.check(settings)).await {
+        Ok(Ok(())) => Finding::pass("the target can write to the archive"),
+        Ok(Err(error)) => Finding::fail(error.to_string(), REMEDY),
+        Err(_) => Finding::unknown("the archive did not respond in time", REMEDY),
+    }
+}
+
+async fn failures(
+    backlog: &Backlog,
+    registry: &Registry,
+) -> Result<BTreeMap<NamespaceId, String>, StoreError> {
+    let mut found = BTreeMap::new();
     for id in backlog.namespaces().await? {
         if let Some((namespace, (run, error))) =
             registry.by_id(&id).zip(backlog.first_failure(&id).await?)
         {
-            lines.push(format!(
+            let cause = format!(
                 "archival of namespace {:.100} is failing, so its runs stay in the database (run {}): {error:.400}",
-                namespace.name.as_str(), run.run_id
-            ));
+                namespace.name.as_str(),
+                run.run_id
+            );
+            found.insert(id, cause);
         }
     }
-    if WARNINGS_MAX < lines.len() {
-        let more = lines.drain(WARNINGS_MAX..).len();
+    Ok(found)
+}
+
+/// Returns the status lines for the first namespaces whose archive fails.
+pub(super) fn warnings(failures: &ArchivalFailures) -> Vec<String> {
+    let failures = failures.borrow();
+    let mut lines = Vec::from_iter(failures.values().take(WARNINGS_MAX).cloned());
+    if WARNINGS_MAX < failures.len() {
+        let more = failures.len() - WARNINGS_MAX;
         lines.push(format!("archival is failing in {more} more namespaces"));
     }
-    Ok(lines)
+    lines
 }

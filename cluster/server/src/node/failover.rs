@@ -14,8 +14,8 @@ use proto_failover::meridian::failover::v1::TaskQueueFacts;
 use proto_failover_service::meridian::failover::v1::failover_service_server::FailoverServiceServer;
 use proto_services::meridian::replication::v1::replication_extension_service_server::ReplicationExtensionServiceServer;
 use replication_failover::{
-    CoverageStore, Extension, ExtensionDeps, FailoverDeps, Failovers, OperationLog, PlanStore,
-    PolledQueues, Switchovers,
+    ArchivalFailures, CoverageStore, Extension, ExtensionDeps, FailoverDeps, Failovers,
+    OperationLog, PlanStore, PolledQueues, Switchovers,
     watermark::{WatermarkPoller, WatermarkStore},
     webhook::Webhook,
     worker_versions_check,
@@ -24,7 +24,7 @@ use replication_peer::{dlq::ReplicationDlq, ledger::LedgerStore, replaced::Repla
 use replication_verify::results::VerificationStore;
 use tonic::service::RoutesBuilder;
 
-use super::{context::NodeContext, request_limit::ByMethod};
+use super::{archival, context::NodeContext, request_limit::ByMethod};
 
 /// The state that the frontend shares with the failover service.
 pub(super) struct FailoverState {
@@ -68,6 +68,7 @@ impl FailoverState {
         mount: &mut RoutesBuilder,
         tasks: &Tasks,
     ) {
+        let archival_failures = context.watch_archival(tasks);
         let extension = Extension::new(ExtensionDeps {
             operations: self.operations.clone(),
             replaced: ReplacedCopies::new(context.store.record.clone()),
@@ -90,14 +91,14 @@ impl FailoverState {
             tasks: tasks.child("frontend"),
             warnings: {
                 let certificates = context.certificates.in_use.clone();
-                let archival = context.watch_archival(tasks);
+                let archival_failures = archival_failures.clone();
                 let coverage = CoverageStore::new(context.store.record.clone());
                 let ledgers = coverage.watch(context.remotes(), context.registry.clone(), tasks);
                 let pauses = context.pause_warnings();
                 Arc::new(move || {
                     [
                         certificates.ending(),
-                        archival.borrow().clone(),
+                        archival::warnings(&archival_failures),
                         ledgers.borrow().clone(),
                         pauses(),
                     ]
@@ -112,17 +113,27 @@ impl FailoverState {
                 limit
             )
         }));
-        let deps = self.deps(context, extension);
+        let deps = self.deps(context, extension, archival_failures);
         let service = Failovers::start(deps, membership.clone(), &tasks.child("plans"));
+        // Nothing scrapes a simulated cluster.
+        if !context.env.is_simulated {
+            service.export_metrics(membership.clone(), context.metrics.clone(), tasks);
+        }
         mount.add_service(ByMethod::new(|limit| {
             tuned!(FailoverServiceServer::from_arc(service.clone()), limit)
         }));
     }
 
-    fn deps(&self, context: &NodeContext, extension: Arc<Extension>) -> FailoverDeps {
+    fn deps(
+        &self,
+        context: &NodeContext,
+        extension: Arc<Extension>,
+        archival_failures: ArchivalFailures,
+    ) -> FailoverDeps {
         let certificates = context.certificates.in_use.clone();
         FailoverDeps {
             extension,
+            archival_failures,
             ledger: LedgerStore::new(context.store.record.clone()),
             plans: PlanStore::new(context.store.record.clone()),
             queues: context.store.queue.clone(),

@@ -21,7 +21,7 @@ impl NodeContext {
     /// The preflight check that fails while a namespace's replication is paused.
     pub(super) fn pause_check(&self) -> TargetCheck {
         let clock = self.env.clock.clone();
-        Box::new(move |namespace| {
+        Box::new(move |namespace, _| {
             let paused = pause::describe(&namespace, Timestamp::from_nanos(clock.now_nanos()));
             let finding = paused.map(|text| Finding::fail(text, REMEDY));
             let result = finding.map(|f| f.into_result("replication-pause", Severity::Warning));

@@ -377,6 +377,7 @@ fn frontend(
         channels: clients.channels.clone(),
         history: clients.history.clone(),
         matching: clients.matching.clone(),
+        visibility: context.store.visibility.clone(),
     };
     let probe = hosts.start_probe(&context.metrics, tasks);
     running.probe = Some(probe.clone());

@@ -141,13 +141,14 @@ pub async fn call(to: &Channel, path: &str, token: Option<&str>, message: &[u8])
 }
 
 /// The RPCs of Meridian's own services that a system reader may call.
-pub const FOR_READERS: [&str; 12] = [
+pub const FOR_READERS: [&str; 13] = [
     "CheckCompleteness",
     "GetClusterFacts",
     "GetLedger",
     "GetNamespaceView",
     "GetOperation",
     "GetPlan",
+    "GetReadiness",
     "GetReplicationStatus",
     "GetVerification",
     "ListOperations",

@@ -146,6 +146,7 @@ fn about(descriptors: &DescriptorPool, path: &str, name: &str, id: &str, cluster
         "GetDelivery",
         "GetStreams",
         "CompareNamespaces",
+        "SurveyCluster",
         "Tally",
     ]
     .contains(&method.name());
@@ -181,7 +182,7 @@ fn is_for_clusters(path: &str, rpc: &Rpc, shares: bool, is_authorized: bool) -> 
     let (service, method) = path[1..].split_once('/').unwrap();
     match (method, service == ADMIN_SERVICE.name) {
         ("GetAuditReplicationEntries" | "GetWriteProgress" | "Tally", _) => true,
-        ("CompareNamespaces", _) => true,
+        ("CompareNamespaces" | "SurveyCluster", _) => true,
         ("CompareRuns" | "GetHistoryDigests" | "GetNamespaceView" | "GetHandoff", _) => shares,
         ("GetVerification" | "GetClusterFacts" | "CopyOperation", _) => shares,
         ("CopyLedgerEntries" | "GetDelivery" | "GetStreams" | "RequestSwitchover", _) => shares,

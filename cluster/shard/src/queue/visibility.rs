@@ -21,7 +21,7 @@ use super::attribute_backfill::index_by_field;
 use crate::{
     dispatcher::{Dispatcher, WantedRow},
     error::{ReadError, ShardError},
-    host::Host,
+    host::{Host, UnwrittenRows},
     limits::EXTERNAL_PAYLOADS,
     record::DlqEntry,
     shard::{Executable, Shard, TimerAction},
@@ -208,9 +208,13 @@ impl Work {
 
     /// Tries every piece that is due once.
     async fn write(&mut self) {
+        (self.host.unwritten_rows.lock()).get_or_insert_with(|| UnwrittenRows {
+            since: Instant::now(),
+            error: None,
+        });
         for _ in 0..self.pieces.len() {
             let Some(piece) = self.pieces.front() else {
-                return;
+                break;
             };
             if piece.not_before > Instant::now() {
                 self.pieces.rotate_left(1);
@@ -229,6 +233,9 @@ impl Work {
                 self.after(piece, ended).await;
             }
         }
+        if self.pieces.is_empty() {
+            *self.host.unwritten_rows.lock() = None;
+        }
     }
 
     async fn after(&mut self, mut piece: Piece, ended: Result<(), StoreError>) {
@@ -243,6 +250,9 @@ impl Work {
             Err(error) => error,
         };
         let is_refused = matches!(error, StoreError::Invalid(_) | StoreError::Conflict(_));
+        if !is_refused && let Some(unwritten) = self.host.unwritten_rows.lock().as_mut() {
+            unwritten.error = Some(error.to_string());
+        }
         piece.batch = match piece.batch.failed(is_refused, self.written) {
             FailedBatch::Split(halves) => return self.pieces.extend(halves.map(Piece::new)),
             FailedBatch::AtFault(batch) => {

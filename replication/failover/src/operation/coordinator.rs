@@ -12,7 +12,8 @@ use super::{
 use crate::{
     context::MoveContext,
     error::FailoverError,
-    preflight::{checks, evidence::Evidence, gather, loss},
+    preflight::{checks, evidence::Evidence, gather, loss, verdict},
+    serving,
 };
 
 const TEXT_BYTES_MAX: usize = 16 << 10;
@@ -103,27 +104,52 @@ async fn repeat(
     }
 }
 
+/// An operation is done only when the new active cluster has done work.
 async fn run(context: MoveContext, request: StartOperationRequest, journal: Journal) -> Conclusion {
+    let conclusion = Box::pin(change_active(&context, &request, &journal)).await;
+    if conclusion.0 != Outcome::Done {
+        return conclusion;
+    }
+    let target = &context.target;
+    match serving::wait_for_work(&context).await {
+        Ok(false) => {}
+        Ok(true) => journal.step("probe", format!("{target} commits and dispatches tasks")),
+        Err(cause) => {
+            let detail = format!(
+                "{target} is active, but has not shown that it can run workflows: {cause}. Restore \
+                 that service, or move the namespace to another cluster"
+            );
+            return Conclusion(Outcome::Open, detail);
+        }
+    }
+    conclusion
+}
+
+async fn change_active(
+    context: &MoveContext,
+    request: &StartOperationRequest,
+    journal: &Journal,
+) -> Conclusion {
     let (expected, active) = (&request.expected_active_cluster, context.source());
     if !expected.is_empty() && expected != active.as_str() {
         let detail = format!("the active cluster is {active}, but --expect-active is {expected}");
         return Conclusion(Outcome::Refused, detail);
     }
     if *active == context.target {
-        return forced::end_handover(&context, &request, &journal).await;
+        return forced::end_handover(context, request, journal).await;
     }
     let is_forced = request.kind() == OperationKind::Forced;
     let mut evidence = match is_forced {
-        true => gather::with_comparison(&context).await,
-        false => gather::without_comparison(&context).await,
+        true => gather::with_comparison(context).await,
+        false => gather::without_comparison(context).await,
     };
-    if let Some(refusal) = preflight(&evidence, &request, &journal) {
+    if let Some(refusal) = preflight(&evidence, request, journal) {
         return refusal;
     }
     if is_forced {
-        return forced::run(&context, &request, &evidence, &journal).await;
+        return forced::run(context, request, &evidence, journal).await;
     }
-    let conclusion = planned::run(&context, &request, &journal).await;
+    let conclusion = planned::run(context, request, journal).await;
     if let Some(comparison) = journal
         .snapshot()
         .switchover
@@ -144,7 +170,7 @@ fn preflight(
     journal: &Journal,
 ) -> Option<Conclusion> {
     let report = checks::report(evidence, request.strict);
-    let failures = checks::strict_failures(evidence, &report.checks).join(", ");
+    let failures = verdict::strict_failures(evidence, &report.checks).join(", ");
     let names = |status| {
         let checks = report.checks.iter().filter(|c| c.status() == status);
         Vec::from_iter(checks.map(|c| c.name.as_str()))

@@ -257,17 +257,21 @@ impl StepRunner {
                 return Ok(Attempt::Failed(operation.detail));
             }
         };
-        // The detail of an open operation says how to make the target confirm it.
-        let is_open = operation.outcome == i32::from(Outcome::Open)
-            && !namespace.is_active_in(&self.deps.cluster().clusters.current_name());
-        Ok(Attempt::Ended(
-            PlanStepState::Moved,
-            if is_open {
-                operation.detail
-            } else {
-                String::new()
-            },
-        ))
+        let detail = match operation.outcome == i32::from(Outcome::Done) {
+            true => String::new(),
+            // This cluster knows that it is active, whatever became of the confirmation.
+            false if self.deps.is_here(&namespace.active_cluster) => {
+                let report = self.deps.probe.confirmed_report().await;
+                let failure = cluster_probe::failure(&report);
+                failure.map_or_else(String::new, |service| {
+                    format!("the target cannot run workflows: {}", service.cause)
+                })
+            }
+            // The detail of an open operation says how to make the target confirm it.
+            false if operation.outcome == i32::from(Outcome::Open) => operation.detail,
+            false => String::new(),
+        };
+        Ok(Attempt::Ended(PlanStepState::Moved, detail))
     }
 }
 

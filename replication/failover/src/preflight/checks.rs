@@ -1,15 +1,15 @@
-//! The list of checks, and the verdict. Pure.
+//! The list of checks. Pure.
 
 use proto_failover::meridian::failover::v1::{
-    CheckResult, CheckStatus, PreflightReport,
+    PreflightReport,
     Severity::{self, Blocker, Loss, Warning},
-    Verdict,
 };
 use proto_messages::time;
 
 use super::{
     evidence::{Evidence, TARGET_DATABASE},
     finding::Finding,
+    verdict,
 };
 
 mod deployment;
@@ -20,21 +20,32 @@ pub(super) use deployment::{TASK_DLQ, WORKERS};
 pub(super) use replication::REPLICATION_DLQ;
 pub(crate) use serving::TARGET_SERVICES;
 
-const RUNS: &str = "runs";
+pub(super) const ACTIVE_CLUSTER: &str = "active-cluster";
+pub(super) const TARGET_CLUSTER: &str = "target-cluster";
+pub(super) const TARGET_WORKER_SERVICE: &str = "target-worker-service";
+pub(super) const TARGET_VISIBILITY: &str = "target-visibility";
+pub(super) const ARCHIVAL_BACKLOG: &str = "archival-backlog";
+pub(super) const BACKFILL: &str = "backfill";
+pub(super) const WRITE_PAUSE: &str = "write-pause";
+pub(super) const STREAMS: &str = "streams";
+pub(super) const LAG: &str = "lag";
+pub(super) const RUNS: &str = "runs";
 
 /// Returns `Err` if evidence is missing.
 type Check = fn(&Evidence) -> Result<Finding, Finding>;
 
 const CHECKS: &[(&str, Severity, Check)] = &[
-    ("active-cluster", Loss, replication::source_responds),
-    ("target-cluster", Blocker, replication::target_responds),
+    (ACTIVE_CLUSTER, Loss, replication::source_responds),
+    (TARGET_CLUSTER, Blocker, replication::target_responds),
     (TARGET_DATABASE, Blocker, replication::target_database),
     (TARGET_SERVICES, Blocker, serving::workflow_services),
-    ("target-worker-service", Warning, serving::worker_service),
-    ("backfill", Blocker, replication::backfill),
-    ("write-pause", Loss, replication::write_pause),
-    ("streams", Loss, replication::streams),
-    ("lag", Loss, replication::lag),
+    (TARGET_WORKER_SERVICE, Loss, serving::worker_service),
+    (TARGET_VISIBILITY, Warning, serving::visibility),
+    (ARCHIVAL_BACKLOG, Warning, serving::archival_backlog),
+    (BACKFILL, Blocker, replication::backfill),
+    (WRITE_PAUSE, Loss, replication::write_pause),
+    (STREAMS, Loss, replication::streams),
+    (LAG, Loss, replication::lag),
     (RUNS, Loss, replication::runs),
     (REPLICATION_DLQ, Warning, replication::dead_letters),
     (TASK_DLQ, Warning, deployment::dead_letters),
@@ -57,46 +68,18 @@ pub(crate) fn report(evidence: &Evidence, is_strict: bool) -> PreflightReport {
         .iter()
         .flat_map(|facts| facts.checks.clone());
     let checks: Vec<_> = own.chain(of_target).collect();
-    let blocks = |c: &CheckResult| c.severity() == Blocker && c.status() == CheckStatus::Fail;
-    // Only the comparison can rule out a loss. Older clusters leave other results unknown.
-    let loses = |c: &CheckResult| match c.status() {
-        CheckStatus::Pass => false,
-        status => c.severity() == Loss && (status == CheckStatus::Fail || c.name == RUNS),
-    };
-    let verdict = if checks.iter().any(blocks)
-        || is_strict && !strict_failures(evidence, &checks).is_empty()
-    {
-        Verdict::NoGo
-    } else if checks.iter().any(loses) {
-        Verdict::GoWithLoss
-    } else {
-        Verdict::Go
-    };
+    let readiness = verdict::of(evidence, &checks, is_strict);
     PreflightReport {
         namespace: evidence.namespace.to_string(),
         active_cluster: evidence.source.name.to_string(),
         target_cluster: evidence.target.name.to_string(),
         failover_version: evidence.failover_version,
         time: Some(time::to_proto(evidence.time)),
-        verdict: verdict.into(),
+        verdict: readiness.verdict,
+        readiness: Some(readiness),
         checks,
         forecast: Some(evidence.forecast.clone()),
     }
-}
-
-/// Returns the names of the checks for which strict mode refuses. While the active cluster is down,
-/// some results are always unknown, so only failures count.
-pub(crate) fn strict_failures<'a>(evidence: &Evidence, checks: &'a [CheckResult]) -> Vec<&'a str> {
-    let counts = |check: &&CheckResult| match check.status() {
-        CheckStatus::Pass => false,
-        CheckStatus::Fail => true,
-        CheckStatus::Unknown | CheckStatus::Unspecified => evidence.source.probe.is_ok(),
-    };
-    let failures = checks
-        .iter()
-        .filter(|check| check.severity() != Loss)
-        .filter(counts);
-    failures.map(|check| check.name.as_str()).collect()
 }
 
 #[cfg(test)]

@@ -3,24 +3,38 @@
 use std::time::Duration;
 
 use proto_failover::meridian::failover::v1::{
-    ClusterFacts, LossForecast, ServiceReport, ServingState,
+    ClusterFacts, LossForecast, ServiceReport, ServingReport, ServingState,
 };
-use proto_ids::{ClusterName, NamespaceName, Release, Timestamp};
+use proto_ids::{ClusterName, NamespaceId, NamespaceName, Release, Timestamp};
+use proto_messages::time;
+use proto_replication::meridian::replication::v1::Verification;
 use tonic::{Code, Status};
 
 use super::finding::Finding;
+use crate::peer;
 
 /// The check, and the key of the error, for a cluster that cannot read its database.
 pub(super) const TARGET_DATABASE: &str = "target-database";
 
 pub(crate) struct Evidence {
     pub namespace: NamespaceName,
+    pub namespace_id: NamespaceId,
     pub failover_version: i64,
     pub time: Timestamp,
     pub source: Side,
     pub target: Side,
     pub streams: Result<Streams, Status>,
     pub forecast: LossForecast,
+    /// Stands in for the forecast's comparison in a survey.
+    pub stored: Option<StoredResults>,
+}
+
+/// The results of the continuous verification.
+pub(crate) struct StoredResults {
+    /// Whether the target has everything of the active cluster.
+    pub forward: Result<Verification, Status>,
+    /// Whether the active cluster has everything of the target.
+    pub reverse: Option<Verification>,
 }
 
 /// The active cluster or the target.
@@ -48,10 +62,49 @@ pub(crate) struct Streams {
 }
 
 impl Side {
-    /// What the cluster's probe has observed of a service.
+    /// The call for the facts began and ended at these times, in milliseconds.
+    pub fn new(
+        name: ClusterName,
+        probe: Result<Probe, Status>,
+        facts: Result<ClusterFacts, Status>,
+        (before, after): (i64, i64),
+    ) -> Self {
+        let clock = facts.as_ref().ok().and_then(|facts| facts.time);
+        let clock = clock.map_or(before, |at| time::from_proto(&at).millis());
+        Self {
+            name,
+            probe,
+            facts,
+            clock_offset_ms: (clock - after, clock - before),
+        }
+    }
+
+    /// What the cluster's probe has observed.
+    pub fn serving(&self) -> Option<&ServingReport> {
+        self.facts.as_ref().ok()?.serving.as_ref()
+    }
+
     pub fn service(&self, name: &str) -> Option<&ServiceReport> {
-        let serving = self.facts.as_ref().ok()?.serving.as_ref()?;
-        serving.services.iter().find(|s| s.service == name)
+        self.serving()?.services.iter().find(|s| s.service == name)
+    }
+
+    /// Whether the cluster responds, with a release that has a probe.
+    pub fn has_probe(&self) -> bool {
+        (self.probe.as_ref()).is_ok_and(|probe| peer::has_probe(probe.release.as_ref()))
+    }
+
+    /// Says that a service of this cluster has a fault.
+    pub fn describe(&self, service: &ServiceReport) -> String {
+        format!("in {}, {}", self.name, service.cause)
+    }
+
+    /// Fails unless a call that needs the cluster's shards is worth making.
+    pub fn check_responsive(&self) -> Result<(), Status> {
+        self.probe.as_ref().map_err(Status::clone)?;
+        match self.serving().and_then(cluster_probe::stall) {
+            Some(service) => Err(Status::unavailable(self.describe(service))),
+            None => Ok(()),
+        }
     }
 
     /// Why no history host can commit, if that is so. Such a cluster cannot switch over.
@@ -60,16 +113,20 @@ impl Side {
         (history.state() == ServingState::Down).then_some(&history.cause)
     }
 
-    /// The cause, if the cluster does not respond or cannot use its database.
+    /// The cause, if the cluster does not respond or cannot use its database. Where there is a
+    /// probe, only it decides: an overloaded cluster also fails some reads.
     pub fn outage(&self) -> Option<Status> {
         match &self.facts {
             Ok(facts) => {
-                let cause = facts.errors.get(TARGET_DATABASE).map(String::as_str);
-                let cause = cause.or(self.commit_outage())?;
+                let cause = match facts.serving {
+                    Some(_) => self.commit_outage()?,
+                    None => facts.errors.get(TARGET_DATABASE)?,
+                };
                 Some(Status::unavailable(format!("in {}, {cause}", self.name)))
             }
             Err(error) => {
-                (self.probe.is_err() || error.code() == Code::Unavailable).then(|| error.clone())
+                let is_silent = error.code() == Code::Unavailable && !self.has_probe();
+                (self.probe.is_err() || is_silent).then(|| error.clone())
             }
         }
     }

@@ -1,104 +1,222 @@
 //! What this cluster reports about itself. A fact that cannot be read affects only its own check.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, fmt::Display, sync::Arc, time::Duration};
 
-use futures::future::join_all;
+use cluster_probe::Probe;
+use cluster_runtime::settings::Published;
+use futures::{StreamExt, future::join_all, stream};
 use namespaces::{Namespace, rules::Endpoints};
-use proto_failover::meridian::failover::v1::ClusterFacts;
+use proto_failover::meridian::failover::v1::{
+    CheckResult, ClusterFacts, Severity, TaskQueueFacts, Watermarks,
+};
+use proto_ids::ClusterName;
 use proto_messages::{
     temporal::api::nexus::v1::{EndpointSpec, endpoint_target::Variant},
     time,
 };
+use proto_replication::meridian::replication::v1::DeadLetterStatus;
 use replication_peer::dlq::NAMESPACE_DEAD_LETTERS;
 use schema_store::StoreError;
+use tokio::time::{Instant, sleep};
 
 use super::{
     checks::{REPLICATION_DLQ, TASK_DLQ, WORKERS},
     evidence::TARGET_DATABASE,
+    finding::Finding,
 };
-use crate::{context::FailoverDeps, records::fingerprint};
+use crate::{context::FailoverDeps, records::fingerprint, watermark};
 
 /// The dead-letter queues of namespace messages, and of transfer, timer and visibility tasks.
 const TASK_DLQ_PREFIXES: [&str; 4] = [NAMESPACE_DEAD_LETTERS, "1_", "2_", "4_"];
+/// How long a read may take while the probe finds the cluster stalled, and otherwise.
+const WAIT_MIN: Duration = Duration::from_millis(600);
+const WAIT_MAX: Duration = Duration::from_secs(3);
+const STALL_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The namespaces whose target checks run concurrently.
+const CONCURRENCY: usize = 32;
 
-pub(crate) async fn collect(
-    deps: &FailoverDeps,
-    namespace: &Arc<Namespace>,
-    is_target: bool,
-) -> ClusterFacts {
-    let clusters = &deps.cluster().clusters;
-    let mut facts = ClusterFacts {
-        time: Some(time::to_proto(deps.now())),
-        is_in_handover: namespace.handover,
-        recovery: clusters.current().recovery([&**namespace]),
-        certificates: (deps.certificates)(),
-        settings: settings(deps, namespace).collect(),
-        nexus_endpoints: endpoints(deps, namespace).into_iter().collect(),
-        ..Default::default()
-    };
-    let checks = if is_target {
-        &deps.target_checks[..]
-    } else {
-        &[]
-    };
-    let checks: Vec<_> = checks
-        .iter()
-        .map(|check| check(namespace.clone()))
-        .collect();
-    let (serving, queues, replication, tasks, checks) = tokio::join!(
-        deps.probe.confirmed_report(),
-        deps.polled_queues.list(&namespace.id),
-        replication_dead_letters(deps, namespace),
-        task_dead_letters(deps),
-        join_all(checks),
-    );
-    // The watermark follows acknowledgements, which also cover dead letters and skip older runs.
-    let has_no_gap =
-        matches!(replication, Ok(0)) && !namespace.is_partial() && facts.recovery.is_none();
-    if is_target && has_no_gap {
-        match deps
-            .watermarks
-            .window(clusters, namespace, deps.now())
-            .await
-        {
-            Ok(window) => facts.window = window,
-            Err(error) => tracing::warn!(%error, "cannot read the replication watermarks"),
-        }
-    }
-    if let (Err(_), Err(error)) = (&replication, &tasks) {
-        facts
-            .errors
-            .insert(TARGET_DATABASE.to_owned(), error.to_string());
-    }
-    facts.task_queues = or_note(&mut facts, WORKERS, queues);
-    facts.replication_dead_letters = or_note(&mut facts, REPLICATION_DLQ, replication);
-    facts.task_dead_letters = or_note(&mut facts, TASK_DLQ, tasks);
-    facts.serving = Some(serving);
-    facts.checks = checks.into_iter().flatten().collect();
-    facts
+/// A namespace to report on, and whether this cluster is the target of its move.
+pub(crate) type Subject = (Arc<Namespace>, bool);
+
+/// Why a fact is missing.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Unread {
+    #[error(transparent)]
+    Failed(#[from] StoreError),
+    #[error("the database did not respond in time")]
+    TimedOut,
 }
 
-fn or_note<T: Default>(facts: &mut ClusterFacts, check: &str, read: Result<T, StoreError>) -> T {
+/// Returns the current facts of one namespace.
+pub(crate) async fn of(
+    deps: &FailoverDeps,
+    namespace: Arc<Namespace>,
+    is_target: bool,
+) -> ClusterFacts {
+    let mut all = collect(deps, &[(namespace, is_target)], Duration::ZERO).await;
+    all.pop().unwrap_or_default()
+}
+
+/// Returns the facts of each subject, from one read of each source. Target checks may reuse results
+/// that are no older than `age_max`.
+pub(crate) async fn collect(
+    deps: &FailoverDeps,
+    subjects: &[Subject],
+    age_max: Duration,
+) -> Vec<ClusterFacts> {
+    let (probe, clusters) = (&deps.probe, &deps.cluster().clusters);
+    let (serving, queues, replication, tasks, watermarks, checks) = tokio::join!(
+        probe.confirmed_report(),
+        patiently(probe, deps.polled_queues.all()),
+        patiently(probe, replication_dead_letters(deps)),
+        patiently(probe, task_dead_letters(deps)),
+        patiently(probe, watermarks(deps, subjects)),
+        target_checks(deps, subjects, age_max),
+    );
+    let mut common = ClusterFacts {
+        time: Some(time::to_proto(deps.now())),
+        certificates: (deps.certificates)(),
+        serving: Some(serving),
+        ..Default::default()
+    };
+    if let (Err(Unread::Failed(_)), Err(Unread::Failed(error))) = (&replication, &tasks) {
+        (common.errors).insert(TARGET_DATABASE.to_owned(), error.to_string());
+    }
+    let watermarks = watermarks.unwrap_or_else(|error| {
+        tracing::debug!(%error, "cannot read the replication watermarks");
+        BTreeMap::new()
+    });
+    let queues = by_namespace(or_note(&mut common, WORKERS, queues));
+    let replication = or_note(&mut common, REPLICATION_DLQ, replication.map(Some));
+    common.task_dead_letters = or_note(&mut common, TASK_DLQ, tasks);
+    let (published, all_endpoints) = (deps.cluster().settings.published(), all_endpoints(deps));
+    let archival_failures = deps.archival_failures.borrow();
+    let facts = subjects
+        .iter()
+        .zip(checks)
+        .map(|((namespace, is_target), checks)| {
+            let id = namespace.id.as_str();
+            // A task that could not be decoded may belong to any namespace.
+            let is_own =
+                |queue: &&DeadLetterStatus| [id, ""].contains(&queue.namespace_id.as_str());
+            let dead_letters = (replication.as_ref()).map(|queues| {
+                queues
+                    .iter()
+                    .filter(is_own)
+                    .map(|queue| queue.count)
+                    .sum::<i64>()
+            });
+            let recovery = clusters.current().recovery([&**namespace]);
+            // The watermark follows acknowledgements, which also cover dead letters and skip older runs.
+            let has_no_gap =
+                dead_letters == Some(0) && !namespace.is_partial() && recovery.is_none();
+            let stored = watermarks.get(&namespace.active_cluster);
+            let stored = stored.filter(|_| *is_target && has_no_gap);
+            ClusterFacts {
+                is_in_handover: namespace.handover,
+                recovery,
+                task_queues: queues.get(id).cloned().unwrap_or_default(),
+                replication_dead_letters: dead_letters.unwrap_or(0),
+                settings: settings(&published, namespace).collect(),
+                nexus_endpoints: endpoints(deps, &all_endpoints, namespace)
+                    .into_iter()
+                    .collect(),
+                checks,
+                window: stored.and_then(|stored| watermark::window(stored, namespace, deps.now())),
+                archival_failure: (archival_failures.get(&namespace.id).cloned())
+                    .unwrap_or_default(),
+                ..common.clone()
+            }
+        });
+    facts.collect()
+}
+
+/// Waits for a slow read, but not for one that hangs with the rest of the cluster.
+pub(crate) async fn patiently<T>(
+    probe: &Probe,
+    read: impl Future<Output = Result<T, StoreError>>,
+) -> Result<T, Unread> {
+    tokio::select! {
+        biased;
+        result = read => Ok(result?),
+        () = patience(probe) => Err(Unread::TimedOut),
+    }
+}
+
+async fn patience(probe: &Probe) {
+    let deadline = Instant::now() + WAIT_MAX;
+    sleep(WAIT_MIN).await;
+    while Instant::now() < deadline && cluster_probe::stall(&probe.report()).is_none() {
+        sleep(STALL_POLL_INTERVAL).await;
+    }
+}
+
+fn or_note<T: Default>(facts: &mut ClusterFacts, check: &str, read: Result<T, impl Display>) -> T {
     read.unwrap_or_else(|error| {
         facts.errors.insert(check.to_owned(), error.to_string());
         T::default()
     })
 }
 
+fn by_namespace(queues: Vec<TaskQueueFacts>) -> BTreeMap<String, Vec<TaskQueueFacts>> {
+    let mut grouped: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for queue in queues {
+        grouped
+            .entry(queue.namespace_id.clone())
+            .or_default()
+            .push(queue);
+    }
+    grouped
+}
+
+/// Returns the results for each subject.
+async fn target_checks(
+    deps: &FailoverDeps,
+    subjects: &[Subject],
+    age_max: Duration,
+) -> Vec<Vec<CheckResult>> {
+    let started = subjects.iter().map(|(namespace, is_target)| {
+        let checks = deps.target_checks.iter().filter(|_| *is_target);
+        join_all(checks.map(|check| check(namespace.clone(), age_max)))
+    });
+    let results = stream::iter(Vec::from_iter(started)).buffered(CONCURRENCY);
+    let results: Vec<_> = results.take_until(patience(&deps.probe)).collect().await;
+    let mut results = Vec::from_iter(
+        results
+            .into_iter()
+            .map(|found| Vec::from_iter(found.into_iter().flatten())),
+    );
+    let unfinished = Finding::unknown("the target's own checks timed out", "Repeat the check");
+    let unfinished = unfinished.into_result("target-checks", Severity::Warning);
+    results.resize(subjects.len(), vec![unfinished]);
+    results
+}
+
+/// Reads the watermarks of the subjects' active clusters.
+async fn watermarks(
+    deps: &FailoverDeps,
+    subjects: &[Subject],
+) -> Result<BTreeMap<ClusterName, Watermarks>, StoreError> {
+    let (clusters, mut all) = (&deps.cluster().clusters, BTreeMap::new());
+    for source in clusters.remotes() {
+        let is_needed = |(namespace, is_target): &Subject| {
+            *is_target && namespace.active_cluster == source.name
+        };
+        if subjects.iter().any(is_needed)
+            && let Some(stored) = deps.watermarks.read(clusters, &source.name).await?
+        {
+            all.insert(source.name.clone(), stored);
+        }
+    }
+    Ok(all)
+}
+
 /// Counts the tasks that this cluster could not send or apply.
 async fn replication_dead_letters(
     deps: &FailoverDeps,
-    namespace: &Namespace,
-) -> Result<i64, StoreError> {
+) -> Result<Vec<DeadLetterStatus>, StoreError> {
     let counts = deps.services().dead_letters.count().await?;
-    let counts =
-        counts.ok_or_else(|| StoreError::Invalid("too many dead letters to count".into()))?;
-    // A task that could not be decoded may belong to any namespace.
-    let ids = [namespace.id.as_str(), ""];
-    let own = counts
-        .iter()
-        .filter(|c| ids.contains(&c.namespace_id.as_str()));
-    Ok(own.map(|c| c.count).sum())
+    counts.ok_or_else(|| StoreError::Invalid("too many dead letters to count".into()))
 }
 
 async fn task_dead_letters(deps: &FailoverDeps) -> Result<i64, StoreError> {
@@ -111,7 +229,10 @@ async fn task_dead_letters(deps: &FailoverDeps) -> Result<i64, StoreError> {
 }
 
 /// Digests the live settings that apply to the namespace, and its own main settings.
-fn settings(deps: &FailoverDeps, namespace: &Namespace) -> impl Iterator<Item = (String, String)> {
+fn settings(
+    published: &Published,
+    namespace: &Namespace,
+) -> impl Iterator<Item = (String, String)> + use<> {
     let mut aliases: Vec<_> = namespace
         .custom_search_attribute_aliases
         .iter()
@@ -125,7 +246,8 @@ fn settings(deps: &FailoverDeps, namespace: &Namespace) -> impl Iterator<Item = 
         ),
         ("search attributes".to_owned(), format!("{aliases:?}")),
     ];
-    for (key, mut values) in deps.cluster().settings.published() {
+    for (key, values) in published {
+        let mut values = Vec::from_iter(values);
         values.retain(|v| {
             v.scope
                 .namespace
@@ -136,16 +258,27 @@ fn settings(deps: &FailoverDeps, namespace: &Namespace) -> impl Iterator<Item = 
         values.sort_unstable();
         // A callback URL names its own cluster, so it is meant to differ.
         if !values.is_empty() && !key.ends_with("callback.endpoint.template") {
-            all.push((key, values.concat()));
+            all.push((key.clone(), values.concat()));
         }
     }
     all.into_iter()
         .map(|(key, value)| (key, fingerprint(&value)))
 }
 
+fn all_endpoints(deps: &FailoverDeps) -> Vec<EndpointSpec> {
+    let here = deps.cluster().clusters.current_name();
+    let endpoints = Endpoints::of(deps.services().registry.all(), &here);
+    let all = endpoints.all().into_values();
+    all.map(|endpoint| endpoint.spec.clone()).collect()
+}
+
 /// Digests the endpoints that every cluster of the namespace can serve: those with an external URL,
 /// and those whose target namespace is replicated to all these clusters. A peer must not see others.
-fn endpoints(deps: &FailoverDeps, namespace: &Namespace) -> Vec<(String, String)> {
+fn endpoints(
+    deps: &FailoverDeps,
+    all: &[EndpointSpec],
+    namespace: &Namespace,
+) -> Vec<(String, String)> {
     let registry = &deps.services().registry;
     let is_shared =
         |spec: &&EndpointSpec| match spec.target.as_ref().and_then(|t| t.variant.as_ref()) {
@@ -156,10 +289,7 @@ fn endpoints(deps: &FailoverDeps, namespace: &Namespace) -> Vec<(String, String)
                 }),
             _ => true,
         };
-    let here = deps.cluster().clusters.current_name();
-    let endpoints = Endpoints::of(registry.all(), &here);
-    let specs = endpoints.all().into_values().map(|endpoint| endpoint.spec);
-    specs
+    all.iter()
         .filter(is_shared)
         .map(|spec| {
             (

@@ -1,8 +1,10 @@
 //! Collects the evidence. A cheap probe comes first, and a cluster that fails it is not called
-//! again, so that a frozen cluster costs one short timeout.
+//! again, so that a frozen cluster costs one short timeout. Calls that need a cluster's shards end
+//! when its own probe finds them stalled.
 
 use std::time::Duration;
 
+use futures::{FutureExt, future::join_all};
 use namespaces::{Namespace, clusters::release};
 use proto_failover::meridian::failover::v1::{
     ClusterFacts, GetClusterFactsRequest, GetStreamsRequest, GetStreamsResponse, LossForecast,
@@ -24,11 +26,12 @@ use crate::{
     context::{FailoverDeps, MoveContext},
     extension::passed_on,
     peer,
+    serving::unless_stalled,
     settings::PROBE_TIMEOUT,
 };
 
 /// The limit for a cluster that has passed the probe.
-const CALL_TIMEOUT: Duration = Duration::from_secs(4);
+pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(4);
 /// The first call can fail on a connection to a process that has since restarted.
 const PROBE_RETRIES: usize = 2;
 const PROBE_BACKOFF: Duration = Duration::from_millis(100);
@@ -36,8 +39,14 @@ const PROBE_BACKOFF: Duration = Duration::from_millis(100);
 /// Collects all evidence.
 pub(crate) async fn with_comparison(context: &MoveContext) -> Evidence {
     let start = context.deps.now();
-    let mut evidence = without_comparison(context).await;
-    Box::pin(loss::measure(context, &mut evidence)).await;
+    // Third clusters matter only if the comparison fails, but probing them then would add a timeout.
+    let thirds = responding_thirds(context).boxed().shared();
+    let mut evidence = tokio::select! {
+        biased;
+        evidence = without_comparison(context) => evidence,
+        never = thirds.clone().then(|_| std::future::pending()) => never,
+    };
+    Box::pin(loss::measure(context, &mut evidence, thirds)).await;
     evidence.time = context.deps.now();
     // The target reported its window at the start, and it has grown during the wait for the others.
     if let Some(window) = &mut evidence.forecast.window {
@@ -47,6 +56,17 @@ pub(crate) async fn with_comparison(context: &MoveContext) -> Evidence {
     evidence
 }
 
+async fn responding_thirds(context: &MoveContext) -> Vec<ClusterName> {
+    let mut thirds = context.namespace.clusters.clone();
+    thirds.retain(|cluster| cluster != context.source() && *cluster != context.target);
+    let probes = thirds.iter().map(|cluster| probe(context, cluster));
+    let probes = join_all(Vec::from_iter(probes)).await;
+    let thirds = thirds.into_iter().zip(probes);
+    thirds
+        .filter_map(|(cluster, probe)| probe.is_ok().then_some(cluster))
+        .collect()
+}
+
 /// Collects the evidence for a switchover, which compares the runs itself.
 pub(crate) async fn without_comparison(context: &MoveContext) -> Evidence {
     let source = async {
@@ -54,7 +74,8 @@ pub(crate) async fn without_comparison(context: &MoveContext) -> Evidence {
         let reached = probe.clone();
         let streams = async {
             reached?;
-            peer::within(CALL_TIMEOUT, context.source(), streams(context)).await
+            let call = peer::within(CALL_TIMEOUT, context.source(), streams(context));
+            unless_stalled(context, &[context.source()], call).await
         };
         tokio::join!(side(context, context.source(), probe), streams)
     };
@@ -73,6 +94,8 @@ pub(crate) async fn without_comparison(context: &MoveContext) -> Evidence {
     let facts = target.facts.as_ref().ok();
     Evidence {
         namespace: context.namespace.name.clone(),
+        namespace_id: context.namespace.id.clone(),
+        stored: None,
         failover_version: context.namespace.failover_version.get(),
         time: context.deps.now(),
         forecast: LossForecast {
@@ -98,7 +121,6 @@ pub(crate) async fn source(context: &MoveContext) -> Side {
 }
 
 async fn probe(context: &MoveContext, cluster: &ClusterName) -> Result<Probe, Status> {
-    let own = context.deps.cluster();
     if let Some(outage) = context
         .source_outage
         .as_ref()
@@ -106,7 +128,13 @@ async fn probe(context: &MoveContext, cluster: &ClusterName) -> Result<Probe, St
     {
         return Err(outage.clone());
     }
-    if context.is_here(cluster) {
+    reach(&context.deps, cluster).await
+}
+
+/// Finds out whether a cluster responds, and which release it runs.
+pub(crate) async fn reach(deps: &FailoverDeps, cluster: &ClusterName) -> Result<Probe, Status> {
+    let own = deps.cluster();
+    if deps.is_here(cluster) {
         return Ok(Probe {
             release: Some(Release {
                 format_level: own.clusters.format_level(),
@@ -142,14 +170,7 @@ async fn side(context: &MoveContext, cluster: &ClusterName, probe: Result<Probe,
         Err(error) => Err(error.clone()),
     };
     let after = context.deps.now().millis();
-    let clock = facts.as_ref().ok().and_then(|facts| facts.time);
-    let clock = clock.map_or(before, |at| time::from_proto(&at).millis());
-    Side {
-        name: cluster.clone(),
-        probe,
-        facts,
-        clock_offset_ms: (clock - after, clock - before),
-    }
+    Side::new(cluster.clone(), probe, facts, (before, after))
 }
 
 async fn facts_of(
@@ -159,7 +180,7 @@ async fn facts_of(
 ) -> Result<ClusterFacts, Status> {
     let is_target = *cluster == context.target;
     if context.is_here(cluster) {
-        return Ok(facts::collect(&context.deps, &context.namespace, is_target).await);
+        return Ok(facts::of(&context.deps, context.namespace.clone(), is_target).await);
     }
     if !peer::has_service(probe.release.as_ref()) {
         let text = format!("{cluster} does not report this; it needs Meridian 0.4.0 or later");
@@ -168,6 +189,7 @@ async fn facts_of(
     let request = remotes::request(GetClusterFactsRequest {
         namespace: context.namespace.name.to_string(),
         is_target,
+        ..Default::default()
     });
     let mut client = peer::client(context.remotes(), cluster)?;
     Ok(client.get_cluster_facts(request).await?.into_inner())

@@ -14,30 +14,33 @@ use replication_verify::completeness::is_complete;
 use tonic::{Code, Status};
 
 use super::evidence::Evidence;
-use crate::{context::MoveContext, extension::peers, peer};
+use crate::{context::MoveContext, extension::peers, peer, serving::unless_stalled};
 
 const COMPARISON_TIMEOUT: Duration = Duration::from_secs(8);
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
+/// The time of last contact is stored in this cluster's database, which may hang.
+const LAST_CONTACT_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// Completes the forecast of `evidence`.
-pub(super) async fn measure(context: &MoveContext, evidence: &mut Evidence) {
+/// Completes the forecast of `evidence`. `thirds` are the namespace's other clusters that respond.
+pub(super) async fn measure(
+    context: &MoveContext,
+    evidence: &mut Evidence,
+    thirds: impl Future<Output = Vec<ClusterName>>,
+) {
     let (source, target) = (context.source(), &context.target);
     let comparison = async {
-        match evidence
-            .source
-            .probe
-            .as_ref()
-            .and(evidence.target.probe.as_ref())
-        {
-            Ok(_) => compare(context, None, target).await,
-            Err(error) => unknown(error.message()),
-        }
+        evidence.source.check_responsive()?;
+        evidence.target.check_responsive()?;
+        let call = async { Ok(compare(context, None, target).await) };
+        unless_stalled(context, &[source, target], call).await
     };
     let unreplicated = async {
-        evidence.source.probe.clone()?;
-        peer::within(CALL_TIMEOUT, source, unreplicated(context)).await
+        evidence.source.check_responsive()?;
+        let call = peer::within(CALL_TIMEOUT, source, unreplicated(context));
+        unless_stalled(context, &[source], call).await
     };
-    let (mut comparison, unreplicated) = tokio::join!(comparison, unreplicated);
+    let (comparison, unreplicated) = tokio::join!(comparison, unreplicated);
+    let mut comparison = comparison.unwrap_or_else(|error| unknown(error.message()));
     if !comparison.unknown.is_empty() {
         if !comparison.old_copy {
             comparison.unknown = format!(
@@ -45,10 +48,11 @@ pub(super) async fn measure(context: &MoveContext, evidence: &mut Evidence) {
                 comparison.unknown
             );
         }
-        evidence.forecast.other_replicas = other_replicas(context, evidence).await;
+        evidence.forecast.other_replicas = other_replicas(context, evidence, thirds.await).await;
         if let Some(known) = context.remotes().clusters().get(source) {
+            let read = peers::last_contact(context.remotes(), &known);
             evidence.forecast.last_contact =
-                Some(peers::last_contact(context.remotes(), &known).await);
+                tokio::time::timeout(LAST_CONTACT_TIMEOUT, read).await.ok();
         }
     }
     let forecast = &mut evidence.forecast;
@@ -82,7 +86,8 @@ pub(super) async fn view(
         cluster: cluster.to_string(),
     });
     let view = context.deps.extension.get_namespace_view(request);
-    Ok(peer::within(CALL_TIMEOUT, cluster, view)
+    let call = peer::within(CALL_TIMEOUT, cluster, view);
+    Ok(unless_stalled(context, &[cluster], call)
         .await?
         .into_inner())
 }
@@ -158,14 +163,22 @@ async fn unreplicated(context: &MoveContext) -> Result<Vec<UnreplicatedRun>, Sta
 
 /// Compares the target with the other standbys. A cluster replicates only its own writes, so the
 /// target does not receive what they have by waiting.
-async fn other_replicas(context: &MoveContext, evidence: &Evidence) -> Vec<OtherReplica> {
+async fn other_replicas(
+    context: &MoveContext,
+    evidence: &Evidence,
+    thirds: Vec<ClusterName>,
+) -> Vec<OtherReplica> {
     let (source, target) = (context.source(), &context.target);
     let mut others: Vec<_> = context.namespace.clusters.iter().collect();
-    if others.len() < 3 {
+    if others.len() < 3
+        || evidence.target.check_responsive().is_err() && evidence.target.probe.is_ok()
+    {
         return Vec::new();
     }
     // The presumed active cluster may have become a standby without this cluster knowing.
-    others.retain(|c| *c != target && (*c != source || evidence.source.probe.is_ok()));
+    others.retain(|c| {
+        thirds.contains(c) || (*c == source && evidence.source.check_responsive().is_ok())
+    });
     let views: Vec<_> = others
         .iter()
         .map(|cluster| view(context, cluster))

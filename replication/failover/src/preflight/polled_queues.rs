@@ -76,6 +76,12 @@ impl PolledQueues {
 
     /// Lists the namespace's queues on all frontends. A queue can appear more than once.
     pub async fn list(&self, namespace: &NamespaceId) -> Result<Vec<TaskQueueFacts>, StoreError> {
+        let mut queues = self.all().await?;
+        queues.retain(|queue| queue.namespace_id == namespace.as_str());
+        Ok(queues)
+    }
+
+    pub(crate) async fn all(&self) -> Result<Vec<TaskQueueFacts>, StoreError> {
         let mut queues = self.local();
         let others = self.other_frontends();
         for (host, record) in self.records.list("", None, HOSTS_MAX).await? {
@@ -83,7 +89,6 @@ impl PolledQueues {
                 queues.extend(record.task_queues);
             }
         }
-        queues.retain(|queue| queue.namespace_id == namespace.as_str());
         Ok(queues)
     }
 

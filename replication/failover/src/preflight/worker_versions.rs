@@ -1,5 +1,5 @@
 //! Checks that the target cluster has workers for every version that is current, is ramping, or has
-//! open pinned workflows.
+//! open pinned workflows. Such a version needs a worker for each of its task queues and task types.
 //!
 //! The target counts its own replicas of the workflows, so the check works with the active cluster down.
 
@@ -7,8 +7,7 @@ use std::{sync::Arc, time::Duration};
 
 use cluster_deployments::{DeploymentView, Version, VersionView, version};
 use namespaces::Namespace;
-use proto_failover::meridian::failover::v1::Severity;
-use proto_messages::temporal::api::enums::v1::TaskQueueType;
+use proto_failover::meridian::failover::v1::{Severity, TaskQueueFacts};
 use schema_store::{
     StoreError,
     visibility::{VisibilityStore, query::Query},
@@ -26,7 +25,7 @@ pub fn worker_versions_check(
     polled: PolledQueues,
     visibility: Arc<dyn VisibilityStore>,
 ) -> TargetCheck {
-    Box::new(move |namespace| {
+    Box::new(move |namespace, _| {
         let (polled, visibility) = (polled.clone(), visibility.clone());
         Box::pin(async move {
             namespace.deployments.iter().next()?;
@@ -49,16 +48,11 @@ async fn check(
     polled: &PolledQueues,
     visibility: &dyn VisibilityStore,
 ) -> Result<Finding, StoreError> {
-    let mut polled = polled.list(&namespace.id).await?;
-    polled.retain(|queue| queue.r#type() == TaskQueueType::Workflow);
-    let served: Vec<_> = polled
-        .iter()
-        .map(|queue| version::new(&queue.deployment_name, &queue.build_id))
-        .collect();
+    let polled = polled.list(&namespace.id).await?;
     let unserved: Vec<_> = (namespace.deployments.iter())
         .flat_map(DeploymentView::versions)
+        .filter(|view| !is_served(*view, &polled))
         .map(VersionView::version)
-        .filter(|version| !served.contains(version))
         .collect();
     let (mut stranded, mut total) = (Vec::new(), 0);
     for group in unserved.chunks(GROUP) {
@@ -103,6 +97,16 @@ async fn check(
         ),
     };
     Ok(finding.with("workflows_without_worker", total))
+}
+
+fn is_served(view: VersionView<'_>, polled: &[TaskQueueFacts]) -> bool {
+    let wanted = view.version();
+    let is_own = |queue: &&TaskQueueFacts| {
+        queue.deployment_name == wanted.deployment_name && queue.build_id == wanted.build_id
+    };
+    let own = Vec::from_iter(polled.iter().filter(is_own));
+    let is_polled = |(name, kind)| own.iter().any(|q| q.name == name && q.r#type() == kind);
+    !own.is_empty() && view.task_queues().all(is_polled)
 }
 
 async fn count_pinned(

@@ -23,17 +23,6 @@ impl WatermarkStore {
         Self(Records::new(store, "replication-watermarks"))
     }
 
-    /// Returns the period whose writes this cluster may be missing. Calls no other cluster.
-    pub(crate) async fn window(
-        &self,
-        clusters: &Clusters,
-        namespace: &Namespace,
-        now: Timestamp,
-    ) -> Result<Option<LossWindow>, StoreError> {
-        let stored = self.read(clusters, &namespace.active_cluster).await?;
-        Ok(stored.and_then(|stored| window(&stored, namespace, now)))
-    }
-
     /// Returns the watermarks of `source`, unless this cluster has a new database since. The poller
     /// discards them when the source has one; the directory learns of that only from an operator.
     pub(crate) async fn read(
@@ -48,7 +37,8 @@ impl WatermarkStore {
     }
 }
 
-pub(super) fn window(
+/// Returns the period whose writes this cluster may be missing.
+pub(crate) fn window(
     stored: &Watermarks,
     namespace: &Namespace,
     now: Timestamp,

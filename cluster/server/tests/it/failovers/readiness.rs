@@ -48,7 +48,21 @@ async fn a_target_that_cannot_dispatch_tasks_gets_no_switchover() {
             "{output:#}"
         );
     }
+    let (code, output) = cli(&west, "namespace failover --to east --accept-loss 0").await;
+    assert_ne!(code, 0, "{output:#}");
     west.first_task("a").await;
+
+    let (code, verdicts) = cli(&west, "readiness").await;
+    assert_eq!((code, &verdicts[0]["verdict"]), (1, &"no_go".into()));
+    assert_eq!(verdicts[0]["cause"], format!("in east, {cause}"));
+
+    // A forced failover may be the only choice, but it is not done.
+    let (code, output) = cli(&east, "namespace failover --to east").await;
+    assert_eq!(
+        (code, &output["confirmed"]),
+        (5, &false.into()),
+        "{output:#}"
+    );
     stop([west, east]).await;
 }
 

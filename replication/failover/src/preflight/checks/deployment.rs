@@ -72,7 +72,10 @@ fn queue_names(facts: &ClusterFacts) -> BTreeSet<String> {
             TaskQueueType::Nexus => "Nexus",
             _ => "workflow",
         };
-        format!("{} ({kind})", queue.name)
+        match (queue.deployment_name.as_str(), &queue.build_id) {
+            ("", _) => format!("{} ({kind})", queue.name),
+            (deployment, build) => format!("{} ({kind}, version {deployment}:{build})", queue.name),
+        }
     };
     facts.task_queues.iter().map(name).collect()
 }

@@ -1,11 +1,13 @@
 //! Checks whether the target has the namespace's data.
 
 use cluster_runtime::terminal::counted;
+use proto_messages::time;
+use proto_replication::meridian::replication::v1::{Verification, verification::State};
 use replication_verify::completeness;
 
 use crate::{
     preflight::{
-        evidence::{Evidence, Side, Streams, TARGET_DATABASE},
+        evidence::{Evidence, Side, StoredResults, Streams, TARGET_DATABASE},
         finding::Finding,
     },
     switchover::forecast::LAG_MAX,
@@ -108,9 +110,16 @@ pub(super) fn lag(evidence: &Evidence) -> Result<Finding, Finding> {
     let lag = streams_of(evidence)?.lag;
     let detail = format!("{} ms (limit {} s)", lag.as_millis(), LAG_MAX.as_secs());
     let comparison = evidence.forecast.comparison.as_ref();
+    let stored = evidence.stored.iter().flat_map(|stored| &stored.forward);
+    let is_recent =
+        |result: &Verification| time::duration_from_proto(result.age.as_ref()) <= LAG_MAX;
+    let has_every_run = comparison.is_some_and(completeness::is_complete)
+        || stored
+            .into_iter()
+            .any(|result| is_verified(result) && is_recent(result));
     let finding = match LAG_MAX < lag {
         // Another namespace's stuck task delays acknowledgements, but not this namespace's writes.
-        true if comparison.is_some_and(completeness::is_complete) => Finding::pass(format!(
+        true if has_every_run => Finding::pass(format!(
             "acknowledgements are {} ms behind, but the target has every run",
             lag.as_millis()
         )),
@@ -120,7 +129,49 @@ pub(super) fn lag(evidence: &Evidence) -> Result<Finding, Finding> {
     Ok(finding.with("lag_ms", lag.as_millis()))
 }
 
+/// A dead letter can hold a write that the verification has not missed yet.
+fn is_verified(result: &Verification) -> bool {
+    result.state() == State::Verified && result.is_current && result.dead_letters == 0
+}
+
+fn stored_runs(evidence: &Evidence, stored: &StoredResults) -> Result<Finding, Finding> {
+    const REMEDY: &str = "`meridian verify` prints the causes and the next steps";
+    let mut results = stored.forward.iter().chain(&stored.reverse);
+    if let Some(result) = results.find(|result| result.state() == State::Different) {
+        let what = match result.differing_runs {
+            0 => format!("the settings {}", result.differing_settings.join(", ")),
+            runs => counted(runs, "run"),
+        };
+        let (from, to) = (&result.from_cluster, &result.to_cluster);
+        return Ok(Finding::fail(
+            format!("{to} differs from {from} in {what}"),
+            REMEDY,
+        ));
+    }
+    let result =
+        (stored.forward.as_ref()).map_err(|error| evidence.source.unknown(error.message()))?;
+    let mut sides = [&evidence.source, &evidence.target]
+        .into_iter()
+        .flat_map(|side| &side.facts);
+    if sides.any(|facts| 0 < facts.replication_dead_letters) || 0 < result.dead_letters {
+        return Err(Finding::unknown("dead letters may hold writes", REMEDY));
+    }
+    match (is_verified(result), result.detail.as_str()) {
+        (true, _) => Ok(Finding::pass(
+            "the continuous verification found nothing missing",
+        )),
+        (false, "") => Err(Finding::unknown(
+            "the last verification is not current",
+            REMEDY,
+        )),
+        (false, detail) => Err(Finding::unknown(detail, REMEDY)),
+    }
+}
+
 pub(super) fn runs(evidence: &Evidence) -> Result<Finding, Finding> {
+    if let Some(stored) = &evidence.stored {
+        return stored_runs(evidence, stored);
+    }
     let Some(found) = &evidence.forecast.comparison else {
         return Err(Finding::unknown("not compared", "Run `meridian preflight`"));
     };

@@ -3,14 +3,16 @@
 use std::time::Duration;
 
 use proto_failover::meridian::failover::v1::{
-    CertificateFacts, ClusterFacts, LossForecast, ServiceReport, ServingReport, ServingState,
-    TaskQueueFacts,
+    CertificateFacts, CheckStatus, ClusterFacts, LossForecast,
+    ReadinessState::{self, *},
+    ServiceReport, ServingReport, ServingState, TaskQueueFacts, Verdict,
 };
 use proto_ids::{FormatLevel, Release, Timestamp};
+use proto_replication::meridian::replication::v1::{Verification, verification::State};
 use tonic::Status;
 
 use super::*;
-use crate::preflight::evidence::{Probe, Side, Streams};
+use crate::preflight::evidence::{Probe, Side, StoredResults, Streams};
 
 fn healthy() -> Evidence {
     let side = |name: &str| Side {
@@ -22,10 +24,12 @@ fn healthy() -> Evidence {
         facts: Ok(ClusterFacts {
             task_queues: vec![TaskQueueFacts::default()],
             serving: Some(ServingReport {
-                services: Vec::from(["history", "matching", "worker"].map(|name| ServiceReport {
-                    service: name.to_owned(),
-                    state: ServingState::Slow.into(),
-                    cause: "a host is shedding load".to_owned(),
+                services: Vec::from(["history", "matching", "worker", "visibility"].map(|name| {
+                    ServiceReport {
+                        service: name.to_owned(),
+                        state: ServingState::Slow.into(),
+                        cause: "a host is shedding load".to_owned(),
+                    }
                 })),
                 ..Default::default()
             }),
@@ -41,6 +45,8 @@ fn healthy() -> Evidence {
     };
     Evidence {
         namespace: "orders".into(),
+        namespace_id: "id".into(),
+        stored: None,
         failover_version: 1,
         time: Timestamp::ZERO,
         source: side("west"),
@@ -79,35 +85,39 @@ fn names(report: &PreflightReport, status: CheckStatus) -> Vec<&str> {
     checks.map(|check| check.name.as_str()).collect()
 }
 
-type Fault = (&'static str, Verdict, fn(&mut Evidence));
+type Fault = (&'static str, Verdict, ReadinessState, fn(&mut Evidence));
 
 #[rustfmt::skip] // a table
 const FAULTS: &[Fault] = &[
-    ("active-cluster", Verdict::GoWithLoss, |e| stop(&mut e.source)),
-    ("target-cluster", Verdict::NoGo, |e| stop(&mut e.target)),
-    ("target-database", Verdict::NoGo, |e| e.forecast.comparison.as_mut().unwrap().old_copy = true),
-    ("target-database", Verdict::NoGo, |e| facts(&mut e.target).recovery = Some(Default::default())),
-    ("target-database", Verdict::NoGo, |e| facts(&mut e.target).errors = [(TARGET_DATABASE.into(), "down".into())].into()),
-    ("active-cluster", Verdict::GoWithLoss, |e| observe(&mut e.source, 0, ServingState::Down)),
-    ("target-services", Verdict::NoGo, |e| observe(&mut e.target, 0, ServingState::Degraded)),
-    ("target-services", Verdict::NoGo, |e| observe(&mut e.target, 1, ServingState::Down)),
-    ("target-worker-service", Verdict::Go, |e| observe(&mut e.target, 2, ServingState::Down)),
-    ("backfill", Verdict::NoGo, |e| e.forecast.target_is_partial = Some(true)),
-    ("write-pause", Verdict::GoWithLoss, |e| facts(&mut e.source).is_in_handover = true),
-    ("write-pause", Verdict::GoWithLoss, |e| facts(&mut e.source).recovery = Some(Default::default())),
-    ("streams", Verdict::GoWithLoss, |e| e.streams.as_mut().unwrap().connected = 3),
-    ("lag", Verdict::GoWithLoss, |e| { e.streams.as_mut().unwrap().lag += Duration::from_millis(1); e.forecast.comparison = None }),
-    ("runs", Verdict::GoWithLoss, |e| e.forecast.comparison.as_mut().unwrap().lacking_runs = 1),
-    ("replication-dlq", Verdict::Go, |e| facts(&mut e.source).replication_dead_letters = 1),
-    ("replication-dlq", Verdict::Go, |e| facts(&mut e.target).replication_dead_letters = 1),
-    ("task-dlq", Verdict::Go, |e| facts(&mut e.target).task_dead_letters = 1),
-    ("workers", Verdict::Go, |e| facts(&mut e.target).task_queues[0].r#type = 2),
-    ("certificates", Verdict::Go, |e| e.time = Timestamp::from_millis(1)),
-    ("clock-skew", Verdict::Go, |e| e.target.clock_offset_ms = (3_001, 3_002)),
-    ("clock-skew", Verdict::Go, |e| e.source.clock_offset_ms = (3_001, 3_002)),
-    ("versions", Verdict::Go, |e| e.target.probe.as_mut().unwrap().release = None),
-    ("settings", Verdict::Go, |e| facts(&mut e.source).settings.clear()),
-    ("nexus-endpoints", Verdict::Go, |e| facts(&mut e.target).nexus_endpoints.clear()),
+    ("active-cluster", Verdict::GoWithLoss, ActiveDown, |e| stop(&mut e.source)),
+    ("target-cluster", Verdict::NoGo, StandbyDown, |e| stop(&mut e.target)),
+    ("target-database", Verdict::NoGo, Restored, |e| e.forecast.comparison.as_mut().unwrap().old_copy = true),
+    ("target-database", Verdict::NoGo, Restored, |e| facts(&mut e.target).recovery = Some(Default::default())),
+    ("target-database", Verdict::NoGo, StandbyFailing, |e| facts(&mut e.target).errors = [(TARGET_DATABASE.into(), "down".into())].into()),
+    ("active-cluster", Verdict::GoWithLoss, ActiveDown, |e| observe(&mut e.source, 0, ServingState::Down)),
+    ("target-services", Verdict::NoGo, StandbyFailing, |e| observe(&mut e.target, 0, ServingState::Degraded)),
+    ("target-services", Verdict::NoGo, StandbyDown, |e| observe(&mut e.target, 1, ServingState::Down)),
+    ("target-services", Verdict::NoGo, StandbyFailing, |e| facts(&mut e.target).serving.as_mut().unwrap().services[0].is_stalled = true),
+    ("target-worker-service", Verdict::GoWithLoss, Disconnected, |e| observe(&mut e.target, 2, ServingState::Down)),
+    ("target-visibility", Verdict::Go, Degraded, |e| observe(&mut e.target, 3, ServingState::Degraded)),
+    ("archival-backlog", Verdict::Go, Degraded, |e| facts(&mut e.target).archival_failure = "denied".into()),
+    ("backfill", Verdict::NoGo, Partial, |e| e.forecast.target_is_partial = Some(true)),
+    ("write-pause", Verdict::GoWithLoss, WritesPaused, |e| facts(&mut e.source).is_in_handover = true),
+    ("write-pause", Verdict::GoWithLoss, Restored, |e| facts(&mut e.source).recovery = Some(Default::default())),
+    ("streams", Verdict::GoWithLoss, Disconnected, |e| e.streams.as_mut().unwrap().connected = 3),
+    ("lag", Verdict::GoWithLoss, Lagging, |e| { e.streams.as_mut().unwrap().lag += Duration::from_millis(1); e.forecast.comparison = None }),
+    ("runs", Verdict::GoWithLoss, Differs, |e| e.forecast.comparison.as_mut().unwrap().lacking_runs = 1),
+    ("replication-dlq", Verdict::Go, DeadLetters, |e| facts(&mut e.source).replication_dead_letters = 1),
+    ("replication-dlq", Verdict::Go, DeadLetters, |e| facts(&mut e.target).replication_dead_letters = 1),
+    ("task-dlq", Verdict::Go, ReadinessState::Warning, |e| facts(&mut e.target).task_dead_letters = 1),
+    ("workers", Verdict::Go, ReadinessState::Warning, |e| facts(&mut e.target).task_queues[0].r#type = 2),
+    ("workers", Verdict::Go, ReadinessState::Warning, |e| facts(&mut e.target).task_queues[0].deployment_name = "shop".into()),
+    ("certificates", Verdict::Go, ReadinessState::Warning, |e| e.time = Timestamp::from_millis(1)),
+    ("clock-skew", Verdict::Go, ReadinessState::Warning, |e| e.target.clock_offset_ms = (3_001, 3_002)),
+    ("clock-skew", Verdict::Go, ReadinessState::Warning, |e| e.source.clock_offset_ms = (3_001, 3_002)),
+    ("versions", Verdict::Go, ReadinessState::Warning, |e| e.target.probe.as_mut().unwrap().release = None),
+    ("settings", Verdict::Go, ReadinessState::Warning, |e| facts(&mut e.source).settings.clear()),
+    ("nexus-endpoints", Verdict::Go, ReadinessState::Warning, |e| facts(&mut e.target).nexus_endpoints.clear()),
 ];
 
 #[test]
@@ -122,12 +132,19 @@ fn each_fault_fails_exactly_its_check() {
             "{name} has no test"
         );
     }
-    for (name, verdict, inject) in FAULTS {
+    for (name, verdict, state, inject) in FAULTS {
         let mut evidence = healthy();
         inject(&mut evidence);
         let lenient = report(&evidence, false);
         assert_eq!(names(&lenient, CheckStatus::Fail), [*name]);
         assert_eq!(lenient.verdict(), *verdict, "{name}");
+        let readiness = lenient.readiness.as_ref().unwrap();
+        assert_eq!(
+            (readiness.verdict(), readiness.state()),
+            (*verdict, *state),
+            "{name}"
+        );
+        assert!(!readiness.remedy.is_empty(), "{name}");
         for check in &lenient.checks {
             assert_eq!(check.remedy.is_empty(), check.status() == CheckStatus::Pass);
         }
@@ -147,4 +164,88 @@ fn an_unreadable_fact_is_unknown_and_blocks_only_in_strict_mode() {
     assert_eq!(names(&lenient, CheckStatus::Unknown), [TASK_DLQ]);
     assert_eq!(lenient.verdict(), Verdict::Go);
     assert_eq!(report(&evidence, true).verdict(), Verdict::NoGo);
+}
+
+fn judge(evidence: &Evidence) -> (Verdict, ReadinessState) {
+    let readiness = report(evidence, false).readiness.unwrap();
+    (readiness.verdict(), readiness.state())
+}
+
+#[test]
+fn a_fault_of_the_active_cluster_is_named_and_does_not_prevent_leaving_it() {
+    assert_eq!(judge(&healthy()), (Verdict::Go, Ready));
+    for (service, observed, state) in [
+        (0, ServingState::Degraded, ActiveFailing),
+        (1, ServingState::Down, ActiveDown),
+        (2, ServingState::Down, Degraded),
+        (3, ServingState::Down, Degraded),
+    ] {
+        let mut evidence = healthy();
+        observe(&mut evidence.source, service, observed);
+        assert_eq!(judge(&evidence), (Verdict::Go, state));
+        assert_eq!(report(&evidence, true).verdict(), Verdict::Go);
+        assert!(evidence.source.outage().is_none());
+    }
+}
+
+#[test]
+fn a_cluster_with_a_probe_is_not_down_because_reads_fail() {
+    let mut evidence = healthy();
+    facts(&mut evidence.source).errors = [(TARGET_DATABASE.into(), "busy".into())].into();
+    assert!(evidence.source.outage().is_none());
+    for side in [&mut evidence.source, &mut evidence.target] {
+        side.facts = Err(Status::unavailable("no response"));
+        assert!(side.outage().is_some());
+        side.probe.as_mut().unwrap().release = Some(Release::current(""));
+        assert!(side.outage().is_none());
+    }
+    assert_eq!(judge(&evidence), (Verdict::NoGo, StandbyFailing));
+}
+
+#[test]
+fn a_stored_result_stands_in_for_the_comparison() {
+    let judge_with = |change: fn(&mut Evidence, &mut Verification, &mut Verification)| {
+        let mut evidence = healthy();
+        let mut forward = Verification {
+            state: State::Verified.into(),
+            is_current: true,
+            age: Some(time::duration_to_proto(Duration::from_secs(11))),
+            ..Default::default()
+        };
+        let mut reverse = Verification::default();
+        change(&mut evidence, &mut forward, &mut reverse);
+        evidence.forecast.comparison = None;
+        evidence.stored = Some(StoredResults {
+            forward: Ok(forward),
+            reverse: Some(reverse),
+        });
+        judge(&evidence)
+    };
+    let loses = |state| (Verdict::GoWithLoss, state);
+    assert_eq!(judge_with(|_, _, _| ()), (Verdict::Go, Ready));
+    assert_eq!(
+        judge_with(|_, forward, _| forward.is_current = false),
+        loses(Unverified)
+    );
+    assert_eq!(
+        judge_with(|_, forward, _| forward.set_state(State::Different)),
+        loses(Differs)
+    );
+    assert_eq!(
+        judge_with(|_, _, reverse| reverse.set_state(State::Different)),
+        loses(Differs)
+    );
+    assert_eq!(
+        judge_with(|e, _, _| facts(&mut e.target).replication_dead_letters = 1),
+        loses(DeadLetters)
+    );
+    assert_eq!(
+        judge_with(|e, _, _| e.streams.as_mut().unwrap().lag *= 2),
+        loses(Lagging)
+    );
+    let recent = judge_with(|e, forward, _| {
+        e.streams.as_mut().unwrap().lag *= 2;
+        forward.age = Some(Default::default());
+    });
+    assert_eq!(recent, (Verdict::Go, Ready));
 }

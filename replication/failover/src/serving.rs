@@ -1,0 +1,133 @@
+//! Asks a cluster whether it can run workflows, and waits on the answer.
+
+use std::time::Duration;
+
+use futures::future::select_all;
+use namespaces::Namespace;
+use proto_failover::meridian::failover::v1::{GetClusterFactsRequest, ServingReport};
+use proto_ids::ClusterName;
+use replication_peer::remotes::{self, Remotes};
+use tokio::time::{Instant, sleep, timeout};
+use tonic::Status;
+
+use crate::{context::MoveContext, peer, settings::PROBE_TIMEOUT};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// A fresh report takes up to two seconds.
+const CALL_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a new active cluster has to do work.
+const WORK_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Which work a report rests on.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Work {
+    Recent,
+    FromNowOn,
+}
+
+/// Returns `None` for a release without a probe.
+async fn of_peer(
+    remotes: &Remotes,
+    cluster: &ClusterName,
+    namespace: &Namespace,
+    work: Work,
+) -> Result<Option<ServingReport>, Status> {
+    let known = remotes.clusters().get(cluster);
+    if !known.is_some_and(|known| peer::has_probe(known.release.as_ref())) {
+        return Ok(None);
+    }
+    let request = remotes::request(GetClusterFactsRequest {
+        namespace: namespace.name.to_string(),
+        serving_only: true,
+        is_fresh: work == Work::FromNowOn,
+        ..Default::default()
+    });
+    let mut client = peer::client(remotes, cluster)?;
+    let facts = peer::within(CALL_TIMEOUT, cluster, client.get_cluster_facts(request)).await?;
+    Ok(facts.into_inner().serving)
+}
+
+async fn of(
+    context: &MoveContext,
+    cluster: &ClusterName,
+    work: Work,
+) -> Result<Option<ServingReport>, Status> {
+    match (context.is_here(cluster), work) {
+        (true, Work::Recent) => Ok(Some(context.deps.probe.report())),
+        (true, Work::FromNowOn) => Ok(Some(context.deps.probe.fresh_report().await)),
+        (false, _) => of_peer(context.remotes(), cluster, &context.namespace, work).await,
+    }
+}
+
+/// Returns the reason if another cluster says that it cannot run workflows.
+pub(crate) async fn failure_of_peer(
+    remotes: &Remotes,
+    cluster: &ClusterName,
+    namespace: &Namespace,
+) -> Option<String> {
+    let failure = async |work| {
+        let report = of_peer(remotes, cluster, namespace, work).await.ok()??;
+        Some(format!(
+            "in {cluster}, {}",
+            cluster_probe::failure(&report)?.cause
+        ))
+    };
+    // The fault may have just ended.
+    failure(Work::Recent).await?;
+    failure(Work::FromNowOn).await
+}
+
+/// Waits until every history host of the target has committed, and every matching host has
+/// dispatched a task. Returns false if its release cannot show that.
+pub(crate) async fn wait_for_work(context: &MoveContext) -> Result<bool, String> {
+    let deadline = Instant::now() + WORK_TIMEOUT;
+    loop {
+        let cause = match of(context, &context.target, Work::FromNowOn).await {
+            Ok(None) => return Ok(false),
+            Ok(Some(report)) => match cluster_probe::failure(&report) {
+                None => return Ok(true),
+                Some(service) => service.cause.clone(),
+            },
+            Err(error) => error.message().to_owned(),
+        };
+        if deadline <= Instant::now() {
+            return Err(cause);
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Abandons `call` when one of the clusters, whose shards it needs, stops working.
+pub(crate) async fn unless_stalled<T>(
+    context: &MoveContext,
+    clusters: &[&ClusterName],
+    call: impl Future<Output = Result<T, Status>>,
+) -> Result<T, Status> {
+    let stalls = clusters
+        .iter()
+        .map(|cluster| Box::pin(until_stalled(context, cluster)));
+    let stalls = select_all(Vec::from_iter(stalls));
+    tokio::select! {
+        biased;
+        result = call => result,
+        (cause, ..) = stalls => Err(Status::unavailable(cause)),
+    }
+}
+
+async fn until_stalled(context: &MoveContext, cluster: &ClusterName) -> String {
+    let limit = context.deps.cluster().settings.get(&PROBE_TIMEOUT);
+    loop {
+        sleep(POLL_INTERVAL).await;
+        let Ok(report) = timeout(limit, of(context, cluster, Work::Recent)).await else {
+            return format!("cluster {cluster} has stopped responding");
+        };
+        if let Some(service) = report
+            .ok()
+            .flatten()
+            .as_ref()
+            .and_then(cluster_probe::stall)
+        {
+            return format!("in {cluster}, {}", service.cause);
+        }
+    }
+}
