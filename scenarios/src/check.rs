@@ -5,6 +5,7 @@
 mod acknowledged;
 mod checker;
 mod equal;
+mod failed_calls;
 mod families;
 mod heartbeats;
 mod intact;
@@ -33,9 +34,10 @@ use proto_messages::temporal::api::{
 };
 use serde::Serialize;
 
-pub(crate) use acknowledged::{Holdings, lost, runs_of_lost};
+pub(crate) use acknowledged::{Holdings, RULE as ACKNOWLEDGED_RULE, lost, runs_of_lost};
 pub use checker::Checker;
 pub(crate) use equal::{difference as equal_difference, judge as equal_histories};
+pub(crate) use failed_calls::few_failed_calls;
 pub(crate) use families::successor;
 pub(crate) use intact::IntactHistories;
 pub(crate) use ledger::ledger_is_complete;

@@ -3,13 +3,16 @@
 //! Once the canary may exist, every path leads through its removal, including errors and signals.
 
 mod canary;
+mod dead_letters;
+mod interrupts;
 mod pair;
 mod plan;
+mod readiness;
+mod scope;
 
 use anyhow::{Context, anyhow};
 use clap::Args;
 use cluster_cli::ConnectArgs;
-use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::{
     check::{Checker, Judgement},
@@ -20,6 +23,7 @@ use crate::{
     world::{Machine, World},
 };
 use canary::Canary;
+use interrupts::Interrupts;
 use pair::Pair;
 pub(crate) use plan::LivePlan;
 
@@ -45,9 +49,6 @@ pub(crate) struct LiveArgs {
     #[command(flatten)]
     pub(crate) connect: ConnectArgs,
 }
-
-/// SIGINT and SIGTERM. A signal that arrives between two waits ends the next one.
-struct Interrupts([Signal; 2]);
 
 impl LiveArgs {
     /// Rejects drills and flags that cannot run live, without calling a cluster.
@@ -82,9 +83,13 @@ impl LiveArgs {
 
     /// Runs the drills in order, and stops after one that could not run.
     pub(crate) async fn run(&self, drills: &[Drill], options: &Options) -> Vec<Report> {
-        let mut reports = Vec::new();
+        let (mut reports, mut interrupts) = (Vec::new(), Interrupts::listen());
         for drill in drills {
-            let report = self.run_one(drill, options).await.unwrap_or_else(|error| {
+            let outcome = match &mut interrupts {
+                Ok(interrupts) => self.run_one(drill, options, interrupts).await,
+                Err(error) => Err(anyhow!("{error:#}")),
+            };
+            let report = outcome.unwrap_or_else(|error| {
                 Report::could_not_run(drill, options.short, format!("{error:#}"))
             });
             let must_stop = report.verdict == Verdict::CouldNotRun;
@@ -96,8 +101,12 @@ impl LiveArgs {
         reports
     }
 
-    async fn run_one(&self, drill: &Drill, options: &Options) -> anyhow::Result<Report> {
-        let mut interrupts = Interrupts::listen()?;
+    async fn run_one(
+        &self,
+        drill: &Drill,
+        options: &Options,
+        interrupts: &mut Interrupts,
+    ) -> anyhow::Result<Report> {
         let connected = Pair::connect([self.connect.clone(), self.second()?]);
         let pair = interrupts.or(connected).await?;
         let (drill, machine) = (bind(drill, &pair, options.short)?, Machine::real()?);
@@ -110,8 +119,11 @@ impl LiveArgs {
             ..
         } = &recording;
 
-        progress.say(&format!("creating namespace {}", canary.name));
+        let mut namespaces = None;
         let outcome = async {
+            progress.say("reading the readiness of your namespaces");
+            namespaces = Some(interrupts.or(readiness::read(&canary.sides)).await?);
+            progress.say(&format!("creating namespace {}", canary.name));
             // Not interrupted, so that the removal cannot overtake the registration.
             canary.register(drill.world.retention).await?;
             interrupts.or(canary.wait_until_replicated()).await?;
@@ -127,18 +139,14 @@ impl LiveArgs {
         });
 
         progress.say(&format!("deleting namespace {}", canary.name));
-        let mut actors = Vec::new();
-        let removal = interrupts.or(async {
-            actors = canary.actors().await;
-            canary.remove().await
-        });
-        let left_behind = removal.await.err().map(|error| canary.explain(&error));
+        let actors = canary.actors().await;
+        let left_behind = clean_up(&canary, interrupts, &mut report).await;
         let cleanup = left_behind
             .as_deref()
             .unwrap_or("the canary namespace is deleted");
         progress.say(cleanup);
         timeline.mark(Kind::Note, None, cleanup);
-        add_cleanup_check(&mut report, left_behind.as_deref());
+        scope::keep_one_loss_figure(&mut report);
         report.begun_unix_seconds = timeline.clock().begun_unix_seconds();
         report.timeline = timeline.entries();
         report.live = Some(LiveRun {
@@ -148,31 +156,12 @@ impl LiveArgs {
             namespace: canary.name,
             clusters: pair.clusters(),
             left_behind,
+            namespaces,
+            not_tested: scope::not_tested(&drill),
         });
         report.write(dir)?;
         progress.finish(&report, dir);
         Ok(report)
-    }
-}
-
-impl Interrupts {
-    fn listen() -> anyhow::Result<Self> {
-        let listen = |kind| signal(kind).context("cannot handle signals");
-        Ok(Self([
-            listen(SignalKind::interrupt())?,
-            listen(SignalKind::terminate())?,
-        ]))
-    }
-
-    /// Runs `work`, unless a signal arrives first.
-    async fn or<T>(&mut self, work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
-        let [interrupt, terminate] = &mut self.0;
-        tokio::select! {
-            biased;
-            _ = interrupt.recv() => Err(anyhow!("interrupted by SIGINT")),
-            _ = terminate.recv() => Err(anyhow!("interrupted by SIGTERM")),
-            outcome = Box::pin(work) => outcome,
-        }
     }
 }
 
@@ -182,15 +171,42 @@ fn bind(drill: &Drill, pair: &Pair, short: bool) -> anyhow::Result<Drill> {
     Ok(if short { drill.shortened() } else { drill })
 }
 
-fn add_cleanup_check(report: &mut Report, left_behind: Option<&str>) {
+/// Removes the canary and its dead letters, and adds a check for each to the report. Returns what
+/// is left behind.
+async fn clean_up(
+    canary: &Canary,
+    interrupts: &mut Interrupts,
+    report: &mut Report,
+) -> Option<String> {
+    let removed = interrupts.or_unless_hangup(canary.remove()).await;
+    let removed = removed.map_err(|error| canary.explain(&error));
+    let finding = removed.clone().map(|_| "neither cluster has it".to_owned());
+    add_check(report, "the canary namespace is deleted", finding);
+    let id = match removed {
+        Ok(id) => id?,
+        Err(left_behind) => return Some(left_behind),
+    };
+    let purge = dead_letters::purge(&canary.sides, &id);
+    let purged = interrupts.or_unless_hangup(purge).await.map_err(|error| {
+        format!(
+            "dead letters of the canary (namespace id {id}) may remain: {error:#}. Inspect them \
+             with `meridian dlq read`, and see docs/runbooks/dead-letters.md"
+        )
+    });
+    let finding = purged.clone().map(|count| format!("{count} purged"));
+    add_check(report, "the canary leaves no dead letters", finding);
+    purged.err()
+}
+
+fn add_check(report: &mut Report, rule: &str, finding: Result<String, String>) {
+    if finding.is_err() {
+        report.verdict = report.verdict.max(Verdict::Fail);
+    }
     report.judgements.push(Judgement {
-        rule: "the canary namespace is deleted".to_owned(),
-        passed: left_behind.is_none(),
-        finding: left_behind.unwrap_or("neither cluster has it").to_owned(),
+        rule: rule.to_owned(),
+        passed: finding.is_ok(),
+        finding: finding.unwrap_or_else(|left_behind| left_behind),
         evidence: Vec::new(),
         checker: Checker::Step,
     });
-    if left_behind.is_some() {
-        report.verdict = report.verdict.max(Verdict::Fail);
-    }
 }

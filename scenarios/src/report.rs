@@ -13,7 +13,7 @@ use anyhow::Context;
 use cluster_runtime::terminal::{escape, escape_block};
 use serde::Serialize;
 
-pub use live::{LiveCluster, LiveRun};
+pub use live::{LiveCluster, LiveRun, NamespaceVerdict};
 pub use objective::Objective;
 
 use crate::{
@@ -193,9 +193,16 @@ impl Report {
             Some(writes) => format!("{} ({writes} writes)", seconds(m.rpo_ms)),
             None => "-".to_owned(),
         };
+        let (point, time) = match self.live {
+            Some(_) => (
+                "canary's recovery point (RPO)",
+                "canary's recovery time (RTO)",
+            ),
+            None => ("recovery point (RPO)", "recovery time (RTO)"),
+        };
         vec![
-            ("recovery point (RPO)", rpo),
-            ("recovery time (RTO)", seconds(m.rto_ms)),
+            (point, rpo),
+            (time, seconds(m.rto_ms)),
             ("longest write pause", seconds(m.write_pause_ms)),
             ("maximum timer delay", seconds(m.timer_lateness_ms)),
             ("replication lag, median", seconds(m.lag_p50_ms)),
@@ -210,6 +217,9 @@ impl Report {
         let mut text = format!("{} {}{form}", self.verdict.word(), escape(&self.drill));
         // A finding can quote the output of a command. Its lines stay apart from the verdicts.
         let indented = |text: &str| escape_block(text).replace('\n', "\n          ");
+        if let Some(live) = &self.live {
+            let _ = write!(text, "\n  {}", live.scope());
+        }
         for (name, value) in self.live.iter().flat_map(LiveRun::facts) {
             let _ = write!(text, "\n  {name:<34} {}", escape(&value));
         }
@@ -233,6 +243,9 @@ impl Report {
         }
         for (name, value) in self.values() {
             let _ = write!(text, "\n  {name:<34} {value}");
+        }
+        if let Some(live) = &self.live {
+            live.write_limits(&mut text);
         }
         text
     }

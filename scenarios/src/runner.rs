@@ -405,6 +405,9 @@ impl Course<'_> {
         if limits.no_failed_calls {
             judgements.push(check::no_failed_calls(&case.calls));
         }
+        if self.sides.iter().any(|side| side.is_live) {
+            judgements.push(check::few_failed_calls(&case.calls));
+        }
         judgements.append(&mut self.judgements);
         let verdict = if judgements.iter().all(|j| j.passed) {
             Verdict::Pass

@@ -15,7 +15,7 @@ use crate::{
     oracle::{Call, Op},
 };
 
-pub(super) const RULE: &str = "every acknowledged write is accounted for";
+pub(crate) const RULE: &str = "every acknowledged write is accounted for";
 
 /// The histories, indexed for looking calls up.
 #[derive(Default)]

@@ -51,7 +51,7 @@ pub enum Checker {
     StoredState,
     /// No history branch lost a conflict (`limits.no_branches`).
     NoBranches,
-    /// No start or signal failed (`limits.no_failed_calls`).
+    /// No start or signal failed (`limits.no_failed_calls`), or few did in a live drill.
     NoFailedCalls,
     /// A measured duration is within its limit.
     TimeLimit,

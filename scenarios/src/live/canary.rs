@@ -118,18 +118,22 @@ impl Canary {
         actors.into_iter().collect()
     }
 
-    /// Resumes the namespace's replication, and deletes the namespace in both clusters.
-    pub(super) async fn remove(&self) -> anyhow::Result<()> {
+    /// Resumes the namespace's replication, and deletes the namespace in both clusters. Returns
+    /// its id, or `None` if it was never registered.
+    pub(super) async fn remove(&self) -> anyhow::Result<Option<String>> {
         let has_pause = |view: &DescribeNamespaceResponse| {
             let info = view.namespace_info.as_ref();
             info.is_some_and(|info| info.data.contains_key(pause::KEY))
         };
-        let resumed = match self.views().await.iter().flatten().any(has_pause) {
+        let views = self.views().await;
+        let mut infos = views.iter().flatten().flat_map(|view| &view.namespace_info);
+        let id = infos.next().map(|info| info.id.clone());
+        let resumed = match views.iter().flatten().any(has_pause) {
             true => pause::set_end(&self.sides, SystemTime::now()).await,
             false => Ok(()),
         };
         let deleted = retry::retry(&REMOVAL, |_| true, || self.delete()).await;
-        deleted.map_err(|error| match resumed {
+        deleted.map(|()| id).map_err(|error| match resumed {
             Ok(()) => error,
             Err(_) => anyhow!("{error:#}; its replication stays paused until the pause expires"),
         })

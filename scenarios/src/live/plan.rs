@@ -21,6 +21,7 @@ impl LivePlan {
     pub(super) fn new(drill: &Drill, pair: &Pair) -> Self {
         let (names, load) = (&drill.world.clusters, &drill.workload);
         let mut actions = vec![
+            "read the readiness of every namespace".to_owned(),
             format!(
                 "register namespace {} in {}, active in {}",
                 canary::name(drill, "XXXXXXXX"),
@@ -35,7 +36,7 @@ impl LivePlan {
         // Not the step's `say`, which need not be what it does.
         actions.extend(drill.steps.iter().map(|step| step.action.describe()));
         actions.push("let the workflows finish, and run the checkers".to_owned());
-        actions.push("delete the namespace in both clusters".to_owned());
+        actions.push("delete the namespace and its dead letters in both clusters".to_owned());
         Self {
             drill: drill.name.clone(),
             clusters: pair.clusters(),

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use super::{Report, Verdict, plot};
+use super::{LiveRun, Report, Verdict, plot};
 use crate::timeline::Kind;
 
 const STYLE: &str = "
@@ -38,6 +38,9 @@ pub(super) fn page(report: &Report) -> String {
         escape(&report.title),
         escape(&report.summary),
     );
+    if let Some(live) = &report.live {
+        let _ = write!(html, "<p><strong>{}</strong></p>", live.scope());
+    }
     objectives(&mut html, report);
     live(&mut html, report);
     if let Some(reason) = &report.reason {
@@ -74,8 +77,10 @@ fn objectives(html: &mut String, report: &Report) {
     if report.objectives.is_empty() {
         return;
     }
-    html.push_str(
-        "<h2>Recovery objectives</h2><table><tr><th></th><th class=\"n\">Objective</th>\
+    let subject = report.live.as_ref().map_or("", |_| " of the canary");
+    let _ = write!(
+        html,
+        "<h2>Recovery objectives{subject}</h2><table><tr><th></th><th class=\"n\">Objective</th>\
          <th class=\"n\">Measured</th><th class=\"n\">Result</th></tr>",
     );
     for objective in &report.objectives {
@@ -86,7 +91,7 @@ fn objectives(html: &mut String, report: &Report) {
         };
         let _ = write!(
             html,
-            "<tr><td>{}</td><td class=\"n\">{limit}</td><td class=\"n\">{measured}</td>\
+            "<tr><td>{}{subject}</td><td class=\"n\">{limit}</td><td class=\"n\">{measured}</td>\
              <td class=\"n\"><span class=\"badge {class}\">{word}</span></td></tr>",
             objective.name
         );
@@ -96,9 +101,36 @@ fn objectives(html: &mut String, report: &Report) {
 
 fn live(html: &mut String, report: &Report) {
     let Some(live) = &report.live else { return };
-    html.push_str("<h2>Live drill</h2><table>");
+    namespaces(html, live);
+    html.push_str("<h2>Not tested</h2><ul>");
+    for item in &live.not_tested {
+        let _ = write!(html, "<li>{}</li>", escape(item));
+    }
+    html.push_str("</ul><h2>Live drill</h2><table>");
     for (label, text) in live.facts() {
         let _ = write!(html, "<tr><th>{label}</th><td>{}</td></tr>", escape(&text));
+    }
+    html.push_str("</table>");
+}
+
+fn namespaces(html: &mut String, live: &LiveRun) {
+    let Some(rows) = live.namespaces.as_ref().filter(|rows| !rows.is_empty()) else {
+        return;
+    };
+    html.push_str(
+        "<h2>Your namespaces</h2><p class=\"muted\">Read before the drill, which did not move them.\
+         </p><table><tr><th>Namespace</th><th>Clusters</th><th>Verdict</th><th>Cause</th></tr>",
+    );
+    for row in rows {
+        let _ = write!(
+            html,
+            "<tr><td>{}</td><td>{}</td><td><span class=\"badge {}\">{}</span></td><td>{}</td></tr>",
+            escape(&row.namespace),
+            escape(&row.clusters()),
+            if row.is_ready { "pass" } else { "fail" },
+            escape(&row.verdict),
+            escape(&row.cause)
+        );
     }
     html.push_str("</table>");
 }

@@ -68,6 +68,7 @@ fn properties(report: &Report) -> Vec<(String, String)> {
     let mut all: Vec<_> = facts
         .map(|(label, text)| (label.to_owned(), text))
         .collect();
+    all.extend(report.live.iter().map(|l| ("scope".to_owned(), l.scope())));
     for objective in &report.objectives {
         let (limit, measured) = objective.texts();
         all.push((format!("{} objective", objective.name), limit));

@@ -1,6 +1,10 @@
 //! The progress display of a drill: one line per step, and at the bottom how many calls succeed.
 
-use std::{io::IsTerminal, path::Path, time::Duration};
+use std::{
+    io::{IsTerminal, Write},
+    path::Path,
+    time::Duration,
+};
 
 use cluster_runtime::terminal::{escape, escape_block};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
@@ -52,7 +56,8 @@ impl Progress {
             if std::io::stderr().is_terminal() {
                 self.bar.println(line);
             } else {
-                eprintln!("{line}");
+                // A live drill must still clean up after its terminal has closed.
+                let _ = writeln!(std::io::stderr(), "{line}");
             }
         }
     }

@@ -1,5 +1,7 @@
 //! Live drills on two processes with mutual TLS and tokens, beside a namespace under load.
 
+mod dead_letters;
+
 use std::{path::Path, process::Stdio, time::Duration};
 
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD as BASE64};
@@ -242,9 +244,7 @@ impl LiveDrill {
     }
 
     async fn signal(&self, signal: &str) {
-        let kill = format!("kill -{signal} {}", self.child.id().expect("still running"));
-        let sent = isolated("sh").args(["-c", &kill]).status().await;
-        assert!(sent.expect("run kill").success());
+        send_signal(&self.child, signal).await;
     }
 
     /// Checks the exit code, and returns the report.
@@ -262,6 +262,12 @@ impl LiveDrill {
         assert_eq!(output.status.code(), Some(code), "{progress}\n{checks:#}");
         reports[0].clone()
     }
+}
+
+async fn send_signal(child: &Child, signal: &str) {
+    let kill = format!("kill -{signal} {}", child.id().expect("still running"));
+    let sent = isolated("sh").args(["-c", &kill]).status().await;
+    assert!(sent.expect("run kill").success());
 }
 
 async fn describe(client: &Client) -> DescribeNamespaceResponse {
@@ -291,6 +297,8 @@ async fn both_drills_pass_and_leave_another_namespace_alone() {
     let pair = Pair::start().await;
     let (west, east, stop) = (pair.orders(0), pair.orders(1), CancellationToken::new());
     let before = describe(&west).await;
+    pair.succeed("namespace register -n payroll --profile west")
+        .await;
     let drills = async {
         let also = format!("--also 127.0.0.1:{}", pair.ports[1]);
         let file = pair.untimed("live-switchover");
@@ -326,7 +334,12 @@ async fn both_drills_pass_and_leave_another_namespace_alone() {
     assert_eq!(switchover["measured"]["rpo_writes"], 0);
     assert!(failover["measured"]["rpo_writes"].as_u64() > Some(0));
     let checks = failover["judgements"].as_array().expect("checks");
-    assert!(checks.iter().any(|check| check["checker"] == "ledger"));
+    for checker in ["ledger", "acknowledged_writes"] {
+        let check = checks.iter().find(|check| check["checker"] == checker);
+        let finding = check.expect(checker)["finding"].to_string();
+        assert!(!finding.contains(char::is_numeric), "a second loss figure");
+    }
+    assert!(checks.iter().any(|c| c["checker"] == "no_failed_calls"));
     for (report, first) in [(switchover, "west"), (failover, "east")] {
         let live = &report["live"];
         assert_eq!(live["clusters"][0]["name"], first);
@@ -337,6 +350,16 @@ async fn both_drills_pass_and_leave_another_namespace_alone() {
                 .expect("an actor")
                 .contains("alice")
         );
+        let rows = live["namespaces"].as_array().expect("verdicts");
+        let row = |name| {
+            rows.iter()
+                .find(|row| row["namespace"] == name)
+                .expect(name)
+        };
+        assert_eq!(rows.len(), 2, "{rows:?}");
+        assert_eq!(row("payroll")["verdict"], "NO REPLICA");
+        assert_eq!(row("orders")["target_cluster"], "east");
+        assert!(live["not_tested"].to_string().contains("An outage"));
         assert_eq!(report["objectives"][1]["name"], "RTO");
         let namespace = live["namespace"].as_str().expect("a name");
         for file in ["report.html", "report.json", "junit.xml"] {
@@ -348,6 +371,7 @@ async fn both_drills_pass_and_leave_another_namespace_alone() {
                 .join(file);
             let text = std::fs::read_to_string(path).expect(file);
             assert!(text.contains("alice") && text.contains("RPO"), "{file}");
+            assert!(text.contains("only the canary"), "{file}");
         }
     }
 }
@@ -367,7 +391,7 @@ async fn a_drill_that_is_rejected_or_interrupted_leaves_nothing_or_says_what_is_
     let plan = pair
         .succeed(&format!("drill run live-failover --live --dry-run {both}"))
         .await;
-    assert!(plan.contains("7. failover to east"), "{plan}");
+    assert!(plan.contains("8. failover to east"), "{plan}");
     assert_eq!(
         pair.succeed("namespace list --profile west").await,
         namespaces
@@ -383,6 +407,18 @@ async fn a_drill_that_is_rejected_or_interrupted_leaves_nothing_or_says_what_is_
         assert_eq!(report["live"]["left_behind"], Value::Null);
         pair.assert_no_canary().await;
     }
+
+    // A closed terminal sends SIGHUP twice, and fails every write.
+    let mut drill = pair.drill(&format!("live-failover --short {both}"));
+    drill.wait_for("step 3 of").await;
+    let LiveDrill { child, progress } = drill;
+    drop(progress);
+    for _ in 0..2 {
+        send_signal(&child, "HUP").await;
+    }
+    let output = child.wait_with_output().await.expect("wait for the drill");
+    assert_eq!(output.status.code(), Some(2));
+    pair.assert_no_canary().await;
 
     let mut drill = pair.drill(&format!("live-switchover {both}"));
     drill.wait_for("step 1 of").await;
