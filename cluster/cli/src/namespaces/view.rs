@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use proto_messages::temporal::api::workflowservice::v1::DescribeNamespaceRequest;
+use proto_messages::temporal::api::workflowservice::v1::{
+    DescribeNamespaceRequest, GetClusterInfoRequest,
+};
 use proto_replication::{
     meridian::replication::v1::{GetNamespaceViewRequest, GetNamespaceViewResponse},
     temporal::server::api::adminservice::v1::DescribeClusterRequest,
@@ -45,6 +47,30 @@ pub(super) async fn of(
     if here.await?.into_inner().cluster_name != cluster {
         return Err(unknown);
     }
+    own(server, namespace).await
+}
+
+/// Like [`of`], but also works on a port that serves only the public API, if `cluster` is the
+/// addressed one. That API does not report `is_partial`, so only the active cluster and the
+/// failover version are valid.
+pub(super) async fn active_in(
+    server: &Server,
+    namespace: &str,
+    cluster: &str,
+) -> Result<GetNamespaceViewResponse, Status> {
+    let denied = match of(server, namespace, cluster).await {
+        Err(status) if status.code() == Code::PermissionDenied => status,
+        view => return view,
+    };
+    let mut workflow = server.workflow();
+    let here = workflow.get_cluster_info(GetClusterInfoRequest::default());
+    match here.await?.into_inner().cluster_name == cluster {
+        true => own(server, namespace).await,
+        false => Err(denied),
+    }
+}
+
+async fn own(server: &Server, namespace: &str) -> Result<GetNamespaceViewResponse, Status> {
     let request = DescribeNamespaceRequest {
         namespace: namespace.to_owned(),
         ..Default::default()

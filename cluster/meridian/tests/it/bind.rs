@@ -102,3 +102,22 @@ async fn bound_to_every_address_the_printed_command_still_works() {
     let (status, errors) = up.interrupt().await;
     assert!(status.success(), "{status}: {errors}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_forced_failover_on_a_public_client_port_reports_its_outcome() {
+    let base = ports();
+    let at = base.to_string();
+    let arguments = ["up", "--ephemeral", "--bind", "0.0.0.0", "--port-base", &at];
+    let (up, _) = Process::up_with(&arguments).await;
+    let east = format!("127.0.0.1:{}", base + STEP);
+    for (to, code, text) in [
+        ("east", 0, "DONE  default is active in east"),
+        ("west", 5, "may not read whether west has received it"),
+    ] {
+        let line = ["namespace", "failover", "--address", &east, "--to", to];
+        let (exit_code, output, errors) = code_of(Path::new("."), &[], &line).await;
+        assert_eq!(exit_code, Some(code), "{output}{errors}");
+        assert!(output.contains(text), "{output}");
+    }
+    up.interrupt().await;
+}

@@ -1,6 +1,6 @@
-//! A forced failover through `UpdateNamespace`, for Temporal clusters and releases before 0.4.0.
-//! They have no failover service, so the command applies the limits itself. New rules belong in
-//! the server only.
+//! A forced failover through `UpdateNamespace`, where the failover service is missing or denied:
+//! in Temporal clusters, in releases before 0.4.0, and on an unauthenticated client port. The
+//! command applies the limits itself. New rules belong in the server only.
 
 use std::{process::ExitCode, time::Duration};
 
@@ -9,6 +9,7 @@ use proto_messages::temporal::api::{
     enums::v1::ReplicationState, replication::v1::NamespaceReplicationConfig,
     workflowservice::v1::UpdateNamespaceRequest,
 };
+use tonic::Code;
 
 use super::{COMPARE_WITHIN, FailoverArgs, Report, done, forecast, tail, third, view};
 use crate::{
@@ -232,15 +233,14 @@ fn refusal(args: &FailoverArgs, report: &Report) -> Option<(u8, String)> {
     None
 }
 
-/// Waits until the target itself says that it is active.
+/// Waits until the target itself reports that it is active. The error has the cause and the remedy.
 async fn confirm(server: &Server, args: &FailoverArgs, version: i64) -> Result<(), String> {
-    let until = tokio::time::Instant::now() + CONFIRM_WITHIN;
+    let (to, until) = (&args.to, tokio::time::Instant::now() + CONFIRM_WITHIN);
     loop {
-        let view =
-            tokio::time::timeout_at(until, view::of(server, &args.namespace, &args.to)).await;
-        let why = match view {
+        let view = view::active_in(server, &args.namespace, to);
+        let why = match tokio::time::timeout_at(until, view).await {
             Ok(Ok(view)) => {
-                if view.active_cluster == args.to && view.failover_version >= version {
+                if view.active_cluster == *to && view.failover_version >= version {
                     return Ok(());
                 }
                 format!(
@@ -248,25 +248,33 @@ async fn confirm(server: &Server, args: &FailoverArgs, version: i64) -> Result<(
                     view.active_cluster, view.failover_version
                 )
             }
+            Ok(Err(status)) if status.code() == Code::PermissionDenied => {
+                return Err(format!(
+                    "this connection may not read whether {to} has received it. The addressed \
+                     cluster has stored the change and replicates it. To check, run `meridian \
+                     namespace describe` with --address set to a frontend of {to}"
+                ));
+            }
             Ok(Err(status)) => format!("the request failed: {}", grpc_error::cause(&status)),
             Err(_) => "it did not respond".to_owned(),
         };
         if tokio::time::Instant::now() + LOOK_EVERY >= until {
-            return Err(why);
+            return Err(format!(
+                "{to} did not confirm it within {}: {why}. The change takes effect there when the \
+                 clusters reconnect. To apply it now, run this command again with --address set \
+                 to the target's own frontend",
+                output::span(CONFIRM_WITHIN)
+            ));
         }
         tokio::time::sleep(LOOK_EVERY).await;
     }
 }
 
 fn open(report: &Report, why: &str) -> String {
+    let version = report.failover_version.unwrap_or_default();
     format!(
-        "OPEN  failover version {} makes {} active, but {} did not confirm it within {}: {why}. \
-         The change takes effect there when the clusters reconnect. To apply it now, run this \
-         command again with --address set to the target's own frontend",
-        report.failover_version.unwrap_or_default(),
-        report.to,
-        report.to,
-        output::span(CONFIRM_WITHIN)
+        "OPEN  failover version {version} makes {} active, but {why}",
+        report.to
     )
 }
 
