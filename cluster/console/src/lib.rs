@@ -1,8 +1,8 @@
 //! The web console: server-rendered pages for replication and failover, on a frontend's HTTP port.
 //!
 //! Every page is built from RPCs that go through the HTTP gateway with the browser's credentials, so
-//! the console has no rights of its own. It runs no background task. Its only state is the series
-//! behind the plots, which page views feed.
+//! the console has no rights of its own. Its only state is the series behind the plots, which page
+//! views and a background sampler feed.
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
@@ -14,6 +14,7 @@ mod pages;
 mod plot;
 mod readiness;
 mod rpc;
+mod sampler;
 mod series;
 mod service;
 mod session;

@@ -41,7 +41,7 @@ pub(crate) fn figure(
             div.plot-area role="img" aria-label={ (title) ", peak " (label(peak)) } {
                 // The drawing holds only numbers.
                 (PreEscaped(draw(points, now, minutes as f64 * 60.0, top).unwrap_or_default()))
-                @if points.len() < 2 { p { "Samples are taken while a console is open." } }
+                @if points.len() < 2 { p { "Collecting samples." } }
             }
             div.plot-x aria-hidden="true" { span { (format::number(minutes)) " min ago" } span { "now" } }
         }

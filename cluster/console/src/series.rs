@@ -1,7 +1,7 @@
 //! The recent lag and write rate of each namespace, in this frontend's memory.
 //!
-//! A sample is taken when a page reads the status, so there is no cost and no data while no console
-//! is open. Pages may show the series only after their own status call has passed authorization.
+//! A sample is taken whenever a page or the sampler reads the status. Pages may show the series
+//! only after their own status call has passed authorization.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -16,7 +16,7 @@ use crate::topology::Topology;
 /// The period that the plots show.
 pub(crate) const WINDOW: Duration = Duration::from_secs(300);
 /// Samples that are further apart are not joined, and give no rate.
-pub(crate) const GAP: Duration = Duration::from_secs(12);
+pub(crate) const GAP: Duration = Duration::from_secs(15);
 /// Limits each link to 200 samples, however many consoles are open.
 const INTERVAL_MIN: Duration = Duration::from_millis(1_500);
 

@@ -17,7 +17,7 @@ use tower::Service;
 
 use crate::{
     layout::{self, Reply},
-    pages, session,
+    pages, sampler, session,
     url::ROOT,
     visit::{ConsoleOptions, Shared, Visit},
 };
@@ -61,13 +61,15 @@ const ASSETS: [(&str, &str, &str); 3] = [
 pub struct Console(Arc<Shared>);
 
 impl Console {
-    /// A console that makes its calls through `gateway`.
+    /// A console that makes its calls through `gateway`. Needs a Tokio runtime.
     pub fn new(gateway: Gateway, options: ConsoleOptions) -> Self {
-        Self(Arc::new(Shared {
+        let shared = Arc::new(Shared {
             gateway,
             options,
             series: Default::default(),
-        }))
+        });
+        sampler::start(&shared);
+        Self(shared)
     }
 
     async fn respond(self, request: Request<Body>) -> Response<Body> {

@@ -41,6 +41,12 @@ const OWN_NAME: &str = "temporal-server-http";
 /// The length of what stands before a message of gRPC: a flag and the message's length.
 const FRAME: usize = 5;
 
+pub(crate) static CONSOLE_SAMPLING: cluster_runtime::Key<bool> = cluster_runtime::Key::new(
+    "frontend.enableConsoleSampling",
+    true,
+    "Whether a frontend that serves the console reads the replication status every 10 s, so that plots have history when they are opened.",
+);
+
 /// The HTTP API over the services of a frontend. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Gateway {
@@ -78,6 +84,11 @@ impl Gateway {
     /// Returns why the request's `Host` or `Origin` is not accepted.
     pub fn refusal<B>(&self, request: &http::Request<B>) -> Option<&'static str> {
         self.hosts.refusal(request)
+    }
+
+    /// Whether the console on this port may make calls while no page is open.
+    pub fn samples_for_console(&self) -> bool {
+        self.hosts.settings.get(&CONSOLE_SAMPLING)
     }
 
     /// Calls a unary RPC for an HTTP request with these headers and extensions, and so with its

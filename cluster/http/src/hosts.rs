@@ -3,17 +3,14 @@
 
 use std::net::IpAddr;
 
-use cluster_runtime::{AnyKey, Key, Settings};
+use cluster_runtime::{Key, Settings};
 use http::{HeaderMap, Request, header, uri::Authority};
 
-static ALLOWED: Key<Vec<String>> = Key::new(
+pub(crate) static ALLOWED: Key<Vec<String>> = Key::new(
     "frontend.httpAllowedHosts",
     Vec::new(),
     "Host headers that the HTTP API accepts; `*` matches any text. An empty list accepts every host, except that a loopback listener accepts only loopback names.",
 );
-
-/// The settings of the HTTP API.
-pub static SETTINGS: &[&dyn AnyKey] = &[&ALLOWED];
 
 /// The hosts under which the API may be called.
 #[derive(Clone, Debug)]

@@ -17,4 +17,7 @@ mod request;
 mod route;
 
 pub use gateway::{BODY_BYTES_MAX, Gateway, http_status};
-pub use hosts::SETTINGS;
+
+/// The settings of the HTTP port.
+pub static SETTINGS: &[&dyn cluster_runtime::AnyKey] =
+    &[&hosts::ALLOWED, &gateway::CONSOLE_SAMPLING];

@@ -1,5 +1,7 @@
 //! This cluster's audit log, newest first. An action and its result share a row.
 
+mod change;
+
 use cluster_audit_entry::{Entry, Proof};
 use maud::{Markup, html};
 use proto_messages::meridian::audit::v1::ListAuditEntriesRequest;
@@ -86,8 +88,13 @@ fn cells(action: &Entry, end: &Entry) -> [Markup; 5] {
         Proof::Server => "Server",
     };
     let time = action.at.get(..19).unwrap_or(&action.at).replace('T', " ");
+    let change = change::describe(&action.what, &action.before, &end.after);
+    let title = change.as_ref().map_or(&*action.what, |change| change.title);
     [
-        html! { span.name { (action.what) } small { (action.target) } },
+        html! {
+            span.name { (title) }
+            small { (action.target) @if title != action.what { " (" (action.what) ")" } }
+        },
         match end.result.as_str() {
             "done" => widgets::state(Tone::Good, "Done"),
             "" => widgets::state(Tone::Unknown, "Not recorded"),
@@ -97,8 +104,12 @@ fn cells(action: &Entry, end: &Entry) -> [Markup; 5] {
             cause => html! { (widgets::state(Tone::Bad, "Failed")) small { (cause) } },
         },
         html! {
-            (end.after)
-            @if !action.before.is_empty() { small { "Before: " (action.before) } }
+            @if let Some(change) = &change {
+                (change.sentences)
+            } @else {
+                (end.after)
+                @if !action.before.is_empty() { small { "Before: " (action.before) } }
+            }
             @if !action.why.is_empty() { small { "Reason: " (action.why) } }
         },
         html! { (action.who) small { (proof) } },

@@ -269,3 +269,27 @@ async fn a_public_port_without_authentication_explains_itself() {
     assert!(!response.body.contains("orders"));
     stop([west]).await;
 }
+
+#[tokio::test]
+async fn plots_have_history_when_first_opened() {
+    let (west, east) = pair(|_| {}).await;
+    // Polling the page would take samples itself. The sampler takes one every 10 s.
+    tokio::time::sleep(std::time::Duration::from_secs(25)).await;
+    let page = send(&west, "GET /console/namespace?namespace=orders", "", "").await;
+    let has_rate = page.body.contains("Writes in west</h2><strong>0/s");
+    assert!(has_rate, "a rate needs an earlier sample: {page:?}");
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn the_audit_page_describes_a_failover_in_words() {
+    let (west, east) = pair(|_| {}).await;
+    until("east lists the failover", async || {
+        send(&east, "POST /console/failover", OWN_PAGE, FAILOVER).await;
+        let page = send(&east, "GET /console/audit", "", "").await.body;
+        assert!(!page.contains("NAMESPACE_STATE"), "{page}");
+        page.contains("The active cluster changed from west to east in forced failover")
+    })
+    .await;
+    stop([west, east]).await;
+}

@@ -1,0 +1,228 @@
+//! Turns the namespace states in an audit entry into sentences.
+//!
+//! Entries are hashed, so they keep the format of `Namespace::brief`. An entry with a part that
+//! this module does not know is shown as it is stored.
+
+use cluster_runtime::terminal::counted;
+
+/// A namespace, as an entry describes it before or after an action.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct State<'a> {
+    /// `None` for a local namespace.
+    replication: Option<Replication<'a>>,
+    is_in_handover: bool,
+    retention_days: &'a str,
+    lifecycle: &'a str,
+    config_version: &'a str,
+    endpoint_count: Option<&'a str>,
+    /// The id of the forced failover that led to this state.
+    forced_failover: Option<&'a str>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+struct Replication<'a> {
+    active: &'a str,
+    clusters: &'a str,
+    version: &'a str,
+}
+
+/// What an action did to a namespace.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Change<'a> {
+    pub title: &'a str,
+    pub sentences: String,
+}
+
+/// Describes the action `what`. Returns `None` unless `after` describes a namespace.
+pub(super) fn describe<'a>(what: &'a str, before: &str, after: &str) -> Option<Change<'a>> {
+    let after = State::parse(after)?;
+    let (title, sentences) = match before {
+        "" if matches!(what, "RegisterNamespace" | "ReplicateNamespace") => {
+            ("Namespace registered", vec![registration(&after)])
+        }
+        before => {
+            let before = State::parse(before)?;
+            (title(what, &before, &after), differences(&before, &after))
+        }
+    };
+    let sentences = match sentences.is_empty() {
+        true => "The active cluster and the replicated settings did not change.".to_owned(),
+        false => sentences.join(" "),
+    };
+    Some(Change { title, sentences })
+}
+
+impl<'a> State<'a> {
+    fn parse(text: &'a str) -> Option<Self> {
+        let (mut parts, mut state) = (text.split("; "), Self::default());
+        let first = parts.next()?;
+        if first != "local" {
+            let (active, rest) = first.strip_prefix("active in ")?.split_once(" of ")?;
+            let (clusters, version) = rest.strip_suffix(')')?.rsplit_once(" (version ")?;
+            state.replication = Some(Replication {
+                active,
+                clusters,
+                version,
+            });
+        }
+        for part in parts {
+            if part == "held" {
+                state.is_in_handover = true;
+            } else if let Some(days) = part.strip_suffix(" days kept") {
+                state.retention_days = days;
+            } else if let Some(lifecycle) = part.strip_prefix("NAMESPACE_STATE_") {
+                state.lifecycle = lifecycle;
+            } else if let Some(version) = part.strip_prefix("settings ") {
+                state.config_version = version;
+            } else if let Some(count) = part.strip_prefix("Nexus endpoints ") {
+                state.endpoint_count = Some(count);
+            } else {
+                state.forced_failover = Some(part.strip_prefix("forced failover ")?);
+            }
+        }
+        Some(state)
+    }
+
+    fn active(&self) -> Option<&str> {
+        self.replication.as_ref().map(|r| r.active)
+    }
+
+    fn retention(&self) -> String {
+        counted(self.retention_days, "day")
+    }
+}
+
+fn title<'a>(what: &'a str, before: &State, after: &State) -> &'a str {
+    let has_moved = before.active().is_some() && before.active() != after.active();
+    match what {
+        "ReplicateNamespace" if has_moved => "Failover received",
+        "ReplicateNamespace" => "Namespace change received",
+        "UpdateNamespace" if after.forced_failover.is_some() => "Forced failover",
+        // A client forces a failover with this call, but a peer also announces a switchover with it.
+        "UpdateNamespace" if has_moved => "Failover",
+        "DeleteNamespace" => "Namespace deletion",
+        "UpdateNamespace" => "Namespace change",
+        other => other,
+    }
+}
+
+fn registration(state: &State) -> String {
+    let retention = state.retention();
+    match &state.replication {
+        Some(Replication {
+            active, clusters, ..
+        }) => format!(
+            "Registered in {clusters}, with {active} active and a retention of {retention}."
+        ),
+        None => format!("Registered as a local namespace, with a retention of {retention}."),
+    }
+}
+
+fn differences(before: &State, after: &State) -> Vec<String> {
+    let mut sentences = Vec::new();
+    match (&before.replication, &after.replication) {
+        (None, Some(new)) => sentences.push(format!("It is now global, in {}.", new.clusters)),
+        (Some(old), Some(new)) if old.clusters != new.clusters => sentences.push(format!(
+            "Its clusters are now {} (before: {}).",
+            new.clusters, old.clusters
+        )),
+        _ => {}
+    }
+    if before.retention_days != after.retention_days {
+        let (old, new) = (before.retention(), after.retention());
+        sentences.push(format!("The retention changed from {old} to {new}."));
+    }
+    if before.lifecycle != after.lifecycle {
+        sentences.push(format!("It is now {}.", after.lifecycle.to_lowercase()));
+    }
+    if before.endpoint_count != after.endpoint_count {
+        let endpoints = counted(after.endpoint_count.unwrap_or("0"), "Nexus endpoint");
+        sentences.push(format!("It is now the target of {endpoints}."));
+    }
+    if sentences.is_empty() && before.config_version != after.config_version {
+        sentences.push("Its settings changed.".to_owned());
+    }
+    match (before.is_in_handover, after.is_in_handover) {
+        (false, true) => sentences.push("Writes are paused.".to_owned()),
+        (true, false) => sentences.push("Writes resumed.".to_owned()),
+        _ => {}
+    }
+    sentences.splice(..0, failover(before, after));
+    sentences
+}
+
+fn failover(before: &State, after: &State) -> Option<String> {
+    let (old, new) = before
+        .replication
+        .as_ref()
+        .zip(after.replication.as_ref())?;
+    let (from, to, version) = (old.active, new.active, new.version);
+    let how = after
+        .forced_failover
+        .map(|id| format!(" in forced failover {id}"));
+    let how = how.unwrap_or_default();
+    if from != to {
+        return Some(format!(
+            "The active cluster changed from {from} to {to}{how} (failover version {version})."
+        ));
+    }
+    (old.version != version)
+        .then(|| format!("Cluster {to} stayed active{how}, with failover version {version}."))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const WEST: &str = "active in west of west, east (version 1); 3 days kept; NAMESPACE_STATE_REGISTERED; settings 0";
+
+    #[test]
+    fn changes_read_as_sentences() {
+        let east = WEST.replace("in west", "in east").replace("n 1", "n 2");
+        for (what, before, after, expected) in [
+            (
+                "UpdateNamespace",
+                WEST,
+                format!("{east}; forced failover 7"),
+                "Forced failover: The active cluster changed from west to east in forced failover \
+                 7 (failover version 2).",
+            ),
+            (
+                "UpdateNamespace",
+                WEST,
+                east.clone(),
+                "Failover: The active cluster changed from west to east (failover version 2).",
+            ),
+            (
+                "ReplicateNamespace",
+                &*WEST.replace("; 3", "; held; 3"),
+                east.clone(),
+                "Failover received: The active cluster changed from west to east (failover \
+                 version 2). Writes resumed.",
+            ),
+            (
+                "UpdateNamespace",
+                WEST,
+                WEST.replace("3 days", "1 days").replace("s 0", "s 1"),
+                "Namespace change: The retention changed from 3 days to 1 day.",
+            ),
+            (
+                "RegisterNamespace",
+                "",
+                WEST.to_owned(),
+                "Namespace registered: Registered in west, east, with west active and a retention \
+                 of 3 days.",
+            ),
+        ] {
+            let Change { title, sentences } = describe(what, before, &after).expect(what);
+            assert_eq!(format!("{title}: {sentences}"), expected);
+        }
+    }
+
+    #[test]
+    fn unknown_texts_are_not_described() {
+        for after in ["", "east at e:7233, not connected", &format!("{WEST}; new")] {
+            assert_eq!(describe("UpdateNamespace", WEST, after), None);
+        }
+    }
+}
