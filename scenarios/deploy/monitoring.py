@@ -54,6 +54,7 @@ def firing(alerts: str) -> str:
 
 def start_prometheus(box: Sandbox) -> None:
     run("promtool", "check", "rules", "--lint-fatal", ALERTS)
+    run("promtool", "test", "rules", ROOT / "scenarios/deploy/alerts.test.yaml")
     rules = ALERTS.read_text()
     pages = re.findall(r"runbook_url: ([^#\s]+)", rules)
     assert len(pages) == rules.count("- alert:") and all((ROOT / page).is_file() for page in pages)

@@ -10,13 +10,78 @@ groups:
           summary: Prometheus cannot reach {{ $labels.instance }}.
           runbook_url: docs/guides/monitoring.md#health
 
+      # A removed pod has no scrape target, so the next three rules look for series that are missing.
+      - alert: MeridianNoTargets
+        expr: absent(up{job="meridian"})
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: Prometheus has no Meridian process to scrape.
+          runbook_url: docs/guides/monitoring.md#missing-services
+
+      - alert: MeridianClusterMissing
+        expr: group by (cluster) (max_over_time(meridian_format_level[1d])) unless group by (cluster) (meridian_format_level)
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: No process of cluster {{ $labels.cluster }} reports metrics.
+          runbook_url: docs/guides/monitoring.md#missing-services
+
+      # Only frontends report service states. Below format level 5, they may be too old to do so.
+      - alert: MeridianFrontendMissing
+        expr: |
+          group by (cluster) (
+            meridian_format_level >= 5
+            or meridian_format_level and on (cluster) max_over_time(meridian_service_state{service="history"}[1d])
+          )
+          unless group by (cluster) (meridian_service_state{service="history"})
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Cluster {{ $labels.cluster }} has no frontend.
+          runbook_url: docs/guides/monitoring.md#missing-services
+
       - alert: MeridianServiceDown
-        expr: min by (cluster, service) (meridian_service_state) == 4
+        expr: min by (cluster, service) (meridian_service_state{service!~"visibility|archival"}) == 4
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: No {{ $labels.service }} host of cluster {{ $labels.cluster }} works.
           runbook_url: docs/guides/monitoring.md#service-states
+
+      - alert: MeridianVisibilityFailing
+        expr: max by (cluster) (meridian_service_state{service="visibility"}) >= 3
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: Visibility fails in cluster {{ $labels.cluster }}, so workflow lists may fail or be out of date.
+          runbook_url: docs/guides/monitoring.md#service-states
+
+      - alert: MeridianArchivalFailing
+        expr: max by (cluster) (meridian_service_state{service="archival"}) >= 3
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: Cluster {{ $labels.cluster }} fails to archive closed runs.
+          runbook_url: docs/guides/archival.md
+
+      - alert: MeridianCallsFailing
+        expr: |
+          sum by (cluster) (rate(service_errors{service_name="frontend"}[5m]))
+          / sum by (cluster) (rate(service_requests{service_name="frontend"}[5m])) > 0.1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: In cluster {{ $labels.cluster }}, {{ $value | humanizePercentage }} of the calls fail with a server error.
+          runbook_url: docs/guides/monitoring.md#service-states
+
+      - alert: MeridianNamespaceNotReady
+        expr: min by (cluster, namespace, standby) (meridian_namespace_ready) == 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Namespace {{ $labels.namespace }} is not ready to fail over to {{ $labels.standby }}.
+          runbook_url: docs/reference/failover.md#preflight
 
       - alert: MeridianPeerDown
         expr: sum by (cluster, remote_cluster) (meridian_replication_streams_open) == 0

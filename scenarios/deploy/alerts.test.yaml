@@ -1,0 +1,54 @@
+# For `promtool test rules`. Each case is healthy for five minutes, and lists every alert that fires afterwards.
+rule_files: [../../deploy/monitoring/alerts.yaml]
+tests:
+  - name: all frontends disappear
+    interval: 1m
+    input_series:
+      - &up { series: 'up{job="meridian"}', values: 1x30 }
+      - { series: 'meridian_format_level{cluster="west"}', values: 5x30 }
+      - { series: 'meridian_format_level{cluster="east"}', values: 4x30 }
+      - { series: 'meridian_service_state{cluster="east",service="history"}', values: 1x5 stale }
+      - { series: 'meridian_format_level{cluster="older"}', values: 4x30 }
+    promql_expr_test:
+      - expr: &firing count by (alertname, cluster, service) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="MeridianFrontendMissing",cluster="west"}', value: 1 }
+          - { labels: '{alertname="MeridianFrontendMissing",cluster="east"}', value: 1 }
+
+  - name: the only cluster disappears
+    interval: 1m
+    input_series:
+      - { series: 'up{job="meridian"}', values: 1x5 stale }
+      - { series: 'meridian_format_level{cluster="west"}', values: 5x5 stale }
+      - { series: 'meridian_service_state{cluster="west",service="history"}', values: 1x5 stale }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 5m, exp_samples: [] }
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="MeridianNoTargets"}', value: 1 }
+          - { labels: '{alertname="MeridianClusterMissing",cluster="west"}', value: 1 }
+
+  - name: services fail, and a namespace is not ready
+    interval: 1m
+    input_series:
+      - *up
+      - { series: 'meridian_format_level{cluster="east"}', values: 5x30 }
+      - { series: 'meridian_service_state{cluster="east",service="history"}', values: 1x30 }
+      - { series: 'meridian_service_state{cluster="east",service="worker"}', values: 1x5 4x25 }
+      - { series: 'meridian_service_state{cluster="east",service="visibility"}', values: 2x5 4x25 }
+      - { series: 'meridian_service_state{cluster="east",service="archival"}', values: 2x5 3x25 }
+      - { series: 'meridian_namespace_ready{cluster="east",namespace="orders",standby="west"}', values: 1x5 0x25 }
+      - { series: 'service_requests{cluster="east",service_name="frontend"}', values: 0+100x30 }
+      - { series: 'service_errors{cluster="east",service_name="frontend"}', values: 0x5 0+20x25 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 5m, exp_samples: [] }
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="MeridianServiceDown",cluster="east",service="worker"}', value: 1 }
+          - { labels: '{alertname="MeridianVisibilityFailing",cluster="east"}', value: 1 }
+          - { labels: '{alertname="MeridianArchivalFailing",cluster="east"}', value: 1 }
+          - { labels: '{alertname="MeridianNamespaceNotReady",cluster="east"}', value: 1 }
+          - { labels: '{alertname="MeridianCallsFailing",cluster="east"}', value: 1 }
