@@ -1,5 +1,7 @@
+# enable-template
 # The configuration of both clusters in compose.yaml. Clients use port 7233 without TLS. The other
-# cluster and operators use port 7237 with mutual TLS.
+# cluster and operators use port 7237 with mutual TLS. With CONSOLE_GRPC_PORT, the process is a second
+# frontend that serves the console, and accepts the same certificates as port 7237.
 persistence:
   datastores:
     default:
@@ -10,9 +12,14 @@ persistence:
         user: meridian
         password: ${POSTGRES_PWD}
 global:
+{{ if env "CONSOLE_GRPC_PORT" }}
+  tls:
+    frontend:
+{{ else }}
   metrics: { prometheus: { listenAddress: "${BIND_ON_IP}:9090" } }
   tls:
     peer:
+{{ end }}
       server:
         certFile: &certificate /var/lib/meridian/${CLUSTER}.pem
         keyFile: &key /var/lib/meridian/${CLUSTER}.key
@@ -22,7 +29,16 @@ global:
       "*":
         client: { certFile: *certificate, keyFile: *key, rootCaFiles: *authorities }
 services:
-  frontend: { rpc: { bindOnIP: "${BIND_ON_IP}", peerPort: 7237 } }
+  frontend:
+    rpc:
+      bindOnIP: "${BIND_ON_IP}"
+{{ if env "CONSOLE_GRPC_PORT" }}
+      grpcPort: ${CONSOLE_GRPC_PORT}
+      membershipPort: 6940
+      httpPort: 7243
+{{ else }}
+      peerPort: 7237
+{{ end }}
   history: &internal { rpc: { bindOnIP: "${INTERNAL_IP:-127.0.0.1}" } }
   matching: *internal
   worker: *internal

@@ -1,5 +1,5 @@
-# Two replicating clusters for development, each with PostgreSQL and Temporal's Web UI, behind HAProxy.
-# See docs/guides/containers.md.
+# Two replicating clusters for development, each with PostgreSQL, the console and Temporal's Web UI,
+# behind HAProxy. See docs/guides/containers.md.
 name: meridian
 
 x-meridian: &meridian
@@ -24,6 +24,15 @@ x-server-environment: &server-environment
   TEMPORAL_SERVER_CONFIG_FILE_PATH: /etc/meridian/cluster.yaml
   SKIP_DEFAULT_NAMESPACE_CREATION: "true"
   POSTGRES_PWD: &password ${POSTGRES_PASSWORD:-meridian}
+
+# A console shares its server's network, because the internal services listen on loopback.
+x-console: &console
+  <<: *meridian
+  restart: on-failure
+
+x-console-environment: &console-environment
+  TEMPORAL_SERVICES: frontend
+  SKIP_SCHEMA_SETUP: "true"
 
 x-operator: &operator
   <<: *meridian
@@ -54,11 +63,17 @@ services:
     volumes: [west-db:/var/lib/postgresql/data]
   west:
     <<: *server
-    environment: { <<: *server-environment, CLUSTER: west, INITIAL_FAILOVER_VERSION: "1" }
-    ports: ["127.0.0.1:7233:7233"]
+    environment: &west-environment { <<: *server-environment, CLUSTER: west, INITIAL_FAILOVER_VERSION: "1" }
+    ports: ["127.0.0.1:7233:7233", "127.0.0.1:7240:7240", "127.0.0.1:7243:7243"]
     depends_on:
       certs: { condition: service_completed_successfully }
       west-db: { condition: service_started }
+  west-console:
+    <<: *console
+    environment: { <<: [*west-environment, *console-environment], CONSOLE_GRPC_PORT: "7240" }
+    network_mode: service:west
+    depends_on:
+      west: { condition: service_healthy, restart: true }
   west-pairing:
     <<: *pairing
     command: cluster upsert --address west:7237 --frontend-address east:7237 --unless-registered east
@@ -72,11 +87,17 @@ services:
     volumes: [east-db:/var/lib/postgresql/data]
   east:
     <<: *server
-    environment: { <<: *server-environment, CLUSTER: east, INITIAL_FAILOVER_VERSION: "2" }
-    ports: ["127.0.0.1:7333:7233"]
+    environment: &east-environment { <<: *server-environment, CLUSTER: east, INITIAL_FAILOVER_VERSION: "2" }
+    ports: ["127.0.0.1:7333:7233", "127.0.0.1:7340:7340", "127.0.0.1:7343:7243"]
     depends_on:
       certs: { condition: service_completed_successfully }
       east-db: { condition: service_started }
+  east-console:
+    <<: *console
+    environment: { <<: [*east-environment, *console-environment], CONSOLE_GRPC_PORT: "7340" }
+    network_mode: service:east
+    depends_on:
+      east: { condition: service_healthy, restart: true }
   east-pairing:
     <<: *pairing
     command: cluster upsert --address east:7237 --frontend-address west:7237 --unless-registered west

@@ -5,6 +5,7 @@ import subprocess
 from functools import partial
 from pathlib import Path
 
+from console import check_console
 from harness import (
     DEPLOY,
     LOGS,
@@ -51,6 +52,8 @@ class Release:
         deployments = [
             d for d in self.kube.resource(self.name, "deployments")["items"] if not d["metadata"]["name"].endswith("-web")
         ]
+        # The frontend gets the first address, and the console the last.
+        deployments.sort(key=lambda deployment: deployment["metadata"]["name"].endswith("-console"))
         addresses = {f"{self.subnet}.{number}": deployment for number, deployment in enumerate(deployments, 1)}
         self.pods = [self.kube.start_pod(deployment, address) for address, deployment in addresses.items()]
         for address, deployment in addresses.items():
@@ -69,6 +72,12 @@ class Release:
         tls = f"--tls-ca-path {folder}/meridian-peers.crt --tls-cert-path {identity}.crt --tls-key-path {identity}.key"
         return meridian(f"{arguments} --address meridian.{self.name}.example.com:7237 {tls}")
 
+    def check_console(self) -> None:
+        folder = self.kube.box.folder
+        identity = folder / f"{self.name}-meridian-operator-tls"
+        files = folder / "meridian-peers.crt", Path(f"{identity}.crt"), Path(f"{identity}.key")
+        check_console(f"{self.subnet}.{len(self.pods)}", "orders", *files)
+
     def state(self) -> object:
         return [json.loads(self.operator(f"{command} -o json")) for command in ("namespace describe -n orders", "cluster list")]
 
@@ -80,6 +89,7 @@ def check_rejected_values(release: Release) -> None:
         ("server.config.persistence.datastores.default.sql.pluginName=sqlite", "pluginName"),
         ("server.config.persistence.defaultStore=other", "datastores.other"),
         ("server.tls.operator=null", "server.tls.operator"),
+        ("server.tls.peer=null,pairing.peers=null", "server.console needs server.tls.peer"),
     ]:
         result = subprocess.run(
             ["helm", "template", str(CHART), *release.values, f"--set={value}"], capture_output=True, text=True, check=False
@@ -100,12 +110,14 @@ def main() -> None:
             release.apply("install")
             kube.issue_certificates(release.name)
             release.restart_pods()
-        assert (len(west.pods), len(east.pods)) == (4, 1)
+        assert (len(west.pods), len(east.pods)) == (5, 2)
         west.pair()
         east.pair()
         west.operator("namespace register -n orders --clusters west,east")
         run_workflows("127.0.1.1:7233", "orders")
         switch_over(west.operator, "orders")
+        west.check_console()
+        east.check_console()
 
         east.operator("cluster upsert --frontend-address meridian.west.example.com:7237 --disable-replication")
         expected = west.state(), east.state()

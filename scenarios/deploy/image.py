@@ -9,6 +9,7 @@ import sys
 from functools import partial
 from pathlib import Path
 
+from console import check_console
 from harness import (
     DEPLOY,
     Sandbox,
@@ -78,12 +79,16 @@ def check_compose(box: Sandbox, image: Image) -> None:
     run_service("certs")
     for name, address in ADDRESSES.items():
         # Both containers share one network here.
-        box.start(name, *image.command({**services[name]["environment"], "BIND_ON_IP": address, "INTERNAL_IP": address}))
+        network = {"BIND_ON_IP": address, "INTERNAL_IP": address}
+        box.start(name, *image.command({**services[name]["environment"], **network}))
         wait_for(f"{name} serves", partial(meridian, f"namespace list --address {address}:7233"))
+        box.start(f"{name}-console", *image.command({**services[f"{name}-console"]["environment"], **network}))
     for name in ADDRESSES:
         run_service(f"{name}-pairing")
     run_service("operator", "namespace register --namespace orders --clusters west,east")
     switch_over(partial(run_service, "operator"), "orders")
+    for address in ADDRESSES.values():
+        check_console(address, "orders", *(box.folder / "volume" / file for file in ("ca.pem", "operator.pem", "operator.key")))
 
 
 def main() -> None:

@@ -38,6 +38,9 @@ server:
   history: {}
   matching: {}
   worker: {}
+  # A further frontend that serves the console to holders of a certificate from the CA of tls.peer.
+  # It is not needed if config.authorization or tls.frontend.requireClientAuth is set.
+  console: { enabled: false }
 
   # These also apply to the schema job.
   securityContext: { runAsUser: 1000, fsGroup: 1000 }

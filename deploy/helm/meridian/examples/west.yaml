@@ -3,6 +3,7 @@ server:
   replicaCount: 2
   frontend:
     peerService: { type: LoadBalancer }
+  console: { enabled: true }
   config:
     persistence:
       datastores:

@@ -33,8 +33,10 @@ certFile: /etc/meridian/{{ . }}/tls.crt, keyFile: /etc/meridian/{{ . }}/tls.key
 { {{ include "meridian.keyPair" . }}, requireClientAuth: true, clientCaFiles: [/etc/meridian/{{ . }}/ca.crt] }
 {{- end }}
 
+{{/* Takes the root context, or its Values and `isConsole`. */}}
 {{- define "meridian.config" -}}
 {{- $server := .Values.server -}}
+{{- $isConsole := hasKey . "isConsole" -}}
 log: { level: {{ quote $server.config.logLevel }}, format: json }
 {{ include "meridian.persistence" . }}
 global:
@@ -49,7 +51,10 @@ global:
       server: {{ include "meridian.mutualTls" "internode" }}
       client: { serverName: internode, rootCaFiles: [/etc/meridian/internode/ca.crt] }
     {{- end }}
-    {{- if $server.tls.frontend.requireClientAuth }}
+    {{- if $isConsole }}
+    frontend:
+      server: {{ include "meridian.mutualTls" "peer" }}
+    {{- else if $server.tls.frontend.requireClientAuth }}
     frontend:
       server: {{ include "meridian.mutualTls" "frontend" }}
     {{- else if $server.tls.frontend }}
@@ -57,8 +62,10 @@ global:
       server: { {{ include "meridian.keyPair" "frontend" }} }
     {{- end }}
     {{- if $server.tls.peer }}
+    {{- if not $isConsole }}
     peer:
       server: {{ include "meridian.mutualTls" "peer" }}
+    {{- end }}
     remoteClusters:
       "*":
         client: { {{ include "meridian.keyPair" "peer" }}, rootCaFiles: [/etc/meridian/peer/ca.crt] }
@@ -68,7 +75,7 @@ services:
     rpc:
       bindOnIP: ${BIND_ON_IP:-0.0.0.0}
       httpPort: 7243
-      {{- if $server.tls.peer }}
+      {{- if and $server.tls.peer (not $isConsole) }}
       peerPort: 7237
       {{- end }}
   {{- range list "history" "matching" "worker" }}

@@ -2,7 +2,7 @@
 {{- $names := dict
   "internode" (list "internode")
   "frontend" (list $frontend (printf "%s.%s.svc" $frontend .Release.Namespace))
-  "peer" (list (include "meridian.clusterName" .))
+  "peer" (concat (list (include "meridian.clusterName" .)) (.Values.server.console.enabled | ternary (list "localhost") list))
   "operator" (list "operator") }}
 {{- range $group, $tls := .Values.server.tls }}
 {{- if $tls.issuerRef }}

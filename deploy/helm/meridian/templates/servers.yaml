@@ -1,6 +1,8 @@
 {{- $server := .Values.server }}
 {{- $all := list "frontend" "history" "matching" "worker" }}
-{{- range $service := $server.singleProcess | ternary (list "frontend") $all }}
+{{- $components := $server.singleProcess | ternary (list "frontend") $all }}
+{{- range $service := $server.console.enabled | ternary (append $components "console") $components }}
+{{- $isConsole := eq $service "console" }}
 {{- $values := deepCopy $server }}
 {{- range $key, $value := get $server $service }}
 {{- $_ := set $values $key $value }}
@@ -11,7 +13,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata: {{- include "meridian.metadata" (list $ $service) | nindent 2 }}
 spec:
-  replicas: {{ $values.replicaCount }}
+  replicas: {{ $isConsole | ternary 1 $values.replicaCount }}
   minReadySeconds: {{ $values.minReadySeconds }}
   strategy:
     rollingUpdate: { maxSurge: 1, maxUnavailable: 0 }
@@ -19,7 +21,8 @@ spec:
     matchLabels: {{- $labels | nindent 6 }}
   template:
     metadata:
-      labels: {{- merge (fromYaml $labels) (dict "meridian/server" "true") $values.podLabels | toYaml | nindent 8 }}
+      {{- /* The console is not scraped, because its metrics would hide the loss of all frontends. */}}
+      labels: {{- merge (fromYaml $labels) (dict "meridian/server" (toString (not $isConsole))) $values.podLabels | toYaml | nindent 8 }}
       annotations: {{- merge (dict "checksum/config" (include "meridian.config" $ | sha256sum)) $values.podAnnotations | toYaml | nindent 8 }}
     spec:
       {{- include "meridian.pod" $ | nindent 6 }}
@@ -32,13 +35,21 @@ spec:
           {{- include "meridian.container" $ | nindent 10 }}
           args:
             - server
+            {{- if $isConsole }}
+            - --config=/etc/meridian/config/console.yaml
+            - --services=frontend
+            {{- else }}
             - --config=/etc/meridian/config/meridian.yaml
             - --services={{ $server.singleProcess | ternary (join "," $all) $service }}
+            {{- end }}
           env: {{- include "meridian.env" $ | nindent 12 }}
           resources: {{ toJson $values.resources }}
           ports:
             - { name: metrics, containerPort: 9090 }
-          {{- if eq $service "frontend" }}
+          {{- if $isConsole }}
+            - { name: grpc, containerPort: 7233 }
+            - { name: http, containerPort: 7243 }
+          {{- else if eq $service "frontend" }}
             - { name: grpc, containerPort: 7233 }
             - { name: peer, containerPort: 7237 }
             - { name: http, containerPort: 7243 }
