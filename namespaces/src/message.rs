@@ -307,6 +307,25 @@ impl Outbox {
         })
     }
 
+    /// Returns the id of the last message, and the id up to which the consumer with this database
+    /// (empty: the directory's) has processed all.
+    pub async fn position(
+        &self,
+        consumer: &ClusterInfo,
+        store_id: &str,
+    ) -> Result<(i64, i64), MessageError> {
+        let last = self.store.queue_last_id(QUEUE).await?;
+        let store_id = if store_id.is_empty() {
+            &consumer.cluster_id
+        } else {
+            store_id
+        };
+        let acked = self.acked(consumer, store_id).await?.unwrap_or(0);
+        // A consumer never acknowledges the messages that were deleted before it came.
+        let has_next = acked < last && !self.store.queue_read(QUEUE, acked, 1).await?.is_empty();
+        Ok((last, if has_next { acked } else { last }))
+    }
+
     /// The namespaces a consumer has a copy of, as if each had changed just now.
     async fn all_of(&self, consumer: &ClusterName) -> Result<Vec<ReplicationTask>, MessageError> {
         self.registry.catch_up().await?;

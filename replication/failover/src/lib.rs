@@ -23,6 +23,7 @@ mod plan;
 mod preflight;
 mod readiness;
 mod records;
+mod retention;
 mod service;
 mod serving;
 mod settings;

@@ -11,3 +11,4 @@ pub(crate) mod log;
 mod loss_limits;
 mod planned;
 pub(crate) mod store;
+pub(crate) mod unrecorded;

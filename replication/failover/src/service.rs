@@ -22,10 +22,10 @@ use crate::{
     error::FailoverError,
     extension::switchover::SOURCE_VERSION_HEADER,
     ledger::query,
-    operation::coordinator,
+    operation::{coordinator, unrecorded},
     peer, plan,
     preflight::{checks, facts, gather},
-    readiness,
+    readiness, retention,
     watermark::source,
 };
 
@@ -42,9 +42,11 @@ const RUN_ID_BYTES_MAX: usize = 255;
 pub struct Failovers(Arc<FailoverDeps>);
 
 impl Failovers {
-    /// Creates the service, and runs its plans until `tasks` stops.
+    /// Creates the service, and runs its plans and its other jobs until `tasks` stops.
     pub fn start(deps: FailoverDeps, membership: Membership, tasks: &Tasks) -> Arc<Self> {
         let deps = Arc::new(deps);
+        unrecorded::start(deps.clone(), tasks);
+        retention::start(deps.clone(), membership.clone(), tasks);
         plan::coordinator::start(deps.clone(), membership, tasks);
         Arc::new(Self(deps))
     }
@@ -256,7 +258,7 @@ impl FailoverService for Failovers {
     ) -> Result<Response<GetWriteProgressResponse>, Status> {
         let standby = ClusterName::new(&request.get_ref().cluster_name);
         check_speaks_for(request.extensions(), standby.as_str())?;
-        let progress = source::progress(self.0.cluster(), &self.0.services().registry, &standby);
+        let progress = source::progress(&self.0, &standby, &request.get_ref().cluster_id);
         progress.await.map(Response::new)
     }
 
@@ -271,8 +273,7 @@ impl FailoverService for Failovers {
             .await?;
         let log = &self.0.services().operations;
         log.store.insert(operation).await?;
-        let tracked = log.coverage.track(&self.0.cluster().clusters, operation);
-        tracked.await.map_err(unavailable)?;
+        log.track(operation).await.map_err(unavailable)?;
         Ok(Response::new(CopyOperationResponse {}))
     }
 
@@ -420,7 +421,7 @@ impl FailoverService for Failovers {
             .await?;
         let target = ClusterName::new(&message.cluster_name);
         Ok(Response::new(
-            query::delivery(&self.0, &namespace, &target).await?,
+            query::delivery(&self.0, &namespace, &target, message.source_version).await?,
         ))
     }
 }

@@ -78,14 +78,14 @@ pub(crate) async fn failure_of_peer(
 }
 
 /// Waits until every history host of the target has committed, and every matching host has
-/// dispatched a task. Returns false if its release cannot show that.
-pub(crate) async fn wait_for_work(context: &MoveContext) -> Result<bool, String> {
+/// dispatched a task. An older release cannot show that, and is trusted.
+pub(crate) async fn wait_for_work(context: &MoveContext) -> Result<(), String> {
     let deadline = Instant::now() + WORK_TIMEOUT;
     loop {
         let cause = match of(context, &context.target, Work::FromNowOn).await {
-            Ok(None) => return Ok(false),
+            Ok(None) => return Ok(()),
             Ok(Some(report)) => match cluster_probe::failure(&report) {
-                None => return Ok(true),
+                None => return Ok(()),
                 Some(service) => service.cause.clone(),
             },
             Err(error) => error.message().to_owned(),

@@ -11,6 +11,12 @@ pub(crate) static PROBE_TIMEOUT: Key<Duration> = Key::new(
 )
 .default_if_zero();
 
+pub(crate) static RECORD_RETENTION: Key<Duration> = Key::new(
+    "system.failoverRecordRetention",
+    Duration::ZERO,
+    "How long finished failover operations, plans and complete ledgers are kept. 0 keeps them forever.",
+);
+
 pub(crate) static WEBHOOK_URL: Key<String> = Key::new(
     "worker.failoverWebhookUrl",
     String::new(),
@@ -24,4 +30,9 @@ pub(crate) static WEBHOOK_SECRET_FILE: Key<String> = Key::new(
 );
 
 /// The live settings of this crate.
-pub static SETTINGS: &[&dyn AnyKey] = &[&PROBE_TIMEOUT, &WEBHOOK_URL, &WEBHOOK_SECRET_FILE];
+pub static SETTINGS: &[&dyn AnyKey] = &[
+    &PROBE_TIMEOUT,
+    &RECORD_RETENTION,
+    &WEBHOOK_URL,
+    &WEBHOOK_SECRET_FILE,
+];

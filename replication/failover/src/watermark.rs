@@ -1,7 +1,7 @@
 //! The time up to which a standby has every write of a namespace.
 //!
 //! Each second, the standby requests a sample from the active cluster: the end of each shard's
-//! replication queue, and for each namespace a time before which every acknowledged write has a task
+//! replication queue and of the queue of namespace changes, and for each namespace a time before which every acknowledged write has a task
 //! in those queues. Once the standby has acknowledged all those tasks, it stores that time.
 //!
 //! The times on the replication stream cannot serve as a watermark. A signal that arrives during a

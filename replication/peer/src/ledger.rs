@@ -52,6 +52,31 @@ impl LedgerStore {
             .await
     }
 
+    /// Deletes the namespace's entries for which `is_expired` holds.
+    pub async fn delete_where(
+        &self,
+        namespace: &NamespaceId,
+        is_expired: impl Fn(&LedgerEntry) -> bool,
+    ) -> Result<(), StoreError> {
+        let (prefix, mut after) = (format!("{namespace}/"), None);
+        loop {
+            let page = within(self.0.record_list(ENTRIES, &prefix, after.as_deref(), PAGE)).await?;
+            for record in &page {
+                if decode(record.value.clone()).is_ok_and(|entry| is_expired(&entry)) {
+                    match within(self.0.record_delete(ENTRIES, &record.key, &record.value)).await {
+                        // The entry was just revised.
+                        Err(StoreError::Conflict(_)) => {}
+                        deleted => deleted?,
+                    }
+                }
+            }
+            after = page.get(PAGE - 1).map(|last| last.key.clone());
+            if after.is_none() {
+                return Ok(());
+            }
+        }
+    }
+
     async fn merge_one(
         &self,
         namespace: &NamespaceId,

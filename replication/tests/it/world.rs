@@ -243,6 +243,8 @@ async fn cluster(
     let extension = Extension::new(ExtensionDeps {
         operations: OperationLog::new(
             store.record.clone(),
+            dlq.clone(),
+            registry.clone(),
             remotes.clone(),
             env.clone(),
             tasks.child("operations"),

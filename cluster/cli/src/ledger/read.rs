@@ -37,7 +37,7 @@ pub(super) struct Coverage {
     operation_id: String,
     pub from: String,
     failover_time: Option<String>,
-    /// `waiting`, `complete` or `source_lost`.
+    /// `waiting`, `complete`, `source_lost` or `expired`.
     state: String,
     accepted_by: Option<String>,
     pub loss_window: Option<Window>,
@@ -173,8 +173,11 @@ impl Coverage {
             CoverageState::Complete => format!("complete; {from} has delivered all of its writes"),
             CoverageState::SourceLost => {
                 format!(
-                    "INCOMPLETE; {from} was removed or has another database, so its last writes may be lost"
+                    "INCOMPLETE; {from} was removed, was restored or has another database, so its last writes may be lost"
                 )
+            }
+            CoverageState::Expired => {
+                "EXPIRED; its entries were deleted after system.failoverRecordRetention".to_owned()
             }
             _ => format!("INCOMPLETE; {from} has not delivered its last writes"),
         };

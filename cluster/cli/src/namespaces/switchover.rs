@@ -10,7 +10,7 @@ use proto_failover::meridian::failover::v1::{
     Operation, OperationKind, OperationStep, Outcome, StartOperationRequest,
 };
 use proto_messages::time;
-use proto_replication::meridian::replication::v1::SwitchoverRequest;
+use proto_replication::meridian::replication::v1::{SwitchoverRequest, switchover_progress::Step};
 use serde::Serialize;
 use tonic::{Code, Status};
 
@@ -137,12 +137,7 @@ pub(super) async fn run(mut args: SwitchoverArgs) -> anyhow::Result<ExitCode> {
 
 /// The error with which the active cluster rejected the request, before any check ran.
 fn rejection(operation: &Operation) -> Option<Status> {
-    let step = operation
-        .steps
-        .iter()
-        .find(|step| step.name == "rejected")?;
-    let mut codes = (0..=Code::Unauthenticated as i32).map(Code::from);
-    let code = codes.find(|code| format!("{code:?}") == step.detail)?;
+    let code = Some(Code::from(operation.rejection_code)).filter(|code| *code != Code::Ok)?;
     Some(Status::new(code, &operation.detail))
 }
 
@@ -167,6 +162,9 @@ async fn run_on_older_server(
     let interrupted = || format!("{}; {REMEDY}", server.cannot("follow the switchover"));
     let mut operation = Operation::default();
     while let Some(message) = progress.message().await.with_context(interrupted)? {
+        if message.step() == Step::Rollback {
+            operation.set_outcome(Outcome::RolledBack);
+        }
         let step = OperationStep {
             name: output::enum_name(message.step().as_str_name(), "STEP_"),
             time: message.time,
@@ -189,6 +187,7 @@ async fn run_on_older_server(
 impl Report {
     fn new(args: &SwitchoverArgs, operation: Operation) -> Self {
         let is_open = operation.outcome() == Outcome::Open;
+        let is_rolled_back = operation.outcome() == Outcome::RolledBack;
         let result = operation.switchover.unwrap_or_default();
         let steps = operation
             .steps
@@ -204,7 +203,7 @@ impl Report {
             reason: grpc_error::reword(&operation.detail),
             unknown: result.unknown,
             accepted_unknown: result.switched && result.completeness.is_none(),
-            rolled_back: operation.steps.iter().any(|step| step.name == "rollback"),
+            rolled_back: is_rolled_back,
             completeness: result.completeness.map(Found::from),
             steps: steps.map(StepShown::from).collect(),
             unconfirmed: is_open || result.unconfirmed,

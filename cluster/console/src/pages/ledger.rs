@@ -135,7 +135,11 @@ fn coverage(visit: &Visit, name: &str, coverage: &LedgerCoverage) -> Markup {
         ),
         CoverageState::SourceLost => (
             Tone::Bad,
-            format!("Incomplete: the database of {source} is lost"),
+            format!("Incomplete: the database of {source} was lost or restored"),
+        ),
+        CoverageState::Expired => (
+            Tone::Neutral,
+            "Expired: the entries were deleted".to_owned(),
         ),
         _ => (Tone::Warn, format!("Incomplete: waiting for {source}")),
     };

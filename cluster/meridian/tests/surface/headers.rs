@@ -81,6 +81,7 @@ fn returns_facts(server: &Server, header: Option<&str>) -> bool {
     let message = GetClusterFactsRequest {
         namespace: "orders".into(),
         is_target: false,
+        ..Default::default()
     };
     let request = request(message, CLUSTER, header);
     with_channel(server, async |channel| {

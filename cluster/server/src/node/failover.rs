@@ -52,6 +52,8 @@ impl FailoverState {
             ),
             operations: OperationLog::new(
                 records.clone(),
+                ReplicationDlq::new(context.store.queue.clone(), context.clusters.current_name()),
+                context.registry.clone(),
                 context.remotes().for_bulk(),
                 env.clone(),
                 tasks,
@@ -92,7 +94,8 @@ impl FailoverState {
             warnings: {
                 let certificates = context.certificates.in_use.clone();
                 let archival_failures = archival_failures.clone();
-                let coverage = CoverageStore::new(context.store.record.clone());
+                let coverage =
+                    CoverageStore::new(context.store.record.clone(), context.env.clock.clone());
                 let ledgers = coverage.watch(context.remotes(), context.registry.clone(), tasks);
                 let pauses = context.pause_warnings();
                 Arc::new(move || {

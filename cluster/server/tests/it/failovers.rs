@@ -7,6 +7,7 @@ mod pause;
 mod plans;
 mod preflight;
 mod readiness;
+mod records;
 mod stuck_run;
 
 use std::{process::ExitCode, time::SystemTime};

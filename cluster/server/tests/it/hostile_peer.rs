@@ -321,6 +321,7 @@ async fn a_read_role_gives_a_cluster_no_further_rpc_of_meridian() {
     let mut third = Request::new(GetClusterFactsRequest {
         namespace: "orders".into(),
         is_target: false,
+        ..Default::default()
     });
     third
         .metadata_mut()

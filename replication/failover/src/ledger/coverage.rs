@@ -5,13 +5,14 @@
 
 use std::{sync::Arc, time::Duration};
 
-use cluster_runtime::{TaskKind, Tasks, terminal::shell_option};
+use cluster_runtime::{SharedClock, TaskKind, Tasks, terminal::shell_option};
 use futures::{StreamExt, stream};
 use namespaces::{Clusters, Registry};
 use proto_failover::meridian::failover::v1::{
-    CoverageState, GetDeliveryRequest, LedgerCoverage, Operation, OperationKind,
+    CoverageState, GetDeliveryRequest, LedgerCoverage, LossWindow, Operation, OperationKind,
 };
-use proto_ids::{ClusterName, FormatLevel};
+use proto_ids::{ClusterName, FormatLevel, Timestamp};
+use proto_messages::time;
 use replication_peer::{
     releases,
     remotes::{self, Remotes},
@@ -34,13 +35,15 @@ pub struct CoverageStore {
     open: Records<LedgerCoverage>,
     /// A record here overrides one that an interrupted move left in `open`.
     closed: Records<LedgerCoverage>,
-    watermarks: WatermarkStore,
+    pub(crate) watermarks: WatermarkStore,
+    clock: SharedClock,
 }
 
 impl CoverageStore {
     /// Keeps the records in `store`.
-    pub fn new(store: Arc<dyn RecordStore>) -> Self {
+    pub fn new(store: Arc<dyn RecordStore>, clock: SharedClock) -> Self {
         Self {
+            clock,
             open: Records::new(store.clone(), "ledger-coverage-open"),
             closed: Records::new(store.clone(), "ledger-coverage-closed"),
             watermarks: WatermarkStore::new(store),
@@ -48,10 +51,12 @@ impl CoverageStore {
     }
 
     /// Starts to track an operation, if it made this cluster active without draining its source.
+    /// `window` is awaited if the operation has no forecast that was made in this cluster.
     pub(crate) async fn track(
         &self,
         clusters: &Clusters,
         operation: &Operation,
+        window: impl Future<Output = Option<LossWindow>>,
     ) -> Result<(), StoreError> {
         let request = operation.request.clone().unwrap_or_default();
         let here = clusters.current_name();
@@ -66,10 +71,20 @@ impl CoverageStore {
         let Some(source) = source.filter(|_| is_forced && is_target && has_ledger) else {
             return Ok(());
         };
-        let forecast = operation
-            .preflight
-            .as_ref()
-            .and_then(|p| p.forecast.as_ref());
+        let known = self.list(&operation.namespace_id).await?;
+        if known
+            .iter()
+            .any(|c| c.failover_version == operation.failover_version)
+        {
+            return Ok(());
+        }
+        let forecast = (operation.preflight.as_ref()).and_then(|p| p.forecast.as_ref());
+        let window = match forecast
+            .filter(|f| f.window.is_some() || operation.coordinator == here.as_str())
+        {
+            Some(forecast) => forecast.window,
+            None => window.await,
+        };
         // The directory keeps the id from before the source's last recovery.
         let last_seen = self.watermarks.read(clusters, &source.name).await?;
         let last_seen = last_seen.map(|watermarks| watermarks.source_cluster_id);
@@ -80,7 +95,9 @@ impl CoverageStore {
             source_cluster_id: last_seen.unwrap_or_else(|| source.cluster_id.clone()),
             failover_version: operation.failover_version,
             failover_time: operation.start_time,
-            window: forecast.and_then(|forecast| forecast.window),
+            window,
+            source_version: operation.source_version,
+            close_time: None,
             state: CoverageState::Waiting.into(),
             accepted_by: String::new(),
         };
@@ -105,11 +122,33 @@ impl CoverageStore {
     /// Moves a record out of the open collection. Returns the stored record.
     pub(crate) async fn close(
         &self,
-        coverage: LedgerCoverage,
+        mut coverage: LedgerCoverage,
     ) -> Result<LedgerCoverage, StoreError> {
         let key = key(&coverage);
+        coverage.close_time = Some(time::to_proto(Timestamp::from_nanos(
+            self.clock.now_nanos(),
+        )));
         let stored = self.closed.get_or_insert(&key, coverage).await?;
         self.open.delete(&key).await.map(|()| stored)
+    }
+
+    /// Marks a closed record as expired, or deletes it.
+    pub(crate) async fn expire(
+        &self,
+        coverage: &LedgerCoverage,
+        keeps_marker: bool,
+    ) -> Result<(), StoreError> {
+        let key = key(coverage);
+        self.open.delete(&key).await?;
+        let marker = LedgerCoverage {
+            state: CoverageState::Expired.into(),
+            ..coverage.clone()
+        };
+        match keeps_marker {
+            true if marker == *coverage => Ok(()),
+            true => self.closed.put(&key, &marker).await,
+            false => self.closed.delete(&key).await,
+        }
     }
 
     /// Checks the open records until `tasks` stops, and publishes a warning for each. Every frontend
@@ -217,6 +256,7 @@ async fn ask_source(
     let request = remotes::request(GetDeliveryRequest {
         namespace_id: coverage.namespace_id.clone(),
         cluster_name: remotes.clusters().current_name().to_string(),
+        source_version: coverage.source_version,
     });
     let call = async { peer::client(remotes, source)?.get_delivery(request).await };
     let delivery = peer::within(CALL_TIMEOUT, source, call).await;
@@ -229,9 +269,12 @@ async fn ask_source(
             described.await.ok().map(|described| described.cluster_id)
         }
     };
-    if id.is_some_and(|id| {
-        id != coverage.source_cluster_id && !coverage.source_cluster_id.is_empty()
-    }) {
+    let is_restored = delivery.as_ref().is_some_and(|d| d.may_have_lost_writes);
+    if is_restored
+        || id.is_some_and(|id| {
+            id != coverage.source_cluster_id && !coverage.source_cluster_id.is_empty()
+        })
+    {
         CoverageState::SourceLost
     } else if delivery.is_some_and(|d| coverage.failover_version <= d.delivered_below_version) {
         CoverageState::Complete
@@ -259,4 +302,12 @@ async fn list(
 
 fn key(coverage: &LedgerCoverage) -> String {
     format!("{}/{}", coverage.namespace_id, coverage.operation_id)
+}
+
+/// Whether the record no longer changes, and causes no warning.
+pub(crate) fn is_closed(coverage: &LedgerCoverage) -> bool {
+    matches!(
+        coverage.state(),
+        CoverageState::Complete | CoverageState::Expired
+    ) || !coverage.accepted_by.is_empty()
 }

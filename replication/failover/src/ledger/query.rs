@@ -3,11 +3,12 @@
 use cluster_audit::{Action, Actor};
 use namespaces::Namespace;
 use proto_failover::meridian::failover::v1::{
-    CoverageState, GetDeliveryResponse, GetLedgerRequest, GetLedgerResponse, LedgerCoverage,
-    LedgerEntry, Operation,
+    GetDeliveryResponse, GetLedgerRequest, GetLedgerResponse, LedgerCoverage, LedgerEntry,
+    Operation,
 };
 use proto_ids::{ClusterName, FormatLevel};
 
+use super::coverage::is_closed;
 use crate::{context::FailoverDeps, error::FailoverError};
 
 /// Entries of earlier failovers are listed without an operation id.
@@ -40,8 +41,12 @@ pub(crate) async fn page(
     let mut coverage = Vec::new();
     if request.next_page_token.is_empty() {
         coverage = log.coverage.list(id).await?;
-        coverage
-            .retain(|c| request.operation_id.is_empty() || c.operation_id == request.operation_id);
+        coverage.retain(|c| {
+            request.operation_id.is_empty()
+                || operations
+                    .iter()
+                    .any(|o| o.failover_version == c.failover_version)
+        });
     }
     Ok(GetLedgerResponse {
         entries,
@@ -91,7 +96,7 @@ pub(crate) async fn accept(
             namespace.name
         )));
     };
-    if coverage.state() == CoverageState::Complete || !coverage.accepted_by.is_empty() {
+    if is_closed(&coverage) {
         return Ok(coverage);
     }
     let action = Action {
@@ -117,13 +122,19 @@ pub(crate) async fn delivery(
     deps: &FailoverDeps,
     namespace: &Namespace,
     target: &ClusterName,
+    source_version: i64,
 ) -> Result<GetDeliveryResponse, FailoverError> {
     let cluster = deps.cluster();
     let results = cluster
         .verifications
         .load(&cluster.clusters, target)
         .await?;
+    let here = cluster.clusters.current_name();
     Ok(GetDeliveryResponse {
+        may_have_lost_writes: source_version != 0
+            && cluster
+                .clusters
+                .is_suspect(namespace, &here, source_version.into()),
         cluster_id: cluster.clusters.current().cluster_id.clone(),
         delivered_below_version: match results.is_complete_since_failover(namespace) {
             true => namespace.failover_version.get(),

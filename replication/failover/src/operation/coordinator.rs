@@ -110,19 +110,15 @@ async fn run(context: MoveContext, request: StartOperationRequest, journal: Jour
     if conclusion.0 != Outcome::Done {
         return conclusion;
     }
-    let target = &context.target;
-    match serving::wait_for_work(&context).await {
-        Ok(false) => {}
-        Ok(true) => journal.step("probe", format!("{target} commits and dispatches tasks")),
-        Err(cause) => {
-            let detail = format!(
-                "{target} is active, but has not shown that it can run workflows: {cause}. Restore \
-                 that service, or move the namespace to another cluster"
-            );
-            return Conclusion(Outcome::Open, detail);
-        }
-    }
-    conclusion
+    let Err(cause) = serving::wait_for_work(&context).await else {
+        return conclusion;
+    };
+    let detail = format!(
+        "{} is active, but has not shown that it can run workflows: {cause}. Restore that service, \
+         or move the namespace to another cluster",
+        context.target
+    );
+    Conclusion(Outcome::Open, detail)
 }
 
 async fn change_active(

@@ -12,7 +12,8 @@ use replication_verify::completeness::is_complete;
 
 use super::{
     journal::{Conclusion, Journal},
-    loss_limits, planned,
+    loss_limits::{self, Loss},
+    planned,
 };
 use crate::{
     context::MoveContext,
@@ -27,14 +28,9 @@ pub(super) async fn run(
     journal: &Journal,
 ) -> Conclusion {
     let forecast = &evidence.forecast;
-    // A running cluster acknowledges more writes after the comparison, unless it has paused them
-    // for its recovery. Only the switchover protocol can then promise that none is lost.
-    let is_paused = evidence
-        .source
-        .facts
-        .as_ref()
-        .is_ok_and(|f| f.is_in_handover && f.recovery.is_some());
-    if request.accept_loss == Some(0) && !is_paused && has_every_run(forecast) {
+    // A running cluster acknowledges more writes after the comparison. Only the switchover protocol
+    // can promise that none is lost.
+    if request.accept_loss == Some(0) && has_every_run(forecast) {
         return match drain(context, request, journal).await {
             Conclusion(outcome @ (Outcome::Refused | Outcome::RolledBack), cause) => {
                 without_drain(context, request, journal, Conclusion(outcome, cause)).await
@@ -112,8 +108,12 @@ async fn within_limits(
 ) -> Conclusion {
     match loss_limits::check(request, forecast) {
         Err(refusal) => refusal,
-        Ok(()) if request.dry_run => Conclusion(Outcome::Ready, String::new()),
-        Ok(()) => activate(context, request, journal).await,
+        Ok(Loss::Unbounded) if request.dry_run => {
+            journal.edit(|operation| operation.would_proceed = true);
+            Conclusion(Outcome::LossUnknown, String::new())
+        }
+        Ok(_) if request.dry_run => Conclusion(Outcome::Ready, String::new()),
+        Ok(_) => activate(context, request, journal).await,
     }
 }
 

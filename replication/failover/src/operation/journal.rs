@@ -1,7 +1,10 @@
 //! A running operation in memory. Adding a step never waits for the store, so recording does not
 //! lengthen the write pause.
 
+use std::sync::Arc;
+
 use cluster_runtime::SharedClock;
+use parking_lot::Mutex;
 use proto_failover::meridian::failover::v1::{Operation, OperationStep, Outcome};
 use proto_ids::Timestamp;
 use proto_messages::time;
@@ -16,6 +19,8 @@ const PROGRESS_STEPS_MAX: usize = 1_000;
 #[derive(Clone)]
 pub(crate) struct Journal {
     pub(super) operation: watch::Sender<Operation>,
+    /// The steps of the switchover protocol so far.
+    reached: Arc<Mutex<Vec<Step>>>,
     clock: SharedClock,
 }
 
@@ -27,6 +32,7 @@ impl Journal {
     pub(super) fn new(operation: Operation, clock: SharedClock) -> Self {
         Self {
             operation: watch::Sender::new(operation),
+            reached: Arc::default(),
             clock,
         }
     }
@@ -48,12 +54,8 @@ impl Journal {
         self.edit(|operation| operation.steps.push(step));
     }
 
-    pub fn has_step(&self, name: &str) -> bool {
-        self.operation
-            .borrow()
-            .steps
-            .iter()
-            .any(|step| step.name == name)
+    pub fn has_reached(&self, step: Step) -> bool {
+        self.reached.lock().contains(&step)
     }
 
     /// Records that `active` became the active cluster.
@@ -68,6 +70,9 @@ impl Journal {
     /// Records a message of the switchover protocol. Returns the conclusion with the last one.
     pub fn add_progress(&self, progress: SwitchoverProgress) -> Option<Conclusion> {
         let (step, name) = (progress.step(), progress.step().as_str_name());
+        if !self.has_reached(step) {
+            self.reached.lock().push(step);
+        }
         let conclusion = progress.result.as_ref().map(|result| self.conclude(result));
         self.edit(|operation| {
             if step != Step::Forecast || operation.steps.len() < PROGRESS_STEPS_MAX {
@@ -92,7 +97,7 @@ impl Journal {
             } => Outcome::Open,
             SwitchoverResult { switched: true, .. } => Outcome::Done,
             SwitchoverResult { unknown: true, .. } => Outcome::LossUnknown,
-            _ if self.has_step("rollback") => Outcome::RolledBack,
+            _ if self.has_reached(Step::Rollback) => Outcome::RolledBack,
             _ if result.reason.is_empty() => Outcome::Ready,
             _ => Outcome::Refused,
         };

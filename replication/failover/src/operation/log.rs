@@ -6,18 +6,19 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use cluster_audit::Actor;
 use cluster_runtime::{Env, TaskKind, Tasks, retry};
 use futures::FutureExt;
-use namespaces::Namespace;
+use namespaces::{Namespace, Registry};
 use parking_lot::Mutex;
 use proto_failover::meridian::failover::v1::{
-    CopyOperationRequest, Operation, OperationKind, Outcome, StartOperationRequest,
+    CopyOperationRequest, LossWindow, Operation, OperationKind, Outcome, StartOperationRequest,
 };
 use proto_ids::{ClusterName, Timestamp};
 use proto_messages::time;
 use replication_peer::{
+    dlq::ReplicationDlq,
     remotes::{self, Remotes},
     tally::is_passing,
 };
-use schema_store::record::RecordStore;
+use schema_store::{StoreError, record::RecordStore};
 use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout},
@@ -27,7 +28,7 @@ use super::{
     journal::{Conclusion, Journal},
     store::{OperationStore, new_id},
 };
-use crate::{error::FailoverError, ledger::coverage::CoverageStore, peer};
+use crate::{error::FailoverError, ledger::coverage::CoverageStore, peer, watermark};
 
 /// How often the record of a running operation is stored. This also shows that it still runs.
 const SAVE_INTERVAL: Duration = Duration::from_millis(500);
@@ -45,6 +46,8 @@ pub struct OperationLog {
     pub(crate) coverage: CoverageStore,
     /// The operations that this process coordinates, by id.
     running: Arc<Mutex<BTreeMap<String, watch::Receiver<Operation>>>>,
+    dead_letters: ReplicationDlq,
+    registry: Registry,
     remotes: Remotes,
     env: Env,
     tasks: Tasks,
@@ -52,9 +55,18 @@ pub struct OperationLog {
 
 impl OperationLog {
     /// Keeps the operations in `store`.
-    pub fn new(store: Arc<dyn RecordStore>, remotes: Remotes, env: Env, tasks: Tasks) -> Self {
+    pub fn new(
+        store: Arc<dyn RecordStore>,
+        dead_letters: ReplicationDlq,
+        registry: Registry,
+        remotes: Remotes,
+        env: Env,
+        tasks: Tasks,
+    ) -> Self {
         Self {
-            coverage: CoverageStore::new(store.clone()),
+            coverage: CoverageStore::new(store.clone(), env.clock.clone()),
+            dead_letters,
+            registry,
             store: OperationStore::new(store, env.clock.clone()),
             running: Arc::default(),
             remotes,
@@ -172,6 +184,12 @@ impl OperationLog {
     async fn finish(&self, journal: &Journal, clusters: &[ClusterName], conclusion: Conclusion) {
         let operation = journal.finished(conclusion);
         self.save(&operation).await;
+        self.copy_to(clusters, &operation);
+        journal.edit(|published| *published = operation);
+    }
+
+    /// Copies a finished operation to those of the clusters that can store it, in the background.
+    pub(super) fn copy_to(&self, clusters: &[ClusterName], operation: &Operation) {
         for remote in self.remotes.clusters().remotes() {
             if clusters.contains(&remote.name) && peer::has_service(remote.release.as_ref()) {
                 let copy = copy(self.remotes.clone(), remote.name.clone(), operation.clone());
@@ -179,15 +197,41 @@ impl OperationLog {
                     .spawn(TaskKind::Background, "failover-copy", copy);
             }
         }
-        journal.edit(|published| *published = operation);
+    }
+
+    /// Starts the ledger of an operation, if it was a forced failover to this cluster.
+    pub(crate) async fn track(&self, operation: &Operation) -> Result<(), StoreError> {
+        let window = self.window_at(operation);
+        self.coverage
+            .track(self.remotes.clusters(), operation, window)
+            .await
+    }
+
+    /// Derives the window of a failover afterwards, by the rules of a forecast.
+    async fn window_at(&self, operation: &Operation) -> Option<LossWindow> {
+        let (clusters, id) = (self.remotes.clusters(), operation.namespace_id.as_str());
+        let namespace = self.registry.by_id(&id.into())?;
+        let dead_letters = self.dead_letters.count().await.ok()??;
+        let has_gap = namespace.is_partial()
+            || clusters.current().recovery([&*namespace]).is_some()
+            || dead_letters
+                .iter()
+                .any(|queue| [id, ""].contains(&queue.namespace_id.as_str()));
+        let source = ClusterName::new(&operation.source_cluster);
+        let stored = self
+            .coverage
+            .watermarks
+            .read(clusters, &source)
+            .await
+            .ok()??;
+        let at = time::from_proto(&operation.start_time?);
+        watermark::window(&stored, id, operation.source_version, at).filter(|_| !has_gap)
     }
 
     /// A failed write must not stop a failover.
     async fn save(&self, operation: &Operation) {
         let saved = async {
-            self.coverage
-                .track(self.remotes.clusters(), operation)
-                .await?;
+            self.track(operation).await?;
             self.store.update(operation).await
         };
         if let Err(error) = saved.await {

@@ -6,13 +6,20 @@ use proto_replication::meridian::replication::v1::Completeness;
 
 use super::journal::Conclusion;
 
+/// A loss that no limit forbids.
+pub(super) enum Loss {
+    /// It was measured, or the operator has accepted that it is unknown.
+    Accepted,
+    Unbounded,
+}
+
 pub(super) fn check(
     request: &StartOperationRequest,
     forecast: &LossForecast,
-) -> Result<(), Conclusion> {
+) -> Result<Loss, Conclusion> {
     let target = &request.target_cluster;
     let Some(comparison) = &forecast.comparison else {
-        return unknown(request, "the runs were not compared");
+        return unknown(request, "the runs were not compared").map(|()| Loss::Accepted);
     };
     if comparison.old_copy {
         return refuse(comparison.unknown.clone());
@@ -27,11 +34,10 @@ pub(super) fn check(
     check_workflows(request, forecast, comparison)?;
     check_window(request, forecast)?;
     let is_bounded = comparison.unknown.is_empty() || request.accept_loss_window.is_some();
-    if request.dry_run && !is_bounded && !request.accept_unknown {
-        // Not a refusal: without limits, the real operation would proceed.
-        return Err(Conclusion(Outcome::LossUnknown, String::new()));
-    }
-    Ok(())
+    Ok(match is_bounded || request.accept_unknown {
+        true => Loss::Accepted,
+        false => Loss::Unbounded,
+    })
 }
 
 fn check_workflows(
@@ -104,7 +110,7 @@ fn check_window(
     Ok(())
 }
 
-fn refuse(detail: String) -> Result<(), Conclusion> {
+fn refuse<T>(detail: String) -> Result<T, Conclusion> {
     Err(Conclusion(Outcome::Refused, detail))
 }
 
@@ -133,7 +139,11 @@ mod tests {
     ) -> Outcome {
         let mut request = StartOperationRequest::default();
         options(&mut request);
-        check(&request, forecast).map_or_else(|refusal| refusal.0, |()| Ready)
+        match check(&request, forecast) {
+            Err(refusal) => refusal.0,
+            Ok(Loss::Unbounded) if request.dry_run => LossUnknown,
+            Ok(_) => Ready,
+        }
     }
 
     fn compared(change: impl FnOnce(&mut Completeness)) -> LossForecast {

@@ -8,7 +8,9 @@ use proto_failover::meridian::failover::v1::{
     Outcome, RequestSwitchoverRequest, StartOperationRequest,
 };
 use proto_messages::time;
-use proto_replication::meridian::replication::v1::{SwitchoverProgress, SwitchoverRequest};
+use proto_replication::meridian::replication::v1::{
+    SwitchoverProgress, SwitchoverRequest, switchover_progress::Step,
+};
 use proto_services::meridian::replication::v1::replication_extension_service_server::ReplicationExtensionService;
 use replication_peer::remotes;
 use tonic::{Code, Status, codegen::BoxStream};
@@ -36,8 +38,7 @@ pub(super) async fn run(
     };
     let cause = error.message();
     let reject = |detail: String| {
-        // Clients read the gRPC code from this step.
-        journal.step("rejected", format!("{:?}", error.code()));
+        journal.edit(|operation| operation.rejection_code = error.code().into());
         Conclusion(Outcome::Refused, detail)
     };
     match error.code() {
@@ -51,10 +52,12 @@ pub(super) async fn run(
             context.source()
         )),
         // Once replication has drained, the active cluster proceeds without the link.
-        _ if journal.has_step("drain") && !journal.has_step("rollback") => Conclusion(
-            Outcome::Open,
-            unconfirmed(&context.namespace, &context.target, cause),
-        ),
+        _ if journal.has_reached(Step::Drain) && !journal.has_reached(Step::Rollback) => {
+            Conclusion(
+                Outcome::Open,
+                unconfirmed(&context.namespace, &context.target, cause),
+            )
+        }
         _ => Conclusion(
             Outcome::Interrupted,
             format!("{cause}. Run `meridian namespace describe` to see which cluster is active"),
@@ -79,7 +82,7 @@ async fn follow(
     let mut messages = peer::within(START_TIMEOUT, source, start(context, switchover)).await?;
     let max_pause = time::duration_from_proto(request.max_pause.as_ref());
     loop {
-        let limit = match journal.has_step("hold") && !context.is_here(source) {
+        let limit = match journal.has_reached(Step::Hold) && !context.is_here(source) {
             true => max_pause + CONFIRMATION_TIMEOUT * 2,
             false => FORECAST_TIMEOUT,
         };

@@ -70,6 +70,27 @@ impl OperationStore {
         Ok(self.operations.delete(&key).await?)
     }
 
+    /// Deletes an operation together with its idempotency key.
+    pub async fn expire(&self, operation: &Operation) -> Result<(), FailoverError> {
+        let keys = operation
+            .request
+            .iter()
+            .map(|request| &request.idempotency_key);
+        for key in keys.filter(|key| !key.is_empty()) {
+            let key = index_key(&operation.namespace_id, key);
+            self.ids_by_key.delete_if(&key, &operation.id).await?;
+        }
+        self.delete(operation).await
+    }
+
+    /// Returns the next namespace id that has operations.
+    pub async fn namespace_after(&self, id: Option<&str>) -> Result<Option<String>, FailoverError> {
+        // Keys continue with hexadecimal digits.
+        let after = id.map(|id| format!("{id}/g"));
+        let mut page = self.operations.list("", after.as_deref(), 1).await?;
+        Ok(page.pop().map(|(_, operation)| operation.namespace_id))
+    }
+
     pub async fn id_of_key(
         &self,
         namespace_id: &str,

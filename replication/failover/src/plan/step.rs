@@ -289,9 +289,7 @@ fn gate(operation: &Operation) -> Attempt {
         .request
         .as_ref()
         .is_some_and(|request| request.kind() == OperationKind::Forced);
-    // A forced dry run reports an unknown loss without a detail if no limit forbids it.
-    let passed = operation.outcome() == Outcome::Ready
-        || is_forced && operation.outcome() == Outcome::LossUnknown && operation.detail.is_empty();
+    let passed = operation.outcome() == Outcome::Ready || operation.would_proceed;
     match blocker {
         _ if !passed => Attempt::Failed(operation.detail.clone()),
         // The loss limits decide whether a partial replica may be forced.

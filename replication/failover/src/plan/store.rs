@@ -63,6 +63,11 @@ impl PlanStore {
         updated.ok_or_else(|| FailoverError::PlanNotFound(name.to_owned()))?
     }
 
+    /// Deletes a plan, unless it has changed since it was read.
+    pub(crate) async fn delete(&self, plan: &Plan) -> Result<(), StoreError> {
+        self.plans.delete_if(&plan.name, plan).await
+    }
+
     /// Must precede every change that gives the coordinator work.
     pub(super) async fn activate(&self, name: &str, now: Timestamp) -> Result<(), StoreError> {
         self.active.put(name, &now.nanos()).await

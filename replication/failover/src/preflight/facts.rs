@@ -122,7 +122,9 @@ pub(crate) async fn collect(
                     .into_iter()
                     .collect(),
                 checks,
-                window: stored.and_then(|stored| watermark::window(stored, namespace, deps.now())),
+                window: stored.and_then(|stored| {
+                    watermark::window(stored, id, namespace.failover_version.get(), deps.now())
+                }),
                 archival_failure: (archival_failures.get(&namespace.id).cloned())
                     .unwrap_or_default(),
                 ..common.clone()

@@ -66,6 +66,17 @@ pub(super) async fn measure(
         Err(error) => forecast.unreplicated_error = explain(&error).to_owned(),
     }
     add_comparison(evidence, comparison);
+    // Equal copies do not show that nothing was lost.
+    let is_restored = (evidence.source.facts.iter())
+        .any(|facts| facts.is_in_handover && facts.recovery.is_some());
+    if let Some(comparison) = &mut evidence.forecast.comparison
+        && is_restored
+        && comparison.unknown.is_empty()
+    {
+        comparison.unknown = format!(
+            "the database of {source} went back in time, and may have forgotten writes that {target} never received"
+        );
+    }
 }
 
 pub(crate) fn add_comparison(evidence: &mut Evidence, comparison: Completeness) {

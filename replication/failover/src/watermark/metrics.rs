@@ -70,7 +70,14 @@ impl WatermarkPoller {
                     let known = stored
                         .as_ref()
                         .filter(|_| !namespace.is_partial() && !namespace.is_held_since_restore())
-                        .and_then(|stored| gauge_values(&store::window(stored, &namespace, now)?));
+                        .and_then(|stored| {
+                            gauge_values(&store::window(
+                                stored,
+                                namespace.id.as_str(),
+                                namespace.failover_version.get(),
+                                now,
+                            )?)
+                        });
                     values.insert(namespace.name.to_string(), known.unwrap_or([UNKNOWN; 3]));
                 }
             }

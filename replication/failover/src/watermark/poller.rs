@@ -110,6 +110,7 @@ impl WatermarkPoller {
         let now = Timestamp::from_nanos(self.clock.now_nanos());
         let request = remotes::request(GetWriteProgressRequest {
             cluster_name: own.name.to_string(),
+            cluster_id: own.cluster_id.clone(),
         });
         let mut client = peer::client(&self.remotes, source)?;
         let progress =

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use namespaces::{Namespace, Registry};
+use namespaces::{Namespace, Outbox};
 use proto_failover::meridian::failover::v1::{GetWriteProgressResponse, NamespaceWatermark};
 use proto_ids::{ClusterName, Timestamp};
 use proto_messages::time;
@@ -10,21 +10,35 @@ use proto_replication::meridian::replication::v1::GetShardReplicationStatusReque
 use replication_peer::dlq::unavailable;
 use tonic::Status;
 
-use crate::switchover::Switchovers;
+use crate::context::FailoverDeps;
 
 const SHARDS_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Samples the namespaces that are active here and replicated to `standby`.
+/// Samples the namespaces that are active here and replicated to `standby`, whose database has
+/// the id `store_id`.
 pub(crate) async fn progress(
-    cluster: &Switchovers,
-    registry: &Registry,
+    deps: &FailoverDeps,
     standby: &ClusterName,
+    store_id: &str,
 ) -> Result<GetWriteProgressResponse, Status> {
+    let (cluster, registry) = (deps.cluster(), &deps.services().registry);
     let own = cluster.clusters.current();
     // Read before the shards, so that their queues contain every earlier write.
     let now = Timestamp::from_nanos(cluster.env.clock.now_nanos());
     let mut namespaces = registry.all();
     namespaces.retain(|n| n.is_active_in(&own.name) && n.lives_in(standby));
+    // The queues of a database that went back in time say nothing about the writes that it forgot.
+    namespaces.retain(|n| own.recovery([&**n]).is_none());
+    let outbox = Outbox::new(
+        deps.queues.clone(),
+        cluster.clusters.clone(),
+        registry.clone(),
+    );
+    let known = cluster.clusters.get(standby);
+    let known = known.ok_or_else(|| Status::not_found(format!("cluster {standby} is unknown")))?;
+    let position = outbox.position(&known, store_id).await;
+    let (last_namespace_message, acked_namespace_message) =
+        position.map_err(|error| Status::unavailable(error.to_string()))?;
     // With a third cluster, a failover can leave writes here that are in none of these queues.
     let may_inherit = |n: &Namespace| !n.failover_history.is_empty();
     if cluster.clusters.remotes().len() > 1 && namespaces.iter().any(|n| may_inherit(n)) {
@@ -72,5 +86,7 @@ pub(crate) async fn progress(
         time: Some(time::to_proto(now)),
         namespaces: namespaces.collect(),
         shards,
+        last_namespace_message,
+        acked_namespace_message,
     })
 }

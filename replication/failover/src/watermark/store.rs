@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use namespaces::{Clusters, Namespace};
+use namespaces::Clusters;
 use proto_failover::meridian::failover::v1::{LossWindow, Watermarks};
 use proto_ids::{ClusterName, Timestamp};
 use proto_messages::time;
@@ -37,25 +37,28 @@ impl WatermarkStore {
     }
 }
 
-/// Returns the period whose writes this cluster may be missing.
+/// Returns the period whose writes of a failover version this cluster may be missing.
 pub(crate) fn window(
     stored: &Watermarks,
-    namespace: &Namespace,
+    namespace_id: &str,
+    version: i64,
     now: Timestamp,
 ) -> Option<LossWindow> {
-    let watermark = stored.namespaces.iter().find(|watermark| {
-        watermark.namespace_id == namespace.id.as_str()
-            && watermark.failover_version == namespace.failover_version.get()
+    let current = stored.namespaces.iter();
+    let current = current.map(|watermark| (watermark, stored.source_time, stored.receive_time));
+    let ended = stored.ended.iter();
+    let ended = ended.filter_map(|e| Some((e.watermark.as_ref()?, e.source_time, e.receive_time)));
+    let (watermark, source_time, receive_time) = current.chain(ended).find(|(watermark, ..)| {
+        watermark.namespace_id == namespace_id && watermark.failover_version == version
     })?;
     // Each difference uses one cluster's clock, so skew between the clusters has no effect.
-    let lag = time::from_proto(&stored.source_time?)
-        .since(time::from_proto(&watermark.complete_through?));
-    let silence = now.since(time::from_proto(&stored.receive_time?));
+    let lag = time::from_proto(&source_time?).since(time::from_proto(&watermark.complete_through?));
+    let silence = now.since(time::from_proto(&receive_time?));
     // On average, a cluster fails halfway between two samples.
     let writing = lag + SAMPLE_INTERVAL / 2;
     Some(LossWindow {
         complete_through: watermark.complete_through,
-        last_heard: stored.source_time,
+        last_heard: source_time,
         length: Some(time::duration_to_proto(lag + silence)),
         writes_per_second: watermark.writes_per_second,
         estimated_writes: (watermark.writes_per_second * writing.as_secs_f64()).round() as i64,

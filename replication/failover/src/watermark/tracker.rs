@@ -1,9 +1,12 @@
 //! Turns the active cluster's samples into watermarks and write rates. Pure.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    time::Duration,
+};
 
 use proto_failover::meridian::failover::v1::{
-    GetWriteProgressResponse, NamespaceWatermark, Watermarks,
+    EndedWatermark, GetWriteProgressResponse, NamespaceWatermark, Watermarks,
 };
 use proto_ids::Timestamp;
 use proto_messages::time;
@@ -11,6 +14,8 @@ use proto_replication::meridian::replication::v1::{RemoteStatus, ShardStatus};
 
 /// Dropping a sample only delays the watermark.
 const PENDING_MAX: usize = 32;
+/// How long the last watermark of a failover version is kept.
+const ENDED_AGE_MAX: Duration = Duration::from_secs(86_400);
 /// The time constant of the write rate's moving average.
 const RATE_SECONDS: f64 = 3.0;
 
@@ -25,6 +30,7 @@ pub(super) struct Tracker {
 
 struct Sample {
     last_task_ids: Vec<i64>,
+    last_namespace_message: i64,
     namespaces: Vec<NamespaceWatermark>,
 }
 
@@ -55,7 +61,13 @@ impl Tracker {
     ) {
         let known = &self.watermarks;
         if known.source_cluster_id != progress.cluster_id || known.cluster_id != own_id {
+            let last = std::mem::take(&mut self.watermarks.namespaces);
+            self.end(last);
+            let mut ended = std::mem::take(&mut self.watermarks.ended);
+            // They describe what this database has.
+            ended.retain(|_| self.watermarks.cluster_id == own_id);
             *self = Self::resume(Watermarks {
+                ended,
                 source_cluster_id: progress.cluster_id.clone(),
                 cluster_id: own_id.to_owned(),
                 ..Default::default()
@@ -66,12 +78,13 @@ impl Tracker {
         self.pending.truncate(PENDING_MAX - 1);
         self.pending.push_back(Sample {
             last_task_ids: progress.shards.iter().map(|s| s.max_task_id).collect(),
+            last_namespace_message: progress.last_namespace_message,
             namespaces: progress.namespaces,
         });
-        while let Some(sample) = self
-            .pending
-            .pop_front_if(|s| s.is_applied(&progress.shards, own_id))
-        {
+        while let Some(sample) = self.pending.pop_front_if(|s| {
+            s.last_namespace_message <= progress.acked_namespace_message
+                && s.is_applied(&progress.shards, own_id)
+        }) {
             self.advance(sample.namespaces, &held);
         }
         for namespace in &mut self.watermarks.namespaces {
@@ -79,6 +92,10 @@ impl Tracker {
             namespace.writes_per_second = rate.map_or(0.0, |rate| rate.per_second);
         }
         self.rates = Some(rates);
+        self.watermarks.ended.retain(|ended| {
+            request_time.since(time::from_proto(&ended.receive_time.unwrap_or_default()))
+                < ENDED_AGE_MAX
+        });
         self.watermarks.source_time = progress.time;
         self.watermarks.receive_time = Some(time::to_proto(request_time));
     }
@@ -97,6 +114,32 @@ impl Tracker {
             (old.failover_version == new.failover_version).then(|| old.clone())
         });
         self.watermarks.namespaces = next.collect();
+        let current = self.watermarks.namespaces.iter();
+        let current = BTreeSet::from_iter(current.map(|n| (&n.namespace_id, n.failover_version)));
+        let mut gone = before;
+        gone.retain(|old| !current.contains(&(&old.namespace_id, old.failover_version)));
+        self.end(gone);
+    }
+
+    /// Keeps these watermarks as the last of their namespaces.
+    fn end(&mut self, gone: Vec<NamespaceWatermark>) {
+        let ids = BTreeSet::from_iter(gone.iter().map(|old| old.namespace_id.clone()));
+        let Watermarks {
+            ended,
+            source_time,
+            receive_time,
+            ..
+        } = &mut self.watermarks;
+        ended.retain(|old| {
+            old.watermark
+                .as_ref()
+                .is_some_and(|old| !ids.contains(&old.namespace_id))
+        });
+        ended.extend(gone.into_iter().map(|watermark| EndedWatermark {
+            watermark: Some(watermark),
+            source_time: *source_time,
+            receive_time: *receive_time,
+        }));
     }
 
     fn next_rates(&self, progress: &GetWriteProgressResponse) -> BTreeMap<String, Rate> {
@@ -176,6 +219,7 @@ mod tests {
                 complete_through: time,
                 ..Default::default()
             }],
+            ..Default::default()
         }
     }
 
@@ -198,6 +242,48 @@ mod tests {
         assert_eq!(observe(tracker, sample(2, [(9, 5), (8, 8)])), Some(1));
         assert_eq!(observe(tracker, sample(3, [(9, 8), (8, 8)])), Some(1));
         assert_eq!(observe(tracker, sample(4, [(9, 9), (8, 8)])), Some(4));
+    }
+
+    #[test]
+    fn the_watermark_waits_for_namespace_changes() {
+        let tracker = &mut Tracker::default();
+        let mut with_changes = |second, last_namespace_message, acked_namespace_message| {
+            let sample = GetWriteProgressResponse {
+                last_namespace_message,
+                acked_namespace_message,
+                ..sample(second, [(5, 5); 2])
+            };
+            observe(tracker, sample)
+        };
+        assert_eq!(with_changes(1, 7, 7), Some(1));
+        assert_eq!(with_changes(2, 8, 7), Some(1));
+        assert_eq!(with_changes(3, 9, 8), Some(2));
+    }
+
+    #[test]
+    fn the_last_watermark_outlives_a_failover_and_a_new_database_of_the_source() {
+        let ends: [fn(&mut GetWriteProgressResponse); 3] = [
+            |next| next.namespaces.clear(),
+            |next| next.namespaces[0].failover_version = 11,
+            |next| next.cluster_id = "restored".into(),
+        ];
+        for end in ends {
+            let tracker = &mut Tracker::default();
+            observe(tracker, sample(1, [(5, 5); 2]));
+            let mut next = sample(9, [(5, 5); 2]);
+            end(&mut next);
+            observe(tracker, next.clone());
+            let [ended] = &tracker.watermarks.ended[..] else {
+                panic!("{:?}", tracker.watermarks)
+            };
+            let times = [
+                ended.watermark.as_ref().unwrap().complete_through,
+                ended.source_time,
+            ];
+            assert_eq!(times.map(|at| at.unwrap().seconds), [1, 1]);
+            tracker.observe(next, "another database of east", Timestamp::ZERO);
+            assert!(tracker.watermarks.ended.is_empty());
+        }
     }
 
     #[test]

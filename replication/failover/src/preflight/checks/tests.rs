@@ -29,6 +29,7 @@ fn healthy() -> Evidence {
                         service: name.to_owned(),
                         state: ServingState::Slow.into(),
                         cause: "a host is shedding load".to_owned(),
+                        is_stalled: false,
                     }
                 })),
                 ..Default::default()

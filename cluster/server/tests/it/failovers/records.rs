@@ -1,0 +1,105 @@
+//! Every forced failover has a record and a loss window, until its retention ends.
+
+use namespaces::rules::{ReplicationChange, Update};
+
+use super::*;
+use crate::cluster::stop;
+
+/// Waits until the ledger knows of one failover, and returns it.
+async fn only_failover(cluster: &Cluster) -> Value {
+    let mut found = Value::Null;
+    until("the ledger knows of the failover", async || {
+        found = cli(cluster, "ledger show").await.1["failovers"].clone();
+        found[0].is_object()
+    })
+    .await;
+    assert_eq!(found.as_array().unwrap().len(), 1, "{found:#}");
+    found[0].clone()
+}
+
+#[tokio::test]
+async fn a_failover_by_update_namespace_has_a_window() {
+    let (west, east, _folders) = replicating_pair(&[]).await;
+    stop([west]).await;
+    east.fail_over_to("east").await;
+    let failover = only_failover(&east).await;
+    assert!(failover["loss_window"].is_object(), "{failover:#}");
+    stop([east]).await;
+}
+
+#[tokio::test]
+async fn a_failover_whose_coordinator_died_gets_its_record_and_its_window() {
+    let (west, east, _folders) = replicating_pair(&[]).await;
+    stop([west]).await;
+    // This is all that such a coordinator has stored.
+    let update = Update {
+        replication: ReplicationChange {
+            active_cluster: "east".into(),
+            ..Default::default()
+        },
+        ..Default::default()
+    };
+    east.node
+        .manager()
+        .update(&"orders".into(), update)
+        .await
+        .unwrap();
+
+    let failover = only_failover(&east).await;
+    assert_eq!(
+        (&failover["from"], &failover["state"]),
+        (&"west".into(), &"waiting".into())
+    );
+    assert!(failover["loss_window"].is_object(), "{failover:#}");
+    let operations = expect(&east, 0, "failover list").await;
+    assert_eq!(operations[0]["id"], failover["operation_id"]);
+    stop([east]).await;
+}
+
+#[tokio::test]
+async fn records_expire_only_after_their_ledger_is_closed() {
+    let (west, east, _folders) =
+        replicating_pair(&[("system.failoverRecordRetention", "1s")]).await;
+    assert_eq!(
+        printed(&east, "plan create unused --to east --all").await.0,
+        0
+    );
+    assert_eq!(printed(&east, "plan abort unused").await.0, 0);
+    stop([west]).await;
+    expect(
+        &east,
+        1,
+        "namespace failover --to east --expect-active north",
+    )
+    .await;
+    let forced = "namespace failover --to east --idempotency-key once";
+    let id = expect(&east, 0, forced).await["operation_id"].clone();
+    let operations = async || {
+        expect(&east, 0, "failover list")
+            .await
+            .as_array()
+            .unwrap()
+            .len()
+    };
+    until(
+        "the refused operation and the plan are deleted",
+        async || operations().await == 1 && printed(&east, "plan status unused").await.0 == 1,
+    )
+    .await;
+    assert_eq!(only_failover(&east).await["state"], "waiting");
+
+    expect(
+        &east,
+        0,
+        &format!("ledger accept --operation {}", id.as_str().unwrap()),
+    )
+    .await;
+    until("the failover is deleted", async || operations().await == 0).await;
+    assert_eq!(only_failover(&east).await["state"], "expired");
+    let repeated = expect(&east, 1, forced).await;
+    assert!(
+        repeated.to_string().contains("already active"),
+        "{repeated:#}"
+    );
+    stop([east]).await;
+}
