@@ -3,24 +3,20 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use anyhow::Context;
-use futures::{StreamExt, stream};
-use proto_failover::meridian::failover::v1::{
-    CheckStatus, PreflightReport, PreflightRequest, Verdict,
-};
+use proto_failover::meridian::failover::v1::{GetReadinessRequest, Readiness, Verdict};
 use proto_messages::temporal::api::{
     enums::v1::NamespaceState,
     workflowservice::v1::{DescribeNamespaceResponse, ListNamespacesRequest},
 };
 use scenarios_load::{client::CALL_TIMEOUT, connect::timed};
+use tonic::Code;
 
 use super::canary::message;
 use crate::{report::NamespaceVerdict, workload::Side};
 
 const SYSTEM_NAMESPACE: &str = "temporal-system";
 const PAGE_SIZE: i32 = 100;
-/// A preflight compares runs, so a few are enough load for a production cluster.
-const PREFLIGHTS_MAX: usize = 4;
-const PREFLIGHT_TIMEOUT: Duration = Duration::from_secs(30);
+const READINESS_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A namespace and one of its standby clusters.
 struct Replica<'a> {
@@ -64,7 +60,7 @@ pub(super) async fn read(sides: &[Side]) -> anyhow::Result<Vec<NamespaceVerdict>
             side,
         }));
     }
-    rows.extend(verdicts(&replicas).await);
+    rows.extend(verdicts(sides, &replicas).await);
     rows.sort_by_cached_key(|row| {
         let clusters = (row.active_cluster.clone(), row.target_cluster.clone());
         (row.is_ready, row.namespace.clone(), clusters)
@@ -73,43 +69,52 @@ pub(super) async fn read(sides: &[Side]) -> anyhow::Result<Vec<NamespaceVerdict>
 }
 
 /// Returns the servers' verdict on each replica. A failed call gives an unknown verdict.
-async fn verdicts(replicas: &[Replica<'_>]) -> Vec<NamespaceVerdict> {
-    let calls = replicas.iter().map(async |replica| {
-        let request = PreflightRequest {
-            namespace: replica.namespace.clone(),
-            target_cluster: replica.target_cluster.clone(),
-            strict: false,
-        };
-        let mut client = replica.side.failover();
-        let (is_ready, verdict, cause) =
-            match client.preflight(timed(request, PREFLIGHT_TIMEOUT)).await {
-                Ok(response) => summarize(&response.into_inner().report.unwrap_or_default()),
-                Err(status) => (false, "UNKNOWN", status.message().to_owned()),
+async fn verdicts(sides: &[Side], replicas: &[Replica<'_>]) -> Vec<NamespaceVerdict> {
+    let mut rows = Vec::new();
+    for side in sides {
+        let request = timed(GetReadinessRequest::default(), READINESS_TIMEOUT);
+        let response = side.failover().get_readiness(request).await;
+        let all = response.map(|response| response.into_inner().namespaces);
+        let own = replicas
+            .iter()
+            .filter(|replica| replica.side.cluster == side.cluster);
+        rows.extend(own.map(|replica| {
+            let is_own = |found: &&Readiness| {
+                found.namespace == replica.namespace
+                    && found.standby_cluster == replica.target_cluster
             };
-        NamespaceVerdict {
-            namespace: replica.namespace.clone(),
-            active_cluster: replica.active_cluster.clone(),
-            target_cluster: Some(replica.target_cluster.clone()),
-            is_ready,
-            verdict: verdict.to_owned(),
-            cause,
-        }
-    });
-    let calls = stream::iter(calls).buffer_unordered(PREFLIGHTS_MAX);
-    calls.collect().await
+            let (verdict, cause) = match all.as_ref().map(|all| all.iter().find(is_own)) {
+                Ok(Some(found)) => (found.verdict(), found.cause.clone()),
+                Ok(None) => (
+                    Verdict::Unspecified,
+                    "the namespace has just changed".to_owned(),
+                ),
+                Err(status) if status.code() == Code::Unimplemented => (
+                    Verdict::Unspecified,
+                    "this needs Meridian 0.5.0 or later".to_owned(),
+                ),
+                Err(status) => (Verdict::Unspecified, status.message().to_owned()),
+            };
+            NamespaceVerdict {
+                namespace: replica.namespace.clone(),
+                active_cluster: replica.active_cluster.clone(),
+                target_cluster: Some(replica.target_cluster.clone()),
+                is_ready: verdict == Verdict::Go,
+                verdict: words(verdict).to_owned(),
+                cause,
+            }
+        }));
+    }
+    rows
 }
 
-fn summarize(report: &PreflightReport) -> (bool, &'static str, String) {
-    let checks = report.checks.iter();
-    let causes = checks.filter(|check| check.status() != CheckStatus::Pass);
-    let causes = Vec::from_iter(causes.map(|check| format!("{}: {}", check.name, check.detail)));
-    let verdict = match report.verdict() {
+fn words(verdict: Verdict) -> &'static str {
+    match verdict {
         Verdict::Go => "GO",
         Verdict::GoWithLoss => "GO WITH LOSS",
         Verdict::NoGo => "NO GO",
         Verdict::Unspecified => "UNKNOWN",
-    };
-    (report.verdict() == Verdict::Go, verdict, causes.join("; "))
+    }
 }
 
 fn without_replica(namespace: &str, cluster: &str) -> NamespaceVerdict {
