@@ -296,7 +296,9 @@ impl Applier {
                         return Ok(None);
                     }
                     let late = ledger::LateBatches::find(txn, work, &here).await?;
+                    let before = ledger::Placement::read(txn, &work.key.run_id).await?;
                     let absorbed = absorb::absorb(txn, work, &here).await?;
+                    before.stage_revision(txn, &work.key.run_id, &here).await?;
                     if let Some(late) = late {
                         late.stage(txn, work, absorbed.batches, &here).await?;
                     }

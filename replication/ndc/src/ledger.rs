@@ -1,6 +1,7 @@
 //! Decides what became of an event that arrived after a forced failover.
 //!
-//! The caller reads the runs. This module compares the event with what the winning side wrote.
+//! The caller reads the runs. This module compares the event with what the winning side wrote. A
+//! later conflict can change the winning side, and the entry is then revised by the same rules.
 
 use proto_failover::meridian::failover::v1::{Disposition, LedgerEntry, SideEffect};
 use proto_ids::RunId;
@@ -35,7 +36,8 @@ pub enum Place {
     DeletedRun,
 }
 
-/// How far the reapplication of a losing request is.
+/// How far the reapplication of a losing request is. If the request was reapplied and that event
+/// lost too, this describes that event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Delivery {
     /// A run has marked it as reapplied.
@@ -55,7 +57,7 @@ pub enum Delivery {
 pub struct WinningRun {
     /// The run.
     pub run_id: RunId,
-    /// Its events with a higher version than the losing side's.
+    /// Its events that the losing side may not have had.
     pub events: Vec<HistoryEvent>,
     /// The scheduled event of each activity that a worker is running.
     pub running_activities: Vec<i64>,
@@ -90,11 +92,78 @@ pub fn ended_activity(event: &HistoryEvent) -> Option<i64> {
     }
 }
 
+/// Whether `other` carries the same request as `lost`. A request without an id is recognized only
+/// under a later failover version, because a client may have sent an equal one before.
+pub fn is_copy(lost: &HistoryEvent, other: &HistoryEvent) -> bool {
+    match (update_id(lost), request_id(lost)) {
+        ("", "") => lost.version < other.version && lost.attributes == other.attributes,
+        ("", id) => lost.event_type == other.event_type && id == request_id(other),
+        (id, _) => id == update_id(other),
+    }
+}
+
+impl WinningRun {
+    /// Returns the events of later failover versions than `lost`.
+    fn events_after(&self, lost: &HistoryEvent) -> impl Iterator<Item = &HistoryEvent> {
+        self.events.iter().filter(|e| lost.version < e.version)
+    }
+}
+
 impl LateEvent<'_> {
     /// Returns the entry without its workflow id and recorder, or `None` if the event is neither an
     /// acknowledged write nor evidence of a side effect. `winners` has the newest run first.
     pub fn entry(&self, winners: &[WinningRun]) -> Option<LedgerEntry> {
-        let mut entry = self.identify()?;
+        Some(self.settle(self.identify()?, winners))
+    }
+
+    /// Returns the next revision of the event's `stored` entry, if the histories contradict it.
+    pub fn revise(&self, stored: &LedgerEntry, winners: &[WinningRun]) -> Option<LedgerEntry> {
+        let mut copies = self.copies(winners);
+        let is_named = |(run, copy): (&WinningRun, &HistoryEvent)| {
+            run.run_id.as_str() == stored.reapplied_run_id
+                && copy.event_id == stored.reapplied_event_id
+        };
+        if copies.any(is_named) {
+            return None;
+        }
+        let blank = LedgerEntry {
+            reapplied_run_id: String::new(),
+            reapplied_event_id: 0,
+            revision: stored.revision.saturating_add(1),
+            ..stored.clone()
+        };
+        let mut revised = self.settle(blank, winners);
+        if stored.side_effect() == SideEffect::ActivityRanTwice {
+            revised.side_effect = stored.side_effect;
+        }
+        let is_contradicted = match (stored.disposition(), revised.disposition()) {
+            (_, Disposition::Reapplied) if revised.reapplied_event_id != 0 => true,
+            (Disposition::Reapplied, Disposition::Reapplied) => stored.reapplied_event_id != 0,
+            // Nothing retries a dropped request, even if a later run would accept it.
+            (
+                Disposition::Discarded | Disposition::Superseded,
+                Disposition::Pending | Disposition::Discarded | Disposition::Superseded,
+            ) => false,
+            (before, now) => before != now,
+        };
+        is_contradicted.then_some(revised)
+    }
+
+    /// Returns the events of `winners` that repeat this request. The oldest run is first, because a
+    /// reset copies a reapplied event into a newer run.
+    pub fn copies<'w>(
+        &self,
+        winners: &'w [WinningRun],
+    ) -> impl Iterator<Item = (&'w WinningRun, &'w HistoryEvent)> {
+        let runs = winners.iter().rev().filter(|_| is_reappliable(self.event));
+        let events = runs.flat_map(|run| run.events.iter().map(move |event| (run, event)));
+        events.filter(|(run, event)| {
+            let is_own_branch = run.run_id == *self.run_id && self.place != Place::LosingBranch;
+            !is_own_branch && is_copy(self.event, event)
+        })
+    }
+
+    fn settle(&self, mut entry: LedgerEntry, winners: &[WinningRun]) -> LedgerEntry {
         let (disposition, detail) = match self.place {
             Place::Surviving => (Disposition::Kept, ""),
             Place::DeletedRun => (Disposition::Discarded, "a client deleted the run"),
@@ -110,7 +179,7 @@ impl LateEvent<'_> {
         if let Some(effect) = self.side_effect(winners) {
             entry.set_side_effect(effect);
         }
-        Some(entry)
+        entry
     }
 
     fn identify(&self) -> Option<LedgerEntry> {
@@ -170,16 +239,11 @@ impl LateEvent<'_> {
         winners: &[WinningRun],
         entry: &mut LedgerEntry,
     ) -> (Disposition, &'static str) {
-        // The oldest run first, because a reset copies a reapplied event into a newer one.
-        for run in winners.iter().rev() {
-            let Some(again) = run.events.iter().find(|e| is_same_request(self.event, e)) else {
-                continue;
-            };
+        if let Some((run, again)) = self.copies(winners).next() {
             entry.reapplied_run_id = run.run_id.to_string();
             entry.reapplied_event_id = again.event_id;
             if run
-                .events
-                .iter()
+                .events_after(self.event)
                 .any(|e| e.event_id < again.event_id && is_reopening(e))
             {
                 entry.set_side_effect(SideEffect::WorkflowReopened);
@@ -243,15 +307,13 @@ impl LateEvent<'_> {
             })
         };
         let mut same: Vec<_> = run
-            .events
-            .iter()
+            .events_after(self.event)
             .filter(is_same)
             .map(|e| e.event_id)
             .collect();
         same.extend((self.shares_scheduled && run.run_id == *self.run_id).then_some(own_event));
         let started = run
-            .events
-            .iter()
+            .events_after(self.event)
             .filter_map(|event| match &event.attributes {
                 Some(A::ActivityTaskStartedEventAttributes(a)) => Some(a.scheduled_event_id),
                 _ => None,
@@ -282,14 +344,6 @@ fn is_closed_by_worker(event: &HistoryEvent) -> bool {
 fn is_reopening(event: &HistoryEvent) -> bool {
     matches!(&event.attributes, Some(A::WorkflowTaskFailedEventAttributes(a))
         if a.failure.as_ref().is_some_and(|failure| failure.message == REOPEN_REASON))
-}
-
-fn is_same_request(lost: &HistoryEvent, other: &HistoryEvent) -> bool {
-    match (update_id(lost), request_id(lost)) {
-        ("", "") => lost.attributes == other.attributes,
-        ("", id) => lost.event_type == other.event_type && id == request_id(other),
-        (id, _) => id == update_id(other),
-    }
 }
 
 fn request_id(event: &HistoryEvent) -> &str {

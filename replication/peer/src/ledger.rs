@@ -82,14 +82,8 @@ impl LedgerStore {
         namespace: &NamespaceId,
         entry: &LedgerEntry,
     ) -> Result<(), StoreError> {
-        let id = &entry.workflow_id;
-        let key = format!(
-            "{namespace}/{:020}/{}/{}/{:020}",
-            entry.version,
-            &id[..id.floor_char_boundary(WORKFLOW_ID_BYTES)],
-            entry.run_id,
-            entry.event_id
-        );
+        let prefix = workflow_prefix(namespace, entry.version, &entry.workflow_id);
+        let key = format!("{prefix}{}/{:020}", entry.run_id, entry.event_id);
         loop {
             let stored = self.0.record_get(ENTRIES, &key).await?;
             let known = stored
@@ -129,6 +123,36 @@ impl LedgerStore {
             .collect();
         Ok((entries?, next.unwrap_or_default()))
     }
+
+    /// Returns the entries of a workflow id by version, run and event. Costs two reads for each
+    /// failover version that has entries.
+    pub async fn list_workflow(
+        &self,
+        namespace: &NamespaceId,
+        workflow_id: &str,
+    ) -> Result<Vec<LedgerEntry>, StoreError> {
+        let (all, mut entries) = (format!("{namespace}/"), Vec::new());
+        let mut next_version = Some(0_i64);
+        while let Some(from) = next_version {
+            let after = format!("{all}{from:020}");
+            let mut first = within(self.0.record_list(ENTRIES, &all, Some(&after), 1)).await?;
+            let Some(first) = first.pop() else { break };
+            let version = decode(first.value)?.version.max(from);
+            let prefix = workflow_prefix(namespace, version, workflow_id);
+            let mut after = Some(prefix.clone());
+            while let Some(key) = after {
+                let page = within(self.0.record_list(ENTRIES, &prefix, Some(&key), PAGE)).await?;
+                after = page.get(PAGE - 1).map(|last| last.key.clone());
+                for record in page {
+                    entries.push(decode(record.value)?);
+                }
+            }
+            next_version = version.checked_add(1);
+        }
+        // Other ids share the prefix if they are long or contain a slash.
+        entries.retain(|entry| entry.workflow_id == workflow_id);
+        Ok(entries)
+    }
 }
 
 /// Sends entries of one version to the cluster that wrote their events, if it can store them. The
@@ -164,12 +188,18 @@ pub async fn copy_to_writer(
     Ok(())
 }
 
-/// A final disposition beats a pending one, and a later failover's decision an earlier one's. The
-/// encoding breaks ties, so that all copies keep the same entry.
+fn workflow_prefix(namespace: &NamespaceId, version: i64, workflow_id: &str) -> String {
+    let start = &workflow_id[..workflow_id.floor_char_boundary(WORKFLOW_ID_BYTES)];
+    format!("{namespace}/{version:020}/{start}/")
+}
+
+/// A final disposition beats a pending one. Then the later failover's decision wins, and then the
+/// later revision. The encoding breaks ties, so that all copies keep the same entry.
 fn rank(entry: &LedgerEntry) -> impl Ord {
     (
         entry.disposition() != Disposition::Pending,
         entry.recorder_version,
+        entry.revision,
         entry.reapplied_event_id != 0,
         entry.encode_to_vec(),
     )
@@ -220,6 +250,41 @@ mod tests {
             }
             assert_eq!(store.list(&namespace, "").await.unwrap().0, all[1..2]);
         }
+    }
+
+    #[tokio::test]
+    async fn a_revision_replaces_its_entry_in_any_order() {
+        let entry = |reapplied_event_id, revision| LedgerEntry {
+            reapplied_event_id,
+            revision,
+            ..Default::default()
+        };
+        let namespace = NamespaceId::new("orders");
+        for order in [[entry(9, 0), entry(0, 1)], [entry(0, 1), entry(9, 0)]] {
+            let store = LedgerStore::new(MemoryStore::new().store().record);
+            for entry in order {
+                store.merge(&namespace, &[entry]).await.unwrap();
+            }
+            assert_eq!(store.list(&namespace, "").await.unwrap().0, [entry(0, 1)]);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_workflow_id_has_entries_of_all_versions_and_of_no_other_id() {
+        let store = LedgerStore::new(MemoryStore::new().store().record);
+        let entry = |workflow_id: &str, version, event_id| LedgerEntry {
+            workflow_id: workflow_id.into(),
+            version,
+            event_id,
+            ..Default::default()
+        };
+        let mut own: Vec<_> = (0..=PAGE as i64).map(|id| entry("b", 1, id)).collect();
+        own.push(entry("b", 101, 1));
+        let others = [entry("a", 1, 1), entry("b/c", 1, 1), entry("c", 2, 1)];
+        let namespace = NamespaceId::new("orders");
+        store.merge(&namespace, &own).await.unwrap();
+        store.merge(&namespace, &others).await.unwrap();
+        assert_eq!(store.list_workflow(&namespace, "b").await.unwrap(), own);
     }
 
     #[tokio::test]

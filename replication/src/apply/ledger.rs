@@ -1,7 +1,8 @@
 //! Records in the ledger what became of events that arrive after a forced failover.
 //!
 //! The commit that stores such events also stores a timer task, so no crash loses an entry. Events
-//! of the current failover version cost one comparison.
+//! of the current failover version cost one comparison. A later conflict stores another task, which
+//! revises the entries of its workflow id.
 
 use std::{sync::Arc, time::Duration};
 
@@ -26,12 +27,18 @@ use super::{
 };
 
 mod evidence;
+mod revision;
+mod runs;
+
+use evidence::{EventRange, Evidence};
+pub(super) use revision::Placement;
 
 /// By this time, the events have usually been reapplied.
 const DELAY: Duration = Duration::from_secs(2);
 /// The first backoff after an attempt that left work.
 const BACKOFF: Duration = Duration::from_millis(500);
-/// How long a task waits for a reapplied event's id, which a buffered event does not have yet.
+/// How long a task waits for a reapplied event's id, which is unknown while the event is buffered
+/// or not replicated.
 const EVENT_ID_WITHIN: Duration = Duration::from_secs(60);
 /// How long a task retries a pending entry, or the copy to an unreachable cluster.
 const RETRY_FOR: Duration = Duration::from_secs(86_400);
@@ -122,7 +129,7 @@ impl LateBatches {
             return Ok(());
         };
         // A standby also receives old versions in a backfill, where nothing loses.
-        if !is_active && evidence::place_of(run, last) == Place::Surviving {
+        if !is_active && runs::place_of(run, last) == Place::Surviving {
             return Ok(());
         }
         let mut ended = batches
@@ -174,6 +181,22 @@ impl Applier {
         Ok(())
     }
 
+    /// Reapplies the range's losing requests if this cluster is active, and stores its entries.
+    async fn record_range(
+        &self,
+        at: &ApplyTarget,
+        key: &RunKey,
+        range: EventRange,
+    ) -> Result<Vec<LedgerEntry>, Status> {
+        let Some(mut evidence) = Evidence::read(&at.shard, key, range).await? else {
+            return Ok(Vec::new());
+        };
+        evidence.reapply(self, at).await?;
+        evidence.trace(self, &at.shard, &[]).await?;
+        self.store_entries(&at.namespace, key, evidence.entries())
+            .await
+    }
+
     /// Completes the entries, and stores them in this cluster.
     async fn store_entries(
         &self,
@@ -212,22 +235,29 @@ impl LedgerExecutor {
             namespace,
             shard: shard.clone(),
         };
-        let found = evidence::entries(&self.applier, &at, &task.run, &task.task).await?;
-        let entries = self
-            .applier
-            .store_entries(&at.namespace, &task.run, found.entries)
-            .await?;
-        let copied = copy_to_writer(&deps.remotes, &at.namespace, &entries).await;
+        let (applier, key) = (&self.applier, &task.run);
+        let before = Placement::load(shard, key).await?;
+        let mut entries = match EventRange::of(&task.task) {
+            Some(range) => applier.record_range(&at, key, range).await?,
+            None => applier.revise_entries(&at, key).await?,
+        };
+        // The task of a concurrent conflict may have run before these entries were stored.
+        if Placement::load(shard, key).await? != before {
+            entries.extend(applier.revise_entries(&at, key).await?);
+        }
+        let mut is_copied = true;
+        for entries in entries.chunk_by(|a, b| a.version == b.version) {
+            let copied = copy_to_writer(&deps.remotes, &at.namespace, entries).await;
+            is_copied &= copied.is_ok();
+        }
         let now = Timestamp::from_nanos(deps.clock.now_nanos());
         let age = now.since(task.task.fire_at.unwrap_or(now));
         let needs_retry = |entry: &LedgerEntry| match entry.disposition() {
             Disposition::Pending => true,
-            Disposition::Reapplied => {
-                entry.reapplied_event_id == 0 && found.has_buffered_events && age < EVENT_ID_WITHIN
-            }
+            Disposition::Reapplied => entry.reapplied_event_id == 0 && age < EVENT_ID_WITHIN,
             _ => false,
         };
-        let is_done = copied.is_ok() && !entries.iter().any(needs_retry);
+        let is_done = is_copied && !entries.iter().any(needs_retry);
         Ok(is_done || RETRY_FOR <= age)
     }
 }

@@ -33,7 +33,8 @@ fn late<'a>(event: &'a HistoryEvent, run_id: &'a RunId, place: Place) -> LateEve
     }
 }
 
-fn winner(run_id: &str, events: Vec<HistoryEvent>) -> WinningRun {
+fn winner(run_id: &str, mut events: Vec<HistoryEvent>) -> WinningRun {
+    events.iter_mut().for_each(|event| event.version = 2);
     WinningRun {
         run_id: RunId::new(run_id),
         events,
@@ -136,4 +137,50 @@ fn an_activity_ran_twice_only_if_the_winner_started_it() {
         assert_eq!((&*entry.name, entry.side_effect()), ("charge", expected));
         assert_eq!(entry.disposition(), Disposition::Superseded);
     }
+}
+
+#[test]
+fn an_entry_follows_a_reapplied_signal_that_lost_again() {
+    let (lost, run) = (signal(7, "r1"), RunId::new("run"));
+    let first = [winner("run", vec![signal(9, "r1")])];
+    let stored = late(&lost, &run, Place::LosingBranch)
+        .entry(&first)
+        .unwrap();
+    let revise = |place, delivery, events| {
+        let late = LateEvent {
+            delivery,
+            ..late(&lost, &run, place)
+        };
+        let revised = late.revise(&stored, &[winner("run", events)])?;
+        assert_eq!(revised.revision, 1);
+        Some((revised.disposition(), revised.reapplied_event_id))
+    };
+    let (losing, marked) = (Place::LosingBranch, Delivery::Marked);
+    assert_eq!(revise(losing, marked, vec![signal(9, "r1")]), None);
+    assert_eq!(
+        revise(losing, marked, vec![signal(9, "r2"), signal(12, "r1")]),
+        Some((Disposition::Reapplied, 12))
+    );
+    assert_eq!(
+        revise(losing, Delivery::RunClosed, Vec::new()),
+        Some((Disposition::Discarded, 0))
+    );
+    assert_eq!(
+        revise(Place::Surviving, marked, Vec::new()),
+        Some((Disposition::Kept, 0))
+    );
+}
+
+#[test]
+fn a_discarded_signal_stays_discarded_until_a_run_has_it() {
+    let (lost, run) = (signal(7, "r1"), RunId::new("run"));
+    let outstanding = late(&lost, &run, Place::LosingBranch);
+    let closed = LateEvent {
+        delivery: Delivery::RunClosed,
+        ..outstanding
+    };
+    let stored = closed.entry(&[]).unwrap();
+    assert_eq!(outstanding.revise(&stored, &[]), None);
+    let revised = outstanding.revise(&stored, &[winner("new", vec![signal(2, "r1")])]);
+    assert_eq!(revised.unwrap().disposition(), Disposition::Reapplied);
 }

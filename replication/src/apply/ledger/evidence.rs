@@ -3,160 +3,226 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cluster_core::{MutableState, Task, TaskKind, VersionItem, version::BranchToken};
-use cluster_shard::{ReadError, Shard, Txn};
+use cluster_core::{MutableState, Task, TaskKind, VersionItem};
+use cluster_shard::{Shard, Txn};
 use proto_failover::meridian::failover::v1::LedgerEntry;
-use proto_ids::{EventId, FailoverVersion, RunId, RunKey, Timestamp};
+use proto_ids::{EventId, RunId, RunKey};
 use proto_messages::temporal::api::{enums::v1::EventType, history::v1::HistoryEvent};
 use replication_ndc::{
     branch,
-    ledger::{Delivery, LateEvent, Place, WinningRun, ended_activity},
+    ledger::{Delivery, LateEvent, Place, WinningRun, ended_activity, is_copy},
     reapply::is_reappliable,
     target::{ReapplyTarget, Relation},
 };
 use tonic::Status;
 
+use super::runs::{self, RelatedRuns, load, place_of, read};
 use crate::apply::{
     again,
     context::{Applier, ApplyTarget, LocalCluster},
     error::ApplyError,
-    finished_actions,
+    finished_actions::without_finished_actions,
     reapply_task::item,
-    rebuild, status,
+    status,
 };
 
-/// How many runs of a chain are searched for a reapplied event, from the current run backwards.
-const WINNING_RUNS_MAX: usize = 16;
-
-/// The entries of one task.
-#[derive(Default)]
-pub(super) struct Found {
-    pub entries: Vec<LedgerEntry>,
-    /// Whether a winning run has events that have no id yet.
-    pub has_buffered_events: bool,
+/// Consecutive events of one run and one failover version.
+#[derive(Clone, Copy)]
+pub(super) struct EventRange {
+    pub first: EventId,
+    pub last: VersionItem,
+    /// Whether the events end an activity that a worker of this cluster had started too.
+    pub ends_local_activity: bool,
 }
 
-pub(super) fn place_of(run: &MutableState, item: VersionItem) -> Place {
-    match branch::contains(&run.versions.current().items, item) {
-        false => Place::LosingBranch,
-        true if run.is_displaced() => Place::DisplacedRun,
-        true => Place::Surviving,
+/// The events of a range, and what became of them.
+pub(super) struct Evidence {
+    run: Box<MutableState>,
+    range: EventRange,
+    events: Vec<HistoryEvent>,
+    /// The scheduled events of the activities that `events` end, by event id.
+    scheduled: BTreeMap<i64, HistoryEvent>,
+    /// The losing events that can be reapplied.
+    requests: Vec<HistoryEvent>,
+    /// Whether this cluster has just tried to reapply `requests`.
+    is_attempted: bool,
+    /// By event id.
+    deliveries: BTreeMap<i64, Delivery>,
+    winners: Vec<WinningRun>,
+}
+
+impl EventRange {
+    /// Returns the events of a ledger task, or `None` if the task asks for a revision.
+    pub(super) fn of(task: &Task) -> Option<Self> {
+        match task.kind {
+            TaskKind::Ledger {
+                first_event_id,
+                last_event_id,
+                ends_local_activity,
+            } if first_event_id <= last_event_id => Some(Self {
+                first: first_event_id,
+                last: VersionItem {
+                    event_id: last_event_id,
+                    version: task.version,
+                },
+                ends_local_activity,
+            }),
+            _ => None,
+        }
     }
 }
 
-/// Returns the entries for the events of a ledger task.
-pub(super) async fn entries(
-    applier: &Applier,
-    at: &ApplyTarget,
-    key: &RunKey,
-    task: &Task,
-) -> Result<Found, Status> {
-    let TaskKind::Ledger {
-        first_event_id,
-        last_event_id,
-        ends_local_activity,
-    } = task.kind
-    else {
-        return Ok(Found::default());
-    };
-    let last = VersionItem {
-        event_id: last_event_id,
-        version: task.version,
-    };
-    let Some(run) = load(&at.shard, key).await? else {
-        return Ok(Found::default());
-    };
-    let mut branches = run.versions.histories.iter();
-    // A repair may have replaced the run. It keeps the replaced copy instead.
-    let Some(holder) = branches.find(|history| branch::contains(&history.items, last)) else {
-        return Ok(Found::default());
-    };
-    let events = read(
-        &at.shard,
-        key,
-        &holder.branch,
-        first_event_id,
-        last_event_id.next(),
-    )
-    .await?;
-    let mut scheduled = BTreeMap::new();
-    for id in events.iter().filter_map(ended_activity) {
-        let found = read(&at.shard, key, &holder.branch, id.into(), (id + 1).into()).await?;
-        scheduled.extend(found.into_iter().map(|event| (id, event)));
-    }
-    let mut found = Found::default();
-    let (mut deliveries, mut winners) = (BTreeMap::new(), Vec::new());
-    if place_of(&run, last) != Place::Surviving {
+impl Evidence {
+    /// Reads the events. Returns `None` if the run was deleted, or a repair replaced it.
+    pub(super) async fn read(
+        shard: &Shard,
+        key: &RunKey,
+        range: EventRange,
+    ) -> Result<Option<Self>, Status> {
+        let Some(run) = load(shard, key).await? else {
+            return Ok(None);
+        };
+        let mut branches = run.versions.histories.iter();
+        let Some(holder) = branches.find(|h| branch::contains(&h.items, range.last)) else {
+            return Ok(None);
+        };
+        let until = range.last.event_id.next();
+        let events = read(shard, key, &holder.branch, range.first, until).await?;
+        let mut scheduled = BTreeMap::new();
+        for id in events.iter().filter_map(ended_activity) {
+            let found = read(shard, key, &holder.branch, id.into(), (id + 1).into()).await?;
+            scheduled.extend(found.into_iter().map(|event| (id, event)));
+        }
         let is_lost = |e: &&HistoryEvent| place_of(&run, item(e)) != Place::Surviving;
         let requests = events.iter().filter(is_lost).filter(|e| is_reappliable(e));
-        deliveries = deliver(applier, at, key, &requests.cloned().collect::<Vec<_>>()).await?;
-        // Read after the marks, so that a marked event is in one of these runs.
-        (winners, found.has_buffered_events) = winning_runs(&at.shard, key, task.version).await?;
-    }
-    for event in &events {
-        let scheduled = ended_activity(event).and_then(|id| scheduled.get(&id));
-        let late = LateEvent {
-            event,
-            run_id: &key.run_id,
-            place: place_of(&run, item(event)),
-            delivery: deliveries
-                .get(&event.event_id)
-                .copied()
-                .unwrap_or(Delivery::Unneeded),
+        let requests: Vec<_> = requests.cloned().collect();
+        Ok(Some(Self {
+            requests: without_finished_actions(shard, key, &requests).await?,
+            run,
+            range,
+            events,
             scheduled,
-            shares_scheduled: scheduled
-                .is_some_and(|e| place_of(&run, item(e)) == Place::Surviving),
-            ran_on_winner: ends_local_activity,
+            is_attempted: false,
+            deliveries: BTreeMap::new(),
+            winners: Vec::new(),
+        }))
+    }
+
+    /// Reapplies the losing requests if this cluster is active.
+    pub(super) async fn reapply(
+        &mut self,
+        applier: &Applier,
+        at: &ApplyTarget,
+    ) -> Result<(), Status> {
+        if !self.requests.is_empty() && at.namespace.is_active_in(&applier.here().name) {
+            let (key, requests) = (&self.run.key, &self.requests);
+            applier.deliver_here(&at.shard, key, requests).await?;
+            self.is_attempted = true;
+        }
+        Ok(())
+    }
+
+    /// Finds out where the losing requests are now. It searches the run itself, the current run's
+    /// chain, and the runs in `named`.
+    pub(super) async fn trace(
+        &mut self,
+        applier: &Applier,
+        shard: &Shard,
+        named: &[RunId],
+    ) -> Result<(), Status> {
+        let (key, last) = (&self.run.key, self.range.last);
+        if place_of(&self.run, last) == Place::Surviving && named.is_empty() {
+            return Ok(());
+        }
+        let here = applier.here();
+        self.deliveries = load_deliveries(shard, key, &self.requests, &here).await?;
+        for delivery in self.deliveries.values_mut() {
+            if self.is_attempted && *delivery == Delivery::Outstanding {
+                // The run was closed, and could not be reset.
+                *delivery = Delivery::RunClosed;
+            }
+        }
+        // Read after the marks, so that a marked event is in one of these runs.
+        let related = RelatedRuns::load(shard, key, last.version, named).await?;
+        self.winners = related.winners(shard, &self.run, last).await?;
+        let is_missing = |request: &&HistoryEvent| {
+            let late = self.late(request);
+            late.delivery == Delivery::Marked && late.copies(&self.winners).next().is_none()
         };
-        found.entries.extend(late.entry(&winners).map(|mut entry| {
+        let missing: Vec<_> = self.requests.iter().filter(is_missing).collect();
+        if missing.is_empty() {
+            return Ok(());
+        }
+        let losing = related.losing_requests(shard, last.version).await?;
+        for request in missing {
+            let copies = losing.iter().filter(|(_, other)| is_copy(request, other));
+            let Some((key, copy)) = copies.max_by_key(|(_, copy)| copy.version) else {
+                continue;
+            };
+            let found = load_deliveries(shard, key, std::slice::from_ref(copy), &here).await?;
+            let lost_again = found.into_values().filter(|d| *d != Delivery::Unneeded);
+            self.deliveries
+                .extend(lost_again.map(|delivery| (request.event_id, delivery)));
+        }
+        Ok(())
+    }
+
+    /// Returns an entry for each event that needs one.
+    pub(super) fn entries(&self) -> Vec<LedgerEntry> {
+        let entry = |event| {
+            let late = self.late(event);
+            let mut entry = late.entry(&self.winners)?;
             match event.event_type() {
                 EventType::WorkflowExecutionStarted => {
-                    entry.request_id.clone_from(&run.start.request_id)
+                    entry.request_id.clone_from(&self.run.start.request_id)
                 }
                 EventType::WorkflowExecutionCancelRequested if late.place == Place::Surviving => {
-                    entry.request_id = run
-                        .execution_info
-                        .cancel_request
-                        .clone()
-                        .unwrap_or_default();
+                    let request_id = self.run.execution_info.cancel_request.clone();
+                    entry.request_id = request_id.unwrap_or_default();
                 }
                 _ => {}
             }
-            entry
-        }));
+            Some(entry)
+        };
+        self.events.iter().filter_map(entry).collect()
     }
-    Ok(found)
+
+    /// Returns the next revision of an entry of this range, if the histories contradict it.
+    pub(super) fn revise(&self, stored: &LedgerEntry) -> Option<LedgerEntry> {
+        let index = (self.events).binary_search_by_key(&stored.event_id, |event| event.event_id);
+        self.late(&self.events[index.ok()?])
+            .revise(stored, &self.winners)
+    }
+
+    fn late<'a>(&'a self, event: &'a HistoryEvent) -> LateEvent<'a> {
+        let scheduled = ended_activity(event).and_then(|id| self.scheduled.get(&id));
+        let delivery = self.deliveries.get(&event.event_id).copied();
+        LateEvent {
+            event,
+            run_id: &self.run.key.run_id,
+            place: place_of(&self.run, item(event)),
+            delivery: delivery.unwrap_or(Delivery::Unneeded),
+            scheduled,
+            shares_scheduled: scheduled
+                .is_some_and(|e| place_of(&self.run, item(e)) == Place::Surviving),
+            ran_on_winner: self.range.ends_local_activity,
+        }
+    }
 }
 
-/// Reapplies the requests if this cluster is active, and returns how far each is, by event id.
-async fn deliver(
-    applier: &Applier,
-    at: &ApplyTarget,
+/// Returns how far the reapplication of each request is, by event id.
+async fn load_deliveries(
+    shard: &Shard,
     key: &RunKey,
     requests: &[HistoryEvent],
+    here: &LocalCluster,
 ) -> Result<BTreeMap<i64, Delivery>, Status> {
-    let requests = finished_actions::without_finished_actions(&at.shard, key, requests).await?;
     if requests.is_empty() {
         return Ok(BTreeMap::new());
     }
-    let here = applier.here();
-    let is_active = at.namespace.is_active_in(&here.name);
-    if is_active {
-        applier.deliver_here(&at.shard, key, &requests).await?;
-    }
-    let check = async |txn: &mut Txn| deliveries(txn, key, &requests, &here).await;
-    let checked = at
-        .shard
-        .replicate(&key.namespace_id, &key.workflow_id, check);
-    let mut deliveries = checked.await.map_err(|error| status::txn(error, key))?;
-    for delivery in deliveries
-        .values_mut()
-        .filter(|d| is_active && **d == Delivery::Outstanding)
-    {
-        // The run was closed, and could not be reset.
-        *delivery = Delivery::RunClosed;
-    }
-    Ok(deliveries)
+    let check = async |txn: &mut Txn| deliveries(txn, key, requests, here).await;
+    let checked = shard.replicate(&key.namespace_id, &key.workflow_id, check);
+    checked.await.map_err(|error| status::txn(error, key))
 }
 
 async fn deliveries(
@@ -166,9 +232,14 @@ async fn deliveries(
     here: &LocalCluster,
 ) -> Result<BTreeMap<i64, Delivery>, ApplyError> {
     let (mut marks, mut source_chain) = (BTreeSet::new(), key.run_id.clone());
+    let mut in_finished_run = BTreeSet::new();
     if let Some(source) = txn.peek(&key.run_id).await? {
         marks.clone_from(&source.execution_info.reapplied);
         source_chain.clone_from(&source.start.first_run_id);
+        let is_received = |event: &&HistoryEvent| {
+            runs::is_finished(source) && place_of(source, item(event)) != Place::LosingBranch
+        };
+        in_finished_run.extend(requests.iter().filter(is_received).map(|e| e.event_id));
     }
     let (mut target, mut relation) = (ReapplyTarget::Closed, Relation::SameChain);
     let mut outstanding = requests.to_vec();
@@ -191,77 +262,14 @@ async fn deliveries(
             Delivery::OtherChain
         } else if !outstanding.iter().any(|e| e.event_id == event.event_id) {
             Delivery::Unneeded
-        } else if accepts {
-            Delivery::Outstanding
-        } else {
+        } else if !accepts {
             Delivery::RunClosed
+        } else if in_finished_run.contains(&event.event_id) {
+            // The active cluster reapplies it only if the run is a zombie there too.
+            Delivery::Unneeded
+        } else {
+            Delivery::Outstanding
         }
     };
     Ok(requests.iter().map(|e| (e.event_id, delivery(e))).collect())
-}
-
-/// Returns the current run and its predecessors, as far as they have events above `version`, and
-/// whether one has buffered events.
-async fn winning_runs(
-    shard: &Shard,
-    key: &RunKey,
-    version: FailoverVersion,
-) -> Result<(Vec<WinningRun>, bool), Status> {
-    let (mut winners, mut has_buffered_events) = (Vec::new(), false);
-    // An empty run id names the current run.
-    let mut next = RunKey {
-        run_id: RunId::default(),
-        ..key.clone()
-    };
-    while winners.len() < WINNING_RUNS_MAX {
-        let Some(run) = load(shard, &next).await? else {
-            break;
-        };
-        let history = run.versions.current();
-        let shared = history
-            .items
-            .iter()
-            .take_while(|item| item.version <= version)
-            .last();
-        let first = shared.map_or(EventId::new(1), |item| item.event_id.next());
-        let until = run.execution_info.next_event_id;
-        let running = run
-            .activities
-            .values()
-            .filter(|a| a.started_time != Timestamp::ZERO);
-        has_buffered_events |= !run.buffered.is_empty();
-        winners.push(WinningRun {
-            run_id: run.key.run_id.clone(),
-            events: read(shard, &run.key, &history.branch, first, until).await?,
-            running_activities: running.map(|a| a.scheduled_event_id.get()).collect(),
-        });
-        next.run_id = match &run.start.base {
-            Some(base) => base.run_id.clone(),
-            None => run.start.continued_run_id.clone(),
-        };
-        if next.run_id.is_empty() || run.last_version() <= version {
-            break;
-        }
-    }
-    Ok((winners, has_buffered_events))
-}
-
-async fn load(shard: &Shard, key: &RunKey) -> Result<Option<Box<MutableState>>, Status> {
-    match shard.read(key, |run| Box::new(run.clone())).await {
-        Ok(run) => Ok(Some(run)),
-        Err(ReadError::NotFound) => Ok(None),
-        Err(error) => Err(status::read(error)),
-    }
-}
-
-async fn read(
-    shard: &Shard,
-    key: &RunKey,
-    branch: &BranchToken,
-    first: EventId,
-    until: EventId,
-) -> Result<Vec<HistoryEvent>, Status> {
-    let batches = rebuild::read_from(shard, key, branch, first, until).await;
-    let batches = batches.map_err(status::shard)?;
-    Ok(batches.into_iter().flat_map(|batch| batch.events).collect())
 }

@@ -1,0 +1,166 @@
+//! Revises the entries of a workflow id after a later conflict has changed which events survive.
+//!
+//! Each cluster revises the entries that it holds from its own copies of the runs. The copies
+//! converge, so the entries do too. A revision never reapplies an event, because an operator may
+//! already have resent a discarded request.
+
+use cluster_core::{Task, TaskKind, VersionItem};
+use cluster_shard::{Shard, Txn};
+use proto_failover::meridian::failover::v1::{Disposition, LedgerEntry};
+use proto_ids::{EventId, FormatLevel, RunId, RunKey};
+use replication_peer::dlq::unavailable;
+use tonic::Status;
+
+use super::{
+    DELAY,
+    evidence::{EventRange, Evidence},
+    runs,
+};
+use crate::apply::{
+    context::{Applier, ApplyTarget, LocalCluster},
+    error::ApplyError,
+    status,
+};
+
+/// What decides the dispositions of a workflow id's entries, for one run and the current run.
+#[derive(PartialEq)]
+pub(in crate::apply) struct Placement(Vec<(RunId, RunPlacement)>);
+
+/// Appending events to a run changes none of this, unless they were reapplied.
+#[derive(PartialEq)]
+struct RunPlacement {
+    branch_index: usize,
+    is_displaced: bool,
+    reapplied_count: usize,
+}
+
+impl Placement {
+    /// Reads the placement of `run_id` and of the current run.
+    pub(in crate::apply) async fn read(txn: &mut Txn, run_id: &RunId) -> Result<Self, ApplyError> {
+        let mut runs = Vec::new();
+        // Without a failover, there are no entries.
+        if !txn.namespace().failover_history.is_empty() {
+            let current = txn.current_run().await?.filter(|id| id != run_id);
+            for run_id in current.into_iter().chain([run_id.clone()]) {
+                let placement = RunPlacement::read(txn, &run_id).await?;
+                runs.extend(placement.map(|placement| (run_id, placement)));
+            }
+        }
+        Ok(Self(runs))
+    }
+
+    /// [`Self::read`] outside a transaction.
+    pub(super) async fn load(shard: &Shard, key: &RunKey) -> Result<Self, Status> {
+        let read = async |txn: &mut Txn| Self::read(txn, &key.run_id).await;
+        let read = shard.replicate(&key.namespace_id, &key.workflow_id, read);
+        read.await.map_err(|error| status::txn(error, key))
+    }
+
+    /// Stages a revision if the transaction has changed this placement by applying events to `run_id`.
+    pub(in crate::apply) async fn stage_revision(
+        self,
+        txn: &mut Txn,
+        run_id: &RunId,
+        here: &LocalCluster,
+    ) -> Result<(), ApplyError> {
+        let mut is_changed = false;
+        for (run_id, before) in self.0 {
+            is_changed |= RunPlacement::read(txn, &run_id).await? != Some(before);
+        }
+        if !is_changed || here.format_level < FormatLevel::V4 {
+            return Ok(());
+        }
+        let task = Task {
+            version: txn.namespace().failover_version,
+            fire_at: Some(txn.decision_context().borrowed().now.plus(DELAY)),
+            // The empty range asks for a revision. Release 0.4.0 skips such a task.
+            kind: TaskKind::Ledger {
+                first_event_id: EventId::new(1),
+                last_event_id: EventId::new(0),
+                ends_local_activity: false,
+            },
+        };
+        Ok(txn.add_tasks(run_id, vec![task])?)
+    }
+}
+
+impl RunPlacement {
+    async fn read(txn: &mut Txn, run_id: &RunId) -> Result<Option<Self>, ApplyError> {
+        Ok(txn.peek(run_id).await?.map(|run| Self {
+            branch_index: run.versions.current,
+            is_displaced: run.is_displaced(),
+            reapplied_count: run.execution_info.reapplied.len(),
+        }))
+    }
+}
+
+impl Applier {
+    /// Stores a revision of each entry of the workflow id that the histories contradict. Returns
+    /// them with this cluster's earlier revisions, whose copies may have failed.
+    pub(super) async fn revise_entries(
+        &self,
+        at: &ApplyTarget,
+        key: &RunKey,
+    ) -> Result<Vec<LedgerEntry>, Status> {
+        let ledger = &self.deps().ledger;
+        let stored = ledger.list_workflow(&key.namespace_id, key.workflow_id.as_str());
+        let stored = stored.await.map_err(unavailable)?;
+        let (here, mut entries) = (self.here(), Vec::new());
+        for group in stored.chunk_by(|a, b| (a.version, &a.run_id) == (b.version, &b.run_id)) {
+            let evidence = self.read_evidence(&at.shard, key, group).await?;
+            let mut revised = Vec::new();
+            for entry in group {
+                match evidence.as_ref().and_then(|found| found.revise(entry)) {
+                    Some(revision) => revised.push(revision),
+                    None if entry.revision != 0 && entry.recorder == here.name.as_str() => {
+                        entries.push(entry.clone());
+                    }
+                    None => {}
+                }
+            }
+            entries.extend(self.store_entries(&at.namespace, key, revised).await?);
+        }
+        Ok(entries)
+    }
+
+    /// Returns the evidence for entries of one run and version, unless a run that they name is
+    /// deleted. `changed` is the run whose events caused the revision.
+    async fn read_evidence(
+        &self,
+        shard: &Shard,
+        changed: &RunKey,
+        entries: &[LedgerEntry],
+    ) -> Result<Option<Evidence>, Status> {
+        let (Some(first), Some(last)) = (entries.first(), entries.last()) else {
+            return Ok(None);
+        };
+        let key_of = |run_id: &str| RunKey {
+            run_id: RunId::new(run_id),
+            ..changed.clone()
+        };
+        let mut named = vec![changed.run_id.clone()];
+        for entry in entries {
+            let key = key_of(&entry.reapplied_run_id);
+            let is_named = entry.disposition() == Disposition::Reapplied && !key.run_id.is_empty();
+            if is_named && !named.contains(&key.run_id) {
+                if runs::load(shard, &key).await?.is_none() {
+                    return Ok(None);
+                }
+                named.push(key.run_id);
+            }
+        }
+        let range = EventRange {
+            first: first.event_id.into(),
+            last: VersionItem {
+                event_id: last.event_id.into(),
+                version: last.version.into(),
+            },
+            ends_local_activity: false,
+        };
+        let mut evidence = Evidence::read(shard, &key_of(&first.run_id), range).await?;
+        if let Some(evidence) = &mut evidence {
+            evidence.trace(self, shard, &named).await?;
+        }
+        Ok(evidence)
+    }
+}
