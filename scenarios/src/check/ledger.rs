@@ -1,11 +1,10 @@
 //! The product's ledger and the surviving histories together hold every acknowledged write, and the
 //! ledger's dispositions agree with those histories.
 
-use proto_failover::meridian::failover::v1::{Disposition, LedgerEntry};
-use proto_messages::temporal::api::{
-    enums::v1::EventType,
-    history::v1::{HistoryEvent, history_event::Attributes},
-};
+mod disposition;
+
+use proto_failover::meridian::failover::v1::LedgerEntry;
+use proto_messages::temporal::api::enums::v1::EventType;
 
 use super::{Case, Checker, Histories, Holdings, Judgement, lost};
 use crate::oracle::{Call, Op};
@@ -32,11 +31,14 @@ pub(crate) fn ledger_is_complete(
             run_id,
             event_id,
             version,
+            recorder,
             ..
         } = entry;
-        let fault = contradiction(entry, surviving)?;
+        let fault = disposition::contradiction(entry, surviving)?;
         Some(format!(
-            "{workflow_id} run {run_id}, event {event_id} of version {version}: {fault}"
+            "{workflow_id} run {run_id}, event {event_id} of version {version} ({}, recorded by \
+             {recorder}): {fault}",
+            entry.event_type().as_str_name()
         ))
     }));
     Judgement::of(
@@ -84,34 +86,10 @@ fn records(entry: &LedgerEntry, call: &Call) -> bool {
     }
 }
 
-/// Runs that retention or a client has deleted contradict nothing.
-fn contradiction(entry: &LedgerEntry, surviving: &Histories) -> Option<&'static str> {
-    let event = |run_id: &str, event_id: i64| -> Option<Option<&HistoryEvent>> {
-        let events = surviving
-            .runs
-            .get(&(entry.workflow_id.clone(), run_id.to_owned()))?;
-        Some(events.iter().find(|event| event.event_id == event_id))
-    };
-    match entry.disposition() {
-        Disposition::Unspecified | Disposition::Pending => Some("it has no final disposition"),
-        Disposition::Kept => {
-            let found = event(&entry.run_id, entry.event_id)?;
-            found
-                .is_none_or(|event| event.version != entry.version)
-                .then_some("kept, but not in the history")
-        }
-        Disposition::Reapplied if entry.event_type() == EventType::WorkflowExecutionSignaled => {
-            let found = event(&entry.reapplied_run_id, entry.reapplied_event_id)?;
-            let is_same = matches!(found.and_then(|event| event.attributes.as_ref()),
-                Some(Attributes::WorkflowExecutionSignaledEventAttributes(a)) if a.signal_name == entry.name);
-            (!is_same).then_some("reapplied, but not as the named event")
-        }
-        _ => None,
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use proto_failover::meridian::failover::v1::Disposition;
+
     use super::{
         super::{LosingBranch, crafted::*},
         *,
@@ -144,9 +122,44 @@ mod tests {
         for wrong in [
             Disposition::Kept,
             Disposition::Reapplied,
+            Disposition::Superseded,
             Disposition::Pending,
         ] {
             assert!(!passes(&[entry(wrong)]), "{wrong:?}");
+        }
+    }
+
+    #[test]
+    fn an_event_that_survives_has_only_one_right_disposition() {
+        use Disposition::{Discarded, Kept, Reapplied, Superseded};
+        let case = failed_over(good());
+        let (signal, close) = (
+            EventType::WorkflowExecutionSignaled,
+            EventType::WorkflowExecutionCompleted,
+        );
+        // The history has the signal as event 2, and the close as event 3, both of version 1.
+        for (kind, event_id, version, right) in [
+            (signal, 2, 1, Kept),
+            (signal, 7, 0, Reapplied),
+            (close, 3, 1, Kept),
+            (close, 3, 0, Superseded),
+        ] {
+            for disposition in [Kept, Reapplied, Superseded, Discarded] {
+                let entry = LedgerEntry {
+                    workflow_id: "order-1".into(),
+                    run_id: "run-1".into(),
+                    event_id,
+                    version,
+                    event_type: kind.into(),
+                    name: "s1".into(),
+                    disposition: disposition.into(),
+                    reapplied_run_id: "run-1".into(),
+                    reapplied_event_id: 2,
+                    ..Default::default()
+                };
+                let passed = ledger_is_complete(&case, &case.clusters[1], &[entry]).passed;
+                assert_eq!(passed, disposition == right, "{kind:?} {disposition:?}");
+            }
         }
     }
 }
