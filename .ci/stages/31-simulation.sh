@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-stage core 5 'all drills in simulated time, with fixed seeds'
+stage core 5 'all drills and random ones in simulated time, with fixed seeds'
 needs assertions
 
 run() {
@@ -9,6 +9,7 @@ run() {
     | grep -vE '/(certificate-rotation|secrets-rotation|overload)\.toml')
   "$ASSERTIONS_BIN" drill run "${drills[@]}" --simulate --seeds 4 --out "$WORK"
   "$ASSERTIONS_BIN" drill run scenarios/field/*.toml --simulate --seeds 5 --out "$WORK"
+  "$ASSERTIONS_BIN" drill random --seeds 16 --out "$WORK"
   awk '/^[^#]/ { print "scenarios/" $1 ".toml --seed " $2 }' scenarios/seeds.txt \
     | xargs -L 1 -P "$(nproc)" "$ASSERTIONS_BIN" drill run --simulate --out "$WORK"
 }

@@ -29,7 +29,10 @@ pub struct DrillArgs {
 impl DrillArgs {
     /// Whether it reads files and prints, and starts nothing.
     pub fn only_reads(&self) -> bool {
-        matches!(self.verb, Verb::List { .. } | Verb::Check { .. })
+        matches!(
+            self.verb,
+            Verb::List { .. } | Verb::Check { .. } | Verb::Random { print: true, .. }
+        )
     }
 }
 
@@ -86,6 +89,28 @@ enum Verb {
         worker: Option<String>,
         #[command(flatten)]
         live: Box<LiveArgs>,
+    },
+    /// Generate drills from seeds, and run them in simulation.
+    ///
+    /// A seed determines the clusters, the workload, and a sequence of partitions, kills, restores,
+    /// switchovers and forced failovers. A drill that fails is shrunk, printed and saved. The exit
+    /// codes are those of `drill run`.
+    Random {
+        /// First seed.
+        #[arg(long, default_value_t = 1)]
+        seed: u64,
+        /// Number of consecutive seeds to run.
+        #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=100_000))]
+        seeds: u64,
+        /// Print the drill file of `--seed` instead of running it.
+        #[arg(long, conflicts_with_all = ["seeds", "out", "output"])]
+        print: bool,
+        /// Directory for the files of the drills that fail.
+        #[arg(long, default_value = "drill-reports")]
+        out: PathBuf,
+        /// Output format. Progress goes to standard error.
+        #[arg(long, value_enum, default_value = "table")]
+        output: Output,
     },
     /// Verify that simulated drills detect deliberately injected server bugs (mutants). Only
     /// builds with debug assertions have this command.
@@ -189,12 +214,7 @@ async fn run_drills(args: DrillArgs) -> anyhow::Result<ExitCode> {
                 "--address requires --live; without it, a drill starts its own clusters"
             );
             if simulate {
-                if !cfg!(tokio_unstable) {
-                    eprintln!(
-                        "warning: in this build, a seed repeats the faults but not the order of \
-                         tasks; for identical runs, install with RUSTFLAGS=\"--cfg tokio_unstable\""
-                    );
-                }
+                warn_if_not_deterministic();
                 let seeds = seed..=seed.saturating_add(seeds.max(1) - 1);
                 let without = without.into_iter().collect();
                 let less = simulate::Reduction {
@@ -213,6 +233,27 @@ async fn run_drills(args: DrillArgs) -> anyhow::Result<ExitCode> {
                 }
             }
         }
+        Verb::Random {
+            seed, print: true, ..
+        } => {
+            print!("{}", simulate::random::drill_file(seed));
+            Ok(ExitCode::SUCCESS)
+        }
+        Verb::Random {
+            seed,
+            seeds,
+            out,
+            output,
+            ..
+        } => {
+            warn_if_not_deterministic();
+            let seeds = seed..=seed.saturating_add(seeds - 1);
+            simulate::random::run(
+                seeds,
+                &Options::quiet_simulation(out),
+                output == Output::Json,
+            )
+        }
         #[cfg(debug_assertions)]
         Verb::Mutants {
             drills,
@@ -223,16 +264,7 @@ async fn run_drills(args: DrillArgs) -> anyhow::Result<ExitCode> {
             output,
             out,
         } => {
-            let options = Options {
-                short: true,
-                out,
-                quiet: true,
-                seed: None,
-                troubles: Vec::new(),
-                mutant: None,
-                keep: false,
-                worker: None,
-            };
+            let options = Options::quiet_simulation(out);
             let request = simulate::mutants::Request {
                 drills,
                 known,
@@ -270,6 +302,15 @@ async fn run_drills(args: DrillArgs) -> anyhow::Result<ExitCode> {
                 ExitCode::from(2)
             })
         }
+    }
+}
+
+fn warn_if_not_deterministic() {
+    if !cfg!(tokio_unstable) {
+        eprintln!(
+            "warning: in this build, a seed repeats the faults but not the order of tasks; for \
+             identical runs, install with RUSTFLAGS=\"--cfg tokio_unstable\""
+        );
     }
 }
 
@@ -363,11 +404,7 @@ fn conclude(reports: &[Report], output: Output) -> anyhow::Result<ExitCode> {
         .map(|r| r.verdict)
         .max()
         .unwrap_or(Verdict::CouldNotRun);
-    Ok(ExitCode::from(match worst {
-        Verdict::Pass => 0,
-        Verdict::Fail => 1,
-        Verdict::CouldNotRun => 2,
-    }))
+    Ok(worst.exit_code())
 }
 
 fn list(folder: &Path, output: Output) -> anyhow::Result<ExitCode> {

@@ -36,6 +36,15 @@ pub enum Verdict {
 }
 
 impl Verdict {
+    /// The exit code of a command whose worst verdict this is.
+    pub(crate) fn exit_code(self) -> std::process::ExitCode {
+        std::process::ExitCode::from(match self {
+            Self::Pass => 0,
+            Self::Fail => 1,
+            Self::CouldNotRun => 2,
+        })
+    }
+
     /// The verdict in capitals.
     pub fn word(self) -> &'static str {
         match self {

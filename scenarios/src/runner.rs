@@ -61,6 +61,22 @@ const WIND_DOWN: Duration = Duration::from_secs(60);
 /// drill sets no limit of its own.
 const RPO_DEFAULT: Span = Span::seconds(5);
 
+impl Options {
+    /// The options of a simulation that prints nothing, and keeps only the reports of failures.
+    pub(crate) fn quiet_simulation(out: PathBuf) -> Self {
+        Self {
+            short: true,
+            out,
+            quiet: true,
+            seed: None,
+            troubles: Vec::new(),
+            mutant: None,
+            keep: false,
+            worker: None,
+        }
+    }
+}
+
 /// Runs a drill; an error when it could not be run.
 pub(crate) async fn run(
     machine: Machine,

@@ -5,6 +5,7 @@
 mod coverage;
 #[cfg(debug_assertions)]
 pub(crate) mod mutants;
+pub(crate) mod random;
 mod variant;
 
 use std::{
@@ -143,16 +144,12 @@ pub(crate) fn run(
             tell(nth, vec![one(drill, options, *seeds.start(), less.clone())]);
         }
     } else {
-        all(&drills, options, seeds, tell);
+        all(&drills, options, |_| seeds.clone(), tell);
     }
     if as_json {
         println!("{}", serde_json::to_string_pretty(&runs)?);
     }
-    Ok(ExitCode::from(match worst {
-        Verdict::Pass => 0,
-        Verdict::Fail => 1,
-        Verdict::CouldNotRun => 2,
-    }))
+    Ok(worst.exit_code())
 }
 
 /// Runs a drill with the first seed.
@@ -165,16 +162,16 @@ pub(crate) fn first_seed(drill: &Drill, options: &Options) -> Report {
 }
 
 /// Keeps all processors busy with the seeds of one drill after the other. `tell` gets the runs of each drill when they
-/// have ended, in the order of the drills and of the seeds.
+/// have ended, in the order of the drills and of the seeds. `seeds` must return equally many for each drill.
 fn all(
     drills: &[Drill],
     options: &Options,
-    seeds: RangeInclusive<u64>,
+    seeds: impl Fn(usize) -> RangeInclusive<u64> + Sync,
     mut tell: impl FnMut(usize, Vec<Ended>),
 ) {
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
-    let each = seeds.clone().count();
-    let seeds_of = |nth| seeds.clone().map(move |seed| (nth, seed));
+    let each = seeds(0).count();
+    let seeds_of = |nth| seeds(nth).map(move |seed| (nth, seed));
     let waiting = Mutex::new((0..drills.len()).flat_map(seeds_of));
     let next = || waiting.lock().next();
     let options = &quiet(options);
@@ -428,14 +425,8 @@ mod tests {
 
     pub(super) fn options(out: &Path, mutant: Option<Mutant>) -> Options {
         Options {
-            short: true,
-            out: out.to_owned(),
-            quiet: true,
-            seed: None,
-            troubles: Vec::new(),
             mutant,
-            keep: false,
-            worker: None,
+            ..Options::quiet_simulation(out.to_owned())
         }
     }
 

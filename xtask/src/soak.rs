@@ -1,5 +1,5 @@
-//! `cargo xtask soak`: runs new seeds over all drills that can be simulated, on a build with debug
-//! assertions.
+//! `cargo xtask soak`: runs new seeds over random drills and all drills that can be simulated, on a
+//! build with debug assertions.
 //!
 //! The first seed is the current time in microseconds since the Unix epoch, and the others follow
 //! it. A run takes far longer than a microsecond, so a later soak starts beyond every seed of an
@@ -8,6 +8,7 @@
 //! Each run is a process of its own, so a crash or a busy loop affects no other run.
 
 use std::{
+    collections::BTreeSet,
     num::NonZero,
     path::{Path, PathBuf},
     process::{Command, ExitCode, Output},
@@ -25,14 +26,20 @@ use serde::{Deserialize, Serialize};
 /// The folders below `scenarios` that contain drills.
 const DRILL_FOLDERS: [&str; 3] = ["drills", "simulated", "field"];
 
-/// Run new seeds over all drills that can be simulated.
+/// Stands for `meridian drill random` in a list of drill files.
+const RANDOM: &str = "random";
+
+/// A soak over all drills runs one random drill after this many files.
+const FILES_PER_RANDOM: usize = 3;
+
+/// Run new seeds over random drills and all drills that can be simulated.
 ///
 /// Builds the `simulation` profile, unless MERIDIAN_BIN names a binary with debug assertions.
 /// Exit code 0: all runs passed, 1: a run did not pass, 2: the soak could not start.
 #[derive(Debug, Parser)]
 #[command(name = "soak", bin_name = "cargo xtask soak")]
 pub struct Arguments {
-    /// The total number of runs, spread evenly over the drills.
+    /// The total number of runs. By default, a quarter of them are random drills.
     #[arg(long)]
     seeds: NonZero<u64>,
     /// The first seed, to repeat an earlier soak. The default is the current time in microseconds.
@@ -47,7 +54,7 @@ pub struct Arguments {
     /// The format of the result. Progress goes to standard error.
     #[arg(long, value_enum, default_value = "table")]
     output: Format,
-    /// Run only these drill files.
+    /// Run only these drill files. The word `random` stands for a random drill.
     drills: Vec<PathBuf>,
 }
 
@@ -76,7 +83,7 @@ struct Failure {
     reason: String,
     /// The shell command that repeats the run.
     command: String,
-    /// The folder with the report, the log and the trace.
+    /// The folder with the report and the log, and the trace or the shrunk random drill.
     out: PathBuf,
 }
 
@@ -104,7 +111,8 @@ pub fn run(root: &Path, arguments: &Arguments) -> ExitCode {
 
 fn soak(root: &Path, arguments: &Arguments) -> anyhow::Result<Summary> {
     for drill in &arguments.drills {
-        anyhow::ensure!(drill.is_file(), "{} is not a file", drill.display());
+        let exists = drill == Path::new(RANDOM) || drill.is_file();
+        anyhow::ensure!(exists, "{} is not a file", drill.display());
     }
     let binary = match std::env::var_os("MERIDIAN_BIN") {
         Some(binary) => PathBuf::from(binary),
@@ -112,7 +120,7 @@ fn soak(root: &Path, arguments: &Arguments) -> anyhow::Result<Summary> {
     };
     require_assertions(&binary)?;
     let drills = match arguments.drills.is_empty() {
-        true => list_drills(root, &binary)?,
+        true => with_random(&list_drills(root, &binary)?),
         false => arguments.drills.clone(),
     };
     let first_seed = match arguments.first_seed {
@@ -127,16 +135,14 @@ fn soak(root: &Path, arguments: &Arguments) -> anyhow::Result<Summary> {
     );
     let out = &arguments.out;
     std::fs::create_dir_all(out).with_context(|| format!("create {}", out.display()))?;
-    eprintln!(
-        "{runs} runs over {} drills; to repeat them, add --first-seed {first_seed}",
-        drills.len()
-    );
+    let count = drills.iter().collect::<BTreeSet<_>>().len();
+    eprintln!("{runs} runs over {count} drills; to repeat them, add --first-seed {first_seed}");
     let failures = run_seeds(&binary, &drills, first_seed, arguments);
     Ok(Summary {
         first_seed,
         runs,
         passed: runs - failures.len() as u64,
-        drills: drills.len(),
+        drills: count,
         failures,
     })
 }
@@ -202,6 +208,13 @@ fn list_drills(root: &Path, binary: &Path) -> anyhow::Result<Vec<PathBuf>> {
     Ok(drills)
 }
 
+fn with_random(files: &[PathBuf]) -> Vec<PathBuf> {
+    let groups = files.chunks(FILES_PER_RANDOM);
+    groups
+        .flat_map(|files| files.iter().cloned().chain([RANDOM.into()]))
+        .collect()
+}
+
 /// Runs the seeds concurrently, prints a progress line for each, and returns the failures.
 fn run_seeds(
     binary: &Path,
@@ -245,8 +258,11 @@ fn run_seeds(
 fn run_seed(binary: &Path, drill: &Path, seed: u64, out: &Path) -> Option<Failure> {
     let out = out.join(seed.to_string());
     let mut command = Command::new(binary);
-    command.args(["drill", "run"]).arg(drill);
-    command.args(["--simulate", "--seed", &seed.to_string()]);
+    match drill == Path::new(RANDOM) {
+        true => command.args(["drill", "random"]),
+        false => command.args(["drill", "run"]).arg(drill).arg("--simulate"),
+    };
+    command.args(["--seed", &seed.to_string()]);
     let words = std::iter::once(command.get_program()).chain(command.get_args());
     let words: Vec<String> = words.map(|word| quote(&word.to_string_lossy())).collect();
     let reason = match execute(command.args(["--output", "json", "--out"]).arg(&out)) {
@@ -323,6 +339,15 @@ mod tests {
     fn a_binary_without_the_mutants_command_is_refused() {
         let error = require_assertions(Path::new("false")).expect_err("refused");
         assert!(error.to_string().contains("without debug assertions"));
+    }
+
+    #[test]
+    fn every_fourth_seed_runs_a_random_drill() {
+        let arguments = Arguments::parse_from(["soak", "--seeds", "4"]);
+        let drills = with_random(&["a.toml", "b.toml", "c.toml"].map(PathBuf::from));
+        let failures = run_seeds(Path::new("false"), &drills, 100, &arguments);
+        assert!(failures[2].command.contains("c.toml"));
+        assert_eq!(failures[3].command, "false drill random --seed 103");
     }
 
     #[test]

@@ -29,9 +29,9 @@ With `--output json`, an error is one line of JSON on standard error:
 | 1 | `preflight` | NO GO. | The output gives a remedy for each check. |
 | 1 | `replication status` | A cluster is missing data of a namespace, could not be compared, or is rejected as stale; or a namespace's active cluster is unreachable. | `meridian replication repair` resends missing runs. `--streams-only` skips the checks of namespaces. |
 | 1 | `verify` | Runs or settings differ, or a copy is damaged. | The output lists the findings and their remedies. |
-| 1 | `drill run` | A check failed, or a drill file is invalid. | The report names the check and shows evidence; the error names the line. |
+| 1 | `drill run`, `drill random` | A check failed, or a drill file is invalid. | The report names the check and shows evidence; the error names the line. |
 | 2 | `namespace switchover` | The target did not catch up in time, and the switchover was rolled back. Nothing changed. | Check `meridian replication status`, then retry with a longer `--max-pause`. |
-| 2 | `drill run` | The drill could not run. | The error names the step. |
+| 2 | `drill run`, `drill random` | The drill could not run. | The error names the step. |
 | 2 | `drill check` | A drill file is invalid. | The error names the line or step. |
 | 3 | `namespace switchover`, `namespace failover` | The possible loss is unknown, so nothing changed. | Fix the reported cause, or pass `--accept-unknown`. |
 | 3 | `preflight` | GO WITH LOSS: a forced failover is possible, but may lose writes. | Read the loss window, and decide. |

@@ -1,0 +1,341 @@
+//! Draws the outline of a drill from a seed, and writes it as a drill file.
+//!
+//! Each episode starts and ends with every cluster running, connected, and agreeing on the active
+//! cluster. It names clusters by their offset from the active one. So any subset of the episodes is
+//! a valid drill, which is what shrinking needs.
+
+use cluster_runtime::Random;
+
+/// In the order of their failover versions.
+const CLUSTERS: [&str; 3] = ["west", "east", "north"];
+const EPISODES_MAX: u64 = 5;
+/// The duration of a `run` step, shortest first. The short form of a drill raises less to 500 ms.
+const RUN_MS: [u64; 4] = [500, 1_000, 3_000, 5_000];
+
+/// The keys of the workload, each with its possible values, smallest first.
+const WORKLOAD: [(&str, &[&str]); 12] = [
+    ("orders_per_second", &["1.0", "2.0", "4.0"]),
+    ("order_timers", &[r#"["500ms"]"#, r#"["500ms", "2s"]"#]),
+    ("carts", &["1", "3"]),
+    ("cart_signals_per_second", &["1.0", "6.0"]),
+    ("updates_per_second", &["0.0", "2.0"]),
+    ("interventions_per_second", &["0.0", "1.0"]),
+    ("mix", &[r#"["echo"]"#, "[]", "[]"]),
+    ("schedules", &["0", "0", "1"]),
+    ("shared_order_every", &["0", "2"]),
+    ("heartbeats", &["false", "false", "true"]),
+    ("all_rpcs", &["false", "false", "false", "true"]),
+    ("clients_stay", &["false", "true", "true"]),
+];
+
+/// A drill in a form that can be reduced.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Outline {
+    seed: u64,
+    clusters: usize,
+    shards: u32,
+    /// The value of each key of [`WORKLOAD`].
+    workload: [&'static str; WORKLOAD.len()],
+    episodes: Vec<Episode>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+struct Episode {
+    kind: EpisodeKind,
+    /// Selects one of the standbys.
+    standby: usize,
+    /// How long the workload runs before the fault, during it, and after a failover.
+    run_ms: [u64; 3],
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum EpisodeKind {
+    /// The active cluster fails, and a standby is forced active.
+    Failover {
+        fault: Fault,
+        /// The value of the step's key `by`.
+        by: &'static str,
+        /// Whether both standbys of three clusters are forced active, in the order of their versions.
+        is_double: bool,
+    },
+    /// A cluster fails and returns without a failover.
+    Outage {
+        fault: Fault,
+        of_active: bool,
+    },
+    Switchover,
+    /// A cluster is restored from a backup. If it was active, a standby is forced active.
+    Restore {
+        of_active: bool,
+    },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Fault {
+    Kill,
+    /// No cluster reaches another.
+    Partition,
+    /// The other clusters still reach each other.
+    Isolation,
+    /// The cluster accepts writes that it cannot replicate, and then dies.
+    PartitionThenKill,
+}
+
+/// The steps of a drill so far.
+struct Script {
+    clusters: &'static [&'static str],
+    active: usize,
+    steps: Vec<String>,
+    has_failover: bool,
+}
+
+impl Outline {
+    /// Returns the same outline for the same seed.
+    pub(super) fn draw(seed: u64) -> Self {
+        // The simulator derives its other choices from the seed in other ways.
+        let random = &Random::seeded(seed.rotate_left(16) ^ 0x5eed);
+        // The ledger's checker skips a drill with a restore, so most drills have none.
+        let may_restore = pick(random, &[true, false, false, false]);
+        let episodes = 0..=random.number() % EPISODES_MAX;
+        Self {
+            seed,
+            clusters: pick(random, &[2, 3]),
+            shards: pick(random, &[1, 2, 8]),
+            workload: WORKLOAD.map(|(_, values)| pick(random, values)),
+            episodes: episodes
+                .map(|_| Episode::draw(random, may_restore))
+                .collect(),
+        }
+    }
+
+    /// Returns the outlines that are smaller in one respect, the largest reductions first.
+    pub(super) fn reductions(&self) -> Vec<Self> {
+        let mut all = Vec::new();
+        let mut add = |change: &dyn Fn(&mut Self)| {
+            let mut smaller = self.clone();
+            change(&mut smaller);
+            all.extend((smaller.text() != self.text()).then_some(smaller));
+        };
+        for index in (0..self.episodes.len()).rev() {
+            add(&|outline| _ = outline.episodes.remove(index));
+        }
+        add(&|outline| outline.clusters = 2);
+        add(&|outline| outline.shards = 1);
+        for (index, (_, values)) in WORKLOAD.iter().enumerate() {
+            add(&|outline| outline.workload[index] = values[0]);
+        }
+        for index in 0..self.episodes.len() {
+            let shortest = self.episodes[index].run_ms.map(|ms| ms.min(RUN_MS[0]));
+            add(&|outline| outline.episodes[index].run_ms = shortest);
+        }
+        all
+    }
+
+    /// Returns the drill file. It allows loss only if it forces a failover.
+    pub(super) fn text(&self) -> String {
+        let mut script = Script {
+            clusters: &CLUSTERS[..self.clusters],
+            active: 0,
+            steps: Vec::new(),
+            has_failover: false,
+        };
+        script.run(RUN_MS[1]);
+        for episode in &self.episodes {
+            script.add_episode(episode);
+        }
+        script.run(RUN_MS[1]);
+        let loss = match script.has_failover {
+            true => "accounted_for",
+            false => "none",
+        };
+        let workload = WORKLOAD.iter().zip(self.workload);
+        let workload = workload.map(|((key, _), value)| format!("{key} = {value}\n"));
+        let steps = script.steps.iter().map(|step| format!("  {{ {step} }},\n"));
+        format!(
+            "name = \"random\"\n\
+             title = \"The random drill of seed {seed}\"\n\
+             summary = \"Generated by `meridian drill random --seed {seed}`.\"\n\
+             steps = [\n{steps}]\n\n\
+             [limits]\nloss = \"{loss}\"\nconverge = \"180s\"\n\n\
+             [world]\nclusters = {clusters:?}\nshards = {shards}\n\n\
+             [workload]\n{workload}\n\
+             [short]\ntime = 1.0\nrate = 1.0\n",
+            seed = self.seed,
+            steps = steps.collect::<String>(),
+            clusters = script.clusters,
+            shards = self.shards,
+            workload = workload.collect::<String>(),
+        )
+    }
+}
+
+impl Episode {
+    fn draw(random: &Random, may_restore: bool) -> Self {
+        use Fault::{Isolation, Kill, Partition, PartitionThenKill};
+        let fault = pick(random, &[Kill, Partition, Isolation, PartitionThenKill]);
+        let of_active = pick(random, &[false, true]);
+        let kind = match random.number() % 10 {
+            0..4 if may_restore => EpisodeKind::Restore { of_active },
+            0..7 => EpisodeKind::Failover {
+                fault,
+                by: pick(random, &["api", "command"]),
+                is_double: pick(random, &[false, false, true]),
+            },
+            7 => EpisodeKind::Outage { fault, of_active },
+            _ => EpisodeKind::Switchover,
+        };
+        Self {
+            kind,
+            standby: pick(random, &[0, 1]),
+            // Without a run before it, a fault interrupts the recovery from the previous episode.
+            run_ms: [&[0, 0, 500, 3_000], &RUN_MS, &RUN_MS].map(|values| pick(random, values)),
+        }
+    }
+}
+
+impl Script {
+    fn add_episode(&mut self, episode: &Episode) {
+        let [before_ms, during_ms, after_ms] = episode.run_ms;
+        let count = self.clusters.len();
+        let active = self.active;
+        let standby = (active + 1 + episode.standby % (count - 1)) % count;
+        let select = |of_active| if of_active { active } else { standby };
+        self.run(before_ms);
+        match episode.kind {
+            EpisodeKind::Failover {
+                fault,
+                by,
+                is_double,
+            } => {
+                self.inject(fault, active, during_ms);
+                let targets = match is_double {
+                    true => (1..count).map(|offset| (active + offset) % count).collect(),
+                    false => vec![standby],
+                };
+                for target in targets {
+                    self.fail_over(target, by, after_ms);
+                }
+                self.repair(fault, active);
+            }
+            EpisodeKind::Outage { fault, of_active } => {
+                self.inject(fault, select(of_active), during_ms);
+                self.repair(fault, select(of_active));
+            }
+            EpisodeKind::Switchover => {
+                self.wait_until_ready(standby);
+                let to = self.clusters[standby];
+                self.add("switchover", &[("to", to), ("max_pause", "10s")]);
+                self.active = standby;
+            }
+            EpisodeKind::Restore { of_active } => {
+                self.restore(select(of_active), standby, during_ms, after_ms);
+            }
+        }
+        let active = self.clusters[self.active];
+        self.add("expect_active", &[("cluster", active), ("within", "90s")]);
+    }
+
+    fn inject(&mut self, fault: Fault, cluster: usize, run_ms: u64) {
+        let name = self.clusters[cluster];
+        match fault {
+            Fault::Kill => self.add("kill", &[("cluster", name)]),
+            Fault::Partition | Fault::PartitionThenKill => self.add("partition", &[]),
+            Fault::Isolation => {
+                let step = format!(r#"do = "partition", from = "{name}", both_ways = true"#);
+                self.steps.push(step);
+            }
+        }
+        self.run(run_ms);
+        if fault == Fault::PartitionThenKill {
+            self.add("kill", &[("cluster", name)]);
+        }
+    }
+
+    fn repair(&mut self, fault: Fault, cluster: usize) {
+        if matches!(fault, Fault::Kill | Fault::PartitionThenKill) {
+            self.add("start", &[("cluster", self.clusters[cluster])]);
+        }
+        if fault != Fault::Kill {
+            self.add("heal", &[]);
+        }
+    }
+
+    fn fail_over(&mut self, target: usize, by: &str, run_ms: u64) {
+        self.add("failover", &[("to", self.clusters[target]), ("by", by)]);
+        (self.active, self.has_failover) = (target, true);
+        self.run(run_ms);
+    }
+
+    /// Restores `cluster` when the other clusters have all of its writes, so that no acknowledged
+    /// write may disappear.
+    fn restore(&mut self, cluster: usize, standby: usize, during_ms: u64, after_ms: u64) {
+        let name = self.clusters[cluster];
+        self.add("backup", &[("cluster", name)]);
+        self.run(during_ms);
+        self.wait_until_ready(standby);
+        let step = r#"do = "run", for = "1s", calm = true"#;
+        self.steps.push(step.to_owned());
+        self.add("restore", &[("cluster", name)]);
+        self.run(after_ms);
+        if cluster == self.active {
+            self.fail_over(standby, "command", after_ms);
+        }
+        self.wait_until_ready(cluster);
+    }
+
+    /// Waits until a switchover to `target` would pass its checks.
+    fn wait_until_ready(&mut self, target: usize) {
+        let to = self.clusters[target];
+        let line = format!("namespace switchover --to {to} --dry-run --namespace drill");
+        let active = self.clusters[self.active];
+        let keys = [("cluster", active), ("line", &*line), ("within", "120s")];
+        self.add("command", &keys);
+    }
+
+    fn run(&mut self, ms: u64) {
+        if ms != 0 {
+            self.add("run", &[("for", &format!("{ms}ms"))]);
+        }
+    }
+
+    fn add(&mut self, action: &str, keys: &[(&str, &str)]) {
+        let keys = keys
+            .iter()
+            .map(|(key, value)| format!(", {key} = {value:?}"));
+        let keys: String = keys.collect();
+        self.steps.push(format!("do = {action:?}{keys}"));
+    }
+}
+
+fn pick<T: Copy>(random: &Random, values: &[T]) -> T {
+    values[(random.number() % values.len() as u64) as usize]
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::definition::{Action, Drill, Loss};
+
+    #[test]
+    fn every_outline_and_reduction_is_a_valid_drill() {
+        let mut actions = BTreeSet::new();
+        for seed in (0..100).chain([u64::MAX]) {
+            let outline = Outline::draw(seed);
+            assert_eq!(outline, Outline::draw(seed));
+            for outline in outline.reductions().iter().chain([&outline]) {
+                let text = outline.text();
+                let drill = Drill::parse(&text).unwrap_or_else(|e| panic!("{e:#}\n{text}"));
+                let mut steps = drill.steps.iter();
+                let is_forced = steps.any(|step| matches!(step.action, Action::Failover { .. }));
+                assert_eq!(drill.limits.loss == Loss::AccountedFor, is_forced);
+                let steps = text.lines().filter_map(|line| line.split_once("do = \""));
+                actions.extend(steps.filter_map(|(_, s)| s.split('"').next().map(str::to_owned)));
+            }
+        }
+        for action in ["partition", "kill", "restore", "switchover", "failover"] {
+            assert!(actions.contains(action), "no seed draws {action}");
+        }
+    }
+}
