@@ -61,7 +61,7 @@ pub(crate) fn run(
         for run in runs {
             let (seed, verdict, count) = (run.seed, run.report.verdict.word(), seeds.len());
             eprintln!("[{}/{count}] seed {seed}: {verdict}", nth + 1);
-            let result = SeedResult::of(run, options);
+            let result = SeedResult::of(Outline::draw(seed), run, options);
             if let (false, Ok(Some(failure))) = (as_json, result.as_ref().map(|r| &r.failure)) {
                 let (reason, drill) = (escape(&failure.reason), &failure.drill);
                 println!("{drill}\n{verdict}: {reason}\n    {}\n", failure.command);
@@ -83,10 +83,10 @@ pub(crate) fn run(
 
 impl SeedResult {
     /// Shrinks and saves the drill of a run that did not pass.
-    fn of(mut run: Ended, options: &Options) -> anyhow::Result<Self> {
+    fn of(outline: Outline, mut run: Ended, options: &Options) -> anyhow::Result<Self> {
         let (seed, mut failure) = (run.seed, None);
         if run.report.verdict != Verdict::Pass {
-            let drill = shrink(&mut run, options)?.text();
+            let drill = shrink(outline, &mut run, options).text();
             let file = options.out.join(format!("random-{seed}.toml"));
             std::fs::write(&file, &drill)
                 .with_context(|| format!("cannot write {}", file.display()))?;
@@ -105,41 +105,36 @@ impl SeedResult {
     }
 }
 
-/// Reduces the drill of `run` until every further reduction passes the check that `run` failed.
-/// Replaces `run` by the run of the returned outline.
-fn shrink(run: &mut Ended, options: &Options) -> anyhow::Result<Outline> {
-    let (seed, mut smallest) = (run.seed, Outline::draw(run.seed));
+/// Returns the smallest outline that fails the same check first, and replaces `run` by its run.
+fn shrink(outline: Outline, run: &mut Ended, options: &Options) -> Outline {
     // Each repetition of a busy loop could occupy a core for good.
     let broken = run.broken().filter(|_| run.busy_loop.is_none());
     let Some(rule) = broken.map(|broken| broken.rule.clone()) else {
-        return Ok(smallest);
+        return outline;
     };
+    let (seed, mut attempts) = (run.seed, 0);
     // The reports of the attempts must not replace the report of the original failure.
     let options = Options {
         out: options.out.join(format!("random-{seed}-shrinking")),
         ..options.clone()
     };
-    let mut reductions = smallest.reductions();
-    let (mut next, mut untried) = (0, reductions.len());
-    while untried > 0 {
-        next %= reductions.len();
-        let drill = Drill::parse(&reductions[next].text())?;
+    let smallest = outline.shrink(|smaller| {
+        let Ok(drill) = Drill::parse(&smaller.text()) else {
+            return false;
+        };
+        attempts += 1;
         let steps = drill.steps.len();
-        eprintln!(
-            "  shrinking seed {seed}: trying {steps} steps; {untried} reductions are untried"
-        );
+        eprintln!("  shrinking seed {seed}: attempt {attempts}, with {steps} steps");
         let attempt = one(&drill, &options, seed, Reduction::default());
-        if attempt.broken().is_some_and(|broken| broken.rule == rule) {
-            (*run, smallest) = (attempt, reductions.swap_remove(next));
-            reductions = smallest.reductions();
-            untried = reductions.len();
-        } else {
-            (next, untried) = (next + 1, untried - 1);
+        let still_fails = attempt.broken().is_some_and(|broken| broken.rule == rule);
+        if still_fails {
+            *run = attempt;
         }
-    }
+        still_fails
+    });
     // Ignore the error: a leftover folder does not change the result.
     let _ = std::fs::remove_dir_all(&options.out);
-    Ok(smallest)
+    smallest
 }
 
 #[cfg(all(test, debug_assertions))]
@@ -149,18 +144,16 @@ mod tests {
     use super::{super::tests::options, *};
 
     #[test]
-    fn a_failure_shrinks_to_a_file_that_reproduces_it() {
+    fn the_saved_file_reproduces_the_failure() {
         let dir = tempfile::tempdir().expect("a folder");
         let options = options(dir.path(), Some(Mutant::TimerEarly));
-        let seed = (1..100).min_by_key(|seed| Outline::draw(*seed).reductions().len());
-        let seed = seed.expect("a seed");
-        let run = |drill: &Drill| one(drill, &options, seed, Reduction::default());
-        let original = Drill::parse(&drill_file(seed)).expect("a drill");
-        let result = SeedResult::of(run(&original), &options).expect("a result");
+        let run = |drill: &Drill| one(drill, &options, 2, Reduction::default());
+        let outline = Outline::draw(2).shrink(|_| true);
+        let first = run(&Drill::parse(&outline.text()).expect("a drill"));
+        let result = SeedResult::of(outline, first, &options).expect("a result");
         let failure = result.failure.expect("the defect is detected");
-        let shrunk = Drill::read(&failure.file).expect("a drill");
-        assert!(shrunk.steps.len() < original.steps.len());
-        let again = run(&shrunk);
+        assert!(failure.command.ends_with(" --simulate --seed 2"));
+        let again = run(&Drill::read(&failure.file).expect("a drill"));
         assert!(again.is_fail());
         if cfg!(tokio_unstable) {
             assert_eq!(again.why(), failure.reason);

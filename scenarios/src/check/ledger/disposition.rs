@@ -84,7 +84,7 @@ impl<'a> Workflow<'a> {
         } else if self.has_copy_of(entry) {
             Some("discarded, but a run received the request")
         } else {
-            None
+            is_progress(entry).then_some("discarded, but it is no request, and its run exists")
         }
     }
 
@@ -143,6 +143,21 @@ impl<'a> Run<'a> {
         };
         self.events.iter().any(names_earlier)
     }
+}
+
+/// Whether the entry records a workflow's own progress, which no caller can resend.
+fn is_progress(entry: &LedgerEntry) -> bool {
+    use EventType as E;
+    matches!(
+        entry.event_type(),
+        E::WorkflowTaskStarted
+            | E::WorkflowTaskCompleted
+            | E::ActivityTaskScheduled
+            | E::WorkflowExecutionUpdateCompleted
+            | E::WorkflowExecutionCompleted
+            | E::WorkflowExecutionFailed
+            | E::WorkflowExecutionCanceled
+    )
 }
 
 fn is_event_of(entry: &LedgerEntry, event: &HistoryEvent) -> bool {

@@ -108,8 +108,25 @@ impl Outline {
         }
     }
 
+    /// Reduces the outline until `still_fails` rejects every further reduction.
+    pub(super) fn shrink(mut self, mut still_fails: impl FnMut(&Self) -> bool) -> Self {
+        let mut reductions = self.reductions();
+        let (mut next, mut untried) = (0, reductions.len());
+        while untried > 0 {
+            next %= reductions.len();
+            if still_fails(&reductions[next]) {
+                self = reductions.swap_remove(next);
+                reductions = self.reductions();
+                untried = reductions.len();
+            } else {
+                (next, untried) = (next + 1, untried - 1);
+            }
+        }
+        self
+    }
+
     /// Returns the outlines that are smaller in one respect, the largest reductions first.
-    pub(super) fn reductions(&self) -> Vec<Self> {
+    fn reductions(&self) -> Vec<Self> {
         let mut all = Vec::new();
         let mut add = |change: &dyn Fn(&mut Self)| {
             let mut smaller = self.clone();
@@ -317,6 +334,25 @@ mod tests {
 
     use super::*;
     use crate::definition::{Action, Drill, Loss};
+
+    #[test]
+    fn shrinking_keeps_only_what_the_failure_needs() {
+        let fails = |outline: &Outline| {
+            let text = outline.text();
+            text.contains(r#"do = "restore""#) && text.contains("carts = 3")
+        };
+        let outlines = (0..1_000).map(Outline::draw).filter(fails);
+        let largest = outlines.max_by_key(|outline| outline.text().len());
+        let shrunk = largest.expect("a failing seed").shrink(fails);
+        assert!(fails(&shrunk));
+        assert_eq!(
+            (shrunk.episodes.len(), shrunk.clusters, shrunk.shards),
+            (1, 2, 1)
+        );
+        let values = WORKLOAD.iter().zip(shrunk.workload);
+        let raised = values.filter(|((_, values), value)| values[0] != *value);
+        assert_eq!(raised.count(), 1);
+    }
 
     #[test]
     fn every_outline_and_reduction_is_a_valid_drill() {
