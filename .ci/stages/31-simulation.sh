@@ -9,7 +9,7 @@ run() {
     | grep -vE '/(certificate-rotation|secrets-rotation|overload)\.toml')
   "$ASSERTIONS_BIN" drill run "${drills[@]}" --simulate --seeds 4 --out "$WORK"
   "$ASSERTIONS_BIN" drill run scenarios/field/*.toml --simulate --seeds 5 --out "$WORK"
-  "$ASSERTIONS_BIN" drill random --seeds 16 --out "$WORK"
+  "$ASSERTIONS_BIN" drill random --seed 24 --seeds 16 --out "$WORK"
   awk '/^[^#]/ { print "scenarios/" $1 ".toml --seed " $2 }' scenarios/seeds.txt \
     | xargs -L 1 -P "$(nproc)" "$ASSERTIONS_BIN" drill run --simulate --out "$WORK"
 }
