@@ -28,6 +28,7 @@ mod check;
 mod context;
 mod deleted;
 mod deletion;
+mod deposed;
 mod error;
 mod finished_actions;
 mod forgotten;
@@ -407,7 +408,19 @@ impl Applier {
                 .replicate(
                     &key.namespace_id,
                     &key.workflow_id,
-                    async |txn: &mut Txn| activity::take(txn, &key.run_id, attributes).await,
+                    async |txn: &mut Txn| {
+                        let taken = activity::take(txn, &key.run_id, attributes).await?;
+                        if taken != Taken::Applied {
+                            ledger::stage_repeated_attempt(
+                                txn,
+                                &key.run_id,
+                                attributes,
+                                &self.here(),
+                            )
+                            .await?;
+                        }
+                        Ok(taken)
+                    },
                 )
                 .await;
             return match done {

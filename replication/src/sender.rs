@@ -33,6 +33,7 @@ pub(crate) mod by_state;
 mod held;
 mod hydrate;
 mod lane;
+mod late_attempt;
 mod merge;
 mod peer;
 mod settings;

@@ -122,9 +122,10 @@ Examples:
   meridian replication status --address west:7233 --streams-only --output json
 
 Exit codes:
-  0  Every compared namespace is complete (lag and pending verifications do not affect this)
-  1  A namespace is incomplete, differs or could not be compared; its active cluster is down;
-     its standby is down, cannot run workflows or is disconnected; or a database is stale
+  0  Every compared namespace is complete (lag, streams and pending verifications do not affect
+     this; to wait until a namespace can move, use `meridian readiness`)
+  1  A namespace is incomplete, differs or could not be compared; one of its clusters is down,
+     or a cluster's database is stale
   4  The server at --address is unreachable
 
 Runbook: docs/runbooks/replication-lag.md";

@@ -255,15 +255,11 @@ impl Status {
             && !self.verifications.iter().any(|v| self.still_differs(v))
     }
 
-    /// The other states are either harmless, or superseded by this command's own comparison.
+    /// The exit code is about the data, so states such as a reconnection do not affect it.
     fn is_outage(&self, readiness: &Readiness) -> bool {
-        use ReadinessState::{ActiveDown, Disconnected, StandbyDown, StandbyFailing};
+        use ReadinessState::{ActiveDown, StandbyDown};
         let is_own = readiness.from == self.cluster || readiness.to.as_ref() == Some(&self.cluster);
-        is_own
-            && matches!(
-                readiness.wire_state,
-                ActiveDown | StandbyDown | StandbyFailing | Disconnected
-            )
+        is_own && matches!(readiness.wire_state, ActiveDown | StandbyDown)
     }
 
     /// False if this command's own, newer comparison has checked every stored difference again.

@@ -363,6 +363,7 @@ mod tests {
     #[test]
     fn a_frontend_that_was_frozen_blames_nobody() {
         let mut o = Observed::new();
+        o.round(&[("a", worked(0)), ("b", worked(0))]);
         o.now += 60 * SECOND;
         assert_eq!(o.round(&[("a", None), ("b", None)]), Slow);
         assert!(!o.service.report(o.now, None).is_stalled);

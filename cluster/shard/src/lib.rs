@@ -54,6 +54,7 @@ mod rollback;
 mod scrub;
 mod shard;
 pub mod stored;
+mod stored_timers;
 mod tombstones;
 mod transact;
 mod txn;

@@ -2,4 +2,5 @@
 //! are complete.
 
 pub(crate) mod coverage;
+pub(crate) mod delivery;
 pub(crate) mod query;

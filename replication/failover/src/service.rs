@@ -21,7 +21,7 @@ use crate::{
     context::{FailoverDeps, MoveContext},
     error::FailoverError,
     extension::switchover::SOURCE_VERSION_HEADER,
-    ledger::query,
+    ledger::{delivery, query},
     operation::{coordinator, unrecorded},
     peer, plan,
     preflight::{checks, facts, gather},
@@ -421,7 +421,7 @@ impl FailoverService for Failovers {
             .await?;
         let target = ClusterName::new(&message.cluster_name);
         Ok(Response::new(
-            query::delivery(&self.0, &namespace, &target, message.source_version).await?,
+            delivery::report(&self.0, &namespace, &target, message.source_version).await?,
         ))
     }
 }

@@ -5,17 +5,18 @@
 
 use proto_failover::meridian::failover::v1::{Disposition, LedgerEntry, SideEffect};
 use proto_ids::RunId;
-use proto_messages::temporal::api::{
-    enums::v1::WorkflowTaskFailedCause,
-    history::v1::{
-        ActivityTaskScheduledEventAttributes, HistoryEvent, history_event::Attributes as A,
-    },
+use proto_messages::temporal::api::history::v1::{
+    ActivityTaskScheduledEventAttributes, HistoryEvent, history_event::Attributes as A,
 };
 
-use crate::reapply::{SERVER_IDENTITY, is_reappliable};
+use crate::reapply::is_reappliable;
 
+mod kinds;
 #[cfg(test)]
 mod tests;
+
+pub use kinds::is_write;
+use kinds::{Kind, is_reopening};
 
 /// The reason of the reset that reopens a closed run for a reapplied signal, as Temporal words it.
 pub const REOPEN_REASON: &str = "events-reapplication";
@@ -59,8 +60,12 @@ pub struct WinningRun {
     pub run_id: RunId,
     /// Its events that the losing side may not have had.
     pub events: Vec<HistoryEvent>,
-    /// The scheduled event of each activity that a worker is running.
+    /// The scheduled event of each activity that a worker has started since the failover.
     pub running_activities: Vec<i64>,
+    /// The same for the activities that were started before it.
+    pub awaited_activities: Vec<i64>,
+    /// Whether it is another run for the same start request as the losing run.
+    pub has_same_start: bool,
 }
 
 /// An event and its circumstances.
@@ -76,9 +81,11 @@ pub struct LateEvent<'a> {
     pub delivery: Delivery,
     /// The scheduled event of the activity that the event ends.
     pub scheduled: Option<&'a HistoryEvent>,
+    /// The started event of the attempt that the event ends.
+    pub started: Option<&'a HistoryEvent>,
     /// Whether the run's current branch has that scheduled event too.
     pub shares_scheduled: bool,
-    /// Whether a worker of the winning side had started the activity when its result arrived.
+    /// Whether the winning side had run the activity too when its result or its late state arrived.
     pub ran_on_winner: bool,
 }
 
@@ -168,6 +175,13 @@ impl LateEvent<'_> {
             Place::Surviving => (Disposition::Kept, ""),
             Place::DeletedRun => (Disposition::Discarded, "a client deleted the run"),
             _ if is_reappliable(self.event) => self.settle_request(winners, &mut entry),
+            _ if self.needs_resending(winners) => {
+                (Disposition::Discarded, "such a request is not reapplied")
+            }
+            _ if self.is_awaited(winners) => (
+                Disposition::Discarded,
+                "the workflow still waits for this result",
+            ),
             Place::LosingBranch => (
                 Disposition::Superseded,
                 "the run continued on another branch",
@@ -183,55 +197,64 @@ impl LateEvent<'_> {
     }
 
     fn identify(&self) -> Option<LedgerEntry> {
-        let (event, mut entry) = (self.event, LedgerEntry::default());
-        let activity_id = self
-            .scheduled
-            .and_then(scheduled)
-            .map_or("", |a| &a.activity_id);
-        let (name, identity): (&str, &str) = match event.attributes.as_ref()? {
-            A::WorkflowExecutionStartedEventAttributes(a) => ("", &a.identity),
-            A::WorkflowExecutionSignaledEventAttributes(a) => (&a.signal_name, &a.identity),
-            A::WorkflowExecutionCancelRequestedEventAttributes(a) => (&a.cause, &a.identity),
-            A::WorkflowExecutionTerminatedEventAttributes(a) if a.identity != SERVER_IDENTITY => {
-                (&a.reason, &a.identity)
+        let (event, listing) = (self.event, kinds::listing(self.event)?);
+        let is_listed = match (listing.kind, self.place) {
+            (Kind::Evidence(SideEffect::WorkerNeedsRestart), place) => place == Place::LosingBranch,
+            (Kind::Evidence(_), Place::Surviving) => {
+                scheduled(event).is_some() && self.ran_on_winner
             }
-            A::WorkflowExecutionOptionsUpdatedEventAttributes(a) => ("", &a.identity),
-            A::WorkflowExecutionPausedEventAttributes(a) => (&a.reason, &a.identity),
-            A::WorkflowExecutionUnpausedEventAttributes(a) => (&a.reason, &a.identity),
-            A::WorkflowTaskFailedEventAttributes(a)
-                if a.cause() == WorkflowTaskFailedCause::ResetWorkflow =>
-            {
-                ("", &a.identity)
-            }
-            A::WorkflowTaskCompletedEventAttributes(a) => {
-                entry.started_event_id = a.started_event_id;
-                ("", &a.identity)
-            }
-            A::WorkflowTaskStartedEventAttributes(a) if self.place == Place::LosingBranch => {
-                ("", &a.identity)
-            }
-            A::ActivityTaskScheduledEventAttributes(a) if self.place != Place::Surviving => {
-                (&a.activity_id, "")
-            }
-            A::ActivityTaskCompletedEventAttributes(a) => (activity_id, &a.identity),
-            A::ActivityTaskFailedEventAttributes(a) => (activity_id, &a.identity),
-            A::ActivityTaskCanceledEventAttributes(a) => (activity_id, &a.identity),
-            A::WorkflowExecutionUpdateCompletedEventAttributes(_) => ("", ""),
-            _ if is_reappliable(event) || is_closed_by_worker(event) => ("", ""),
-            _ => return None,
+            _ => true,
         };
-        Some(LedgerEntry {
+        let name = match (
+            self.scheduled.and_then(scheduled),
+            event.attributes.as_ref()?,
+        ) {
+            (Some(activity), _) => cut(&activity.activity_id),
+            // Its id is in a payload, which may be encrypted.
+            (_, A::MarkerRecordedEventAttributes(_)) => {
+                format!("local activity of event {}", event.event_id)
+            }
+            _ => cut(listing.name),
+        };
+        is_listed.then(|| LedgerEntry {
             run_id: self.run_id.to_string(),
             event_id: event.event_id,
             version: event.version,
             event_time: event.event_time,
             event_type: event.event_type,
-            name: cut(name),
-            identity: cut(identity),
+            name,
+            identity: cut(listing.identity),
             request_id: request_id(event).to_owned(),
             update_id: update_id(event).to_owned(),
-            ..entry
+            started_event_id: match &event.attributes {
+                Some(A::WorkflowTaskCompletedEventAttributes(a)) => a.started_event_id,
+                _ => 0,
+            },
+            ..Default::default()
         })
+    }
+
+    fn kind(&self) -> Option<Kind> {
+        Some(kinds::listing(self.event)?.kind)
+    }
+
+    /// Whether the caller has to send it again, if it lost and is not reapplied.
+    fn needs_resending(&self, winners: &[WinningRun]) -> bool {
+        let is_start = matches!(
+            self.event.attributes,
+            Some(A::WorkflowExecutionStartedEventAttributes(_))
+        );
+        self.kind() == Some(Kind::Request)
+            && !(is_start && winners.iter().any(|run| run.has_same_start))
+    }
+
+    /// Whether the winning side still waits for the attempt that this event ends, as it does for an
+    /// asynchronous completion.
+    fn is_awaited(&self, winners: &[WinningRun]) -> bool {
+        let own = winners.iter().find(|run| run.run_id == *self.run_id);
+        let ended = ended_activity(self.event).filter(|_| self.shares_scheduled);
+        own.zip(ended)
+            .is_some_and(|(run, id)| run.awaited_activities.contains(&id))
     }
 
     fn settle_request(
@@ -273,8 +296,11 @@ impl LateEvent<'_> {
 
     fn side_effect(&self, winners: &[WinningRun]) -> Option<SideEffect> {
         let ends_activity = ended_activity(self.event).is_some();
-        match (self.place, self.event.attributes.as_ref()?) {
+        match (self.place, self.kind()?) {
             (Place::DeletedRun, _) => None,
+            (_, Kind::Evidence(effect)) => {
+                Some(effect).filter(|_| self.place != Place::Surviving || self.ran_on_winner)
+            }
             (Place::Surviving, _) => {
                 (ends_activity && self.ran_on_winner).then_some(SideEffect::ActivityRanTwice)
             }
@@ -282,10 +308,6 @@ impl LateEvent<'_> {
                 Some(SideEffect::ActivityRanTwice)
             }
             _ if ends_activity => Some(SideEffect::ActivityMayRunTwice),
-            (_, A::ActivityTaskScheduledEventAttributes(_)) => {
-                Some(SideEffect::ActivityMayRunTwice)
-            }
-            (_, A::WorkflowTaskStartedEventAttributes(_)) => Some(SideEffect::WorkerNeedsRestart),
             (Place::LosingBranch, _) if is_closed_by_worker(self.event) => {
                 Some(SideEffect::WorkflowReopened)
             }
@@ -312,8 +334,14 @@ impl LateEvent<'_> {
             .map(|e| e.event_id)
             .collect();
         same.extend((self.shares_scheduled && run.run_id == *self.run_id).then_some(own_event));
+        // A started event is written when its attempt ends, so both sides can have one for one attempt.
+        let is_own_attempt = |event: &HistoryEvent| {
+            self.started
+                .is_some_and(|own| own.event_time == event.event_time)
+        };
         let started = run
             .events_after(self.event)
+            .filter(|event| !is_own_attempt(event))
             .filter_map(|event| match &event.attributes {
                 Some(A::ActivityTaskStartedEventAttributes(a)) => Some(a.scheduled_event_id),
                 _ => None,
@@ -339,11 +367,6 @@ fn is_closed_by_worker(event: &HistoryEvent) -> bool {
                 | A::WorkflowExecutionCanceledEventAttributes(_)
         )
     )
-}
-
-fn is_reopening(event: &HistoryEvent) -> bool {
-    matches!(&event.attributes, Some(A::WorkflowTaskFailedEventAttributes(a))
-        if a.failure.as_ref().is_some_and(|failure| failure.message == REOPEN_REASON))
 }
 
 fn request_id(event: &HistoryEvent) -> &str {

@@ -398,14 +398,14 @@ async fn write_behind(
 }
 
 /// Whether this cluster has accepted events for the run that have no place in its history yet.
-fn has_buffered_events(run: &MutableState) -> bool {
+pub(super) fn has_buffered_events(run: &MutableState) -> bool {
     !run.buffered.is_empty() && run.is_running() && !run.execution_info.zombie
 }
 
 /// Gives buffered events their place, under the version they were accepted under: the workflow task they
 /// wait for is failed. This is a write of the old active side, so other clusters get it, and what of it can
 /// be is delivered again by the new one.
-async fn flush_buffered_events(txn: &mut Txn, run_id: &RunId) -> Result<(), ApplyError> {
+pub(super) async fn flush_buffered_events(txn: &mut Txn, run_id: &RunId) -> Result<(), ApplyError> {
     let context: OwnedDecisionContext = txn.decision_context();
     let run = loaded(txn, run_id).await?;
     let Some(WorkflowTask {

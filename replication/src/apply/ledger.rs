@@ -26,10 +26,13 @@ use super::{
     error::ApplyError,
 };
 
+mod attempts;
+mod backlog;
 mod evidence;
 mod revision;
 mod runs;
 
+pub(super) use attempts::stage_repeated_attempt;
 use evidence::{EventRange, Evidence};
 pub(super) use revision::Placement;
 
@@ -168,6 +171,7 @@ impl Applier {
                 place: Place::DeletedRun,
                 delivery: Delivery::Unneeded,
                 scheduled: None,
+                started: None,
                 shares_scheduled: false,
                 ran_on_winner: false,
             };

@@ -190,6 +190,9 @@ impl TaskSource for ShardSource {
         {
             return Ok(None);
         }
+        if !is_active && !self.is_for_temporal && row.task.version < namespace.rewind_version {
+            return Box::pin(super::late_attempt::add_version(&self.shard, row, message?)).await;
+        }
         message
     }
 

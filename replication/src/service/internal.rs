@@ -56,6 +56,12 @@ impl ReplicationApplyService for ReplicationHost {
             if !request.shard_ids.is_empty() && !request.shard_ids.contains(&shard.id().get()) {
                 continue;
             }
+            if request.ledger_backlog_only {
+                answer
+                    .shards
+                    .push(self.applier.ledger_backlog(&shard).await?);
+                continue;
+            }
             // Before the queue is read: a buffered event must appear in at least one of the two.
             let writes = request
                 .streams_only

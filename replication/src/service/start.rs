@@ -67,6 +67,10 @@ impl ReplicationHost {
         tasks.spawn_restarting(TaskKind::Background, "replication-set-aside", move || {
             aside::keep_trying(tried.clone(), meters.clone())
         });
+        let flushing = host.applier.clone();
+        tasks.spawn_restarting(TaskKind::Background, "deposed-buffers", move || {
+            flushing.clone().flush_deposed_forever()
+        });
         let releasing = host.clone();
         tasks.spawn_restarting(TaskKind::Background, "held-task-release", move || {
             held::release_forever(releasing.clone())

@@ -64,6 +64,9 @@ pub(super) struct LedgerRow {
     pub reapplied_run_id: Option<String>,
     pub reapplied_event_id: Option<i64>,
     pub side_effect: Option<String>,
+    /// Other entries only show a side effect.
+    #[serde(skip)]
+    pub is_write: bool,
     #[serde(skip)]
     pub wire_disposition: Disposition,
     #[serde(skip)]
@@ -213,6 +216,7 @@ impl From<LedgerEntry> for LedgerRow {
         let (disposition, effect) = (entry.disposition(), entry.side_effect());
         Self {
             event_type: enum_name(entry.event_type().as_str_name(), "EVENT_TYPE_"),
+            is_write: replication_ndc::ledger::is_write(entry.event_type()),
             operation_id: entry.operation_id,
             workflow_id: entry.workflow_id,
             run_id: entry.run_id,

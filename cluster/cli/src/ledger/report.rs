@@ -20,6 +20,8 @@ pub(super) struct LedgerReport {
     /// The number of writes, by disposition.
     pub counts: BTreeMap<String, usize>,
     repeated_activities: Vec<RepeatedActivity>,
+    /// Signals to other workflows, starts of children and Nexus operations that may happen twice.
+    repeated_calls: Vec<RepeatedCall>,
     reopened_workflows: Vec<String>,
     workers_to_restart: Vec<String>,
     entries: Vec<LedgerRow>,
@@ -34,12 +36,21 @@ struct RepeatedActivity {
     is_certain: bool,
 }
 
+#[derive(Debug, Serialize)]
+struct RepeatedCall {
+    workflow_id: String,
+    run_id: String,
+    event_type: String,
+    name: String,
+}
+
 impl LedgerReport {
     pub(super) fn of(ledger: Ledger) -> Self {
         let (mut counts, mut activities) = (BTreeMap::new(), BTreeMap::new());
         let (mut reopened, mut workers) = (BTreeSet::new(), BTreeSet::new());
+        let mut repeated_calls = Vec::new();
         for row in &ledger.entries {
-            if is_write(row) {
+            if row.is_write {
                 *counts.entry(row.disposition.clone()).or_default() += 1;
             }
             match row.wire_side_effect {
@@ -53,6 +64,12 @@ impl LedgerReport {
                 }
                 SideEffect::WorkflowReopened => drop(reopened.insert(row.workflow_id.clone())),
                 SideEffect::WorkerNeedsRestart => drop(workers.insert(row.identity.clone())),
+                SideEffect::CallMayRepeat => repeated_calls.push(RepeatedCall {
+                    workflow_id: row.workflow_id.clone(),
+                    run_id: row.run_id.clone(),
+                    event_type: row.event_type.clone(),
+                    name: row.name.clone(),
+                }),
                 SideEffect::Unspecified => {}
             }
         }
@@ -79,6 +96,7 @@ impl LedgerReport {
             failovers: ledger.failovers,
             counts,
             repeated_activities: activities.collect(),
+            repeated_calls,
             reopened_workflows: reopened.into_iter().collect(),
             workers_to_restart: workers.into_iter().collect(),
             entries: ledger.entries,
@@ -88,6 +106,7 @@ impl LedgerReport {
     /// The repeated activities, reopened workflows and stale workers.
     pub(super) fn side_effects(&self) -> usize {
         self.repeated_activities.len()
+            + self.repeated_calls.len()
             + self.reopened_workflows.len()
             + self.workers_to_restart.len()
     }
@@ -121,7 +140,7 @@ impl LedgerReport {
         let listed = self
             .entries
             .iter()
-            .filter(|row| is_write(row) && (is_lookup || is_open(row)));
+            .filter(|row| row.is_write && (is_lookup || is_open(row)));
         let title = if is_lookup {
             "writes"
         } else {
@@ -142,6 +161,20 @@ impl LedgerReport {
             "repeated activities",
             &header,
             activities.collect(),
+            limit,
+        ));
+        let calls = self.repeated_calls.iter();
+        let calls = calls.map(|call| {
+            vec![
+                call.workflow_id.clone(),
+                call.event_type.clone(),
+                call.name.clone(),
+            ]
+        });
+        lines.extend(section(
+            "calls that may be repeated",
+            &["workflow id", "type", "name"],
+            calls.collect(),
             limit,
         ));
         for (title, column, names) in [
@@ -190,14 +223,6 @@ impl LedgerReport {
         }
         lines
     }
-}
-
-/// Other entries only show a side effect.
-fn is_write(row: &LedgerRow) -> bool {
-    !matches!(
-        &*row.event_type,
-        "workflow_task_started" | "activity_task_scheduled"
-    )
 }
 
 fn cells(row: &LedgerRow) -> Vec<String> {

@@ -5,6 +5,7 @@ use proto_failover::meridian::failover::v1::{
     AcceptLedgerRequest, CoverageState, Disposition, GetLedgerRequest, GetLedgerResponse,
     LedgerCoverage, LedgerEntry, SideEffect,
 };
+use replication_ndc::ledger::is_write;
 use tonic::Status;
 
 use super::namespace;
@@ -190,16 +191,17 @@ fn totals(entries: &[LedgerEntry], is_whole: bool) -> Markup {
     };
     widgets::figures([
         figure("Discarded", "Send again if they still apply", &|e| {
-            e.disposition() == Disposition::Discarded
+            is_write(e.event_type()) && e.disposition() == Disposition::Discarded
         }),
         figure("Side effects", "Check each one", &|e| {
             e.side_effect() != SideEffect::Unspecified
         }),
         figure("Superseded", "The workflow went on without them", &|e| {
-            e.disposition() == Disposition::Superseded
+            is_write(e.event_type()) && e.disposition() == Disposition::Superseded
         }),
         figure("Kept or reapplied", "In the surviving history", &|e| {
-            matches!(e.disposition(), Disposition::Kept | Disposition::Reapplied)
+            is_write(e.event_type())
+                && matches!(e.disposition(), Disposition::Kept | Disposition::Reapplied)
         }),
     ])
 }

@@ -58,10 +58,15 @@ impl Cluster {
         })
     }
 
-    async fn health(&self) -> String {
-        self.nodes[0]
-            .get(&format!("/health/active?namespace={NAMESPACE}"))
-            .await
+    async fn wait_for_health(&self, text: &str) {
+        let (begun, path) = (
+            Instant::now(),
+            format!("/health/active?namespace={NAMESPACE}"),
+        );
+        while !self.nodes[0].get(&path).await.contains(text) {
+            assert!(begun.elapsed() < PATIENCE, "{path} does not say {text:?}");
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
     }
 }
 
@@ -129,7 +134,7 @@ async fn recover(clusters: &[Cluster; 2]) {
     for cluster in clusters {
         observe(&cluster.address, "recovery", &["ready"], &[]).await;
     }
-    assert!(clusters[0].health().await.contains("200 OK"));
+    clusters[0].wait_for_health("200 OK").await;
 }
 
 /// Checks what the other cluster says about a fault, and that preflight and the health route agree.
@@ -170,7 +175,7 @@ async fn expect_fault(clusters: &[Cluster; 2], side: usize, part: &str, how: &st
         } else {
             "200 OK"
         };
-        assert!(clusters[0].health().await.contains(expected));
+        clusters[0].wait_for_health(expected).await;
     }
 }
 

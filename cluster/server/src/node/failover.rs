@@ -96,7 +96,12 @@ impl FailoverState {
                 let archival_failures = archival_failures.clone();
                 let coverage =
                     CoverageStore::new(context.store.record.clone(), context.env.clock.clone());
-                let ledgers = coverage.watch(context.remotes(), context.registry.clone(), tasks);
+                let ledgers = coverage.watch(
+                    context.remotes(),
+                    context.registry.clone(),
+                    shards.clone(),
+                    tasks,
+                );
                 let pauses = context.pause_warnings();
                 Arc::new(move || {
                     [

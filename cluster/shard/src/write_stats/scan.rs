@@ -3,18 +3,16 @@
 use std::{collections::BTreeMap, sync::atomic::Ordering, time::Duration};
 
 use cluster_core::{Limits, TaskKind, task::Timeout};
-use cluster_shard_state::RunProgress;
-use proto_ids::{NamespaceId, TaskId, Timestamp};
+use cluster_shard_state::{QueuedTask, RunProgress};
+use proto_ids::{NamespaceId, RunKey, Timestamp};
 
 use super::NamespaceWriteStats;
 use crate::{
     error::{ReadError, ShardError},
-    flush::RESCHEDULED_FOR_MAX,
-    record,
     shard::Shard,
+    stored_timers::StoredTimers,
 };
 
-const PAGE: usize = 512;
 const SCAN_BACKOFF: Duration = Duration::from_secs(1);
 /// Marks a run that the scan is reading. A commit replaces the mark, and the scan then leaves it.
 const UNREAD: Timestamp = Timestamp::ZERO;
@@ -46,42 +44,35 @@ impl Shard {
         state.is_scanned.then_some(stats)
     }
 
+    /// Returns the runs that are known to have buffered events. The first call starts the scan.
+    pub fn runs_with_buffered_events(&self) -> Vec<RunKey> {
+        if !self.0.write_stats.is_tracking.load(Ordering::SeqCst) {
+            self.write_stats();
+        }
+        let mut runs = Vec::from_iter(self.0.write_stats.state.lock().buffered.keys().cloned());
+        runs.sort_unstable();
+        runs
+    }
+
     /// Events are buffered only during a workflow task, so the timeouts of those tasks name the runs.
     async fn scan_buffered_events(&self) -> Result<(), ShardError> {
-        let (host, store) = (&self.0.host, &self.0.host.deps.store.execution);
-        // The outbox comes first, because timers move from it to the timer rows.
-        let mut after = self.0.queues.state.lock().timer_level();
-        loop {
-            let rows = store.outbox_read(self.id(), after, PAGE).await?;
-            for row in &rows {
-                after = row.last_task_id;
-                self.scan_task_row(&row.data).await?;
-            }
-            if rows.len() < PAGE {
-                break;
-            }
-        }
-        let horizon = Limits::default().max_workflow_task_timeout + RESCHEDULED_FOR_MAX;
-        let until = host.now().plus(horizon);
-        let mut after = (Timestamp::ZERO, TaskId::default());
-        loop {
-            let rows = store.timer_read(self.id(), after, until, PAGE).await?;
-            for row in &rows {
-                after = (row.fire_at, row.task_id);
-                self.scan_task_row(&row.data).await?;
-            }
-            if rows.len() < PAGE {
-                break;
-            }
+        let due = self
+            .0
+            .host
+            .now()
+            .plus(Limits::default().max_workflow_task_timeout);
+        let mut stored = StoredTimers::new(self, due);
+        while let Some(page) = stored.next_page().await? {
+            self.scan_tasks(page.into_iter().map(|(task, _)| task).collect())
+                .await?;
         }
         self.0.write_stats.state.lock().is_scanned = true;
         Ok(())
     }
 
-    async fn scan_task_row(&self, row: &[u8]) -> Result<(), ShardError> {
+    async fn scan_tasks(&self, tasks: Vec<QueuedTask>) -> Result<(), ShardError> {
         let state = &self.0.write_stats.state;
-        // The queues and the scrub report damaged rows and runs.
-        for task in record::decode_tasks(row).unwrap_or_default() {
+        for task in tasks {
             let TaskKind::WorkflowTaskTimeout {
                 timeout: Timeout::StartToClose,
                 ..

@@ -276,6 +276,16 @@ impl QueueState {
         self.removed.contains(&id)
     }
 
+    /// Whether a stored timer task may still be executed. `row` is the time of the timer row in which
+    /// it was found, or `None` for the outbox.
+    pub fn may_be_pending(&self, task: &QueuedTask, row: Option<Timestamp>) -> bool {
+        !self.recovered
+            || self.rescheduled.contains_key(&task.task_id)
+            || row.map_or(self.is_open_in_outbox(task), |at| {
+                self.timer_rows.read() < at || self.timer_rows.is_open(at, task.task_id)
+            })
+    }
+
     /// Whether the task's stored form blocks the trimming of what comes after it.
     pub fn blocks_trimming(&self, task: &QueuedTask, now: Timestamp) -> bool {
         self.open_row(task).is_some_and(|at| at <= now) || self.is_open_in_outbox(task)

@@ -61,9 +61,8 @@ impl Extension {
         request: &Request<GetReplicationStatusRequest>,
     ) -> GetReplicationStatusResponse {
         let status_request = GetShardReplicationStatusRequest {
-            shard_ids: Vec::new(),
             remote_clusters: request.get_ref().remote_clusters.clone(),
-            streams_only: false,
+            ..Default::default()
         };
         let shards = &self.0.switchovers.shards;
         let mut status = shards.get_shard_replication_status(status_request).await;

@@ -1,18 +1,20 @@
 //! Tracks whether the old active cluster has delivered the writes that a forced failover left behind.
 //!
 //! The failover's target stores one record. It stays in the open collection, and causes a warning,
-//! until the old cluster has delivered everything or an operator accepts the gap.
+//! until the old cluster has delivered everything and this one has recorded it, or an operator accepts the gap.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use cluster_rpc::ReplicationClient;
 use cluster_runtime::{SharedClock, TaskKind, Tasks, terminal::shell_option};
-use futures::{StreamExt, stream};
-use namespaces::{Clusters, Registry};
+use futures::{StreamExt, TryStreamExt, stream};
+use namespaces::{Clusters, Namespace, Registry};
 use proto_failover::meridian::failover::v1::{
     CoverageState, GetDeliveryRequest, LedgerCoverage, LossWindow, Operation, OperationKind,
 };
 use proto_ids::{ClusterName, FormatLevel, Timestamp};
 use proto_messages::time;
+use proto_replication::meridian::replication::v1::GetShardReplicationStatusRequest;
 use replication_peer::{
     releases,
     remotes::{self, Remotes},
@@ -157,6 +159,7 @@ impl CoverageStore {
         self,
         remotes: Remotes,
         registry: Registry,
+        shards: ReplicationClient,
         tasks: &Tasks,
     ) -> watch::Receiver<Vec<String>> {
         let (sender, warnings) = watch::channel(Vec::new());
@@ -167,9 +170,10 @@ impl CoverageStore {
                 registry.clone(),
                 sender.clone(),
             );
+            let shards = shards.clone();
             async move {
                 loop {
-                    match store.check_all(&remotes, &registry).await {
+                    match store.check_all(&remotes, &registry, &shards).await {
                         Ok(lines) => drop(sender.send_replace(lines)),
                         Err(error) => tracing::debug!(%error, "cannot check the ledger's coverage"),
                     }
@@ -184,20 +188,34 @@ impl CoverageStore {
         &self,
         remotes: &Remotes,
         registry: &Registry,
+        shards: &ReplicationClient,
     ) -> Result<Vec<String>, StoreError> {
         let open = list(&self.open, "").await?;
-        let checks: Vec<_> = open
-            .into_iter()
-            .map(|c| self.check(remotes, registry, c))
-            .collect();
+        let checks = Vec::from_iter(open.into_iter().map(|c| self.check(remotes, registry, c)));
         let checked: Vec<_> = stream::iter(checks)
             .buffered(CONCURRENT_CALLS)
-            .collect()
-            .await;
-        let mut lines = checked
-            .into_iter()
-            .filter_map(Result::transpose)
-            .collect::<Result<Vec<_>, _>>()?;
+            .try_collect()
+            .await?;
+        let checked = Vec::from_iter(checked.into_iter().flatten());
+        // The writes have arrived, so the tasks that record them are stored by now.
+        let backlog = match checked
+            .iter()
+            .any(|(_, c)| c.state() == CoverageState::Complete)
+        {
+            true => ledger_backlog(shards).await,
+            false => None,
+        };
+        let mut lines = Vec::new();
+        for (namespace, coverage) in checked {
+            let is_recorded = backlog.as_ref().is_some_and(|backlog| {
+                let lowest = backlog.get(&coverage.namespace_id);
+                lowest.is_none_or(|version| coverage.failover_version <= *version)
+            });
+            match coverage.state() == CoverageState::Complete && is_recorded {
+                true => drop(self.close(coverage).await?),
+                false => lines.push(warning(&namespace, &coverage)),
+            }
+        }
         if let more @ 1.. = lines.len().saturating_sub(WARNINGS_MAX) {
             lines.truncate(WARNINGS_MAX);
             lines.push(format!(
@@ -207,13 +225,14 @@ impl CoverageStore {
         Ok(lines)
     }
 
-    /// Updates an open record. Returns its warning, unless it is closed now.
+    /// Asks the source about an open record. Returns the record with its namespace, unless it is
+    /// closed. The state `Complete` is not stored yet.
     async fn check(
         &self,
         remotes: &Remotes,
         registry: &Registry,
         mut coverage: LedgerCoverage,
-    ) -> Result<Option<String>, StoreError> {
+    ) -> Result<Option<(Arc<Namespace>, LedgerCoverage)>, StoreError> {
         let namespace = registry.by_id(&coverage.namespace_id.as_str().into());
         let Some(namespace) = namespace.filter(|namespace| !namespace.is_deleted()) else {
             return Ok(None);
@@ -227,25 +246,52 @@ impl CoverageStore {
                 true => ask_source(remotes, &source, &coverage).await,
                 false => CoverageState::SourceLost,
             });
-            match coverage.state() {
-                CoverageState::Complete => return self.close(coverage).await.map(|_| None),
-                CoverageState::SourceLost => self.open.put(&key(&coverage), &coverage).await?,
-                _ => {}
+            if coverage.state() == CoverageState::SourceLost {
+                self.open.put(&key(&coverage), &coverage).await?;
             }
         }
-        let (name, source) = (&namespace.name, &coverage.source_cluster);
-        let problem = match coverage.state() {
-            CoverageState::SourceLost => {
-                format!("acknowledged writes may be lost with {source}'s database")
-            }
-            _ => format!("{source} has not delivered its unreplicated writes yet"),
-        };
-        Ok(Some(format!(
-            "after forced failover {} of {name}, {problem}; see `meridian ledger show {}`",
-            coverage.operation_id,
-            shell_option("-n", name.as_str())
-        )))
+        Ok(Some((namespace, coverage)))
     }
+}
+
+fn warning(namespace: &Namespace, coverage: &LedgerCoverage) -> String {
+    let (name, source) = (&namespace.name, &coverage.source_cluster);
+    let problem = match coverage.state() {
+        CoverageState::SourceLost => {
+            format!("acknowledged writes may be lost with {source}'s database")
+        }
+        CoverageState::Complete => format!("the last writes of {source} are still being recorded"),
+        _ => format!("{source} has not delivered its unreplicated writes yet"),
+    };
+    format!(
+        "after forced failover {} of {name}, {problem}; see `meridian ledger show {}`",
+        coverage.operation_id,
+        shell_option("-n", name.as_str())
+    )
+}
+
+/// Returns the lowest version of the unrecorded events by namespace id, if every shard reports it.
+async fn ledger_backlog(shards: &ReplicationClient) -> Option<BTreeMap<String, i64>> {
+    let request = GetShardReplicationStatusRequest {
+        ledger_backlog_only: true,
+        ..Default::default()
+    };
+    let all = shards.get_shard_replication_status(request).await.shards;
+    if !all
+        .iter()
+        .map(|shard| shard.shard_id)
+        .eq(1..=shards.shard_count())
+    {
+        return None;
+    }
+    let mut lowest = BTreeMap::new();
+    for shard in all {
+        for (namespace_id, version) in shard.ledger_backlog?.lowest_versions {
+            let known = lowest.entry(namespace_id).or_insert(version);
+            *known = version.min(*known);
+        }
+    }
+    Some(lowest)
 }
 
 async fn ask_source(

@@ -3,10 +3,9 @@
 use cluster_audit::{Action, Actor};
 use namespaces::Namespace;
 use proto_failover::meridian::failover::v1::{
-    GetDeliveryResponse, GetLedgerRequest, GetLedgerResponse, LedgerCoverage, LedgerEntry,
-    Operation,
+    GetLedgerRequest, GetLedgerResponse, LedgerCoverage, LedgerEntry, Operation,
 };
-use proto_ids::{ClusterName, FormatLevel};
+use proto_ids::FormatLevel;
 
 use super::coverage::is_closed;
 use crate::{context::FailoverDeps, error::FailoverError};
@@ -115,30 +114,4 @@ pub(crate) async fn accept(
     let failure = closed.as_ref().err().map(ToString::to_string);
     audit.end(begun, failure.as_deref(), String::new()).await;
     Ok(closed?)
-}
-
-/// Reports whether `target` has every write that this cluster had at the last failover.
-pub(crate) async fn delivery(
-    deps: &FailoverDeps,
-    namespace: &Namespace,
-    target: &ClusterName,
-    source_version: i64,
-) -> Result<GetDeliveryResponse, FailoverError> {
-    let cluster = deps.cluster();
-    let results = cluster
-        .verifications
-        .load(&cluster.clusters, target)
-        .await?;
-    let here = cluster.clusters.current_name();
-    Ok(GetDeliveryResponse {
-        may_have_lost_writes: source_version != 0
-            && cluster
-                .clusters
-                .is_suspect(namespace, &here, source_version.into()),
-        cluster_id: cluster.clusters.current().cluster_id.clone(),
-        delivered_below_version: match results.is_complete_since_failover(namespace) {
-            true => namespace.failover_version.get(),
-            false => 0,
-        },
-    })
 }

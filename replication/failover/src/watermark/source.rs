@@ -49,9 +49,9 @@ pub(crate) async fn progress(
     let status = cluster
         .shards
         .get_shard_replication_status(GetShardReplicationStatusRequest {
-            shard_ids: Vec::new(),
             remote_clusters: vec![standby.to_string()],
             streams_only: true,
+            ..Default::default()
         });
     let mut shards = tokio::time::timeout(SHARDS_TIMEOUT, status)
         .await

@@ -28,6 +28,7 @@ fn late<'a>(event: &'a HistoryEvent, run_id: &'a RunId, place: Place) -> LateEve
         place,
         delivery: Delivery::Outstanding,
         scheduled: None,
+        started: None,
         shares_scheduled: false,
         ran_on_winner: false,
     }
@@ -38,7 +39,7 @@ fn winner(run_id: &str, mut events: Vec<HistoryEvent>) -> WinningRun {
     WinningRun {
         run_id: RunId::new(run_id),
         events,
-        running_activities: Vec::new(),
+        ..Default::default()
     }
 }
 
@@ -183,4 +184,103 @@ fn a_discarded_signal_stays_discarded_until_a_run_has_it() {
     assert_eq!(outstanding.revise(&stored, &[]), None);
     let revised = outstanding.revise(&stored, &[winner("new", vec![signal(2, "r1")])]);
     assert_eq!(revised.unwrap().disposition(), Disposition::Reapplied);
+}
+
+#[test]
+fn a_result_that_the_winner_still_waits_for_has_to_be_sent_again() {
+    let scheduled = event(
+        5,
+        A::ActivityTaskScheduledEventAttributes(Default::default()),
+    );
+    let attributes = ActivityTaskCompletedEventAttributes {
+        scheduled_event_id: 5,
+        ..Default::default()
+    };
+    let (result, run) = (
+        event(7, A::ActivityTaskCompletedEventAttributes(attributes)),
+        RunId::new("run"),
+    );
+    let late = LateEvent {
+        scheduled: Some(&scheduled),
+        shares_scheduled: true,
+        ..late(&result, &run, Place::LosingBranch)
+    };
+    let winners = [WinningRun {
+        awaited_activities: vec![5],
+        ..winner("run", Vec::new())
+    }];
+    let entry = late.entry(&winners).unwrap();
+    assert_eq!(entry.disposition(), Disposition::Discarded);
+    assert_eq!(entry.side_effect(), SideEffect::ActivityMayRunTwice);
+}
+
+#[test]
+fn a_request_that_is_not_reapplied_has_to_be_sent_again() {
+    let reset = WorkflowTaskFailedEventAttributes {
+        cause: proto_messages::temporal::api::enums::v1::WorkflowTaskFailedCause::ResetWorkflow
+            .into(),
+        ..Default::default()
+    };
+    let start = A::WorkflowExecutionStartedEventAttributes(Default::default());
+    let run = RunId::new("run");
+    let disposition = |attributes, winners: &[WinningRun]| {
+        let lost = event(1, attributes);
+        late(&lost, &run, Place::DisplacedRun)
+            .entry(winners)
+            .unwrap()
+            .disposition()
+    };
+    for attributes in [
+        start.clone(),
+        A::WorkflowTaskFailedEventAttributes(reset),
+        A::WorkflowExecutionOptionsUpdatedEventAttributes(Default::default()),
+        A::WorkflowExecutionPausedEventAttributes(Default::default()),
+    ] {
+        assert_eq!(disposition(attributes, &[]), Disposition::Discarded);
+    }
+    let retried = WinningRun {
+        has_same_start: true,
+        ..winner("other", Vec::new())
+    };
+    assert_eq!(disposition(start, &[retried]), Disposition::Superseded);
+}
+
+#[test]
+fn work_that_the_winner_may_repeat_is_listed_only_if_it_lost() {
+    use SideEffect::{ActivityMayRunTwice, CallMayRepeat};
+    let marker = |name: &str| {
+        A::MarkerRecordedEventAttributes(MarkerRecordedEventAttributes {
+            marker_name: name.into(),
+            ..Default::default()
+        })
+    };
+    let run = RunId::new("run");
+    for (attributes, expected) in [
+        (marker("core_local_activity"), Some(ActivityMayRunTwice)),
+        (marker("LocalActivity"), Some(ActivityMayRunTwice)),
+        (marker("Version"), None),
+        (
+            A::SignalExternalWorkflowExecutionInitiatedEventAttributes(Default::default()),
+            Some(CallMayRepeat),
+        ),
+        (
+            A::StartChildWorkflowExecutionInitiatedEventAttributes(Default::default()),
+            Some(CallMayRepeat),
+        ),
+        (
+            A::NexusOperationScheduledEventAttributes(Default::default()),
+            Some(CallMayRepeat),
+        ),
+    ] {
+        let lost = event(5, attributes);
+        let effect = |place| {
+            late(&lost, &run, place)
+                .entry(&[])
+                .map(|entry| entry.side_effect())
+        };
+        assert_eq!(
+            (effect(Place::LosingBranch), effect(Place::Surviving)),
+            (expected, None)
+        );
+    }
 }

@@ -7,7 +7,10 @@ use cluster_core::{MutableState, Task, TaskKind, VersionItem};
 use cluster_shard::{Shard, Txn};
 use proto_failover::meridian::failover::v1::LedgerEntry;
 use proto_ids::{EventId, RunId, RunKey};
-use proto_messages::temporal::api::{enums::v1::EventType, history::v1::HistoryEvent};
+use proto_messages::temporal::api::{
+    enums::v1::EventType,
+    history::v1::{HistoryEvent, history_event::Attributes},
+};
 use replication_ndc::{
     branch,
     ledger::{Delivery, LateEvent, Place, WinningRun, ended_activity, is_copy},
@@ -31,7 +34,7 @@ use crate::apply::{
 pub(super) struct EventRange {
     pub first: EventId,
     pub last: VersionItem,
-    /// Whether the events end an activity that a worker of this cluster had started too.
+    /// Whether the events end an activity that this cluster had started too, or are its scheduled event.
     pub ends_local_activity: bool,
 }
 
@@ -203,10 +206,19 @@ impl Evidence {
             place: place_of(&self.run, item(event)),
             delivery: delivery.unwrap_or(Delivery::Unneeded),
             scheduled,
+            started: scheduled.and_then(|scheduled| self.started(scheduled.event_id)),
             shares_scheduled: scheduled
                 .is_some_and(|e| place_of(&self.run, item(e)) == Place::Surviving),
-            ran_on_winner: self.range.ends_local_activity,
+            // A task for a scheduled event alone stands for a late attempt.
+            ran_on_winner: self.range.ends_local_activity
+                && (scheduled.is_some() || self.range.first == self.range.last.event_id),
         }
+    }
+
+    fn started(&self, scheduled_event_id: i64) -> Option<&HistoryEvent> {
+        self.events.iter().find(|event| {
+            matches!(&event.attributes, Some(Attributes::ActivityTaskStartedEventAttributes(a)) if a.scheduled_event_id == scheduled_event_id)
+        })
     }
 }
 

@@ -1,6 +1,9 @@
 //! Reads the runs of a workflow id that may have received a losing request.
 
-use cluster_core::{MutableState, VersionHistory, VersionItem, version::BranchToken};
+use cluster_core::{
+    MutableState, VersionHistory, VersionItem, component::activity::ActivityInfo,
+    version::BranchToken,
+};
 use cluster_shard::{ReadError, Shard};
 use proto_ids::{EventId, FailoverVersion, RunId, RunKey, Timestamp};
 use proto_messages::temporal::api::history::v1::HistoryEvent;
@@ -91,10 +94,26 @@ impl RelatedRuns {
             let first = shared.unwrap_or_default().event_id.next();
             let until = run.execution_info.next_event_id;
             let running = (run.activities.values()).filter(|a| a.started_time != Timestamp::ZERO);
+            let (running, awaited): (Vec<_>, Vec<_>) =
+                running.partition(|a| lost.version < a.version);
+            let ids = |activities: Vec<&ActivityInfo>| {
+                activities
+                    .iter()
+                    .map(|a| a.scheduled_event_id.get())
+                    .collect()
+            };
+            let is_same_start = run.start.request_id == source.start.request_id
+                || run.start.original_run_id == source.start.original_run_id;
             winners.push(WinningRun {
+                has_same_start: is_same_start && run.key.run_id != source.key.run_id,
+                awaited_activities: if run.is_running() {
+                    ids(awaited)
+                } else {
+                    Vec::new()
+                },
                 run_id: run.key.run_id.clone(),
                 events: read(shard, &run.key, &history.branch, first, until).await?,
-                running_activities: running.map(|a| a.scheduled_event_id.get()).collect(),
+                running_activities: ids(running),
             });
         }
         Ok(winners)

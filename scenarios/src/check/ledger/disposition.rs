@@ -73,6 +73,8 @@ impl<'a> Workflow<'a> {
             EventType::WorkflowExecutionSignaled
                 | EventType::WorkflowExecutionUpdateAdmitted
                 | EventType::WorkflowExecutionUpdateAccepted
+                | EventType::WorkflowExecutionPaused
+                | EventType::WorkflowExecutionUnpaused
         );
         is_always_needed.then_some("superseded, but the workflow cannot repeat a caller's request")
     }
@@ -153,6 +155,10 @@ fn is_progress(entry: &LedgerEntry) -> bool {
         E::WorkflowTaskStarted
             | E::WorkflowTaskCompleted
             | E::ActivityTaskScheduled
+            | E::MarkerRecorded
+            | E::SignalExternalWorkflowExecutionInitiated
+            | E::StartChildWorkflowExecutionInitiated
+            | E::NexusOperationScheduled
             | E::WorkflowExecutionUpdateCompleted
             | E::WorkflowExecutionCompleted
             | E::WorkflowExecutionFailed
@@ -184,7 +190,7 @@ fn has_request_of(entry: &LedgerEntry, event: &HistoryEvent) -> bool {
             meta.is_some_and(|meta| is_update(&meta.update_id))
         }
         Some(A::WorkflowExecutionOptionsUpdatedEventAttributes(a)) => {
-            has_id(&a.attached_request_id)
+            !a.attached_request_id.is_empty() && has_id(&a.attached_request_id)
         }
         Some(A::NexusOperationStartedEventAttributes(a)) => has_id(&a.request_id),
         Some(A::NexusOperationCompletedEventAttributes(a)) => has_id(&a.request_id),

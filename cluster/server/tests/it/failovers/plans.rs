@@ -85,7 +85,10 @@ async fn a_plan_moves_its_waves_and_undo_skips_a_namespace_that_moved_since() {
     );
     assert_eq!(roles(&west), ["west 1"; 4]);
 
-    let done = plan(&east, 0, "run p --reason CHG-1").await;
+    let mut done = plan(&east, 0, "run p --reason CHG-1").await;
+    let forecast = done["forecast"].take();
+    assert_eq!(forecast["namespaces"].as_array().unwrap().len(), 4);
+    assert_eq!(forecast["stranded"], 0);
     assert_eq!(
         (&done["state"], &done["moved"]),
         (&json!("done"), &json!(4))

@@ -1,9 +1,10 @@
 //! Every forced failover has a record and a loss window, until its retention ends.
 
 use namespaces::rules::{ReplicationChange, Update};
+use proto_messages::temporal::api::workflowservice::v1::SignalWorkflowExecutionRequest;
 
 use super::*;
-use crate::cluster::stop;
+use crate::cluster::{poll_request, stop};
 
 /// Waits until the ledger knows of one failover, and returns it.
 async fn only_failover(cluster: &Cluster) -> Value {
@@ -102,4 +103,48 @@ async fn records_expire_only_after_their_ledger_is_closed() {
         "{repeated:#}"
     );
     stop([east]).await;
+}
+
+#[tokio::test]
+async fn a_complete_ledger_has_the_signal_that_waited_behind_a_workflow_task() {
+    let (west, east, _folders) = replicating_pair(&[]).await;
+    let mut start = start_request("a");
+    start.workflow_task_timeout = Some(prost_types::Duration {
+        seconds: 120,
+        nanos: 0,
+    });
+    west.workflows()
+        .start_workflow_execution(start)
+        .await
+        .unwrap();
+    let task = west
+        .workflows()
+        .poll_workflow_task_queue(poll_request())
+        .await
+        .unwrap();
+    let signal = SignalWorkflowExecutionRequest {
+        namespace: "orders".into(),
+        workflow_execution: task.into_inner().workflow_execution,
+        signal_name: "payment".into(),
+        ..Default::default()
+    };
+    west.workflows()
+        .signal_workflow_execution(signal)
+        .await
+        .unwrap();
+    expect(&east, 0, "namespace failover --to east").await;
+
+    let mut ledger = (1, Value::Null);
+    until("the ledger is complete", async || {
+        ledger = cli(&east, "ledger show").await;
+        ledger.0 == 0
+    })
+    .await;
+    let mut entries = ledger.1["entries"].as_array().unwrap().iter();
+    assert!(
+        entries.any(|entry| entry["name"] == "payment"),
+        "{:#}",
+        ledger.1
+    );
+    stop([west, east]).await;
 }
