@@ -7,7 +7,7 @@ use std::{sync::Arc, time::Duration};
 
 use cluster_runtime::TaskKind;
 use parking_lot::Mutex;
-use proto_ids::ShardId;
+use proto_ids::{RangeId, ShardId};
 use schema_store::{
     CommitError,
     execution::{CommitBatch, Fence, PROBE_LANE_SUFFIX},
@@ -56,6 +56,8 @@ struct Last {
     /// The last success; at first the start of the host.
     committed_at: Instant,
     failure: Option<(Instant, String)>,
+    /// The last fence that the store rejected.
+    fenced: Option<(ShardId, RangeId)>,
 }
 
 impl CommitProbe {
@@ -70,6 +72,7 @@ impl CommitProbe {
                 seq: 0,
                 committed_at: Instant::now(),
                 failure: None,
+                fenced: None,
             }),
         });
         let serving = probe.clone();
@@ -147,18 +150,28 @@ impl CommitProbe {
             last.seq += 1;
             last.seq
         };
+        let fence = (shard.id(), shard.range());
         let batch = CommitBatch {
             lane: format!("{}{PROBE_LANE_SUFFIX}", self.shards.lanes()[0].name()),
             seq,
             fences: vec![Fence {
-                shard: shard.id(),
-                range: shard.range(),
+                shard: fence.0,
+                range: fence.1,
             }],
             ..CommitBatch::default()
         };
         match store.execution.commit(batch).await {
-            // The database works, and the shard has just moved or renewed its range.
-            Ok(()) | Err(CommitError::Fenced(_)) => Ok(()),
+            Ok(()) => Ok(()),
+            Err(CommitError::Fenced(_)) => {
+                // Once, this can be a renewal. An idle host has no other way to notice a takeover.
+                if self.last.lock().fenced.replace(fence) == Some(fence) {
+                    shard.lose("the store has another range for it");
+                }
+                Err(format!(
+                    "the store has another range for shard {}",
+                    shard.id()
+                ))
+            }
             Err(error) => Err(error.to_string()),
         }
     }

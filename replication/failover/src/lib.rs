@@ -19,6 +19,7 @@ mod extension;
 mod ledger;
 mod operation;
 mod peer;
+mod peer_serving;
 mod plan;
 mod preflight;
 mod readiness;

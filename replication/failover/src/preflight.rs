@@ -10,6 +10,7 @@ pub(crate) mod facts;
 pub(crate) mod finding;
 pub(crate) mod gather;
 pub(crate) mod loss;
+pub(crate) mod names;
 pub(crate) mod polled_queues;
 pub(crate) mod verdict;
 pub(crate) mod worker_versions;

@@ -1,51 +1,22 @@
-//! Asks a cluster whether it can run workflows, and waits on the answer.
+//! Waits for a cluster to work, and stops waiting for one that has stalled.
 
 use std::time::Duration;
 
 use futures::future::select_all;
-use namespaces::Namespace;
-use proto_failover::meridian::failover::v1::{GetClusterFactsRequest, ServingReport};
+use proto_failover::meridian::failover::v1::ServingReport;
 use proto_ids::ClusterName;
-use replication_peer::remotes::{self, Remotes};
 use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
 
-use crate::{context::MoveContext, peer, settings::PROBE_TIMEOUT};
+use crate::{
+    context::MoveContext,
+    peer_serving::{self, Work},
+    settings::PROBE_TIMEOUT,
+};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// A fresh report takes up to two seconds.
-const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a new active cluster has to do work.
 const WORK_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Which work a report rests on.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Work {
-    Recent,
-    FromNowOn,
-}
-
-/// Returns `None` for a release without a probe.
-async fn of_peer(
-    remotes: &Remotes,
-    cluster: &ClusterName,
-    namespace: &Namespace,
-    work: Work,
-) -> Result<Option<ServingReport>, Status> {
-    let known = remotes.clusters().get(cluster);
-    if !known.is_some_and(|known| peer::has_probe(known.release.as_ref())) {
-        return Ok(None);
-    }
-    let request = remotes::request(GetClusterFactsRequest {
-        namespace: namespace.name.to_string(),
-        serving_only: true,
-        is_fresh: work == Work::FromNowOn,
-        ..Default::default()
-    });
-    let mut client = peer::client(remotes, cluster)?;
-    let facts = peer::within(CALL_TIMEOUT, cluster, client.get_cluster_facts(request)).await?;
-    Ok(facts.into_inner().serving)
-}
 
 async fn of(
     context: &MoveContext,
@@ -55,26 +26,10 @@ async fn of(
     match (context.is_here(cluster), work) {
         (true, Work::Recent) => Ok(Some(context.deps.probe.report())),
         (true, Work::FromNowOn) => Ok(Some(context.deps.probe.fresh_report().await)),
-        (false, _) => of_peer(context.remotes(), cluster, &context.namespace, work).await,
+        (false, _) => {
+            peer_serving::report(context.remotes(), cluster, &context.namespace, work).await
+        }
     }
-}
-
-/// Returns the reason if another cluster says that it cannot run workflows.
-pub(crate) async fn failure_of_peer(
-    remotes: &Remotes,
-    cluster: &ClusterName,
-    namespace: &Namespace,
-) -> Option<String> {
-    let failure = async |work| {
-        let report = of_peer(remotes, cluster, namespace, work).await.ok()??;
-        Some(format!(
-            "in {cluster}, {}",
-            cluster_probe::failure(&report)?.cause
-        ))
-    };
-    // The fault may have just ended.
-    failure(Work::Recent).await?;
-    failure(Work::FromNowOn).await
 }
 
 /// Waits until every history host of the target has committed, and every matching host has

@@ -31,7 +31,7 @@ use tokio::{sync::mpsc, time::Instant};
 use tonic::Status;
 use tracing::Instrument;
 
-use crate::serving;
+use crate::peer_serving;
 
 pub(crate) mod announce;
 mod drain;
@@ -234,7 +234,7 @@ impl Run {
 
     async fn go_on(&self, check: &mut Check, dry_run: bool) -> Result<SwitchoverResult, Stop> {
         let forecast = self.forecast(check).await?;
-        let failure = serving::failure_of_peer(&self.deps.remotes, &self.to, &self.namespace);
+        let failure = peer_serving::failure(&self.deps.remotes, &self.to, &self.namespace);
         if let Some(cause) = failure.await {
             return Err(refused(format!("the target cannot run workflows: {cause}")));
         }

@@ -15,11 +15,8 @@ mod kinds;
 #[cfg(test)]
 mod tests;
 
-pub use kinds::is_write;
 use kinds::{Kind, is_reopening};
-
-/// The reason of the reset that reopens a closed run for a reapplied signal, as Temporal words it.
-pub const REOPEN_REASON: &str = "events-reapplication";
+pub use kinds::{REOPEN_REASON, is_write};
 
 /// Longer names and identities are cut, so that an entry stays small.
 const TEXT_BYTES_MAX: usize = 1_000;

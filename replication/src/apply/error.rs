@@ -8,7 +8,7 @@ use replication_ndc::{Broken, Missing, Refused};
 
 /// The reason why a transaction was given up.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum ApplyError {
+pub(crate) enum ApplyError {
     /// Events are missing first.
     #[error("events are missing before {}", .0.before.event_id)]
     Gap(Missing),

@@ -11,7 +11,7 @@ use cluster_core::{EventBatch, MutableState, Task, TaskKind, VersionItem};
 use cluster_shard::{ExecutionMode, Executor, Outcome, QueuedTask, Shard, Txn};
 use namespaces::Namespace;
 use proto_failover::meridian::failover::v1::{Disposition, LedgerEntry};
-use proto_ids::{FailoverVersion, FormatLevel, RunId, RunKey, Timestamp};
+use proto_ids::{RunId, RunKey, Timestamp};
 use replication_ndc::{
     branch,
     ledger::{Delivery, LateEvent, Place, ended_activity},
@@ -29,15 +29,15 @@ use super::{
 mod attempts;
 mod backlog;
 mod evidence;
+mod lateness;
 mod revision;
 mod runs;
 
 pub(super) use attempts::stage_repeated_attempt;
 use evidence::{EventRange, Evidence};
+use lateness::{DELAY, is_late};
 pub(super) use revision::Placement;
 
-/// By this time, the events have usually been reapplied.
-const DELAY: Duration = Duration::from_secs(2);
 /// The first backoff after an attempt that left work.
 const BACKOFF: Duration = Duration::from_millis(500);
 /// How long a task waits for a reapplied event's id, which is unknown while the event is buffered
@@ -287,20 +287,6 @@ impl Executor for LedgerExecutor {
             }
         }
     }
-}
-
-/// Whether another cluster wrote this version before a failover, and this cluster is active or was
-/// the target of that failover.
-fn is_late(namespace: &Namespace, version: FailoverVersion, here: &LocalCluster) -> bool {
-    if namespace.failover_version <= version
-        || here.wrote(version)
-        || here.format_level < FormatLevel::V4
-    {
-        return false;
-    }
-    let later = namespace.failover_history.iter().map(|(_, later)| *later);
-    let successor = later.filter(|later| version < *later).min();
-    namespace.is_active_in(&here.name) || successor.is_some_and(|next| here.wrote(next))
 }
 
 fn holds(run: &MutableState, item: VersionItem) -> bool {

@@ -12,7 +12,7 @@ use super::{
 use crate::{
     context::MoveContext,
     error::FailoverError,
-    preflight::{checks, evidence::Evidence, gather, loss, verdict},
+    preflight::{checks, evidence::Evidence, gather, loss, names::TARGET_SERVICES, verdict},
     serving,
 };
 
@@ -177,7 +177,7 @@ fn preflight(
         summary = format!("{summary}: {}", failed.join(", "));
     }
     let stops_work =
-        |c: &&CheckResult| c.name == checks::TARGET_SERVICES && c.status() == CheckStatus::Fail;
+        |c: &&CheckResult| c.name == TARGET_SERVICES && c.status() == CheckStatus::Fail;
     let outage = report.checks.iter().find(stops_work).cloned();
     journal.edit(|operation| operation.preflight = Some(report));
     journal.step("preflight", summary);

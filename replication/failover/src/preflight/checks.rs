@@ -9,27 +9,17 @@ use proto_messages::time;
 use super::{
     evidence::{Evidence, TARGET_DATABASE},
     finding::Finding,
+    names::{
+        ACTIVE_CLUSTER, ARCHIVAL_BACKLOG, BACKFILL, LAG, REPLICATION_DLQ, RUNS, STREAMS,
+        TARGET_CLUSTER, TARGET_SERVICES, TARGET_VISIBILITY, TARGET_WORKER_SERVICE, TASK_DLQ,
+        WORKERS, WRITE_PAUSE,
+    },
     verdict,
 };
 
 mod deployment;
 mod replication;
 mod serving;
-
-pub(super) use deployment::{TASK_DLQ, WORKERS};
-pub(super) use replication::REPLICATION_DLQ;
-pub(crate) use serving::TARGET_SERVICES;
-
-pub(super) const ACTIVE_CLUSTER: &str = "active-cluster";
-pub(super) const TARGET_CLUSTER: &str = "target-cluster";
-pub(super) const TARGET_WORKER_SERVICE: &str = "target-worker-service";
-pub(super) const TARGET_VISIBILITY: &str = "target-visibility";
-pub(super) const ARCHIVAL_BACKLOG: &str = "archival-backlog";
-pub(super) const BACKFILL: &str = "backfill";
-pub(super) const WRITE_PAUSE: &str = "write-pause";
-pub(super) const STREAMS: &str = "streams";
-pub(super) const LAG: &str = "lag";
-pub(super) const RUNS: &str = "runs";
 
 /// Returns `Err` if evidence is missing.
 type Check = fn(&Evidence) -> Result<Finding, Finding>;

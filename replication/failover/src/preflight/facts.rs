@@ -20,9 +20,9 @@ use schema_store::StoreError;
 use tokio::time::{Instant, sleep};
 
 use super::{
-    checks::{REPLICATION_DLQ, TASK_DLQ, WORKERS},
     evidence::TARGET_DATABASE,
     finding::Finding,
+    names::{REPLICATION_DLQ, TASK_DLQ, WORKERS},
 };
 use crate::{context::FailoverDeps, records::fingerprint, watermark};
 

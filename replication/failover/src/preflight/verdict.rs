@@ -8,11 +8,11 @@ use proto_failover::meridian::failover::v1::{
 };
 
 use super::{
-    checks::{
+    evidence::{Evidence, Side, TARGET_DATABASE},
+    names::{
         ACTIVE_CLUSTER, ARCHIVAL_BACKLOG, BACKFILL, LAG, REPLICATION_DLQ, RUNS, STREAMS,
         TARGET_CLUSTER, TARGET_SERVICES, TARGET_VISIBILITY, TARGET_WORKER_SERVICE, WRITE_PAUSE,
     },
-    evidence::{Evidence, Side, TARGET_DATABASE},
 };
 
 /// A cause and its remedy.

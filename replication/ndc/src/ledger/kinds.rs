@@ -9,8 +9,10 @@ use proto_messages::temporal::api::{
     },
 };
 
-use super::REOPEN_REASON;
 use crate::reapply::SERVER_IDENTITY;
+
+/// The reason of the reset that reopens a closed run for a reapplied signal, as Temporal words it.
+pub const REOPEN_REASON: &str = "events-reapplication";
 
 /// The markers in which the SDKs record a local activity.
 const LOCAL_ACTIVITY_MARKERS: [&str; 2] = ["core_local_activity", "LocalActivity"];

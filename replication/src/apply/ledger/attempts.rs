@@ -8,12 +8,12 @@ use proto_ids::{EventId, FailoverVersion, RunId};
 use proto_replication::temporal::server::api::replication::v1::SyncActivityTaskAttributes;
 use replication_ndc::branch;
 
-use super::{DELAY, is_late};
+use super::lateness::{DELAY, is_late};
 use crate::apply::{context::LocalCluster, error::ApplyError};
 
 /// Stages a ledger task for the scheduled event, if this cluster has run the activity too. Call it
 /// for a state that was not taken over.
-pub(in crate::apply) async fn stage_repeated_attempt(
+pub(crate) async fn stage_repeated_attempt(
     txn: &mut Txn,
     run_id: &RunId,
     state: &SyncActivityTaskAttributes,

@@ -5,7 +5,7 @@ use proto_ids::Timestamp;
 use proto_replication::meridian::replication::v1::{LedgerBacklog, ShardStatus};
 use tonic::Status;
 
-use super::{DELAY, evidence::EventRange};
+use super::{evidence::EventRange, lateness::DELAY};
 use crate::apply::{context::Applier, status};
 
 impl Applier {

@@ -82,9 +82,17 @@ impl Evidence {
         key: &RunKey,
         range: EventRange,
     ) -> Result<Option<Self>, Status> {
-        let Some(run) = load(shard, key).await? else {
+        let Some(mut run) = load(shard, key).await? else {
             return Ok(None);
         };
+        if run.execution_info.zombie
+            && RelatedRuns::load(shard, key, run.last_version(), &[])
+                .await?
+                .follow(&run)
+        {
+            // This changes only the copy.
+            run.revive();
+        }
         let mut branches = run.versions.histories.iter();
         let Some(holder) = branches.find(|h| branch::contains(&h.items, range.last)) else {
             return Ok(None);

@@ -12,8 +12,8 @@ use replication_peer::dlq::unavailable;
 use tonic::Status;
 
 use super::{
-    DELAY,
     evidence::{EventRange, Evidence},
+    lateness::DELAY,
     runs,
 };
 use crate::apply::{
@@ -24,19 +24,20 @@ use crate::apply::{
 
 /// What decides the dispositions of a workflow id's entries, for one run and the current run.
 #[derive(PartialEq)]
-pub(in crate::apply) struct Placement(Vec<(RunId, RunPlacement)>);
+pub(crate) struct Placement(Vec<(RunId, RunPlacement)>);
 
 /// Appending events to a run changes none of this, unless they were reapplied.
 #[derive(PartialEq)]
 struct RunPlacement {
     branch_index: usize,
     is_displaced: bool,
+    is_ended_by_conflict: bool,
     reapplied_count: usize,
 }
 
 impl Placement {
     /// Reads the placement of `run_id` and of the current run.
-    pub(in crate::apply) async fn read(txn: &mut Txn, run_id: &RunId) -> Result<Self, ApplyError> {
+    pub(crate) async fn read(txn: &mut Txn, run_id: &RunId) -> Result<Self, ApplyError> {
         let mut runs = Vec::new();
         // Without a failover, there are no entries.
         if !txn.namespace().failover_history.is_empty() {
@@ -57,7 +58,7 @@ impl Placement {
     }
 
     /// Stages a revision if the transaction has changed this placement by applying events to `run_id`.
-    pub(in crate::apply) async fn stage_revision(
+    pub(crate) async fn stage_revision(
         self,
         txn: &mut Txn,
         run_id: &RunId,
@@ -89,6 +90,7 @@ impl RunPlacement {
         Ok(txn.peek(run_id).await?.map(|run| Self {
             branch_index: run.versions.current,
             is_displaced: run.is_displaced(),
+            is_ended_by_conflict: run.execution_info.ended_by_conflict,
             reapplied_count: run.execution_info.reapplied.len(),
         }))
     }

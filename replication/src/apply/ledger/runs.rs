@@ -14,7 +14,7 @@ use replication_ndc::{
 };
 use tonic::Status;
 
-use crate::apply::{rebuild, status};
+use crate::apply::{pointer, rebuild, status};
 
 /// How many runs of a chain are searched for a reapplied event, from the current run backwards.
 const CHAIN_RUNS_MAX: usize = 16;
@@ -70,6 +70,21 @@ impl RelatedRuns {
             }
         }
         Ok(Self(runs))
+    }
+
+    /// Whether the cluster that wrote `run` went on to start one of these runs after it. Such a run is
+    /// a zombie only because its events arrived out of order.
+    pub(super) fn follow(&self, run: &MutableState) -> bool {
+        let earlier = pointer::facts(run);
+        let mut others = self
+            .0
+            .iter()
+            .filter(|other| !other.execution_info.ended_by_conflict)
+            .map(pointer::facts);
+        !earlier.ended_by_conflict
+            && others.any(|later| {
+                later.first_version == earlier.last_version && earlier.precedes(&later)
+            })
     }
 
     /// Returns the surviving events that the branch of `source` with the event `lost` may be missing.

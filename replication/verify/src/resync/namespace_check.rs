@@ -22,9 +22,11 @@ const CHECK_EVERY: Duration = Duration::from_secs(10);
 /// The most periodic checks in one round. With many namespaces, each is checked less often.
 const PERIODIC_PER_ROUND: usize = 4;
 /// The most checks in one round, including those of new and changed namespaces.
-const CHECKS_PER_ROUND: usize = 32;
+const CHECKS_PER_ROUND: usize = 128;
 /// How soon a failed check is retried.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
+/// After this long, a failing check waits its turn among the periodic ones.
+const URGENT_FOR: Duration = Duration::from_secs(300);
 /// A namespace whose checks fail for this long loses its result if it would block passes.
 const FAILURE_MAX: Duration = Duration::from_secs(60);
 /// The most runs that are compared because the remote cluster reports them, and their longest id.
@@ -47,13 +49,11 @@ impl Verifier {
             };
             state.checked_at.is_none_or(|at| at.elapsed() >= every)
         };
-        let mut due: Vec<_> = self.namespaces.values().filter(is_due).collect();
-        due.sort_by_key(|state| state.checked_at);
-        let urgent = due
-            .iter()
-            .filter(|state| state.checked_at.is_none())
-            .count();
-        due.truncate((urgent + PERIODIC_PER_ROUND).min(CHECKS_PER_ROUND));
+        let due = self.namespaces.values().filter(is_due).map(|state| {
+            let failed_at = state.check_failure.as_ref().map(|(since, _)| *since);
+            (state, state.checked_at, failed_at)
+        });
+        let due = select(due.collect());
         let ids: Vec<NamespaceId> = due.iter().map(|state| state.namespace.id.clone()).collect();
         let mut reads = Vec::new();
         for state in due {
@@ -119,5 +119,40 @@ impl Verifier {
                 state.add_pending(key, self.read_time).needs_scrub = true;
             }
         }
+    }
+}
+
+/// Chooses the checks of one round, given when each was last made and since when it fails. New,
+/// changed and newly failing namespaces come first, because their results are not current.
+fn select<T>(mut due: Vec<(T, Option<Instant>, Option<Instant>)>) -> Vec<T> {
+    let is_urgent = |(_, checked_at, failed_at): &(T, Option<Instant>, Option<Instant>)| {
+        checked_at.is_none() || failed_at.is_some_and(|at| at.elapsed() < URGENT_FOR)
+    };
+    due.sort_by_cached_key(|check| (!is_urgent(check), check.1));
+    let urgent = due.iter().filter(|check| is_urgent(check)).count();
+    due.truncate((urgent + PERIODIC_PER_ROUND).min(CHECKS_PER_ROUND));
+    due.into_iter().map(|(check, ..)| check).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn failed_checks_are_retried_before_the_periodic_ones_for_a_while() {
+        let long_ago = Some(Instant::now());
+        tokio::time::sleep(CHECK_EVERY).await;
+        let just_now = Some(Instant::now());
+        let due = [
+            vec![("periodic", long_ago, None); 500],
+            vec![("failed", just_now, just_now); 50],
+        ]
+        .concat();
+        assert_eq!(
+            select(due.clone()),
+            [vec!["failed"; 50], vec!["periodic"; PERIODIC_PER_ROUND]].concat()
+        );
+        tokio::time::sleep(URGENT_FOR).await;
+        assert_eq!(select(due), ["periodic"; PERIODIC_PER_ROUND]);
     }
 }

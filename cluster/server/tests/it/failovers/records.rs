@@ -4,7 +4,7 @@ use namespaces::rules::{ReplicationChange, Update};
 use proto_messages::temporal::api::workflowservice::v1::SignalWorkflowExecutionRequest;
 
 use super::*;
-use crate::cluster::{poll_request, stop};
+use crate::cluster::{poll_request, stop, within};
 
 /// Waits until the ledger knows of one failover, and returns it.
 async fn only_failover(cluster: &Cluster) -> Value {
@@ -119,7 +119,7 @@ async fn a_complete_ledger_has_the_signal_that_waited_behind_a_workflow_task() {
         .unwrap();
     let task = west
         .workflows()
-        .poll_workflow_task_queue(poll_request())
+        .poll_workflow_task_queue(within(poll_request(), 20_000))
         .await
         .unwrap();
     let signal = SignalWorkflowExecutionRequest {

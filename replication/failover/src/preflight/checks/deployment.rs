@@ -12,10 +12,8 @@ use proto_messages::{temporal::api::enums::v1::TaskQueueType, time};
 use crate::preflight::{
     evidence::{Evidence, Side},
     finding::Finding,
+    names::{TASK_DLQ, WORKERS},
 };
-
-pub(crate) const TASK_DLQ: &str = "task-dlq";
-pub(crate) const WORKERS: &str = "workers";
 
 const DAY_SECONDS: u64 = 86_400;
 const CERTIFICATE_LIFE_MIN: Duration = Duration::from_secs(7 * DAY_SECONDS);

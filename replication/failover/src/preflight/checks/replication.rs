@@ -9,11 +9,10 @@ use crate::{
     preflight::{
         evidence::{Evidence, Side, StoredResults, Streams, TARGET_DATABASE},
         finding::Finding,
+        names::REPLICATION_DLQ,
     },
     switchover::forecast::LAG_MAX,
 };
-
-pub(crate) const REPLICATION_DLQ: &str = "replication-dlq";
 
 const RESTORE_RUNBOOK: &str = "Follow docs/runbooks/restored-database.md";
 

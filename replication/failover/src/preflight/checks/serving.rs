@@ -6,9 +6,8 @@ use replication_peer::tally;
 use crate::preflight::{
     evidence::{Evidence, Side},
     finding::Finding,
+    names::TARGET_SERVICES,
 };
-
-pub(crate) const TARGET_SERVICES: &str = "target-services";
 
 /// The services without which no workflow runs.
 pub(super) fn workflow_services(evidence: &Evidence) -> Result<Finding, Finding> {
