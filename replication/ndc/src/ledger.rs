@@ -102,7 +102,13 @@ pub fn is_copy(lost: &HistoryEvent, other: &HistoryEvent) -> bool {
     match (update_id(lost), request_id(lost)) {
         ("", "") => lost.version < other.version && lost.attributes == other.attributes,
         ("", id) => lost.event_type == other.event_type && id == request_id(other),
-        (id, _) => id == update_id(other),
+        (id, _) => {
+            let is_outcome = matches!(
+                other.attributes,
+                Some(A::WorkflowExecutionUpdateCompletedEventAttributes(_))
+            );
+            id == update_id(other) && !is_outcome
+        }
     }
 }
 

@@ -284,3 +284,22 @@ fn work_that_the_winner_may_repeat_is_listed_only_if_it_lost() {
         );
     }
 }
+
+#[test]
+fn the_outcome_of_an_update_is_no_copy_of_its_request() {
+    let accepted = WorkflowExecutionUpdateAcceptedEventAttributes {
+        protocol_instance_id: "u1".into(),
+        ..Default::default()
+    };
+    let accepted = event(
+        8,
+        A::WorkflowExecutionUpdateAcceptedEventAttributes(accepted),
+    );
+    let mut completed = WorkflowExecutionUpdateCompletedEventAttributes::default();
+    completed.meta.get_or_insert_default().update_id = "u1".into();
+    let completed = event(
+        9,
+        A::WorkflowExecutionUpdateCompletedEventAttributes(completed),
+    );
+    assert!(is_copy(&accepted, &accepted) && !is_copy(&accepted, &completed));
+}
