@@ -174,9 +174,14 @@ impl Preflight {
         }
     }
 
-    /// The failed checks that do not stop a switchover or failover.
+    /// The failed checks that do not stop a forced failover, and that its forecast does not show.
     pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
-        let warnings = self.checks.iter().filter(|check| check.is_warning());
+        let warnings = self.checks.iter().filter(|check| {
+            check.is_warning()
+                || (check.status == "fail"
+                    && check.name.starts_with("target-")
+                    && check.name != "target-database")
+        });
         warnings.map(|check| {
             format!(
                 "  WARNING   {}: {}. {}",

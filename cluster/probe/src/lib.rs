@@ -92,7 +92,10 @@ impl Probe {
     /// not reported. Takes at most a second.
     pub async fn confirmed_report(&self) -> ServingReport {
         let services = self.report().services;
-        if services.iter().any(|s| s.state() == ServingState::Degraded) {
+        if services
+            .iter()
+            .any(|s| is_failing(s) && s.state() != ServingState::Down)
+        {
             let _ = timeout(ROUND_INTERVAL, self.ask_all()).await;
         }
         self.report()

@@ -13,6 +13,9 @@ use crate::peer;
 /// A fresh report takes up to two seconds.
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// One round does not outlast a slow commit.
+const ATTEMPTS: usize = 3;
+
 /// Which work a report rests on.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Work {
@@ -42,20 +45,21 @@ pub(crate) async fn report(
     Ok(facts.into_inner().serving)
 }
 
-/// Returns the reason if another cluster says that it cannot run workflows.
+/// Returns the reason if another cluster cannot run workflows at this moment.
 pub(crate) async fn failure(
     remotes: &Remotes,
     cluster: &ClusterName,
     namespace: &Namespace,
 ) -> Option<String> {
-    let cause = async |work| {
-        let found = report(remotes, cluster, namespace, work).await.ok()??;
-        Some(format!(
+    let mut cause = None;
+    for _ in 0..ATTEMPTS {
+        let found = report(remotes, cluster, namespace, Work::FromNowOn)
+            .await
+            .ok()??;
+        cause = Some(format!(
             "in {cluster}, {}",
             cluster_probe::failure(&found)?.cause
-        ))
-    };
-    // The fault may have just ended.
-    cause(Work::Recent).await?;
-    cause(Work::FromNowOn).await
+        ));
+    }
+    cause
 }

@@ -109,9 +109,10 @@ impl PlanLedger {
             .filter(|report| report.is_complete)
             .count();
         lines.push(format!(
-            "{}  plan {plan}: {complete} of {} complete; writes that arrived after the failover: {}",
+            "{}  plan {plan}: {complete} of {} complete; {}; writes that arrived after the failover: {}",
             if self.is_complete { "COMPLETE" } else { "INCOMPLETE" },
             counted(total, "ledger"),
+            counted(self.namespaces.iter().map(LedgerReport::side_effects).sum::<usize>(), "side effect"),
             writes(&self.counts)
         ));
         lines

@@ -76,6 +76,9 @@ struct Report {
     steps: Vec<StepShown>,
     /// Whether the target has not confirmed the change. Writes may then still be paused.
     unconfirmed: bool,
+    /// Whether writes stay paused until the target learns of the change.
+    #[serde(skip)]
+    is_still_paused: bool,
     /// `None` for a dry run and with an older server.
     operation_id: Option<String>,
     preflight: Option<Preflight>,
@@ -207,6 +210,7 @@ impl Report {
             completeness: result.completeness.map(Found::from),
             steps: steps.map(StepShown::from).collect(),
             unconfirmed: is_open || result.unconfirmed,
+            is_still_paused: result.unconfirmed,
             operation_id: Some(operation.id).filter(|id| !id.is_empty()),
             preflight: operation.preflight.map(Preflight::from),
         }
@@ -216,8 +220,10 @@ impl Report {
 fn conclusion(report: &Report, dry_run: bool) -> Vec<String> {
     let line = if report.unconfirmed {
         let pause = match report.pause_ms {
-            0 => String::new(),
-            ms => format!("writes have been paused for {ms} ms so far; "),
+            ms @ 1.. if report.is_still_paused => {
+                format!("writes have been paused for {ms} ms so far; ")
+            }
+            _ => String::new(),
         };
         format!("OPEN  {pause}{}", report.reason)
     } else if report.switched {

@@ -2,6 +2,7 @@
 
 use std::{
     fs::Permissions,
+    io::Write,
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
@@ -83,6 +84,26 @@ impl Postgres {
         );
         let sent = Command::new("sh").args(["-c", &script]).status();
         assert!(sent.is_ok_and(|s| s.success()), "the signal was not sent");
+    }
+
+    /// Runs statements in a transaction that stays open until the result is killed.
+    pub(crate) fn hold(&self, statements: &str) -> Child {
+        let mut session = Command::new(binaries().expect("installed").join("psql"))
+            .args([
+                "-h",
+                "127.0.0.1",
+                "-U",
+                "meridian",
+                "-p",
+                &self.port.to_string(),
+            ])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .spawn()
+            .expect("start psql");
+        let input = session.stdin.as_mut().expect("piped");
+        writeln!(input, "BEGIN; {statements};").expect("write");
+        session
     }
 
     /// Ends the server and its sessions without a checkpoint.

@@ -225,6 +225,28 @@ async fn each_stopped_or_frozen_service_and_database_is_named() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_idle_standby_that_cannot_write_histories_is_not_ready() {
+    let dir = tempfile::tempdir().unwrap();
+    let Some(clusters) = pair(dir.path(), &SERVICES).await else {
+        return;
+    };
+    recover(&clusters).await;
+    let mut session = clusters[1]
+        .postgres
+        .hold("LOCK TABLE history_node IN SHARE MODE");
+    observe(
+        &clusters[0].address,
+        "a locked table",
+        &["standby_down"],
+        &["commit"],
+    )
+    .await;
+    session.kill().unwrap();
+    session.wait().unwrap();
+    recover(&clusters).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rolling_restart_never_counts_as_down() {
     let dir = tempfile::tempdir().unwrap();
     let services = [&SERVICES[..], &SERVICES[1..]].concat();

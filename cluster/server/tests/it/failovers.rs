@@ -30,6 +30,11 @@ async fn cli(cluster: &Cluster, line: &str) -> (u8, Value) {
 
 /// Runs a command. Returns its exit code and everything that it printed.
 async fn printed(cluster: &Cluster, line: &str) -> (u8, Vec<String>) {
+    printed_as(cluster, &format!("{line} -o json")).await
+}
+
+/// The same in the format that the command line chooses.
+async fn printed_as(cluster: &Cluster, line: &str) -> (u8, Vec<String>) {
     let (said, mut printed) = tokio::sync::mpsc::unbounded_channel();
     let inside = Inside {
         channel: cluster.channel.clone(),
@@ -37,7 +42,7 @@ async fn printed(cluster: &Cluster, line: &str) -> (u8, Vec<String>) {
         said,
         now: Box::new(SystemTime::now),
     };
-    let line = format!("{line} -o json --identity ann");
+    let line = format!("{line} --identity ann");
     let code = run_inside(line.split(' ').map(str::to_owned), inside).await;
     let code = (0..=u8::MAX)
         .find(|number| ExitCode::from(*number) == code)

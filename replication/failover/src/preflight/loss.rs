@@ -18,6 +18,7 @@ use crate::{context::MoveContext, extension::peers, peer, serving::unless_stalle
 
 const COMPARISON_TIMEOUT: Duration = Duration::from_secs(8);
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
+const STUCK_AFTER: Duration = Duration::from_secs(1);
 /// The time of last contact is stored in this cluster's database, which may hang.
 const LAST_CONTACT_TIMEOUT: Duration = Duration::from_millis(300);
 
@@ -31,6 +32,7 @@ pub(super) async fn measure(
     let comparison = async {
         evidence.source.check_responsive()?;
         evidence.target.check_responsive()?;
+        check_pulling(evidence)?;
         let call = async { Ok(compare(context, None, target).await) };
         unless_stalled(context, &[source, target], call).await
     };
@@ -76,6 +78,18 @@ pub(super) async fn measure(
         comparison.unknown = format!(
             "the database of {source} went back in time, and may have forgotten writes that {target} never received"
         );
+    }
+}
+
+/// A comparison waits for the changes that are on their way, which a frozen worker never applies.
+fn check_pulling(evidence: &Evidence) -> Result<(), Status> {
+    let is_waiting =
+        (evidence.streams.iter()).any(|streams| 0 < streams.connected && STUCK_AFTER < streams.lag);
+    match evidence.target.service("worker") {
+        Some(worker) if is_waiting && cluster_probe::is_failing(worker) => {
+            Err(Status::unavailable(evidence.target.describe(worker)))
+        }
+        _ => Ok(()),
     }
 }
 

@@ -8,7 +8,7 @@ use std::collections::{BTreeSet, HashMap};
 use proto_ids::{RunKey, ShardId};
 use schema_store::{
     CommitError, StoreError,
-    execution::{CommitBatch, Expected, LANE_COMMITS_KEPT},
+    execution::{CommitBatch, Expected, LANE_COMMITS_KEPT, PROBE_LANE_SUFFIX},
 };
 use sqlx::mysql::MySqlRow;
 
@@ -21,6 +21,17 @@ use super::{
     writes::{self, BY_RUN, BY_WORKFLOW, run_key, workflow_key},
 };
 use crate::{literal::literals, pointers::Pointers, pool, stats::Stats, text::Text};
+
+/// These change nothing, but need the locks and privileges of a real commit.
+const TOUCH_TABLES: [&str; 7] = [
+    "DELETE FROM run WHERE FALSE",
+    "DELETE FROM run_item WHERE FALSE",
+    "DELETE FROM current_run WHERE FALSE",
+    "DELETE FROM history_branch WHERE FALSE",
+    "DELETE FROM history_node WHERE FALSE",
+    "DELETE FROM outbox WHERE FALSE",
+    "DELETE FROM timer WHERE FALSE",
+];
 
 /// The stored values that a batch's conditions refer to.
 #[derive(Default)]
@@ -46,7 +57,13 @@ impl Backend {
             stored
                 .check(&batch, &pointers)
                 .inspect_err(|_| Stats::add(&stats.commits_refused, 1))?;
-            match tx.commit_with(writes::script(&batch, &pointers)).await {
+            let mut script = writes::script(&batch, &pointers);
+            if batch.lane.ends_with(PROBE_LANE_SUFFIX) {
+                TOUCH_TABLES
+                    .iter()
+                    .for_each(|statement| script.push(statement, &[]));
+            }
+            match tx.commit_with(script).await {
                 Ok(()) => break,
                 // A range deletion also locks the next row, which can belong to another lane.
                 Err(error) if Failure::of(&error) == Failure::Deadlock && attempt < ATTEMPTS => {

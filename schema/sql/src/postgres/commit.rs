@@ -3,7 +3,7 @@
 use proto_ids::{RunKey, ShardId};
 use schema_store::{
     CommitError,
-    execution::{CommitBatch, LANE_COMMITS_KEPT},
+    execution::{CommitBatch, LANE_COMMITS_KEPT, PROBE_LANE_SUFFIX},
 };
 
 use super::{
@@ -34,6 +34,17 @@ const COMMIT_IF_FOLLOWS: &str = commit!(
     " WHERE EXISTS (SELECT FROM lane_commit WHERE lane = $1 AND slot = $71 AND seq >= $72)"
 );
 
+/// Changes nothing, but needs the locks and privileges of a real commit.
+const TOUCH_TABLES: &str = "WITH
+    run_rows AS (DELETE FROM run WHERE FALSE),
+    run_item_rows AS (DELETE FROM run_item WHERE FALSE),
+    current_run_rows AS (DELETE FROM current_run WHERE FALSE),
+    history_branch_rows AS (DELETE FROM history_branch WHERE FALSE),
+    history_node_rows AS (DELETE FROM history_node WHERE FALSE),
+    outbox_rows AS (DELETE FROM outbox WHERE FALSE),
+    timer_rows AS (DELETE FROM timer WHERE FALSE)
+SELECT 1";
+
 /// The error codes that the function raises for broken fences and guards; the message lists them.
 const FENCED: &str = "MD001";
 const CONFLICT: &str = "MD002";
@@ -45,6 +56,12 @@ type Query<'q> = sqlx::query::Query<'q, sqlx::Postgres, sqlx::postgres::PgArgume
 impl Backend {
     pub(super) async fn write_batch(&self, batch: CommitBatch) -> Result<(), CommitError> {
         batch.check()?;
+        if batch.lane.ends_with(PROBE_LANE_SUFFIX) {
+            let conn = self.commits.take().await;
+            let conn = conn.map_err(|error| CommitError::Unavailable(pool::reason(error)))?;
+            let touched = conn.write(sqlx::query(TOUCH_TABLES)).await;
+            touched.map_err(|error| CommitError::Unavailable(error.to_string()))?;
+        }
         let pointers = Pointers::of(&batch.updates).map_err(CommitError::Conflict)?;
         let columns = Columns::of(&batch, &pointers);
         let query = sqlx::query(batch.follows.map_or(COMMIT, |_| COMMIT_IF_FOLLOWS))

@@ -56,6 +56,11 @@ async fn a_target_that_cannot_dispatch_tasks_gets_no_switchover() {
     assert_eq!((code, &verdicts[0]["verdict"]), (1, &"no_go".into()));
     assert_eq!(verdicts[0]["cause"], format!("in east, {cause}"));
 
+    let text = printed_as(&east, "namespace failover --to east --dry-run -n orders")
+        .await
+        .1;
+    assert!(text.concat().contains(cause), "{text:?}");
+
     // A forced failover may be the only choice, but it is not done.
     let (code, output) = cli(&east, "namespace failover --to east").await;
     assert_eq!(
