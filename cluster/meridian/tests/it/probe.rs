@@ -273,7 +273,9 @@ async fn a_rolling_restart_never_counts_as_down() {
         let node = &mut clusters[0].nodes[index];
         node.process.take().unwrap().interrupt().await;
         node.start();
+        let begun = Instant::now();
         while !node.get("/health/ready").await.contains("200 OK") {
+            assert!(begun.elapsed() < PATIENCE, "node {index} is not ready");
             assert!(node.process.as_mut().unwrap().running());
             tokio::time::sleep(Duration::from_millis(100)).await;
         }

@@ -20,12 +20,13 @@ use replication_peer::{
     remotes::{self, Remotes},
 };
 use schema_store::{StoreError, record::RecordStore};
-use tokio::sync::watch;
+use tokio::{sync::watch, time::timeout};
 
 use crate::{peer, records::Records, watermark::WatermarkStore};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
+const BACKLOG_TIMEOUT: Duration = Duration::from_secs(30);
 const CONCURRENT_CALLS: usize = 32;
 const PAGE: usize = 1_000;
 /// Status names this many failovers, and counts the rest.
@@ -276,7 +277,8 @@ async fn ledger_backlog(shards: &ReplicationClient) -> Option<BTreeMap<String, i
         ledger_backlog_only: true,
         ..Default::default()
     };
-    let all = shards.get_shard_replication_status(request).await.shards;
+    let call = shards.get_shard_replication_status(request);
+    let all = timeout(BACKLOG_TIMEOUT, call).await.ok()?.shards;
     if !all
         .iter()
         .map(|shard| shard.shard_id)
