@@ -84,6 +84,12 @@ mutants! {
     RollbackKeepsVersion = "rollback-keeps-version",
     /// Buffered events are neither written to history nor counted before a namespace changes hands.
     BufferedNotCounted = "buffered-not-counted",
+    /// A switchover changes the active cluster without waiting for replication to drain.
+    DrainSkipped = "drain-skipped",
+    /// A ledger is complete as soon as the old active cluster responds.
+    LedgerCompleteEarly = "ledger-complete-early",
+    /// A loss window starts at the last sample, although the standby is missing earlier tasks.
+    WindowIgnoresBacklog = "window-ignores-backlog",
     /// The namespace settings with the higher config version replace all others, whichever cluster is active.
     SettingsReplacedWhole = "settings-replaced-whole",
     /// Replicated events whose ids and versions are already stored are not compared.
