@@ -19,6 +19,7 @@ use super::{
     status,
     transaction::{keep_tasks, loaded},
 };
+use crate::resend::resend_last_batch;
 
 /// Batches read at once.
 const PAGE: usize = 1_000;
@@ -70,12 +71,15 @@ pub(super) async fn switch(
     // Only now: what the batch means depends on the version before it.
     run.versions = versions;
     run.keep_activity_state(&before, EventId::new(first_lost.get() - 1));
+    // A backfill compares only current branches, so it would not resend the dropped tasks of this one.
+    let resend = resend_last_batch(&before).filter(|_| txn.shard().replication_needs_resync());
     run.carry_over(before);
     let mut tasks = run.pending_tasks(ctx.limits);
     tasks.extend(run.ask_children());
     keep_tasks(&run, &mut tasks);
     if ctx.limits.replicated {
         tasks.extend(run.resend_activities());
+        tasks.extend(resend);
     }
 
     txn.replace(run, tasks)?;

@@ -94,7 +94,7 @@ impl ReplicationHost {
         })
     }
 
-    /// A cluster lacks nothing of a namespace. Once that is so of all that are active here, it counts no longer as one
+    /// A cluster lacks nothing of a namespace. Once that is so of all that both share, it counts no longer as one
     /// that came back empty.
     fn note_complete(
         &self,
@@ -106,7 +106,7 @@ impl ReplicationHost {
         let here = self.deps.clusters.current_name();
         let all = self.deps.registry.all().into_iter();
         let needed = all.filter(|n| {
-            n.is_replicated() && !n.is_deleted() && n.is_active_in(&here) && n.lives_in(cluster)
+            n.is_replicated() && !n.is_deleted() && n.lives_in(&here) && n.lives_in(cluster)
         });
         let needed: Vec<_> = needed.map(|n| n.id.clone()).collect();
         shard.replication_complete(cluster, namespace_id, &needed, since);

@@ -161,6 +161,11 @@ impl Shard {
         }
     }
 
+    /// Whether another cluster is missing tasks that this shard no longer has.
+    pub fn replication_needs_resync(&self) -> bool {
+        self.0.queues.state.lock().replication.any_needs_resync()
+    }
+
     /// The tasks that wait for other clusters, as a part of the nearest limit.
     pub fn replication_fill(&self) -> f64 {
         let (limit, today) = (limits::tail(&self.0.host.deps.settings), self.0.host.now());

@@ -251,7 +251,8 @@ impl ReplicationQueue {
         }
     }
 
-    fn any_needs_resync(&self) -> bool {
+    /// Whether some reader is missing tasks that are gone.
+    pub fn any_needs_resync(&self) -> bool {
         self.readers.values().any(|reader| reader.needs_resync)
     }
 

@@ -27,9 +27,14 @@ impl Verifier {
         let mut restarted = Vec::new();
         for (id, state) in &mut self.namespaces {
             state.collect_backfill();
-            let is_needed = state.is_remote_partial && state.active_in != ActiveIn::Third
-                || state.active_in == ActiveIn::Local
-                    && (needs_resync || state.backfill.has_many_missing);
+            let is_needed = match (state.active_in, state.is_remote_partial) {
+                // Only the active cluster can tell when a partial standby is complete.
+                (ActiveIn::Third, true) => false,
+                (_, true) => true,
+                (ActiveIn::Local, false) => needs_resync || state.backfill.has_many_missing,
+                // The dropped tasks may be writes from before a failover, which only this cluster has.
+                (ActiveIn::Remote | ActiveIn::Third, false) => needs_resync,
+            };
             if is_needed && !state.stored.needs_backfill {
                 state.backfill = BackfillState {
                     has_many_missing: state.backfill.has_many_missing,
@@ -45,7 +50,9 @@ impl Verifier {
                 true => backfill.progress.lock().best().lacking.all(),
                 false => 0,
             };
-            if state.namespace.is_in_planned_handover() || state.active_in == ActiveIn::Third {
+            if state.namespace.is_in_planned_handover()
+                || state.active_in == ActiveIn::Third && state.is_remote_partial
+            {
                 backfill.job = None;
             } else if let Some(per_second) = per_second
                 && is_needed
