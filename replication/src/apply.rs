@@ -44,6 +44,7 @@ mod standalone;
 mod state;
 pub(crate) mod status;
 mod transaction;
+mod unwritten;
 
 pub use context::{Applier, ApplyDeps};
 pub(crate) use ledger::LedgerExecutor;
@@ -296,6 +297,13 @@ impl Applier {
                     if deleted::is_too_late(txn, at, &work.key, version).await? {
                         return Ok(None);
                     }
+                    if let Some(run) = txn.peek(&work.key.run_id).await? {
+                        let mut events = unwritten::passed_over(run, work);
+                        events.retain(|event| !progress.forwarded.contains(&event.event_id));
+                        if !events.is_empty() {
+                            return Err(ApplyError::PassedOver(events));
+                        }
+                    }
                     let late = ledger::LateBatches::find(txn, work, &here).await?;
                     let before = ledger::Placement::read(txn, &work.key.run_id).await?;
                     let absorbed = absorb::absorb(txn, work, &here).await?;
@@ -319,6 +327,11 @@ impl Applier {
             }
             Err(cluster_shard::TxnError::Decided(ApplyError::Gap(missing))) => {
                 return Ok(Round::Gap(missing));
+            }
+            Err(cluster_shard::TxnError::Decided(ApplyError::PassedOver(events))) => {
+                Box::pin(self.reapply_event(at, &work.key, &events)).await?;
+                progress.forwarded.extend(events.iter().map(|e| e.event_id));
+                return Ok(Round::More);
             }
             Err(error) => {
                 if let cluster_shard::TxnError::Decided(ApplyError::Mismatch(event_id)) = &error {

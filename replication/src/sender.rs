@@ -41,6 +41,7 @@ mod shard;
 mod source;
 mod standalone;
 mod stream;
+mod unwritten;
 
 pub use aside::UnsentRows;
 pub(crate) use held::HeldTask;

@@ -105,7 +105,7 @@ impl ReplicationHost {
         ShardSource::new(
             shard,
             registry.clone(),
-            clusters.current_name(),
+            clusters.clone(),
             self.aside.clone(),
             self.deps.held.clone(),
             self.deps.replaced.clone(),

@@ -42,6 +42,8 @@ impl MutableState {
             });
         };
         self.execution_info.0.sticky = None;
+        // The batch that follows buffered events contains them.
+        self.execution_info.0.remote_buffer = Vec::new();
         self.drop_speculative();
         let mut applied = Applied::default();
         let mut scope = Scope {

@@ -164,6 +164,9 @@ pub struct Limits {
     /// Whether large activity inputs stay out of the state. False below format level 5, whose hosts
     /// would start such an activity without its input.
     pub bounds_activity_payloads: bool,
+    /// Whether buffered events and requests to delete a run are sent to other clusters, and kept
+    /// when they arrive. False below format level 5, whose hosts cannot decode the tasks.
+    pub replicates_unwritten_requests: bool,
 }
 
 /// A namespace in which a run of another one may start children, signal and cancel.
@@ -268,6 +271,7 @@ impl Default for Limits {
             replicated: false,
             stores_pause_request_ids: true,
             bounds_activity_payloads: true,
+            replicates_unwritten_requests: false,
         }
     }
 }

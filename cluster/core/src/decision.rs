@@ -129,8 +129,10 @@ impl<'a> Decision<'a> {
         self.buffer_event(self.event(attributes))
     }
 
-    fn buffer_event(&mut self, mut event: HistoryEvent) -> Result<(), Refusal> {
+    /// [`Self::buffer`] for an event that was prepared.
+    pub(crate) fn buffer_event(&mut self, mut event: HistoryEvent) -> Result<(), Refusal> {
         self.convert_speculative()?;
+        self.identify_buffered(&mut event);
         event.event_id = BUFFERED.get();
         let mut scope = Scope {
             limits: self.ctx.limits,
@@ -279,6 +281,12 @@ impl<'a> Decision<'a> {
         });
         for (batch, digest) in self.batches.iter().zip(self.digests) {
             tasks.push(self.ms.replicate(batch, digest));
+        }
+        if self.ctx.limits.replicates_unwritten_requests
+            && !self.ms.buffered.is_empty()
+            && self.applied.delta.items.contains(&buffer::item_key())
+        {
+            tasks.extend(self.ms.sync_unwritten_requests());
         }
         Transition {
             events: self.batches,

@@ -40,6 +40,7 @@ mod reset;
 mod snapshot;
 mod sync;
 mod transition_history;
+mod unwritten;
 mod view;
 mod worker_cache;
 
@@ -61,5 +62,6 @@ pub use task::{Task, TaskKind};
 pub use transition::{
     Applied, Corrupt, Delta, Durability, EventBatch, NewRun, Refusal, Reply, Transition,
 };
+pub use unwritten::BufferedEvents;
 pub use version::{BranchToken, VersionHistories, VersionHistory, VersionItem};
 pub use view::WORKFLOW_ARCHETYPE;

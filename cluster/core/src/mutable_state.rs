@@ -153,6 +153,11 @@ pub struct ExecutionInfo {
     pub ended_by_conflict: bool,
     /// When a repair last replaced the history in the active cluster; zero for never.
     pub repair_time: Timestamp,
+    /// The events that another cluster has buffered after the last event. They have no effect here
+    /// until this cluster takes the run over.
+    pub remote_buffer: Vec<proto_messages::temporal::api::history::v1::HistoryEvent>,
+    /// The failover version under which a client asked to delete the run; zero for none.
+    pub deletion_version: FailoverVersion,
     /// Worker Versioning state that is derived from events; `None` for an unversioned run.
     pub versioning: Option<Box<RunVersioning>>,
     /// Worker Versioning state of the workflow task. Like the sticky queue, it is not replicated.

@@ -101,7 +101,7 @@ impl MutableState {
         activity::fail_started(&mut decision, |details| {
             reset_failure(&reset.reason, details)
         })?;
-        let buffered = base.buffered.iter().cloned();
+        let buffered = base.unwritten_events().iter().cloned();
         // Children are named by event ids, which mean something else in the runs that follow.
         let mut in_base = true;
         for event in later.into_iter().chain(buffered) {

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use proto_ids::{RunId, Timestamp};
+use proto_ids::{FailoverVersion, RunId, Timestamp};
 
 use crate::{
-    MutableState,
+    BufferedEvents, MutableState,
     component::{callback::SettledCallbacks, nexus::OperationAttempts, start::BaseRun},
     transition::Delta,
 };
@@ -29,6 +29,10 @@ pub struct NonHistoryState {
     pub operations: Vec<OperationAttempts>,
     /// When a repair last replaced the history in the active cluster. The later time wins.
     pub repair_time: Timestamp,
+    /// Events that wait for the workflow task in flight to end.
+    pub buffered: Option<BufferedEvents>,
+    /// The failover version under which a client asked to delete the run. The higher version wins.
+    pub deletion_version: FailoverVersion,
 }
 
 impl MutableState {
@@ -69,6 +73,13 @@ impl MutableState {
             self.execution_info.0.repair_time = non_history.repair_time;
             changed = true;
         }
+        if self.execution_info.deletion_version < non_history.deletion_version {
+            self.execution_info.0.deletion_version = non_history.deletion_version;
+            changed = true;
+        }
+        if let Some(buffered) = non_history.buffered {
+            changed |= self.take_buffered_events(buffered);
+        }
         let before = self.execution_info.reapplied.len();
         self.execution_info
             .0
@@ -94,6 +105,7 @@ impl MutableState {
         info.zombie = other.execution_info.zombie;
         info.state_transition_count = info.state_transition_count.max(count);
         let operations = other.operation_attempts();
+        let buffered = other.buffered_events();
         self.carry_transitions(other.transitions);
         self.sync_non_history(NonHistoryState {
             operations,
@@ -103,6 +115,8 @@ impl MutableState {
             base: other.start.0.base,
             reapplied: other.execution_info.0.reapplied,
             repair_time: other.execution_info.0.repair_time,
+            deletion_version: other.execution_info.0.deletion_version,
+            buffered,
             ..NonHistoryState::default()
         });
     }

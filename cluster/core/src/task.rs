@@ -88,6 +88,9 @@ pub enum TaskKind {
     },
     /// Delete the run everywhere (asked for by a client).
     DeleteExecution,
+    /// Delete the run if this cluster becomes active before another cluster has carried out the
+    /// deletion that it acknowledged.
+    InheritDeletion,
 
     // Timer: at `fire_at`.
     /// A timer the workflow started.
@@ -200,6 +203,11 @@ pub enum TaskKind {
         /// The activity's scheduled event.
         scheduled_event_id: EventId,
     },
+    /// Send the acknowledged requests that history does not record: buffered events and a deletion.
+    SyncUnwrittenRequests {
+        /// The run's last event. Later events have tasks of their own, which replace this one.
+        last_event_id: EventId,
+    },
     /// Send a closed run's whole state.
     SyncWorkflowState,
     /// Notify other clusters that the run was deleted.
@@ -269,6 +277,10 @@ pub enum TaskType {
     Reapply = 28,
     /// See [`TaskKind::Ledger`].
     Ledger = 29,
+    /// See [`TaskKind::SyncUnwrittenRequests`].
+    SyncUnwrittenRequests = 30,
+    /// See [`TaskKind::InheritDeletion`].
+    InheritDeletion = 31,
 }
 
 /// The queue a task belongs to.
@@ -317,6 +329,8 @@ impl TaskKind {
             Self::FastForward => TaskType::FastForward,
             Self::Reapply { .. } => TaskType::Reapply,
             Self::Ledger { .. } => TaskType::Ledger,
+            Self::SyncUnwrittenRequests { .. } => TaskType::SyncUnwrittenRequests,
+            Self::InheritDeletion => TaskType::InheritDeletion,
         }
     }
 
@@ -348,6 +362,7 @@ impl TaskType {
             | Self::CancelExternal
             | Self::Close
             | Self::DeleteExecution
+            | Self::InheritDeletion
             | Self::ScheduleActions
             | Self::BatchStep => Category::Transfer,
             Self::UserTimer
@@ -368,6 +383,7 @@ impl TaskType {
             Self::Visibility => Category::Visibility,
             Self::ReplicateHistory
             | Self::SyncActivity
+            | Self::SyncUnwrittenRequests
             | Self::SyncWorkflowState
             | Self::ReplicateDelete => Category::Replication,
         }

@@ -173,6 +173,7 @@ impl NamespaceLimits {
             replicated: namespace.is_replicated(),
             stores_pause_request_ids: level >= FormatLevel::V3,
             bounds_activity_payloads: level >= FormatLevel::V5,
+            replicates_unwritten_requests: namespace.is_replicated() && level >= FormatLevel::V5,
             ..Limits::default()
         }
     }

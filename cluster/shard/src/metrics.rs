@@ -174,7 +174,9 @@ fn operation(kind: &TaskKind, mode: ExecutionMode) -> &'static str {
         TaskKind::SignalExternal { .. } => named!("Transfer", "SignalExecution"),
         TaskKind::CancelExternal { .. } => named!("Transfer", "CancelExecution"),
         TaskKind::Close => named!("Transfer", "CloseExecution"),
-        TaskKind::DeleteExecution => named!("Transfer", "DeleteExecution"),
+        TaskKind::DeleteExecution | TaskKind::InheritDeletion => {
+            named!("Transfer", "DeleteExecution")
+        }
         TaskKind::UserTimer { .. } => named!("Timer", "UserTimer"),
         TaskKind::ActivityTimeout { .. } => named!("Timer", "ActivityTimeout"),
         TaskKind::ActivityRetry { .. } => named!("Timer", "ActivityRetryTimer"),
@@ -195,6 +197,7 @@ fn operation(kind: &TaskKind, mode: ExecutionMode) -> &'static str {
         TaskKind::Visibility => "VisibilityTaskUpsertExecution",
         TaskKind::ReplicateHistory { .. } => "ReplicationTaskHistory",
         TaskKind::SyncActivity { .. } => "ReplicationTaskSyncActivity",
+        TaskKind::SyncUnwrittenRequests { .. } => "ReplicationTaskSyncUnwrittenRequests",
         TaskKind::SyncWorkflowState => "ReplicationTaskSyncWorkflowState",
         TaskKind::ReplicateDelete => "ReplicationTaskDeleteExecution",
     }

@@ -112,6 +112,18 @@ pub fn is_copy(lost: &HistoryEvent, other: &HistoryEvent) -> bool {
     }
 }
 
+/// Whether both events are one buffered event, which two clusters wrote to their branches. Such an
+/// event keeps the time at which it was accepted.
+fn is_adopted(lost: &HistoryEvent, other: &HistoryEvent) -> bool {
+    let is_same = match ended_activity(lost) {
+        Some(activity) => ended_activity(other) == Some(activity),
+        None => lost.attributes == other.attributes,
+    };
+    lost.version != other.version
+        && (lost.event_type, lost.event_time) == (other.event_type, other.event_time)
+        && is_same
+}
+
 impl WinningRun {
     /// Returns the events of later failover versions than `lost`.
     fn events_after(&self, lost: &HistoryEvent) -> impl Iterator<Item = &HistoryEvent> {
@@ -165,11 +177,15 @@ impl LateEvent<'_> {
         &self,
         winners: &'w [WinningRun],
     ) -> impl Iterator<Item = (&'w WinningRun, &'w HistoryEvent)> {
-        let runs = winners.iter().rev().filter(|_| is_reappliable(self.event));
+        let runs = winners.iter().rev();
         let events = runs.flat_map(|run| run.events.iter().map(move |event| (run, event)));
         events.filter(|(run, event)| {
             let is_own_branch = run.run_id == *self.run_id && self.place != Place::LosingBranch;
-            !is_own_branch && is_copy(self.event, event)
+            let is_same = match is_reappliable(self.event) {
+                true => is_copy(self.event, event),
+                false => run.run_id == *self.run_id && is_adopted(self.event, event),
+            };
+            !is_own_branch && is_same
         })
     }
 
@@ -177,7 +193,9 @@ impl LateEvent<'_> {
         let (disposition, detail) = match self.place {
             Place::Surviving => (Disposition::Kept, ""),
             Place::DeletedRun => (Disposition::Discarded, "a client deleted the run"),
-            _ if is_reappliable(self.event) => self.settle_request(winners, &mut entry),
+            _ if is_reappliable(self.event) || self.has_copy(winners) => {
+                self.settle_request(winners, &mut entry)
+            }
             _ if self.needs_resending(winners) => {
                 (Disposition::Discarded, "such a request is not reapplied")
             }
@@ -235,6 +253,10 @@ impl LateEvent<'_> {
             },
             ..Default::default()
         })
+    }
+
+    fn has_copy(&self, winners: &[WinningRun]) -> bool {
+        self.copies(winners).next().is_some()
     }
 
     fn kind(&self) -> Option<Kind> {
@@ -307,6 +329,7 @@ impl LateEvent<'_> {
             (Place::Surviving, _) => {
                 (ends_activity && self.ran_on_winner).then_some(SideEffect::ActivityRanTwice)
             }
+            _ if ends_activity && self.has_copy(winners) => None,
             _ if ends_activity && winners.iter().any(|run| self.was_started_in(run)) => {
                 Some(SideEffect::ActivityRanTwice)
             }

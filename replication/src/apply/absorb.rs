@@ -28,6 +28,7 @@ use super::{
     error::ApplyError,
     pointer, rebuild,
     transaction::{filter_tasks, keep_tasks, loaded},
+    unwritten,
 };
 
 /// Batches of one branch of one run, on their way into the state.
@@ -64,7 +65,7 @@ pub(super) struct Absorbed {
 }
 
 impl Work {
-    fn incoming<'a>(&'a self, batch: &EventBatch) -> Incoming<'a> {
+    pub(super) fn incoming<'a>(&'a self, batch: &EventBatch) -> Incoming<'a> {
         Incoming {
             items: &self.items,
             first: batch.first_event_id(),
@@ -162,15 +163,17 @@ async fn settle_place(
 pub(super) async fn take_non_history(
     txn: &mut Txn,
     run_id: &RunId,
-    non_history: NonHistoryState,
+    mut non_history: NonHistoryState,
 ) -> Result<(), ApplyError> {
     let reapplied: Vec<_> = non_history.reapplied.iter().cloned().collect();
     if non_history == NonHistoryState::default() {
         return Ok(());
     }
+    let tasks = unwritten::admit(txn, run_id, &mut non_history).await?;
     if let Some(delta) = loaded(txn, run_id).await?.sync_non_history(non_history) {
         let transition = Transition {
             delta,
+            tasks,
             durability: Durability::Durable,
             ..Transition::default()
         };

@@ -245,7 +245,10 @@ pub(super) async fn pick(
                 is_displaced: run.is_displaced(),
                 followed_under,
             };
+            // An open run deduplicates by itself. Its successors do not know its requests.
+            let has_ended = !run.is_running() && !run.is_displaced();
             let lost = events.iter().filter(|event| from.lost(event, &facts));
+            let lost = lost.filter(|event| !(has_ended && run.has_request(event)));
             Reappliable::pick(source, lost, |key| {
                 marks.contains(key) || run.execution_info.reapplied.contains(key)
             })

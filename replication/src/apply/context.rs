@@ -55,6 +55,8 @@ pub(crate) struct Progress {
     pub(super) mismatch: Option<Box<Mismatch>>,
     /// Whether a comparison of both copies has shown that the task's digests are outdated.
     pub(super) ignores_digests: bool,
+    /// The content keys of the buffered events that were forwarded for reapplication.
+    pub(super) forwarded: Vec<i64>,
 }
 
 /// Replicated events that contradict the local copy of their run, or their own digest.

@@ -3,7 +3,9 @@
 use cluster_core::Corrupt;
 use cluster_shard::ShardError;
 use proto_ids::{EventId, RunId, RunKey};
-use proto_messages::temporal::server::api::errordetails::v1::RetryReplicationFailure;
+use proto_messages::temporal::{
+    api::history::v1::HistoryEvent, server::api::errordetails::v1::RetryReplicationFailure,
+};
 use replication_ndc::{Broken, Missing, Refused};
 
 /// The reason why a transaction was given up.
@@ -15,6 +17,9 @@ pub(crate) enum ApplyError {
     /// The events contradict the local copy, or their digest, at or before this event.
     #[error("the events differ from the stored history at or before event {0}")]
     Mismatch(EventId),
+    /// The batch would drop these buffered events, which have to be reapplied first.
+    #[error("{} buffered events are not in the next batch", .0.len())]
+    PassedOver(Vec<HistoryEvent>),
     /// No history explains the batch.
     #[error(transparent)]
     Refused(#[from] Refused),

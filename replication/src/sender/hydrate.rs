@@ -200,13 +200,19 @@ async fn history(
     is_active: bool,
 ) -> Result<Option<Made>, SourceError> {
     let look = |run: &MutableState| (run.versions.clone(), wire::non_history_to_wire(run));
-    let Some((versions, run_state)) = present(shard.read(&row.run, look).await)? else {
+    let Some((versions, mut run_state)) = present(shard.read(&row.run, look).await)? else {
         return Ok(None);
     };
     let last = VersionItem {
         event_id: EventId::new(next.get() - 1),
         version: row.task.version,
     };
+    // Buffered events are valid only after the last batch.
+    if let Some(state) = &mut run_state
+        && versions.current().last() != Some(last)
+    {
+        state.buffered = None;
+    }
     let Some(history) = holder(&versions, last) else {
         if is_active {
             return Err(SourceError::Stuck(format!(
@@ -430,6 +436,11 @@ pub(super) fn raw(row: &QueuedTask) -> ReplicationTaskInfo {
                 .as_ref()
                 .map(RunId::to_string)
                 .unwrap_or_default();
+            TaskType::ReplicationHistory
+        }
+        TaskKind::SyncUnwrittenRequests { last_event_id } => {
+            raw.first_event_id = last_event_id.get();
+            raw.next_event_id = last_event_id.next().get();
             TaskType::ReplicationHistory
         }
         TaskKind::SyncActivity { scheduled_event_id } => {

@@ -12,8 +12,8 @@ use super::hydrate::BATCHES_MAX;
 /// Rows in one task.
 const ROWS_MAX: usize = 16;
 
-/// The rows, fewer where that can be. Those of one workflow id keep their order, except that events pass the state of activities,
-/// which is read when it is sent.
+/// The rows, fewer where that can be. Those of one workflow id keep their order, except that events pass the state of activities
+/// and unwritten requests, which is read when it is sent.
 pub(super) fn merge(rows: Vec<QueuedTask>) -> Vec<QueuedTask> {
     if rows.len() < 2 {
         return rows;
@@ -22,7 +22,10 @@ pub(super) fn merge(rows: Vec<QueuedTask>) -> Vec<QueuedTask> {
     // The last task of each workflow id, and for how many rows it stands.
     let mut last: HashMap<_, (usize, usize)> = HashMap::default();
     for row in rows {
-        if !matches!(row.task.kind, TaskKind::SyncActivity { .. }) {
+        if !matches!(
+            row.task.kind,
+            TaskKind::SyncActivity { .. } | TaskKind::SyncUnwrittenRequests { .. }
+        ) {
             let workflow = (row.run.namespace_id.clone(), row.run.workflow_id.clone());
             if let Some((at, count)) = last.get_mut(&workflow)
                 && *count < ROWS_MAX

@@ -1,10 +1,14 @@
 //! A shard of this process as the source of streams.
 
 use async_trait::async_trait;
+use cluster_core::TaskKind;
 use cluster_runtime::Settings;
 use cluster_shard::{AckRefused, QueuedTask, Reader, Shard, ShardError};
-use namespaces::{Namespace, Registry};
-use proto_ids::{ClusterName, ShardId, TaskId};
+use namespaces::{ClusterInfo, Clusters, Namespace, Registry};
+use proto_ids::{
+    ClusterName, FormatLevel, ShardId, TaskId,
+    mutant::{self, Mutant},
+};
 use proto_replication::temporal::server::api::replication::v1::ReplicationTask;
 use replication_peer::replaced::ReplacedCopies;
 
@@ -16,15 +20,14 @@ use super::{
     peer::Peer,
     settings::BY_STATE,
     source::{ReaderId, SourceError, TaskSource},
-    standalone,
+    standalone, unwritten,
 };
 
 /// A shard's replication queue, with what is needed to make messages of its rows.
 pub struct ShardSource {
     shard: Shard,
     registry: Registry,
-    /// The cluster of this process.
-    own: ClusterName,
+    clusters: Clusters,
     aside: UnsentRows,
     held: HeldTasks,
     replaced: ReplacedCopies,
@@ -38,7 +41,7 @@ impl ShardSource {
     pub fn new(
         shard: Shard,
         registry: Registry,
-        own: ClusterName,
+        clusters: Clusters,
         aside: UnsentRows,
         held: HeldTasks,
         replaced: ReplacedCopies,
@@ -46,7 +49,7 @@ impl ShardSource {
     ) -> Self {
         Self {
             shard,
-            own,
+            clusters,
             registry,
             aside,
             held,
@@ -70,6 +73,18 @@ impl ShardSource {
     /// Whether a row's message can be made by now, or none is needed.
     pub(crate) async fn can_send(&self, row: &QueuedTask, cluster: &str) -> bool {
         self.hydrate(row, cluster).await.is_ok()
+    }
+
+    /// A Meridian cluster whose level is not known yet gets them: an older one would ignore them.
+    fn keeps_unwritten_requests(&self, cluster: &str) -> bool {
+        let is_older = |peer: &ClusterInfo| {
+            let release = peer.release.as_ref();
+            release.is_some_and(|release| release.format_level < FormatLevel::V5)
+        };
+        let peer = self.clusters.get(&cluster.into());
+        !self.is_for_temporal
+            && !mutant::is(Mutant::BufferedNotCounted)
+            && !peer.is_some_and(|peer| is_older(&peer))
     }
 
     /// Whether a repair has replaced the row's events. It reapplied them and resent the run.
@@ -152,7 +167,22 @@ impl TaskSource for ShardSource {
             held.map_err(|e| SourceError::Unavailable(format!("cannot hold the task: {e}")))?;
             return Ok(None);
         }
-        let is_active = namespace.is_active_in(&self.own);
+        let is_active = namespace.is_active_in(&self.clusters.current_name());
+        let keeps_unwritten = self.keeps_unwritten_requests(cluster);
+        if let TaskKind::SyncUnwrittenRequests { last_event_id } = row.task.kind {
+            return match keeps_unwritten {
+                true => {
+                    Box::pin(unwritten::message(
+                        &self.shard,
+                        row,
+                        last_event_id,
+                        is_active,
+                    ))
+                    .await
+                }
+                false => Ok(None),
+            };
+        }
         if let Some(id) = row
             .run
             .workflow_id
@@ -184,7 +214,10 @@ impl TaskSource for ShardSource {
             return Ok(Some(task));
         }
         self.progress.forget(&row.run);
-        let message = hydrate::message(&self.shard, row, is_active).await;
+        let mut message = hydrate::message(&self.shard, row, is_active).await;
+        if let (Ok(Some(task)), false) = (&mut message, keeps_unwritten) {
+            unwritten::remove_buffered_events(task);
+        }
         if matches!(message, Err(SourceError::Stuck(_)))
             && Box::pin(self.was_replaced(&namespace, row)).await?
         {

@@ -279,7 +279,9 @@ fn reader_state(acked: TaskId) -> QueueReaderState {
 fn task_type(kind: &cluster_core::TaskKind) -> TaskType {
     use cluster_core::TaskKind as Kind;
     match kind {
-        Kind::ReplicateHistory { .. } => TaskType::ReplicationHistory,
+        Kind::ReplicateHistory { .. } | Kind::SyncUnwrittenRequests { .. } => {
+            TaskType::ReplicationHistory
+        }
         Kind::SyncActivity { .. } => TaskType::ReplicationSyncActivity,
         Kind::SyncWorkflowState => TaskType::ReplicationSyncWorkflowState,
         Kind::ReplicateDelete => TaskType::ReplicationDeleteExecution,

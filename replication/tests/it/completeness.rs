@@ -248,7 +248,7 @@ async fn a_peer_that_cannot_be_asked_makes_it_unknown() {
     );
 }
 
-/// A signal is acknowledged while a worker holds the workflow task: it is buffered, and no task sends it.
+/// A signal is acknowledged while a worker holds the workflow task: it is buffered, and not in the history yet.
 #[tokio::test]
 async fn buffered_events_are_at_the_target_before_it_may_become_active() {
     let world = World::new(1, 1).await;

@@ -18,6 +18,7 @@ mod scrub;
 mod setbacks;
 mod standalone;
 mod two_clusters;
+mod unwritten;
 mod verification;
 mod world;
 

@@ -34,6 +34,7 @@ use crate::Disk;
 pub(crate) mod branches;
 mod digests;
 mod rest;
+mod unsent;
 mod writers;
 
 /// A cluster whose disk is looked at.
@@ -111,6 +112,7 @@ async fn looked_at(clusters: &[Audited<'_>], namespace: &str) -> anyhow::Result<
             let is_owed_all = all.iter().any(|source| source.owes_all_to(reader));
             if reader.cluster.name != stored.cluster.name && !is_owed_all {
                 faults.extend(stored.not_kept_for(reader, &all));
+                faults.extend(unsent::changes(stored, reader));
             }
         }
     }
@@ -402,20 +404,26 @@ impl<'a> Stored<'a> {
 
     /// Whether a task to send the event is kept for a cluster that has not acknowledged it.
     fn keeps(&self, run: &RunKey, event: EventId, reader: &Stored<'_>) -> bool {
+        self.unacknowledged(run, reader).any(|kind| {
+            matches!(kind, TaskKind::ReplicateHistory { first_event_id, next_event_id, .. }
+                if *first_event_id <= event && event < *next_event_id)
+        })
+    }
+
+    /// The replication tasks of a run that a cluster has not acknowledged.
+    fn unacknowledged(&self, run: &RunKey, reader: &Stored<'_>) -> impl Iterator<Item = &TaskKind> {
         let (own, theirs) = (self.cluster.shards, reader.cluster.shards);
-        self.shards.iter().any(|(shard, part)| {
+        self.shards.iter().flat_map(move |(shard, part)| {
             let acknowledged = |theirs: &ShardId| {
                 let name = reader_name(reader.cluster.name, *theirs);
                 part.readers.get(&name).map(|r| r.acked).unwrap_or_default()
             };
             let joined = shard.mapped(own, theirs);
             let acked = joined.iter().map(acknowledged).min().unwrap_or_default();
-            part.tasks.iter().any(|task| {
-                task.run == *run
-                    && task.task_id >= acked
-                    && matches!(&task.task.kind, TaskKind::ReplicateHistory { first_event_id, next_event_id, .. }
-                        if *first_event_id <= event && event < *next_event_id)
-            })
+            let tasks = part.tasks.iter();
+            let pending = tasks.filter(move |task| task.run == *run && task.task_id >= acked);
+            let kinds = pending.map(|task| &task.task.kind);
+            kinds.filter(|kind| kind.category() == Category::Replication)
         })
     }
 }

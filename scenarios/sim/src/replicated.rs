@@ -9,7 +9,7 @@ use proto_ids::{EventId, FailoverVersion, RunKey, ShardId};
 
 use crate::Disk;
 
-/// A run's last event, and whether it has no buffered events, which are not replicated.
+/// A run's last event, and whether it has no buffered events, which only their writer has applied.
 type End = (Option<(EventId, FailoverVersion)>, bool);
 
 /// Returns whether every run ends with the same event on all the disks.

@@ -86,12 +86,14 @@ pub enum Action {
     },
     /// Holds workflow tasks open, signals their workflows, switches over, and kills the old active
     /// cluster with SIGKILL as soon as the switchover is done. The target must have every
-    /// acknowledged signal.
+    /// acknowledged signal once.
     BufferedSignals {
         /// The cluster that becomes active.
         to: String,
-        /// Maximum write pause, as in `switchover`.
-        max_pause: Span,
+        /// Maximum write pause, as in `switchover`. If unset, the active cluster is killed two
+        /// seconds after the last signal, and the failover is forced.
+        #[serde(default)]
+        max_pause: Option<Span>,
         /// The active cluster, whose processes are killed.
         kill: String,
         /// Number of workflow tasks to hold open.

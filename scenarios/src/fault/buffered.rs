@@ -19,7 +19,7 @@ use tonic::Code;
 
 use super::{Done, Hands, switchover::Planned};
 use crate::{
-    definition::{Action, Ends, Span, SwitchoverStep},
+    definition::{Action, Ends, Span, SwitchoverStep, Way},
     world::NAMESPACE,
 };
 
@@ -28,6 +28,9 @@ const QUEUE: &str = "held-tasks";
 
 /// How long a workflow task may take to come.
 const POLL_MAX: Duration = Duration::from_secs(30);
+
+/// How long the standby gets to receive the signals before a forced failover.
+const REPLICATION_TIME: Duration = Duration::from_secs(2);
 
 const RETRY_EVERY: Duration = Duration::from_millis(200);
 
@@ -40,7 +43,7 @@ impl Hands<'_> {
     pub(super) async fn buffered_signals(
         &mut self,
         (to, kill): (&str, &str),
-        max_pause: Span,
+        max_pause: Option<Span>,
         workflows: usize,
         signals: usize,
     ) -> anyhow::Result<Done> {
@@ -60,19 +63,31 @@ impl Hands<'_> {
             service: None,
             count: None,
         };
-        let planned = Planned {
-            to,
-            ask: to,
-            max_pause,
-            ends: Ends::Done,
-            meanwhile: Some((SwitchoverStep::Done, &strike)),
+        let done = match max_pause {
+            Some(max_pause) => {
+                let planned = Planned {
+                    to,
+                    ask: to,
+                    max_pause,
+                    ends: Ends::Done,
+                    meanwhile: Some((SwitchoverStep::Done, &strike)),
+                };
+                self.switchover(planned).await?
+            }
+            None => {
+                tokio::time::sleep(REPLICATION_TIME).await;
+                Box::pin(self.act(&strike)).await?;
+                self.failover(to, Way::Api, Ends::Done).await?
+            }
         };
-        let done = self.switchover(planned).await?;
         let Done::Expected(true, said) = done else {
             return Ok(done);
         };
         let target = self.world.cluster(to)?.connections();
         let target = Client::new(target, NAMESPACE, QUEUE);
+        // A run's first write under the new version puts the buffered events into its history.
+        end(&target, &runs).await?;
+        let mut repeated = 0;
         for (id, run) in &runs {
             let history = target.history(id, run, Whose::Own).await;
             let history = history.with_context(|| format!("cannot read workflow {id} on {to}"))?;
@@ -80,18 +95,18 @@ impl Hands<'_> {
                 if let Some(Attributes::WorkflowExecutionSignaledEventAttributes(a)) =
                     event.attributes
                 {
-                    acknowledged.remove(&(id.clone(), a.signal_name));
+                    repeated += usize::from(!acknowledged.remove(&(id.clone(), a.signal_name)));
                 }
             }
         }
-        end(&target, &runs).await?;
         let all = workflows * signals;
         let text = match acknowledged.len() {
+            0 if repeated > 0 => format!("{to} has {repeated} signals twice"),
             0 => format!("{to} has all {all} signals that {kill} had acknowledged and buffered"),
             missing => format!("{to} is missing {missing} of {all} acknowledged signals"),
         };
         Ok(Done::Expected(
-            acknowledged.is_empty(),
+            acknowledged.is_empty() && repeated == 0,
             format!("{said}\n{text}"),
         ))
     }

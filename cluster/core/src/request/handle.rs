@@ -46,7 +46,7 @@ impl MutableState {
                 "the run was written with a higher failover version".into(),
             ));
         }
-        if !self.was_taken_over(ctx) {
+        if !self.was_taken_over(ctx) && self.execution_info.remote_buffer.is_empty() {
             return decide(Decision::new(self, ctx), request);
         }
         // The workflow task of the old active side is failed first. The request may still be refused, so this is
@@ -54,6 +54,7 @@ impl MutableState {
         let mut copy = self.clone();
         let mut decision = Decision::new(&mut copy, ctx);
         decision.drop_speculative();
+        decision.adopt_remote_buffer()?;
         workflow_task::fail_in_flight(
             &mut decision,
             WorkflowTaskFailedCause::FailoverCloseCommand,

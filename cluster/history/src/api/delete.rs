@@ -5,7 +5,7 @@ use proto_ids::RunKey;
 use proto_messages::meridian::history::v1::{DeleteWorkflowExecutionRequest, Empty};
 use tonic::Status;
 
-use cluster_core::{Durability, Task, TaskKind, Transition};
+use cluster_core::{Durability, Transition};
 use cluster_shard::Shard;
 
 use crate::{api, change, engine::Engine, error};
@@ -32,12 +32,7 @@ pub async fn delete(
                 ..Transition::default()
             }
         };
-        let version = ms.last_version();
-        transition.tasks.push(Task {
-            version,
-            fire_at: None,
-            kind: TaskKind::DeleteExecution,
-        });
+        transition.tasks.extend(ms.request_deletion(ctx));
         Ok((transition, ()))
     });
     decided.await?;

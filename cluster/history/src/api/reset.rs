@@ -241,7 +241,10 @@ async fn make(
     if let [_, (last, _)] = &found.read[..]
         && let Some(ms) = txn.peek(last).await?
     {
-        let buffered = ms.buffered.iter().filter(|event| reset.reapplies(event));
+        let buffered = ms
+            .unwritten_events()
+            .iter()
+            .filter(|event| reset.reapplies(event));
         found.later.extend(buffered.cloned());
     }
     let Some(ms) = txn.run(&base.run_id).await? else {

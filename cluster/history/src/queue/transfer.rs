@@ -40,6 +40,9 @@ impl Executor for Transfer {
             (TaskKind::DeleteExecution, _) => {
                 Box::pin(delete::requested(&self.0, shard, task, mode)).await
             }
+            (TaskKind::InheritDeletion, _) => {
+                Box::pin(delete::inherited(&self.0, shard, task, mode)).await
+            }
             (TaskKind::Close, ExecutionMode::Standby) => {
                 Box::pin(self.verify_close(shard, task)).await
             }

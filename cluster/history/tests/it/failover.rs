@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use cluster_core::{Task, TaskKind};
+use cluster_core::{Durability, NonHistoryState, Task, TaskKind, Transition};
 use cluster_shard::Txn;
 use proto_ids::RunKey;
 use proto_messages::{
@@ -150,4 +150,52 @@ async fn a_deletion_that_runs_after_a_failover_changes_the_shards_instance_id() 
     renewed.expect("a new instance id within 15 s");
     let gone = world.describe("deleted").await.unwrap_err();
     assert_eq!(gone.code(), Code::NotFound);
+}
+
+#[tokio::test]
+async fn a_takeover_carries_out_a_deletion_that_another_cluster_acknowledged() {
+    let world = World::new().await;
+    let run = world.start("deleted").await;
+    let task = world.poll().await;
+    world.complete(&task, complete_workflow("")).await.unwrap();
+    let key = RunKey::new(NS, "deleted", run.as_str());
+    let (namespace_id, workflow_id) = (&key.namespace_id, &key.workflow_id);
+    let shard = world.shards.for_workflow(namespace_id, workflow_id).await;
+
+    world.fail_over("there", 2);
+    let receive = async |txn: &mut Txn| {
+        let run = txn.run(&key.run_id).await?.unwrap();
+        let delta = run.sync_non_history(NonHistoryState {
+            deletion_version: 2.into(),
+            ..Default::default()
+        });
+        let transition = Transition {
+            delta: delta.unwrap(),
+            tasks: vec![Task {
+                version: run.last_version(),
+                fire_at: None,
+                kind: TaskKind::InheritDeletion,
+            }],
+            durability: Durability::Durable,
+            ..Default::default()
+        };
+        txn.put(&key.run_id, transition)
+    };
+    let received = shard
+        .unwrap()
+        .replicate(namespace_id, workflow_id, receive)
+        .await;
+    received.unwrap();
+    // Time passes: what must not happen has no condition to wait for.
+    tokio::time::sleep(2 * SHORT).await;
+    world.describe("deleted").await.expect("a standby waits");
+
+    world.fail_over("here", 11);
+    let deleted = async {
+        while world.describe("deleted").await.is_ok() {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    let deleted = tokio::time::timeout(Duration::from_secs(15), deleted).await;
+    deleted.expect("deleted within 15 s");
 }

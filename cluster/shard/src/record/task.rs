@@ -139,6 +139,8 @@ fn write_kind(kind: &TaskKind, to: &mut stored::Task) {
         TaskKind::SyncActivity { scheduled_event_id } => (18, *scheduled_event_id, 0),
         TaskKind::SyncWorkflowState => (19, none, 0),
         TaskKind::ReplicateDelete => (20, none, 0),
+        TaskKind::SyncUnwrittenRequests { last_event_id } => (30, *last_event_id, 0),
+        TaskKind::InheritDeletion => (31, none, 0),
         TaskKind::ScheduleWake { event_id } => (21, *event_id, 0),
         TaskKind::ScheduleActions { event_id } => (22, *event_id, 0),
         TaskKind::BatchStep { event_id } => (23, *event_id, 0),
@@ -265,6 +267,10 @@ fn read_kind(t: &stored::Task) -> Result<TaskKind, RecordError> {
             last_event_id: EventId::new(t.number),
             ends_local_activity: t.stamp != 0,
         },
+        30 => TaskKind::SyncUnwrittenRequests {
+            last_event_id: event,
+        },
+        31 => TaskKind::InheritDeletion,
         other => return Err(RecordError::Unknown("task kind", other.to_string())),
     })
 }

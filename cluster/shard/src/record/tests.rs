@@ -221,6 +221,8 @@ fn execution_info(v: &mut Values) -> ExecutionInfo {
         task_versioning: None,
         ended_by_conflict: false,
         repair_time: Timestamp::ZERO,
+        remote_buffer: Vec::new(),
+        deletion_version: FailoverVersion::default(),
         last_running_clock: 0,
     }
 }
@@ -534,6 +536,8 @@ fn what_is_written_is_read() {
         task_versioning: Some(Box::default()),
         ended_by_conflict: true,
         repair_time: Timestamp::from_nanos(50),
+        remote_buffer: Vec::new(),
+        deletion_version: FailoverVersion::default(),
         ..(*later.execution_info).clone()
     }
     .into();

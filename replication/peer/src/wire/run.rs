@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use cluster_core::{
-    MutableState, NonHistoryState, VersionItem,
+    BufferedEvents, MutableState, NonHistoryState, VersionItem,
     component::{
         callback::{SettledCallback, SettledCallbacks},
         nexus::OperationAttempts,
@@ -52,6 +52,8 @@ pub fn non_history_to_wire(run: &MutableState) -> Option<RunState> {
             .map(attempts_to_wire)
             .collect(),
         repair_time: run.execution_info.repair_time.nanos(),
+        deletion_version: run.execution_info.deletion_version.get(),
+        buffered: run.buffered_events().map(buffered_to_wire),
         checkpoints: Vec::new(),
     };
     (state != RunState::default()).then_some(state)
@@ -78,6 +80,8 @@ pub fn non_history_from_wire(state: &RunState) -> NonHistoryState {
         reset_run_id: RunId::new(&state.reset_run_id),
         base: state.base.as_ref().map(BaseRun::from_replica),
         repair_time: Timestamp::from_nanos(state.repair_time),
+        deletion_version: state.deletion_version.into(),
+        buffered: state.buffered.as_ref().map(buffered_from_wire),
         reapplied: keys.take(REAPPLIED_MAX).collect(),
         callbacks: state
             .callbacks
@@ -90,6 +94,24 @@ pub fn non_history_from_wire(state: &RunState) -> NonHistoryState {
             .cloned()
             .map(attempts_from_wire)
             .collect(),
+    }
+}
+
+fn buffered_to_wire(buffered: BufferedEvents) -> wire::BufferedEvents {
+    wire::BufferedEvents {
+        last_event_id: buffered.last_event.event_id.get(),
+        last_event_version: buffered.last_event.version.get(),
+        events: buffered.events,
+    }
+}
+
+fn buffered_from_wire(buffered: &wire::BufferedEvents) -> BufferedEvents {
+    BufferedEvents {
+        last_event: VersionItem {
+            event_id: buffered.last_event_id.into(),
+            version: buffered.last_event_version.into(),
+        },
+        events: buffered.events.clone(),
     }
 }
 

@@ -249,6 +249,14 @@ impl Action {
                 }
                 format!("the namespace {}", changes.join(", "))
             }
+            Self::BufferedSignals {
+                to,
+                kill,
+                max_pause: None,
+                ..
+            } => {
+                format!("kill -9 {kill} while signals are buffered; fail over to {to}")
+            }
             Self::BufferedSignals { to, kill, .. } => {
                 format!("switchover to {to} with buffered signals; kill -9 {kill} when it is done")
             }

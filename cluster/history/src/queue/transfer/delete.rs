@@ -54,6 +54,23 @@ pub async fn requested(
     outcome
 }
 
+/// Another cluster acknowledged the deletion. A standby waits for that cluster to carry it out,
+/// because the run's parent and children may not have been notified yet.
+pub async fn inherited(
+    deps: &ExecutorDeps,
+    shard: &Shard,
+    task: &QueuedTask,
+    mode: ExecutionMode,
+) -> Outcome {
+    let is_requested = shard.read(&task.run, MutableState::is_deletion_requested);
+    match (is_requested.await, mode) {
+        (Ok(true), ExecutionMode::Active) => requested(deps, shard, task, mode).await,
+        (Ok(true), ExecutionMode::Standby) => Outcome::Park,
+        (Ok(false), _) => Outcome::Done,
+        (Err(error), _) => after_read(error),
+    }
+}
+
 /// Its retention has passed. A standby keeps it while an open run has not heard of its end: after a cut that outlasts the
 /// retention, nobody else could tell that one.
 pub async fn expired(

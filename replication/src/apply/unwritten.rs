@@ -1,0 +1,71 @@
+//! Receives another cluster's buffered events and requests to delete a run.
+
+use cluster_core::{MutableState, NonHistoryState, Task, TaskKind};
+use cluster_shard::Txn;
+use proto_ids::{FailoverVersion, RunId};
+use proto_messages::temporal::api::history::v1::HistoryEvent;
+use replication_ndc::{
+    BatchDecision, BranchRole, Incoming,
+    divergence::{BranchCopy, KeptCopy},
+};
+
+use super::{absorb::Work, error::ApplyError, transaction::loaded};
+
+/// Removes what this cluster cannot store yet from `state`, and returns the tasks for the rest.
+pub(super) async fn admit(
+    txn: &mut Txn,
+    run_id: &RunId,
+    state: &mut NonHistoryState,
+) -> Result<Vec<Task>, ApplyError> {
+    if state.buffered.is_none() && state.deletion_version == FailoverVersion::default() {
+        return Ok(Vec::new());
+    }
+    let context = txn.decision_context();
+    if !context.borrowed().limits.replicates_unwritten_requests {
+        state.buffered = None;
+        state.deletion_version = FailoverVersion::default();
+    }
+    let run = loaded(txn, run_id).await?;
+    // The sender reads the request with every batch, so it can arrive before the run's end.
+    if run.is_running() && !run.execution_info.zombie {
+        state.deletion_version = FailoverVersion::default();
+    }
+    let is_new = run.execution_info.deletion_version < state.deletion_version;
+    let task = Task {
+        version: run.last_version(),
+        fire_at: None,
+        kind: TaskKind::InheritDeletion,
+    };
+    Ok(Vec::from_iter(is_new.then_some(task)))
+}
+
+/// Returns the requests in the run's remote buffer that `work` would drop without containing them.
+///
+/// Its writer never had them: it is a third cluster, or its database went back in time. This
+/// cluster may then have the only copy.
+pub(super) fn passed_over(run: &MutableState, work: &Work) -> Vec<HistoryEvent> {
+    let buffer = &run.execution_info.remote_buffer;
+    if buffer.is_empty() {
+        return Vec::new();
+    }
+    let replaces_end = work.batches.iter().any(|batch| {
+        let incoming: Incoming<'_> = work.incoming(batch);
+        matches!(incoming.against(&run.versions),
+            Ok(BatchDecision::Apply(plan)) if plan.role != BranchRole::NonCurrent)
+    });
+    if !replaces_end {
+        return Vec::new();
+    }
+    let copy = |events| BranchCopy {
+        events,
+        is_verified: true,
+    };
+    let events = work.batches.iter().flat_map(|batch| &batch.events);
+    let winner = KeptCopy {
+        branches: &[copy(events.cloned().collect())],
+        buffered: &[],
+        reapplied: &Default::default(),
+        failover_version: run.last_version(),
+    };
+    winner.missing_by_content(&[copy(buffer.clone())])
+}

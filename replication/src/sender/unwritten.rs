@@ -1,0 +1,47 @@
+//! Sends a run's buffered events, or the request to delete it.
+//!
+//! Both travel in the run's state, beside its last batch. The receiver thus finds a gap, a fork or a
+//! diverged copy as it does for any other batch.
+
+use cluster_core::{MutableState, TaskKind};
+use cluster_shard::{QueuedTask, Shard};
+use proto_ids::EventId;
+use proto_replication::temporal::server::api::replication::v1::{
+    ReplicationTask, replication_task::Attributes,
+};
+
+use super::{hydrate, source::SourceError};
+
+/// Returns the message of a `SyncUnwrittenRequests` row, or `None` if later rows replace it.
+pub(super) async fn message(
+    shard: &Shard,
+    row: &QueuedTask,
+    last_event_id: EventId,
+    is_active: bool,
+) -> Result<Option<ReplicationTask>, SourceError> {
+    let is_unwritten = |run: &MutableState| {
+        let last = run.versions.current().last();
+        last.is_some_and(|last| (last.event_id, last.version) == (last_event_id, row.task.version))
+    };
+    if hydrate::present(shard.read(&row.run, is_unwritten).await)? != Some(true) {
+        return Ok(None);
+    }
+    let mut batch = row.clone();
+    batch.task.kind = TaskKind::ReplicateHistory {
+        first_event_id: last_event_id,
+        next_event_id: last_event_id.next(),
+        new_run_id: None,
+        digest: None,
+    };
+    hydrate::message(shard, &batch, is_active).await
+}
+
+/// Removes the buffered events from a message to a peer that would ignore them.
+pub(super) fn remove_buffered_events(task: &mut ReplicationTask) {
+    if let Some(Attributes::HistoryTaskAttributes(history)) = &mut task.attributes {
+        let states = [&mut history.run_state, &mut history.new_run_state];
+        for state in states.into_iter().flatten() {
+            state.buffered = None;
+        }
+    }
+}

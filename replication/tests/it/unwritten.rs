@@ -1,0 +1,198 @@
+//! Buffered events and requests to delete a run replicate with the commit that acknowledges them.
+
+use cluster_core::{
+    Durability, MutableState, Transition,
+    component::{
+        activity::{ActivityRef, CompleteActivity},
+        close::Terminate,
+        workflow_task::TakeOverWorkflowTask,
+    },
+};
+use proto_messages::temporal::api::{
+    enums::v1::EventType, history::v1::history_event::Attributes as Event,
+};
+use proto_replication::temporal::server::api::replication::v1::replication_task::Attributes;
+
+use crate::{
+    forms::Stream,
+    losing_side::{deliver, start_attempt},
+    reapplying::RUN,
+    two_clusters::{continue_as_new, equal, schedule_activity, signals},
+    world::{Cluster, World, key},
+};
+
+/// West has buffered two signals without request ids, and east has received them.
+async fn with_buffered_signals() -> World {
+    let world = World::new(1, 1).await;
+    world.west.start("wf", RUN).await;
+    world.west.start_task("wf", RUN, 2).await;
+    for name in ["first", "second"] {
+        world.west.signal("wf", RUN, name).await;
+        deliver(&world.west, &world.east).await;
+    }
+    world
+}
+
+async fn take_over(cluster: &Cluster) {
+    cluster.ask(&key("wf", RUN), TakeOverWorkflowTask).await;
+}
+
+async fn signals_of(cluster: &Cluster, run: &str) -> Vec<String> {
+    signals(&cluster.history("wf", run).await)
+}
+
+/// West flushes its buffer when east's branch arrives, and then sends that losing branch.
+async fn rejoin(world: &World) {
+    for _ in 0..2 {
+        deliver(&world.east, &world.west).await;
+        deliver(&world.west, &world.east).await;
+    }
+}
+
+#[tokio::test]
+async fn a_takeover_applies_buffered_signals_once() {
+    let world = with_buffered_signals().await;
+    world.east.reload_shard("wf").await;
+    assert!(signals_of(&world.east, RUN).await.is_empty());
+    world.fail_over("east", 2);
+    take_over(&world.east).await;
+    assert_eq!(signals_of(&world.east, RUN).await, ["first", "second"]);
+
+    rejoin(&world).await;
+    let branches = |run: &MutableState| run.versions.histories.len();
+    assert_eq!(world.east.read("wf", RUN, branches).await, Some(2));
+    assert_eq!(signals_of(&world.east, RUN).await, ["first", "second"]);
+    equal(&world, "wf", RUN).await;
+}
+
+#[tokio::test]
+async fn the_next_run_does_not_get_a_signal_that_a_takeover_applied() {
+    let world = with_buffered_signals().await;
+    world.fail_over("east", 2);
+    take_over(&world.east).await;
+    world.east.start_task("wf", RUN, 7).await;
+    let commands = vec![continue_as_new()];
+    world.east.complete_task("wf", RUN, 8, commands).await;
+    let next = world.east.current("wf").await.unwrap();
+    assert_ne!(next, RUN);
+
+    rejoin(&world).await;
+    assert!(signals_of(&world.east, &next).await.is_empty());
+}
+
+#[tokio::test]
+async fn a_standby_drops_its_copy_when_the_events_arrive_as_history() {
+    let world = with_buffered_signals().await;
+    let stale = Stream::all(&world.west, &world.east).await;
+    world.west.complete_task("wf", RUN, 3, Vec::new()).await;
+    deliver(&world.west, &world.east).await;
+    for task in &stale {
+        crate::forms::apply(&world, task).await.unwrap();
+    }
+    world.fail_over("east", 2);
+    world.east.signal("wf", RUN, "third").await;
+    let expected = ["first", "second", "third"];
+    assert_eq!(signals_of(&world.east, RUN).await, expected);
+}
+
+#[tokio::test]
+async fn a_takeover_applies_a_buffered_activity_result() {
+    let world = World::new(1, 1).await;
+    let west = &world.west;
+    west.start("wf", RUN).await;
+    west.start_task("wf", RUN, 2).await;
+    let commands = vec![schedule_activity("pay")];
+    west.complete_task("wf", RUN, 3, commands).await;
+    start_attempt(west, 1).await;
+    west.signal("wf", RUN, "wake").await;
+    west.start_task("wf", RUN, 7).await;
+    let complete = CompleteActivity {
+        activity: ActivityRef::Id("pay".into()),
+        result: None,
+        identity: "worker".into(),
+    };
+    west.ask(&key("wf", RUN), complete).await;
+    deliver(west, &world.east).await;
+
+    world.fail_over("east", 2);
+    take_over(&world.east).await;
+    let history = world.east.history("wf", RUN).await;
+    let types: Vec<_> = history[8..].iter().map(|e| e.event_type()).collect();
+    let expected = [
+        EventType::WorkflowTaskFailed,
+        EventType::ActivityTaskStarted,
+        EventType::ActivityTaskCompleted,
+        EventType::WorkflowTaskScheduled,
+    ];
+    assert_eq!(types, expected);
+    rejoin(&world).await;
+    equal(&world, "wf", RUN).await;
+}
+
+#[tokio::test]
+async fn a_standby_returns_the_buffered_signal_that_the_active_cluster_forgot() {
+    let world = World::new(1, 1).await;
+    world.west.start("wf", RUN).await;
+    world.west.start_task("wf", RUN, 2).await;
+    world.west.signal("wf", RUN, "known").await;
+    // East also receives a second signal, which west's database then loses.
+    for mut task in Stream::all(&world.west, &world.east).await {
+        if let Some(Attributes::HistoryTaskAttributes(history)) = &mut task.attributes
+            && let Some(buffered) = history.run_state.as_mut().and_then(|s| s.buffered.as_mut())
+        {
+            let mut event = buffered.events[0].clone();
+            if let Some(Event::WorkflowExecutionSignaledEventAttributes(a)) = &mut event.attributes
+            {
+                (a.signal_name, a.request_id) = ("forgotten".into(), "forgotten".into());
+            }
+            buffered.events.push(event);
+        }
+        crate::forms::apply(&world, &task).await.unwrap();
+    }
+    world.west.complete_task("wf", RUN, 3, Vec::new()).await;
+    for _ in 0..2 {
+        deliver(&world.west, &world.east).await;
+    }
+    for cluster in [&world.west, &world.east] {
+        assert_eq!(signals_of(cluster, RUN).await, ["known", "forgotten"]);
+    }
+}
+
+#[tokio::test]
+async fn temporal_gets_no_task_for_a_buffered_signal() {
+    let world = World::beside_temporal(1, 1).await;
+    world.west.start("wf", RUN).await;
+    world.west.start_task("wf", RUN, 2).await;
+    let before = Stream::all_as(&world.west, &world.east, false).await;
+    world.west.signal("wf", RUN, "buffered").await;
+    assert_eq!(
+        Stream::all_as(&world.west, &world.east, false).await,
+        before
+    );
+}
+
+#[tokio::test]
+async fn a_request_to_delete_reaches_the_standby_before_the_run_is_deleted() {
+    let world = World::new(1, 1).await;
+    world.west.start("wf", RUN).await;
+    world.west.ask(&key("wf", RUN), Terminate::default()).await;
+    deliver(&world.west, &world.east).await;
+    world.west.forget_backlog("wf", "east/1").await;
+    let shard = world.west.shard("wf").await;
+    let run = key("wf", RUN);
+    let requested = shard.update(&run, |run, ctx| {
+        let transition = Transition {
+            tasks: run.request_deletion(ctx),
+            durability: Durability::Durable,
+            ..Transition::default()
+        };
+        Ok((transition, ()))
+    });
+    requested.await.unwrap();
+
+    deliver(&world.west, &world.east).await;
+    let is_requested = world
+        .east
+        .read("wf", RUN, MutableState::is_deletion_requested);
+    assert_eq!(is_requested.await, Some(true));
+}
