@@ -4,7 +4,10 @@ use std::time::Duration;
 
 use namespaces::Namespace;
 use proto_failover::meridian::failover::v1::GetDeliveryResponse;
-use proto_ids::ClusterName;
+use proto_ids::{
+    ClusterName,
+    mutant::{self, Mutant},
+};
 use proto_messages::time;
 use proto_replication::meridian::replication::v1::{GetShardReplicationStatusRequest, ShardStatus};
 use tokio::time::sleep;
@@ -24,8 +27,9 @@ pub(crate) async fn report(
 ) -> Result<GetDeliveryResponse, FailoverError> {
     let (clusters, verifications) = (&deps.cluster().clusters, &deps.cluster().verifications);
     let results = verifications.load(clusters, target).await?;
-    let is_delivered =
-        results.is_complete_since_failover(namespace) && is_drained(deps, namespace, target).await;
+    let is_delivered = mutant::is(Mutant::LedgerCompleteEarly)
+        || (results.is_complete_since_failover(namespace)
+            && is_drained(deps, namespace, target).await);
     let here = clusters.current_name();
     Ok(GetDeliveryResponse {
         cluster_id: clusters.current().cluster_id.clone(),

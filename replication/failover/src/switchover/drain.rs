@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use proto_ids::mutant::{self, Mutant};
 use proto_messages::time;
 use proto_replication::meridian::replication::v1::{
     FreezeNamespaceRequest, NamespaceStatus, switchover_progress::Step,
@@ -48,6 +49,7 @@ impl Run {
     ) -> Result<Drained, String> {
         self.freeze(until).await?;
         let drained = match check {
+            _ if mutant::is(Mutant::DrainSkipped) => Drained::Acknowledged(Accepted(())),
             Some(check) => {
                 let complete = check.wait_until_complete(until).await;
                 let complete = complete.map_err(|fault| fault.to_string())?;

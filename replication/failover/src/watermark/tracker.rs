@@ -8,7 +8,10 @@ use std::{
 use proto_failover::meridian::failover::v1::{
     EndedWatermark, GetWriteProgressResponse, NamespaceWatermark, Watermarks,
 };
-use proto_ids::Timestamp;
+use proto_ids::{
+    Timestamp,
+    mutant::{self, Mutant},
+};
 use proto_messages::time;
 use proto_replication::meridian::replication::v1::{RemoteStatus, ShardStatus};
 
@@ -74,6 +77,7 @@ impl Tracker {
             });
         }
         let rates = self.next_rates(&progress);
+        let stalled_rates = self.stalled_rates(&rates, &progress);
         let held = with_held_tasks(&progress.namespaces);
         self.pending.truncate(PENDING_MAX - 1);
         self.pending.push_back(Sample {
@@ -83,13 +87,17 @@ impl Tracker {
         });
         while let Some(sample) = self.pending.pop_front_if(|s| {
             s.last_namespace_message <= progress.acked_namespace_message
-                && s.is_applied(&progress.shards, own_id)
+                && (s.is_applied(&progress.shards, own_id)
+                    || mutant::is(Mutant::WindowIgnoresBacklog))
         }) {
             self.advance(sample.namespaces, &held);
         }
         for namespace in &mut self.watermarks.namespaces {
-            let rate = rates.get(&namespace.namespace_id);
-            namespace.writes_per_second = rate.map_or(0.0, |rate| rate.per_second);
+            let id = &namespace.namespace_id;
+            namespace.writes_per_second = match stalled_rates.get(id) {
+                Some((start, average)) if start_of(namespace) == *start => *average,
+                _ => rates.get(id).map_or(0.0, |rate| rate.per_second),
+            };
         }
         self.rates = Some(rates);
         self.watermarks.ended.retain(|ended| {
@@ -142,6 +150,34 @@ impl Tracker {
         }));
     }
 
+    /// Returns each watermark's time, and the average write rate since then. A watermark that does
+    /// not advance needs that rate, because the current rate omits the writes before a quiet period.
+    fn stalled_rates(
+        &self,
+        rates: &BTreeMap<String, Rate>,
+        progress: &GetWriteProgressResponse,
+    ) -> BTreeMap<String, (Option<Timestamp>, f64)> {
+        let average = |watermark: &NamespaceWatermark| {
+            let start = start_of(watermark)?;
+            let lag = |at: Option<_>| Some(time::from_proto(&at?).since(start).as_secs_f64());
+            let (before, now) = (lag(self.watermarks.source_time)?, lag(progress.time)?);
+            let count = |rates: &BTreeMap<String, Rate>| {
+                rates
+                    .get(&watermark.namespace_id)
+                    .map_or(0, |rate| rate.count)
+            };
+            let writes = count(rates)
+                .saturating_sub(count(self.rates.as_ref()?))
+                .max(0) as f64;
+            (0.0 < now).then(|| (watermark.writes_per_second * before + writes) / now)
+        };
+        let all = self.watermarks.namespaces.iter().map(|watermark| {
+            let rate = average(watermark).unwrap_or(watermark.writes_per_second);
+            (watermark.namespace_id.clone(), (start_of(watermark), rate))
+        });
+        all.collect()
+    }
+
     fn next_rates(&self, progress: &GetWriteProgressResponse) -> BTreeMap<String, Rate> {
         let mut rates: BTreeMap<String, Rate> = BTreeMap::new();
         for writes in progress.shards.iter().flat_map(|shard| &shard.writes) {
@@ -165,6 +201,10 @@ impl Tracker {
         }
         rates
     }
+}
+
+fn start_of(watermark: &NamespaceWatermark) -> Option<Timestamp> {
+    watermark.complete_through.as_ref().map(time::from_proto)
 }
 
 /// Returns the namespaces that the source reports with time zero, because a pause holds their tasks.
@@ -324,6 +364,21 @@ mod tests {
         let mut next = sample(2, [(9, 5); 2]);
         next.cluster_id = "restored".into();
         assert_eq!(observe(tracker, next), None);
+    }
+
+    #[test]
+    fn the_rate_of_a_stalled_watermark_covers_the_writes_before_a_quiet_period() {
+        let mut tracker = Tracker::default();
+        for second in 1..=101 {
+            let mut next = sample(second, [(second, 1); 2]);
+            for shard in &mut next.shards {
+                shard.writes[0].count = second.min(11) * 10;
+            }
+            observe(&mut tracker, next);
+        }
+        // 200 writes in the 100 seconds since the watermark.
+        let rate = tracker.watermarks.namespaces[0].writes_per_second;
+        assert_eq!((rate * 100.0).round(), 200.0);
     }
 
     #[test]
