@@ -53,19 +53,25 @@ impl CoverageStore {
         }
     }
 
-    /// Starts to track an operation, if it made this cluster active without draining its source.
+    /// Starts to track an operation, if it made this cluster active without draining its source, or
+    /// resumed on a restored database.
     /// `window` is awaited if the operation has no forecast that was made in this cluster.
     pub(crate) async fn track(
         &self,
         clusters: &Clusters,
+        namespace: Option<&Namespace>,
         operation: &Operation,
         window: impl Future<Output = Option<LossWindow>>,
     ) -> Result<(), StoreError> {
         let request = operation.request.clone().unwrap_or_default();
         let here = clusters.current_name();
         let source = clusters.get(&ClusterName::new(&operation.source_cluster));
+        let resumes_on_backup = operation.source_cluster == here.as_str()
+            && namespace
+                .is_some_and(|n| clusters.is_suspect(n, &here, operation.source_version.into()));
         // Other servers cannot report their delivery.
         let source = source.filter(|s| s.name != here && peer::has_service(s.release.as_ref()));
+        let source = source.or_else(|| resumes_on_backup.then(|| clusters.current()));
         let is_forced =
             request.kind() != OperationKind::Switchover && operation.switchover.is_none();
         let is_target = request.target_cluster == here.as_str() && operation.failover_version != 0;
@@ -101,7 +107,10 @@ impl CoverageStore {
             window,
             source_version: operation.source_version,
             close_time: None,
-            state: CoverageState::Waiting.into(),
+            state: match resumes_on_backup {
+                true => CoverageState::SourceLost.into(),
+                false => CoverageState::Waiting.into(),
+            },
             accepted_by: String::new(),
         };
         self.open

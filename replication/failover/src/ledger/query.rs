@@ -26,6 +26,17 @@ pub(crate) async fn page(
     };
     // Of competing failovers, the first is the one that ended the version.
     operations.sort_by_key(|operation| operation.failover_version);
+    // Read before the entries, so that a complete ledger is returned with all of them.
+    let mut coverage = Vec::new();
+    if request.next_page_token.is_empty() {
+        coverage = log.coverage.list(id).await?;
+        coverage.retain(|c| {
+            request.operation_id.is_empty()
+                || operations
+                    .iter()
+                    .any(|o| o.failover_version == c.failover_version)
+        });
+    }
     let (mut entries, next_page_token) = deps
         .ledger
         .list(&namespace.id, &request.next_page_token)
@@ -37,16 +48,6 @@ pub(crate) async fn page(
         entry.operation_id = operation.map(|o| o.id.clone()).unwrap_or_default();
     }
     entries.retain(|entry| is_match(request, entry));
-    let mut coverage = Vec::new();
-    if request.next_page_token.is_empty() {
-        coverage = log.coverage.list(id).await?;
-        coverage.retain(|c| {
-            request.operation_id.is_empty()
-                || operations
-                    .iter()
-                    .any(|o| o.failover_version == c.failover_version)
-        });
-    }
     Ok(GetLedgerResponse {
         entries,
         coverage,

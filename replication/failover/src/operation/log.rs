@@ -202,8 +202,14 @@ impl OperationLog {
     /// Starts the ledger of an operation, if it was a forced failover to this cluster.
     pub(crate) async fn track(&self, operation: &Operation) -> Result<(), StoreError> {
         let window = self.window_at(operation);
+        let namespace = self.registry.by_id(&operation.namespace_id.as_str().into());
         self.coverage
-            .track(self.remotes.clusters(), operation, window)
+            .track(
+                self.remotes.clusters(),
+                namespace.as_deref(),
+                operation,
+                window,
+            )
             .await
     }
 
