@@ -46,7 +46,7 @@ pub(crate) mod status;
 mod transaction;
 
 pub use context::{Applier, ApplyDeps};
-pub(crate) use ledger::LedgerExecutor;
+pub(crate) use ledger::{InheritedTaskExecutor, LedgerExecutor};
 pub(crate) use reapply_task::ReapplyExecutor;
 pub use repair::RepairLimiter;
 

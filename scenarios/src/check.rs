@@ -40,7 +40,7 @@ pub(crate) use equal::{difference as equal_difference, judge as equal_histories}
 pub(crate) use failed_calls::few_failed_calls;
 pub(crate) use families::successor;
 pub(crate) use intact::IntactHistories;
-pub(crate) use ledger::ledger_is_complete;
+pub(crate) use ledger::{ledger_is_complete, restores_are_incomplete};
 pub use limits::{Measured, within};
 pub(crate) use limits::{
     first_write_after, no_failed_calls, timer_lateness_ms, trouble_until, write_pause,

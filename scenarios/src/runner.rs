@@ -154,6 +154,7 @@ pub(crate) async fn conduct(
         progress: &recording.progress,
         faults: Faults::default(),
         judgements: Vec::new(),
+        restored_versions: Vec::new(),
         troubles: options.troubles.clone(),
         chance: match options.seed {
             Some(seed) => Random::seeded(seed),
@@ -173,6 +174,7 @@ pub(crate) async fn conduct(
         course.judgements.extend(inspection.check_intact(&case)?);
     }
     course.check_ledger(&case).await;
+    course.check_ledger_after_restores().await;
     course.check_final_state(&case).await;
     course.check_verification(&case).await;
     course.check_replaced_runs().await;
@@ -195,6 +197,8 @@ struct Course<'a> {
     progress: &'a Progress,
     faults: Faults,
     judgements: Vec<Judgement>,
+    /// The failover versions that a forced failover ended after their cluster was restored.
+    restored_versions: Vec<i64>,
     troubles: Vec<Trouble>,
     chance: Random,
     /// `None` for real clusters.
@@ -314,10 +318,16 @@ impl Course<'_> {
             .iter()
             .find(|s| s.cluster == to)
             .with_context(|| format!("there is no cluster {to:?}"))?;
-        let old = match world::describe(&side.client).await {
-            Ok(d) => d.replication_config.unwrap_or_default().active_cluster_name,
+        let (old, version) = match world::describe(&side.client).await {
+            Ok(d) => (
+                d.replication_config.unwrap_or_default().active_cluster_name,
+                d.failover_version,
+            ),
             Err(status) => anyhow::bail!("{to} is not responding before the failover: {status}"),
         };
+        if ledger::is_restored_while_active(&self.drill.steps[..nth], &old) {
+            self.restored_versions.push(version);
+        }
         let rpo = self.drill.limits.rpo.unwrap_or(RPO_DEFAULT);
         let now = self.timeline.clock().now_ms();
         let fault = self.faults.last_struck().unwrap_or(now);

@@ -24,11 +24,11 @@ const TEXT_BYTES_MAX: usize = 1_000;
 /// Where an event is now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
-    /// On the current branch of a run that counts.
+    /// On the current branch of a run that has its workflow id, or that finished.
     Surviving,
     /// On a losing branch.
     LosingBranch,
-    /// On the current branch of a run that lost its workflow id to another run.
+    /// On the current branch of a run that lost its workflow id to another run, and did not finish.
     DisplacedRun,
     /// Nowhere, because a client had deleted the run.
     DeletedRun,
@@ -82,8 +82,13 @@ pub struct LateEvent<'a> {
     pub started: Option<&'a HistoryEvent>,
     /// Whether the run's current branch has that scheduled event too.
     pub shares_scheduled: bool,
-    /// Whether the winning side had run the activity too when its result or its late state arrived.
+    /// Whether the winning side has dispatched or run the same activity or workflow task.
     pub ran_on_winner: bool,
+    /// Whether another run may repeat the work of this surviving run: a later run of its workflow
+    /// id, or the child that replaces it.
+    pub may_be_repeated: bool,
+    /// Whether the event schedules a workflow task that its cluster did not complete.
+    pub is_unfinished_task: bool,
 }
 
 /// Returns the scheduled event of the activity that a worker's response ends.
@@ -175,6 +180,9 @@ impl LateEvent<'_> {
 
     fn settle(&self, mut entry: LedgerEntry, winners: &[WinningRun]) -> LedgerEntry {
         let (disposition, detail) = match self.place {
+            Place::Surviving if self.may_be_repeated && self.copies(winners).next().is_some() => {
+                self.settle_request(winners, &mut entry)
+            }
             Place::Surviving => (Disposition::Kept, ""),
             Place::DeletedRun => (Disposition::Discarded, "a client deleted the run"),
             _ if is_reappliable(self.event) => self.settle_request(winners, &mut entry),
@@ -201,11 +209,14 @@ impl LateEvent<'_> {
 
     fn identify(&self) -> Option<LedgerEntry> {
         let (event, listing) = (self.event, kinds::listing(self.event)?);
+        let schedules_task = matches!(
+            event.attributes,
+            Some(A::WorkflowTaskScheduledEventAttributes(_))
+        );
         let is_listed = match (listing.kind, self.place) {
+            _ if schedules_task && !self.is_unfinished_task => false,
             (Kind::Evidence(SideEffect::WorkerNeedsRestart), place) => place == Place::LosingBranch,
-            (Kind::Evidence(_), Place::Surviving) => {
-                scheduled(event).is_some() && self.ran_on_winner
-            }
+            (Kind::Evidence(_), Place::Surviving) => self.ran_on_winner || self.may_be_repeated,
             _ => true,
         };
         let name = match (
@@ -217,6 +228,7 @@ impl LateEvent<'_> {
             (_, A::MarkerRecordedEventAttributes(_)) => {
                 format!("local activity of event {}", event.event_id)
             }
+            _ if schedules_task => format!("local activities of workflow task {}", event.event_id),
             _ => cut(listing.name),
         };
         is_listed.then(|| LedgerEntry {
@@ -299,15 +311,16 @@ impl LateEvent<'_> {
 
     fn side_effect(&self, winners: &[WinningRun]) -> Option<SideEffect> {
         let ends_activity = ended_activity(self.event).is_some();
+        let is_kept = self.place == Place::Surviving;
+        let mut others = (winners.iter()).filter(|run| !is_kept || run.run_id != *self.run_id);
         match (self.place, self.kind()?) {
             (Place::DeletedRun, _) => None,
-            (_, Kind::Evidence(effect)) => {
-                Some(effect).filter(|_| self.place != Place::Surviving || self.ran_on_winner)
+            _ if is_kept && !self.ran_on_winner && !self.may_be_repeated => None,
+            (_, Kind::Evidence(effect)) => Some(effect),
+            _ if ends_activity && is_kept && self.ran_on_winner => {
+                Some(SideEffect::ActivityRanTwice)
             }
-            (Place::Surviving, _) => {
-                (ends_activity && self.ran_on_winner).then_some(SideEffect::ActivityRanTwice)
-            }
-            _ if ends_activity && winners.iter().any(|run| self.was_started_in(run)) => {
+            _ if ends_activity && others.any(|run| self.was_started_in(run)) => {
                 Some(SideEffect::ActivityRanTwice)
             }
             _ if ends_activity => Some(SideEffect::ActivityMayRunTwice),
@@ -328,7 +341,9 @@ impl LateEvent<'_> {
         };
         let is_same = |event: &&HistoryEvent| {
             scheduled(event).is_some_and(|other| {
-                other.activity_id == own.activity_id && other.activity_type == own.activity_type
+                // Most SDKs number their activities, so the id alone does not identify the work.
+                (&other.activity_id, &other.activity_type, &other.input)
+                    == (&own.activity_id, &own.activity_type, &own.input)
             })
         };
         let mut same: Vec<_> = run

@@ -8,13 +8,14 @@ use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use cluster_core::{EventBatch, MutableState, Task, TaskKind, VersionItem};
+use cluster_rpc::ReplicationClient;
 use cluster_shard::{ExecutionMode, Executor, Outcome, QueuedTask, Shard, Txn};
 use namespaces::Namespace;
 use proto_failover::meridian::failover::v1::{Disposition, LedgerEntry};
 use proto_ids::{RunId, RunKey, Timestamp};
 use replication_ndc::{
     branch,
-    ledger::{Delivery, LateEvent, Place, ended_activity},
+    ledger::{Delivery, LateEvent, Place, ended_activity, is_write},
 };
 use replication_peer::{dlq::unavailable, ledger::copy_to_writer};
 use tokio::sync::Semaphore;
@@ -29,12 +30,15 @@ use super::{
 mod attempts;
 mod backlog;
 mod evidence;
+mod inherited;
 mod lateness;
+mod parents;
 mod revision;
 mod runs;
 
 pub(super) use attempts::stage_repeated_attempt;
 use evidence::{EventRange, Evidence};
+pub(crate) use inherited::InheritedTaskExecutor;
 use lateness::{DELAY, is_late};
 pub(super) use revision::Placement;
 
@@ -60,6 +64,8 @@ pub(super) struct LateBatches {
 pub(crate) struct LedgerExecutor {
     applier: Applier,
     timers: Arc<dyn Executor>,
+    /// Reads the parents of late children.
+    shards: ReplicationClient,
     running: Semaphore,
 }
 
@@ -132,7 +138,7 @@ impl LateBatches {
             return Ok(());
         };
         // A standby also receives old versions in a backfill, where nothing loses.
-        if !is_active && runs::place_of(run, last) == Place::Surviving {
+        if !is_active && !run.is_displaced() && runs::place_of(run, last) == Place::Surviving {
             return Ok(());
         }
         let mut ended = batches
@@ -174,6 +180,8 @@ impl Applier {
                 started: None,
                 shares_scheduled: false,
                 ran_on_winner: false,
+                may_be_repeated: false,
+                is_unfinished_task: false,
             };
             late.entry(&[])
         });
@@ -186,19 +194,25 @@ impl Applier {
     }
 
     /// Reapplies the range's losing requests if this cluster is active, and stores its entries.
+    /// Returns the entries to copy to their writer.
     async fn record_range(
         &self,
         at: &ApplyTarget,
         key: &RunKey,
         range: EventRange,
+        shards: &ReplicationClient,
     ) -> Result<Vec<LedgerEntry>, Status> {
         let Some(mut evidence) = Evidence::read(&at.shard, key, range).await? else {
             return Ok(Vec::new());
         };
+        evidence.check_parents(self, shards).await?;
         evidence.reapply(self, at).await?;
         evidence.trace(self, &at.shard, &[]).await?;
-        self.store_entries(&at.namespace, key, evidence.entries())
-            .await
+        let entries = evidence.entries();
+        let mut entries = self.store_entries(&at.namespace, key, entries).await?;
+        // The writer is usually down, and a retry for each inherited task would delay completeness.
+        entries.retain(|entry| !range.is_repeated_task() || is_write(entry.event_type()));
+        Ok(entries)
     }
 
     /// Completes the entries, and stores them in this cluster.
@@ -219,10 +233,15 @@ impl Applier {
 }
 
 impl LedgerExecutor {
-    pub(crate) fn new(applier: Applier, timers: Arc<dyn Executor>) -> Self {
+    pub(crate) fn new(
+        applier: Applier,
+        timers: Arc<dyn Executor>,
+        shards: ReplicationClient,
+    ) -> Self {
         Self {
             applier,
             timers,
+            shards,
             running: Semaphore::new(CONCURRENT_MAX),
         }
     }
@@ -242,11 +261,12 @@ impl LedgerExecutor {
         let (applier, key) = (&self.applier, &task.run);
         let before = Placement::load(shard, key).await?;
         let mut entries = match EventRange::of(&task.task) {
-            Some(range) => applier.record_range(&at, key, range).await?,
+            Some(range) => applier.record_range(&at, key, range, &self.shards).await?,
             None => applier.revise_entries(&at, key).await?,
         };
-        // The task of a concurrent conflict may have run before these entries were stored.
-        if Placement::load(shard, key).await? != before {
+        // The task of a concurrent conflict may have run before these entries were stored. The
+        // end of a zombie changes its earlier entries, and completeness waits only for this task.
+        if before.has_finished_zombie() || Placement::load(shard, key).await? != before {
             entries.extend(applier.revise_entries(&at, key).await?);
         }
         let mut is_copied = true;

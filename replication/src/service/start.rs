@@ -2,12 +2,15 @@
 
 use std::{sync::Arc, time::Duration};
 
+use cluster_rpc::ReplicationClient;
 use cluster_runtime::TaskKind;
 use cluster_shard::Executors;
 
 use super::{HostDeps, ReplicationHost, aside, held, pace, standing, stores::Stores};
 use crate::{
-    apply::{Applier, ApplyDeps, LedgerExecutor, ReapplyExecutor, RepairLimiter},
+    apply::{
+        Applier, ApplyDeps, InheritedTaskExecutor, LedgerExecutor, ReapplyExecutor, RepairLimiter,
+    },
     metrics::{Sending, Sent},
     sender::{Senders, UnsentRows},
 };
@@ -94,11 +97,13 @@ impl ReplicationHost {
     }
 
     /// Adds the executors of the tasks that reapply losing events and record them in the ledger.
-    pub fn extend_executors(&self, executors: Executors) -> Executors {
-        let timer = Arc::new(ReapplyExecutor::new(self.applier.clone(), executors.timer));
+    pub fn extend_executors(&self, executors: Executors, shards: ReplicationClient) -> Executors {
+        let applier = || self.applier.clone();
+        let timer = Arc::new(InheritedTaskExecutor::new(applier(), executors.timer));
+        let timer = Arc::new(ReapplyExecutor::new(applier(), timer));
         Executors {
-            timer: Arc::new(LedgerExecutor::new(self.applier.clone(), timer)),
-            ..executors
+            transfer: Arc::new(InheritedTaskExecutor::new(applier(), executors.transfer)),
+            timer: Arc::new(LedgerExecutor::new(applier(), timer, shards)),
         }
     }
 }

@@ -27,10 +27,11 @@ impl Executor for Pending {
 
 pub async fn reload_and_run_tasks(cluster: &Cluster) {
     cluster.reload_shard("wf").await;
-    let executors = cluster.host.extend_executors(Executors {
+    let executors = Executors {
         transfer: Arc::new(Pending),
         timer: Arc::new(Pending),
-    });
+    };
+    let executors = (cluster.host).extend_executors(executors, cluster.client.clone());
     cluster.shards.run_queues(executors);
     cluster.shard("wf").await;
 }

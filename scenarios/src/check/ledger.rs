@@ -3,7 +3,7 @@
 
 mod disposition;
 
-use proto_failover::meridian::failover::v1::LedgerEntry;
+use proto_failover::meridian::failover::v1::{CoverageState, LedgerCoverage, LedgerEntry};
 use proto_messages::temporal::api::enums::v1::EventType;
 
 use super::{Case, Checker, Histories, Holdings, Judgement, lost};
@@ -51,6 +51,22 @@ pub(crate) fn ledger_is_complete(
             missing.len()
         ),
         "writes have no entry, or a wrong one",
+    )
+}
+
+/// Checks the forced failovers that ended the `restored` failover versions.
+pub(crate) fn restores_are_incomplete(restored: &[i64], coverage: &[LedgerCoverage]) -> Judgement {
+    let complete = coverage
+        .iter()
+        .filter(|c| restored.contains(&c.source_version) && c.state() == CoverageState::Complete);
+    Judgement::of(
+        Checker::Ledger,
+        "no ledger is complete after a restore of the active cluster",
+        complete
+            .map(|c| format!("failover {} from {}", c.operation_id, c.source_cluster))
+            .collect(),
+        format!("{} such failovers", restored.len()),
+        "ledgers are complete",
     )
 }
 
@@ -127,6 +143,20 @@ mod tests {
         ] {
             assert!(!passes(&[entry(wrong)]), "{wrong:?}");
         }
+    }
+
+    #[test]
+    fn only_the_failover_after_a_restore_must_be_incomplete() {
+        let passes = |source_version, state: CoverageState| {
+            let coverage = LedgerCoverage {
+                source_version,
+                state: state.into(),
+                ..Default::default()
+            };
+            restores_are_incomplete(&[11], &[coverage]).passed
+        };
+        assert!(passes(11, CoverageState::SourceLost) && passes(2, CoverageState::Complete));
+        assert!(!passes(11, CoverageState::Complete));
     }
 
     #[test]

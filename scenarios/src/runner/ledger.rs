@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use proto_failover::meridian::failover::v1::{GetLedgerRequest, LedgerEntry};
+use proto_failover::meridian::failover::v1::{GetLedgerRequest, GetLedgerResponse};
 use tokio::time::{Instant, sleep};
 use tonic::Status;
 
 use super::{Course, inspect::loses_data};
 use crate::{
     check::{self, Case},
-    definition::{Action, Loss},
+    definition::{Action, Loss, Step},
     workload::Side,
 };
 
@@ -36,7 +36,7 @@ impl Course<'_> {
             let (mut entries, mut errors) = (Vec::new(), Vec::new());
             for side in &self.sides {
                 match read(side).await {
-                    Ok(read) => entries.extend(read),
+                    Ok(read) => entries.extend(read.entries),
                     Err(status) => errors.push(format!(
                         "cannot read the ledger of {}: {status}",
                         side.cluster
@@ -52,6 +52,50 @@ impl Course<'_> {
             sleep(Duration::from_secs(1)).await;
         }
     }
+
+    /// A restored database may have forgotten writes, so a failover away from it is never complete.
+    pub(super) async fn check_ledger_after_restores(&mut self) {
+        if self.restored_versions.is_empty() {
+            return;
+        }
+        let deadline = Instant::now() + SETTLED_WITHIN;
+        let (mut coverage, mut errors) = (Vec::new(), Vec::new());
+        for side in &self.sides {
+            let mut ledger = read(side).await;
+            while ledger.is_err() && Instant::now() < deadline {
+                sleep(Duration::from_secs(1)).await;
+                ledger = read(side).await;
+            }
+            match ledger {
+                Ok(ledger) => coverage.extend(ledger.coverage),
+                Err(status) => errors.push(format!(
+                    "cannot read the ledger of {}: {status}",
+                    side.cluster
+                )),
+            }
+        }
+        let mut judgement = check::restores_are_incomplete(&self.restored_versions, &coverage);
+        judgement.passed &= errors.is_empty();
+        judgement.evidence.extend(errors);
+        self.judgements.push(judgement);
+    }
+}
+
+/// Whether `steps` restore the cluster `active` after their last change of the active cluster.
+pub(super) fn is_restored_while_active(steps: &[Step], active: &str) -> bool {
+    let mut actions = steps
+        .iter()
+        .rev()
+        .map(|step| &step.action)
+        .take_while(|action| {
+            !matches!(
+                action,
+                Action::Failover { .. } | Action::Switchover { .. } | Action::OneOf { .. }
+            )
+        });
+    actions.any(|action| {
+        matches!(action, Action::Restore { cluster } | Action::DeclareRestored { cluster } if cluster == active)
+    })
 }
 
 fn destroys_data(action: &Action) -> bool {
@@ -61,9 +105,9 @@ fn destroys_data(action: &Action) -> bool {
     }
 }
 
-async fn read(side: &Side) -> Result<Vec<LedgerEntry>, Status> {
+async fn read(side: &Side) -> Result<GetLedgerResponse, Status> {
     let mut client = side.failover();
-    let (mut entries, mut next_page_token) = (Vec::new(), String::new());
+    let (mut all, mut next_page_token) = (GetLedgerResponse::default(), String::new());
     loop {
         let mut request = tonic::Request::new(GetLedgerRequest {
             namespace: side.namespace(),
@@ -72,10 +116,11 @@ async fn read(side: &Side) -> Result<Vec<LedgerEntry>, Status> {
         });
         request.set_timeout(READ_WITHIN);
         let page = client.get_ledger(request).await?.into_inner();
-        entries.extend(page.entries);
+        all.entries.extend(page.entries);
+        all.coverage.extend(page.coverage);
         next_page_token = page.next_page_token;
         if next_page_token.is_empty() {
-            return Ok(entries);
+            return Ok(all);
         }
     }
 }

@@ -248,7 +248,7 @@ fn history(
         archiver,
         metrics: context.metrics.clone(),
     });
-    shards.run_queues(host.extend_executors(executors));
+    shards.run_queues(host.extend_executors(executors, clients.replication.clone()));
     let mut mount = RoutesBuilder::default();
     mount.add_service(tuned!(
         HistoryServiceServer::from_arc(service),

@@ -40,7 +40,8 @@ pub(super) struct Listing<'a> {
 pub fn is_write(event_type: EventType) -> bool {
     !matches!(
         event_type,
-        EventType::WorkflowTaskStarted
+        EventType::WorkflowTaskScheduled
+            | EventType::WorkflowTaskStarted
             | EventType::ActivityTaskScheduled
             | EventType::MarkerRecorded
             | EventType::SignalExternalWorkflowExecutionInitiated
@@ -96,6 +97,8 @@ pub(super) fn listing(event: &HistoryEvent) -> Option<Listing<'_>> {
         | A::WorkflowExecutionCanceledEventAttributes(_) => (Progress, "", ""),
 
         A::WorkflowTaskStartedEventAttributes(a) => (Evidence(WorkerNeedsRestart), "", &a.identity),
+        // Its worker may have run local activities that no marker records.
+        A::WorkflowTaskScheduledEventAttributes(_) => (Evidence(ActivityMayRunTwice), "", ""),
         A::ActivityTaskScheduledEventAttributes(a) => {
             (Evidence(ActivityMayRunTwice), &a.activity_id, "")
         }
@@ -116,7 +119,6 @@ pub(super) fn listing(event: &HistoryEvent) -> Option<Listing<'_>> {
         | A::WorkflowExecutionContinuedAsNewEventAttributes(_)
         | A::WorkflowExecutionUpdateRejectedEventAttributes(_)
         | A::WorkflowExecutionTimeSkippingTransitionedEventAttributes(_)
-        | A::WorkflowTaskScheduledEventAttributes(_)
         | A::WorkflowTaskTimedOutEventAttributes(_)
         | A::ActivityTaskStartedEventAttributes(_)
         | A::ActivityTaskTimedOutEventAttributes(_)

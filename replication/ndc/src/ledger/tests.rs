@@ -31,6 +31,8 @@ fn late<'a>(event: &'a HistoryEvent, run_id: &'a RunId, place: Place) -> LateEve
         started: None,
         shares_scheduled: false,
         ran_on_winner: false,
+        may_be_repeated: false,
+        is_unfinished_task: false,
     }
 }
 
@@ -281,6 +283,70 @@ fn work_that_the_winner_may_repeat_is_listed_only_if_it_lost() {
         assert_eq!(
             (effect(Place::LosingBranch), effect(Place::Surviving)),
             (expected, None)
+        );
+    }
+}
+
+#[test]
+fn a_workflow_task_is_listed_only_if_it_is_unfinished_and_runs_again() {
+    let task = event(
+        5,
+        A::WorkflowTaskScheduledEventAttributes(Default::default()),
+    );
+    let run = RunId::new("run");
+    for (place, ran_on_winner, is_unfinished_task, is_listed) in [
+        (Place::LosingBranch, false, true, true),
+        (Place::LosingBranch, false, false, false),
+        (Place::Surviving, true, true, true),
+        (Place::Surviving, true, false, false),
+        (Place::Surviving, false, true, false),
+    ] {
+        let late = LateEvent {
+            ran_on_winner,
+            is_unfinished_task,
+            ..late(&task, &run, place)
+        };
+        let effect = late.entry(&[]).map(|entry| entry.side_effect());
+        assert_eq!(effect, is_listed.then_some(SideEffect::ActivityMayRunTwice));
+    }
+}
+
+#[test]
+fn a_kept_activity_ran_twice_if_another_run_started_it_with_the_same_input() {
+    let scheduled = |input| {
+        let attributes = ActivityTaskScheduledEventAttributes {
+            input,
+            ..Default::default()
+        };
+        event(5, A::ActivityTaskScheduledEventAttributes(attributes))
+    };
+    let (own, run) = (scheduled(None), RunId::new("run"));
+    let result = event(
+        7,
+        A::ActivityTaskCompletedEventAttributes(Default::default()),
+    );
+    for (may_be_repeated, input, expected) in [
+        (true, None, SideEffect::ActivityRanTwice),
+        (
+            true,
+            Some(Default::default()),
+            SideEffect::ActivityMayRunTwice,
+        ),
+        (false, None, SideEffect::Unspecified),
+    ] {
+        let late = LateEvent {
+            scheduled: Some(&own),
+            may_be_repeated,
+            ..late(&result, &run, Place::Surviving)
+        };
+        let winners = [WinningRun {
+            running_activities: vec![5],
+            ..winner("other", vec![scheduled(input)])
+        }];
+        let entry = late.entry(&winners).unwrap();
+        assert_eq!(
+            (entry.disposition(), entry.side_effect()),
+            (Disposition::Kept, expected)
         );
     }
 }

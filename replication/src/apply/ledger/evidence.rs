@@ -3,7 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cluster_core::{MutableState, Task, TaskKind, VersionItem};
+use cluster_core::{MutableState, Task, TaskKind, VersionHistory, VersionItem};
+use cluster_rpc::ReplicationClient;
 use cluster_shard::{Shard, Txn};
 use proto_failover::meridian::failover::v1::LedgerEntry;
 use proto_ids::{EventId, RunId, RunKey};
@@ -19,7 +20,10 @@ use replication_ndc::{
 };
 use tonic::Status;
 
-use super::runs::{self, RelatedRuns, load, place_of, read};
+use super::{
+    parents,
+    runs::{self, RelatedRuns, load, place_of, read},
+};
 use crate::apply::{
     again,
     context::{Applier, ApplyTarget, LocalCluster},
@@ -29,12 +33,16 @@ use crate::apply::{
     status,
 };
 
+/// How many events after a range are searched for the completion of its last workflow task.
+const LOOKAHEAD_EVENTS: i64 = 256;
+
 /// Consecutive events of one run and one failover version.
 #[derive(Clone, Copy)]
 pub(super) struct EventRange {
     pub first: EventId,
     pub last: VersionItem,
-    /// Whether the events end an activity that this cluster had started too, or are its scheduled event.
+    /// Whether the events end an activity that this cluster had started too, or are the
+    /// scheduled event of an activity or workflow task that it repeats.
     pub ends_local_activity: bool,
 }
 
@@ -45,6 +53,10 @@ pub(super) struct Evidence {
     events: Vec<HistoryEvent>,
     /// The scheduled events of the activities that `events` end, by event id.
     scheduled: BTreeMap<i64, HistoryEvent>,
+    /// The scheduled events of the workflow tasks that were completed under the range's version.
+    completed_tasks: BTreeSet<i64>,
+    /// See [`LateEvent::may_be_repeated`].
+    may_be_repeated: bool,
     /// The losing events that can be reapplied.
     requests: Vec<HistoryEvent>,
     /// Whether this cluster has just tried to reapply `requests`.
@@ -73,6 +85,11 @@ impl EventRange {
             _ => None,
         }
     }
+
+    /// Whether the range is one event whose activity or workflow task this cluster repeats.
+    pub(super) fn is_repeated_task(&self) -> bool {
+        self.ends_local_activity && self.first == self.last.event_id
+    }
 }
 
 impl Evidence {
@@ -85,13 +102,15 @@ impl Evidence {
         let Some(mut run) = load(shard, key).await? else {
             return Ok(None);
         };
-        if run.execution_info.zombie
-            && RelatedRuns::load(shard, key, run.last_version(), &[])
-                .await?
-                .follow(&run)
-        {
-            // This changes only the copy.
-            run.revive();
+        let mut may_be_repeated = false;
+        if run.execution_info.zombie || runs::is_finished(&run) {
+            let related = RelatedRuns::load(shard, key, run.last_version(), &[]).await?;
+            if !related.follow(&run) {
+                may_be_repeated = runs::is_finished(&run) && related.outrank(&run);
+            } else if run.execution_info.zombie {
+                // This changes only the copy.
+                run.revive();
+            }
         }
         let mut branches = run.versions.histories.iter();
         let Some(holder) = branches.find(|h| branch::contains(&h.items, range.last)) else {
@@ -104,6 +123,7 @@ impl Evidence {
             let found = read(shard, key, &holder.branch, id.into(), (id + 1).into()).await?;
             scheduled.extend(found.into_iter().map(|event| (id, event)));
         }
+        let completed_tasks = completed_tasks(shard, key, holder, range.last, &events).await?;
         let is_lost = |e: &&HistoryEvent| place_of(&run, item(e)) != Place::Surviving;
         let requests = events.iter().filter(is_lost).filter(|e| is_reappliable(e));
         let requests: Vec<_> = requests.cloned().collect();
@@ -113,10 +133,26 @@ impl Evidence {
             range,
             events,
             scheduled,
+            completed_tasks,
+            may_be_repeated,
             is_attempted: false,
             deliveries: BTreeMap::new(),
             winners: Vec::new(),
         }))
+    }
+
+    /// Finds out whether the run is a child that the winning side may start again.
+    pub(super) async fn check_parents(
+        &mut self,
+        applier: &Applier,
+        shards: &ReplicationClient,
+    ) -> Result<(), Status> {
+        let is_kept = place_of(&self.run, self.range.last) == Place::Surviving;
+        if is_kept && !self.may_be_repeated && !self.range.is_repeated_task() {
+            let registry = &applier.deps().registry;
+            self.may_be_repeated = parents::may_start_again(shards, registry, &self.run).await?;
+        }
+        Ok(())
     }
 
     /// Reapplies the losing requests if this cluster is active.
@@ -142,7 +178,8 @@ impl Evidence {
         named: &[RunId],
     ) -> Result<(), Status> {
         let (key, last) = (&self.run.key, self.range.last);
-        if place_of(&self.run, last) == Place::Surviving && named.is_empty() {
+        let is_kept = place_of(&self.run, last) == Place::Surviving;
+        if is_kept && !self.may_be_repeated && named.is_empty() {
             return Ok(());
         }
         let here = applier.here();
@@ -217,9 +254,10 @@ impl Evidence {
             started: scheduled.and_then(|scheduled| self.started(scheduled.event_id)),
             shares_scheduled: scheduled
                 .is_some_and(|e| place_of(&self.run, item(e)) == Place::Surviving),
-            // A task for a scheduled event alone stands for a late attempt.
-            ran_on_winner: self.range.ends_local_activity
-                && (scheduled.is_some() || self.range.first == self.range.last.event_id),
+            ran_on_winner: self.range.is_repeated_task()
+                || (self.range.ends_local_activity && scheduled.is_some()),
+            may_be_repeated: self.may_be_repeated,
+            is_unfinished_task: !self.completed_tasks.contains(&event.event_id),
         }
     }
 
@@ -228,6 +266,33 @@ impl Evidence {
             matches!(&event.attributes, Some(Attributes::ActivityTaskStartedEventAttributes(a)) if a.scheduled_event_id == scheduled_event_id)
         })
     }
+}
+
+/// Returns the scheduled events of the workflow tasks that `events` complete, or that the next events
+/// of the same version complete. `last` is the last of `events`.
+async fn completed_tasks(
+    shard: &Shard,
+    key: &RunKey,
+    holder: &VersionHistory,
+    last: VersionItem,
+    events: &[HistoryEvent],
+) -> Result<BTreeSet<i64>, Status> {
+    let completes = |event: &HistoryEvent| match &event.attributes {
+        Some(Attributes::WorkflowTaskCompletedEventAttributes(a)) => Some(a.scheduled_event_id),
+        _ => None,
+    };
+    let mut completed = BTreeSet::from_iter(events.iter().filter_map(completes));
+    let last_task = (events.iter()).rfind(|e| e.event_type() == EventType::WorkflowTaskScheduled);
+    if last_task.is_some_and(|task| !completed.contains(&task.event_id))
+        && let Some(end) = holder.items.iter().find(|end| end.version == last.version)
+    {
+        let end = end
+            .event_id
+            .min((last.event_id.get() + LOOKAHEAD_EVENTS).into());
+        let later = read(shard, key, &holder.branch, last.event_id.next(), end.next()).await?;
+        completed.extend(later.iter().filter_map(completes));
+    }
+    Ok(completed)
 }
 
 /// Returns how far the reapplication of each request is, by event id.
@@ -252,14 +317,9 @@ async fn deliveries(
     here: &LocalCluster,
 ) -> Result<BTreeMap<i64, Delivery>, ApplyError> {
     let (mut marks, mut source_chain) = (BTreeSet::new(), key.run_id.clone());
-    let mut in_finished_run = BTreeSet::new();
     if let Some(source) = txn.peek(&key.run_id).await? {
         marks.clone_from(&source.execution_info.reapplied);
         source_chain.clone_from(&source.start.first_run_id);
-        let is_received = |event: &&HistoryEvent| {
-            runs::is_finished(source) && place_of(source, item(event)) != Place::LosingBranch
-        };
-        in_finished_run.extend(requests.iter().filter(is_received).map(|e| e.event_id));
     }
     let (mut target, mut relation) = (ReapplyTarget::Closed, Relation::SameChain);
     let mut outstanding = requests.to_vec();
@@ -284,9 +344,6 @@ async fn deliveries(
             Delivery::Unneeded
         } else if !accepts {
             Delivery::RunClosed
-        } else if in_finished_run.contains(&event.event_id) {
-            // The active cluster reapplies it only if the run is a zombie there too.
-            Delivery::Unneeded
         } else {
             Delivery::Outstanding
         }

@@ -26,12 +26,13 @@ use crate::apply::{
 #[derive(PartialEq)]
 pub(crate) struct Placement(Vec<(RunId, RunPlacement)>);
 
-/// Appending events to a run changes none of this, unless they were reapplied.
+/// Appending events to a run changes none of this, unless they were reapplied or end a zombie.
 #[derive(PartialEq)]
 struct RunPlacement {
     branch_index: usize,
     is_displaced: bool,
     is_ended_by_conflict: bool,
+    is_finished_zombie: bool,
     reapplied_count: usize,
 }
 
@@ -55,6 +56,10 @@ impl Placement {
         let read = async |txn: &mut Txn| Self::read(txn, &key.run_id).await;
         let read = shard.replicate(&key.namespace_id, &key.workflow_id, read);
         read.await.map_err(|error| status::txn(error, key))
+    }
+
+    pub(super) fn has_finished_zombie(&self) -> bool {
+        self.0.iter().any(|(_, run)| run.is_finished_zombie)
     }
 
     /// Stages a revision if the transaction has changed this placement by applying events to `run_id`.
@@ -91,6 +96,7 @@ impl RunPlacement {
             branch_index: run.versions.current,
             is_displaced: run.is_displaced(),
             is_ended_by_conflict: run.execution_info.ended_by_conflict,
+            is_finished_zombie: run.is_displaced() && runs::is_finished(run),
             reapplied_count: run.execution_info.reapplied.len(),
         }))
     }

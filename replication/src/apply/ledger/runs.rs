@@ -25,7 +25,7 @@ pub(super) struct RelatedRuns(Vec<MutableState>);
 pub(super) fn place_of(run: &MutableState, item: VersionItem) -> Place {
     match branch::contains(&run.versions.current().items, item) {
         false => Place::LosingBranch,
-        true if run.is_displaced() => Place::DisplacedRun,
+        true if has_lost(run) => Place::DisplacedRun,
         true => Place::Surviving,
     }
 }
@@ -34,6 +34,11 @@ pub(super) fn place_of(run: &MutableState, item: VersionItem) -> Place {
 /// that received the current run before its end.
 pub(super) fn is_finished(run: &MutableState) -> bool {
     !run.is_running() && !run.execution_info.ended_by_conflict
+}
+
+/// Whether the run lost its workflow id before it could finish.
+fn has_lost(run: &MutableState) -> bool {
+    run.is_displaced() && !is_finished(run)
 }
 
 impl RelatedRuns {
@@ -87,6 +92,11 @@ impl RelatedRuns {
             })
     }
 
+    /// Whether a later failover version wrote one of these runs.
+    pub(super) fn outrank(&self, run: &MutableState) -> bool {
+        (self.0.iter()).any(|other| run.last_version() < other.last_version())
+    }
+
     /// Returns the surviving events that the branch of `source` with the event `lost` may be missing.
     pub(super) async fn winners(
         &self,
@@ -98,7 +108,7 @@ impl RelatedRuns {
         let losing = branches.find(|history| branch::contains(&history.items, lost));
         let mut winners = Vec::new();
         for run in &self.0 {
-            if run.is_displaced() && !is_finished(run) {
+            if has_lost(run) {
                 continue;
             }
             let history = run.versions.current();
@@ -142,7 +152,7 @@ impl RelatedRuns {
     ) -> Result<Vec<(&RunKey, HistoryEvent)>, Status> {
         let mut requests = Vec::new();
         for run in &self.0 {
-            let surviving = match run.is_displaced() {
+            let surviving = match has_lost(run) {
                 true => &[][..],
                 false => &run.versions.current().items[..],
             };

@@ -104,11 +104,12 @@ impl<'a> Workflow<'a> {
         run.is_ended_by_conflict() && !self.0.iter().any(|other| other.follows(run))
     }
 
-    /// Whether a run of a later failover version may have taken the workflow id while `run` was
-    /// open. A history does not show whether its run was a zombie.
+    /// Whether `run` did not finish, and a run of a later failover version may have its workflow
+    /// id. A history does not show whether its run is a zombie.
     fn may_be_displaced(&self, run: Run<'_>) -> bool {
         let mut others = self.0.iter();
-        run.is_ended_by_conflict() || others.any(|other| run.last_version() < other.last_version())
+        run.is_ended_by_conflict()
+            || (!run.is_closed() && others.any(|other| run.last_version() < other.last_version()))
     }
 }
 
@@ -127,6 +128,21 @@ impl<'a> Run<'a> {
 
     fn last_version(self) -> Option<i64> {
         self.events.last().map(|event| event.version)
+    }
+
+    fn is_closed(self) -> bool {
+        use EventType as E;
+        matches!(
+            self.events.last().map(HistoryEvent::event_type),
+            Some(
+                E::WorkflowExecutionCompleted
+                    | E::WorkflowExecutionFailed
+                    | E::WorkflowExecutionCanceled
+                    | E::WorkflowExecutionTerminated
+                    | E::WorkflowExecutionTimedOut
+                    | E::WorkflowExecutionContinuedAsNew
+            )
+        )
     }
 
     fn is_ended_by_conflict(self) -> bool {
@@ -152,7 +168,8 @@ fn is_progress(entry: &LedgerEntry) -> bool {
     use EventType as E;
     matches!(
         entry.event_type(),
-        E::WorkflowTaskStarted
+        E::WorkflowTaskScheduled
+            | E::WorkflowTaskStarted
             | E::WorkflowTaskCompleted
             | E::ActivityTaskScheduled
             | E::MarkerRecorded

@@ -2,10 +2,17 @@
 
 use proto_failover::meridian::failover::v1::{
     AcceptLedgerRequest, CoverageState, Disposition, GetLedgerRequest, GetLedgerResponse,
-    SideEffect,
+    LedgerEntry, SideEffect,
 };
 use proto_failover_service::meridian::failover::v1::failover_service_client::FailoverServiceClient;
-use proto_messages::temporal::api::enums::v1::EventType as E;
+use proto_messages::temporal::api::{
+    command::v1::{
+        Command, ScheduleActivityTaskCommandAttributes,
+        StartChildWorkflowExecutionCommandAttributes, command::Attributes,
+    },
+    common::v1::{ActivityType, WorkflowType},
+    enums::v1::{CommandType, EventType as E},
+};
 
 use super::{
     losing_side::{cut, heal, take_over},
@@ -22,6 +29,153 @@ async fn ledger(cluster: &Cluster, workflow_id: &str) -> GetLedgerResponse {
     };
     let mut client = FailoverServiceClient::new(cluster.channel.clone());
     client.get_ledger(request).await.unwrap().into_inner()
+}
+
+/// Omits the workflow tasks that were pending at the failover, which only its target lists.
+async fn late_entries(cluster: &Cluster, workflow_id: &str) -> Vec<LedgerEntry> {
+    let mut entries = ledger(cluster, workflow_id).await.entries;
+    entries.retain(|e| {
+        (e.event_type(), e.disposition()) != (E::WorkflowTaskScheduled, Disposition::Kept)
+    });
+    entries
+}
+
+/// Returns the entries that show an activity or local activity that may run twice.
+async fn repeated(cluster: &Cluster, workflow_id: &str) -> Vec<(String, Disposition)> {
+    let entries = ledger(cluster, workflow_id).await.entries.into_iter();
+    let listed = entries.filter(|e| e.side_effect() == SideEffect::ActivityMayRunTwice);
+    listed.map(|e| (e.name.clone(), e.disposition())).collect()
+}
+
+async fn wait_until_complete(cluster: &Cluster) {
+    until("the ledger is complete", async || {
+        ledger(cluster, "").await.coverage[0].state() == CoverageState::Complete
+    })
+    .await;
+}
+
+fn charging() -> Vec<Command> {
+    let attributes = ScheduleActivityTaskCommandAttributes {
+        activity_id: "charge".into(),
+        activity_type: Some(ActivityType {
+            name: "charge".into(),
+        }),
+        task_queue: queue("activities"),
+        start_to_close_timeout: Some(prost_types::Duration {
+            seconds: 600,
+            nanos: 0,
+        }),
+        ..Default::default()
+    };
+    let attributes = Attributes::ScheduleActivityTaskCommandAttributes(attributes);
+    command(CommandType::ScheduleActivityTask, attributes)
+}
+
+fn starting_child(id: &str) -> Vec<Command> {
+    let attributes = StartChildWorkflowExecutionCommandAttributes {
+        workflow_id: id.into(),
+        workflow_type: Some(WorkflowType {
+            name: "child".into(),
+        }),
+        task_queue: queue(id),
+        ..Default::default()
+    };
+    let attributes = Attributes::StartChildWorkflowExecutionCommandAttributes(attributes);
+    command(CommandType::StartChildWorkflowExecution, attributes)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tasks_in_flight_are_listed_although_the_old_cluster_never_returns() {
+    let (west, east) = replicating().await;
+    for id in ["activity", "task"] {
+        west.begin(starting(id)).await;
+    }
+    west.work("activity", charging()).await;
+    alike(&west, &east, &["activity", "task"]).await;
+    stop([west]).await;
+    east.fail_over_to(east.name).await;
+    for (id, name) in [
+        ("activity", "charge"),
+        ("task", "local activities of workflow task 2"),
+    ] {
+        until(&format!("{name} is listed"), async || {
+            repeated(&east, id).await == [(name.to_owned(), Disposition::Kept)]
+        })
+        .await;
+    }
+    stop([east]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lost_workflow_task_is_listed_only_if_it_did_not_complete() {
+    let (west, east) = replicating().await;
+    west.begin(starting("order")).await;
+    west.work("order", Vec::new()).await;
+    alike(&west, &east, &["order"]).await;
+    cut(&west, &east).await;
+    west.signal("order").await;
+    west.work("order", Vec::new()).await;
+    west.signal("order").await;
+    take_over(&east, &west).await;
+    east.signal("order").await;
+    heal(&west, &east).await;
+    wait_until_complete(&east).await;
+    let name = "local activities of workflow task 10".to_owned();
+    assert_eq!(
+        repeated(&east, "order").await,
+        [(name, Disposition::Superseded)]
+    );
+    stop([west, east]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_activities_of_a_child_are_listed_only_if_its_start_lost() {
+    let (west, east) = replicating().await;
+    let families = [("behind", "wanted"), ("diverged", "orphan")];
+    for (parent, _) in families {
+        west.begin(starting(parent)).await;
+        alike(&west, &east, &[parent]).await;
+    }
+    cut(&west, &east).await;
+    for (parent, child) in families {
+        west.work(parent, starting_child(child)).await;
+        west.work(child, [charging(), completing()].concat()).await;
+    }
+    take_over(&east, &west).await;
+    east.signal("diverged").await;
+    heal(&west, &east).await;
+    wait_until_complete(&east).await;
+    let charge = ("charge".to_owned(), Disposition::Kept);
+    assert!(repeated(&east, "orphan").await.contains(&charge));
+    assert!(!repeated(&east, "wanted").await.contains(&charge));
+    stop([west, east]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_finished_run_is_kept_although_the_winner_started_its_workflow_id() {
+    let (west, east) = replicating().await;
+    cut(&west, &east).await;
+    west.begin(starting("order")).await;
+    west.work("order", [charging(), completing()].concat())
+        .await;
+    take_over(&east, &west).await;
+    east.begin(starting("order")).await;
+    heal(&west, &east).await;
+    wait_until_complete(&east).await;
+    let entries = late_entries(&east, "order").await;
+    let found = entries.iter().map(|e| (e.event_type(), e.disposition()));
+    let kinds = [
+        E::WorkflowExecutionStarted,
+        E::WorkflowTaskCompleted,
+        E::ActivityTaskScheduled,
+        E::WorkflowExecutionCompleted,
+    ];
+    assert_eq!(
+        Vec::from_iter(found),
+        kinds.map(|kind| (kind, Disposition::Kept))
+    );
+    assert_eq!(entries[2].side_effect(), SideEffect::ActivityMayRunTwice);
+    stop([west, east]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -42,16 +196,16 @@ async fn each_late_write_gets_a_disposition_in_both_clusters() {
     east.signal("completed").await;
     terminate(&east, "ended").await;
     let waiting = ledger(&east, "").await;
-    assert_eq!(waiting.entries, []);
+    assert_eq!(late_entries(&east, "").await, []);
     assert_eq!(waiting.coverage[0].state(), CoverageState::Waiting);
 
     heal(&west, &east).await;
     for cluster in [&east, &west] {
         until("all entries are stored", async || {
-            ledger(cluster, "").await.entries.len() == 6
+            late_entries(cluster, "").await.len() == 6
         })
         .await;
-        let entries = ledger(cluster, "").await.entries;
+        let entries = late_entries(cluster, "").await;
         let found: Vec<_> = entries
             .iter()
             .map(|e| {
@@ -88,7 +242,7 @@ async fn each_late_write_gets_a_disposition_in_both_clusters() {
         ];
         assert_eq!(found, expected, "{}", cluster.name);
     }
-    let diverged = ledger(&east, "diverged").await.entries;
+    let diverged = late_entries(&east, "diverged").await;
     let signals = east.events("diverged", "").await;
     assert_eq!(
         diverged[0].reapplied_event_id,
