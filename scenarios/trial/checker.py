@@ -21,7 +21,10 @@ CLOSE = "close:"
 
 @dataclass
 class Call:
-    """One request of a client. Times are monotonic seconds; `acknowledged` is None without a response."""
+    """One request of a client. Times are monotonic seconds; `acknowledged` is None without a response.
+
+    The response to a start is its run id.
+    """
 
     workflow_id: str
     method: str
@@ -30,6 +33,7 @@ class Call:
     acknowledged: float | None = None
     response: Any = None
     error: str | None = None
+    request_id: str = ""
 
 
 @dataclass(frozen=True)

@@ -35,8 +35,8 @@ class RecordingClient:
         self.calls: list[Call] = []
 
     async def start(self, workflow_id: str, task_queue: str, operations: list[str]) -> None:
-        async def send() -> None:
-            await self.client.start_workflow(
+        async def send() -> str | None:
+            handle = await self.client.start_workflow(
                 "Account",
                 operations,
                 id=workflow_id,
@@ -44,6 +44,7 @@ class RecordingClient:
                 id_conflict_policy=WorkflowIDConflictPolicy.USE_EXISTING,
                 rpc_timeout=RPC_TIMEOUT,
             )
+            return handle.result_run_id
 
         await self._call(workflow_id, "start", operations, send)
 
@@ -59,7 +60,7 @@ class RecordingClient:
         async def send() -> None:
             await self.client.workflow_service.signal_workflow_execution(request, timeout=RPC_TIMEOUT)
 
-        await self._call(workflow_id, "signal", operation, send)
+        await self._call(workflow_id, "signal", operation, send, request.request_id)
 
     async def update(self, workflow_id: str, key: str) -> None:
         handle = self.client.get_workflow_handle(workflow_id)
@@ -69,8 +70,8 @@ class RecordingClient:
         handle = self.client.get_workflow_handle(workflow_id)
         await self._call(workflow_id, "query", None, lambda: handle.query("state", rpc_timeout=RPC_TIMEOUT))
 
-    async def _call(self, workflow_id: str, method: str, argument: Any, send: Callable[[], Awaitable[Any]]) -> None:
-        call = Call(workflow_id, method, argument, time.monotonic())
+    async def _call(self, workflow_id: str, method: str, argument: Any, send: Callable[[], Awaitable[Any]], request_id: str = "") -> None:
+        call = Call(workflow_id, method, argument, time.monotonic(), request_id=request_id)
         self.calls.append(call)
         while call.acknowledged is None:
             try:
@@ -86,9 +87,9 @@ class RecordingClient:
                 await asyncio.sleep(BACKOFF_SECONDS)
 
 
-async def read_history(client: Client, workflow_id: str) -> History:
+async def read_history(client: Client, workflow_id: str, run_id: str | None = None) -> History:
     """Returns the addressed cluster's copy, which is empty if the workflow is missing."""
-    handle = client.get_workflow_handle(workflow_id)
+    handle = client.get_workflow_handle(workflow_id, run_id=run_id)
     history: list[HistoryEvent] = []
 
     async def is_read() -> bool:

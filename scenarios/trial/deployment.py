@@ -18,6 +18,7 @@ from scenarios.upgrade.servers import NAMESPACE, SERVICES, Host, command, succee
 ROOT = Path(__file__).resolve().parents[2]
 SHARDS = 64
 PORT_COUNT = 300
+EXIT_UNKNOWN = 3
 # Offsets from a host's first port, from a cluster's first port, and from the trial's first port.
 METRICS_OFFSET = 8
 LINK_OFFSET = 50
@@ -83,6 +84,11 @@ class Cluster:
         """Returns a command's JSON output, or None if the command fails."""
         result = await command(self.binary, *self._arguments(words))
         return json.loads(result.stdout) if result.returncode == 0 else None
+
+    async def read_ledger(self) -> Any:
+        """Returns the report, also if the ledger is incomplete, or None if the command fails."""
+        result = await command(self.binary, *self._arguments(f"ledger show -n {NAMESPACE}"))
+        return json.loads(result.stdout) if result.returncode in (0, EXIT_UNKNOWN) else None
 
     async def retry_cli(self, words: str) -> None:
         """Repeats a command until it succeeds, as the runbooks' `until` loops do."""

@@ -12,6 +12,9 @@ from scenarios.upgrade.servers import NAMESPACE, succeed
 class Fault:
     """One failure of the active cluster. The trial calls the methods in the order of this class."""
 
+    # Whether the failed cluster forgets acknowledged writes.
+    destroys_writes = False
+
     def __init__(self, deployment: Deployment) -> None:
         self.deployment = deployment
         self.failed = deployment.active
@@ -24,10 +27,11 @@ class Fault:
         """Causes the failure, and returns when the operator can fail over."""
         raise NotImplementedError
 
-    async def fail_over(self) -> None:
-        """Returns when the failed cluster's lost writes can no longer reach a client."""
-        await self.peer.cli(f"namespace failover -n {NAMESPACE} --to {self.peer.name}")
+    async def fail_over(self) -> str:
+        """Returns the operation's id when the failed cluster's lost writes can no longer reach a client."""
+        report = await self.peer.cli(f"namespace failover -n {NAMESPACE} --to {self.peer.name}")
         self.deployment.active, self.deployment.standby = self.peer, self.failed
+        return str(report["operation_id"])
 
     async def rejoin(self) -> None:
         """Brings the other cluster back as the standby."""
@@ -58,10 +62,10 @@ class Partition(Fault):
     async def inject(self) -> None:
         """The links stay stalled."""
 
-    async def fail_over(self) -> None:
+    async def fail_over(self) -> str:
         server = f"temporal/{self.failed.name}"
         await self.deployment.balancer_command(f"disable server {server}; shutdown sessions server {server}")
-        await super().fail_over()
+        return await super().fail_over()
 
     async def rejoin(self) -> None:
         await self.deployment.balancer_command(f"enable server temporal/{self.failed.name}")
@@ -76,6 +80,8 @@ class Partition(Fault):
 
 class Restore(Fault):
     """The active cluster's database is restored from a backup, and the peer takes over."""
+
+    destroys_writes = True
 
     async def prepare(self) -> None:
         # Members in a backup count as running for a minute, and `schema restored` would refuse.
@@ -111,8 +117,9 @@ class RestoreAlone(Restore):
         await self._restore()
         await self.failed.start()
 
-    async def fail_over(self) -> None:
-        await self.failed.cli(f"namespace failover -n {NAMESPACE} --to {self.failed.name} --accept-unknown")
+    async def fail_over(self) -> str:
+        report = await self.failed.cli(f"namespace failover -n {NAMESPACE} --to {self.failed.name} --accept-unknown")
+        return str(report["operation_id"])
 
     async def rejoin(self) -> None:
         self.deployment.reset_links()

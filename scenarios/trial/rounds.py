@@ -21,6 +21,7 @@ from clients import (
 from deployment import Deployment
 from faults import FAULTS
 from google.protobuf.json_format import MessageToDict
+from ledger_audit import LedgerAudit
 from temporalio.api.enums.v1 import EventType, PendingActivityState
 from temporalio.client import (
     Client,
@@ -42,6 +43,8 @@ class Outcome:
     seconds: float
     workflows: int
     runs_with_lost_events: int
+    ledger_entries: int
+    repeated_activities: int
     failover_command_seconds: float
     recovery_from_fault_seconds: float
     recovery_from_command_seconds: float
@@ -95,13 +98,15 @@ class Round:
             self._progress("failing over")
             commanded = time.monotonic()
             async with in_background(self._measure_recovery(version)) as (recovery,):
-                await self.fault.fail_over()
+                audit = LedgerAudit(self.deployment, f"{self.name}-", await self.fault.fail_over())
                 failed_over = time.monotonic()
                 recovered = await recovery
             self._progress("continuing the accounts")
             await self._run_phase("recovered")
             self._progress("rejoining")
             await self.fault.rejoin()
+        self._progress("waiting for the ledger")
+        await audit.wait_until_settled()
         self._progress("waiting for the clusters to converge")
         await until("the standby has sent its unreplicated writes", self._has_standby_sent_all)
         await self.deployment.active.retry_cli("replication status")
@@ -109,15 +114,22 @@ class Round:
         histories = await self._close_accounts()
         self.deployment.require_running()
         self.violations += check(histories, self.client.calls, failed_over)
+        self._progress("checking the ledger")
+        if self.fault.destroys_writes:
+            self.violations += audit.check_after_restore()
+        else:
+            self.violations += await audit.check(self.client.calls, histories, version, commanded, self.hang_seconds)
         diverged = sum(count_lost_events(history, histories[name]) > 0 for name, history in before.items())
         if not diverged:
             self.violations.append(Violation("vacuous", self.name, "no run lost an event, so the round proves nothing"))
-        self._save(before, histories, failed_over)
+        self._save(before, histories, failed_over, audit)
         return Outcome(
             fault=self.fault_name,
             seconds=round(time.monotonic() - self.began, 1),
             workflows=sum(map(bool, histories.values())),
             runs_with_lost_events=diverged,
+            ledger_entries=len(audit.entries),
+            repeated_activities=len(audit.repeats),
             failover_command_seconds=round(failed_over - commanded, 2),
             recovery_from_fault_seconds=round(recovered - injected, 2),
             recovery_from_command_seconds=round(recovered - commanded, 2),
@@ -218,7 +230,7 @@ class Round:
         children = [event.child_workflow_execution_completed_event_attributes.workflow_execution.workflow_id for event in events]
         return histories | await self._read_histories([child for child in children if child])
 
-    def _save(self, before: dict[str, History], final: dict[str, History], failed_over: float) -> None:
+    def _save(self, before: dict[str, History], final: dict[str, History], failed_over: float, audit: LedgerAudit) -> None:
         def to_json(histories: dict[str, History]) -> dict[str, Any]:
             return {name: [MessageToDict(event) for event in history] for name, history in histories.items()}
 
@@ -227,5 +239,6 @@ class Round:
             "calls": [asdict(call) for call in self.client.calls],
             "histories_before_fault": to_json(before),
             "histories": to_json(final),
+            **audit.evidence(),
         }
         (self.deployment.folder / f"round-{self.name}.json").write_text(json.dumps(evidence, indent=1))

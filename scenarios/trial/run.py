@@ -120,7 +120,8 @@ def print_trial(trial: Trial) -> None:
     for outcome in trial.rounds:
         print(
             f"{outcome.fault}: {'FAILED' if outcome.violations else 'passed'}; {outcome.workflows} workflows,"
-            f" {outcome.runs_with_lost_events} with lost events; recovered {outcome.recovery_from_fault_seconds:.1f} s after the fault"
+            f" {outcome.runs_with_lost_events} with lost events; checked {outcome.ledger_entries} ledger entries"
+            f" and {outcome.repeated_activities} repeated activities; recovered {outcome.recovery_from_fault_seconds:.1f} s after the fault"
             f" and {outcome.recovery_from_command_seconds:.1f} s after the failover command (target: {RECOVERY_TARGET_SECONDS} s),"
             f" which took {outcome.failover_command_seconds:.1f} s"
         )

@@ -94,8 +94,11 @@ func execute(ctx workflow.Context, kind, key string) (result string, err error) 
 }
 
 func newActivity(gates, kind string) func(context.Context, string) (string, error) {
+	record := must(os.OpenFile(filepath.Join(gates, "executions"), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600))
 	return func(ctx context.Context, key string) (string, error) {
-		name := fmt.Sprintf("%s:%s:%s", kind, activity.GetInfo(ctx).WorkflowExecution.ID, key)
+		info := activity.GetInfo(ctx)
+		name := fmt.Sprintf("%s:%s:%s", kind, info.WorkflowExecution.ID, key)
+		must(fmt.Fprintln(record, name, info.WorkflowExecution.RunID, info.ActivityID))
 		if key == "held" {
 			gate := filepath.Join(gates, name)
 			if err := os.WriteFile(gate+".started", nil, 0o600); err != nil {

@@ -21,6 +21,7 @@ import io.temporal.workflow.WorkflowMethod;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.nio.file.StandardOpenOption;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -116,15 +117,18 @@ public class TrialWorker {
       var info = Activity.getExecutionContext().getInfo();
       String key = arguments.get(0, String.class);
       String name = info.getActivityType() + ":" + info.getWorkflowId() + ":" + key;
-      if (key.equals("held")) {
-        try {
+      try {
+        String line = name + " " + info.getRunId() + " " + info.getActivityId() + "\n";
+        Files.writeString(
+            gates.resolve("executions"), line, StandardOpenOption.CREATE, StandardOpenOption.APPEND);
+        if (key.equals("held")) {
           Files.writeString(gates.resolve(name + ".started"), "");
           while (!Files.exists(gates.resolve(name + ".released"))) {
             Thread.sleep(50);
           }
-        } catch (IOException | InterruptedException error) {
-          throw Activity.wrap(error);
         }
+      } catch (IOException | InterruptedException error) {
+        throw Activity.wrap(error);
       }
       return name + ":" + UUID.randomUUID();
     }

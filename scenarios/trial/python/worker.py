@@ -35,7 +35,10 @@ class Activities:
         return await self._execute("local", key)
 
     async def _execute(self, kind: str, key: str) -> str:
-        name = f"{kind}:{activity.info().workflow_id}:{key}"
+        info = activity.info()
+        name = f"{kind}:{info.workflow_id}:{key}"
+        with (self.gates / "executions").open("a") as record:
+            record.write(f"{name} {info.workflow_run_id} {info.activity_id}\n")
         if key == "held":
             (self.gates / f"{name}.started").touch()
             while not (self.gates / f"{name}.released").exists():
