@@ -47,7 +47,7 @@ mod transaction;
 mod unwritten;
 
 pub use context::{Applier, ApplyDeps};
-pub(crate) use ledger::LedgerExecutor;
+pub(crate) use ledger::{InheritedTaskExecutor, LedgerExecutor};
 pub(crate) use reapply_task::ReapplyExecutor;
 pub use repair::RepairLimiter;
 

@@ -163,6 +163,8 @@ async fn temporal_gets_no_task_for_a_buffered_signal() {
     let world = World::beside_temporal(1, 1).await;
     world.west.start("wf", RUN).await;
     world.west.start_task("wf", RUN, 2).await;
+    // The first signal also stores the task's started event.
+    world.west.signal("wf", RUN, "first").await;
     let before = Stream::all_as(&world.west, &world.east, false).await;
     world.west.signal("wf", RUN, "buffered").await;
     assert_eq!(
