@@ -4,7 +4,10 @@
 //! A standby stores buffered events without applying them, because the active cluster sends them
 //! again as history. It applies them only if it takes the run over before that history arrives.
 
-use proto_ids::FailoverVersion;
+use proto_ids::{
+    FailoverVersion,
+    mutant::{self, Mutant},
+};
 use proto_messages::temporal::api::{enums::v1::EventType, history::v1::HistoryEvent};
 
 use crate::{
@@ -81,7 +84,7 @@ impl MutableState {
 
     pub(crate) fn sync_unwritten_requests(&self) -> Option<Task> {
         let last = self.versions.current().last()?;
-        Some(Task {
+        (!mutant::is(Mutant::UnwrittenNotQueued)).then_some(Task {
             version: last.version,
             fire_at: None,
             kind: TaskKind::SyncUnwrittenRequests {

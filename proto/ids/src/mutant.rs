@@ -84,6 +84,8 @@ mutants! {
     RollbackKeepsVersion = "rollback-keeps-version",
     /// Buffered events are neither written to history nor counted before a namespace changes hands.
     BufferedNotCounted = "buffered-not-counted",
+    /// A commit stores no replication task for a buffered event or a request to delete a run.
+    UnwrittenNotQueued = "unwritten-not-queued",
     /// A switchover changes the active cluster without waiting for replication to drain.
     DrainSkipped = "drain-skipped",
     /// A ledger is complete as soon as the old active cluster responds.

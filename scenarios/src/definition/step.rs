@@ -90,7 +90,7 @@ pub enum Action {
     BufferedSignals {
         /// The cluster that becomes active.
         to: String,
-        /// Maximum write pause, as in `switchover`. If unset, the active cluster is killed two
+        /// Maximum write pause, as in `switchover`. If unset, the active cluster is killed five
         /// seconds after the last signal, and the failover is forced.
         #[serde(default)]
         max_pause: Option<Span>,

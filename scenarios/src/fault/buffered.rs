@@ -30,7 +30,7 @@ const QUEUE: &str = "held-tasks";
 const POLL_MAX: Duration = Duration::from_secs(30);
 
 /// How long the standby gets to receive the signals before a forced failover.
-const REPLICATION_TIME: Duration = Duration::from_secs(2);
+const REPLICATION_TIME: Duration = Duration::from_secs(5);
 
 const RETRY_EVERY: Duration = Duration::from_millis(200);
 

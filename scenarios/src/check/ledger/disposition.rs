@@ -193,6 +193,10 @@ fn has_request_of(entry: &LedgerEntry, event: &HistoryEvent) -> bool {
     let has_id = |request_id: &str| is_same_type && request_id == entry.request_id;
     let has_name = |name: &str| is_same_type && name == entry.name;
     let is_update = |id: &str| !id.is_empty() && id == entry.update_id;
+    // A takeover writes a buffered event under its own version, with the time of its acceptance.
+    if is_same_type && event.version != entry.version && event.event_time == entry.event_time {
+        return !is_progress(entry);
+    }
     match &event.attributes {
         Some(A::WorkflowExecutionSignaledEventAttributes(a)) => {
             has_name(&a.signal_name) && has_id(&a.request_id)
