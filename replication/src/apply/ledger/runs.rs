@@ -84,7 +84,7 @@ impl RelatedRuns {
         let mut others = self
             .0
             .iter()
-            .filter(|other| !other.execution_info.ended_by_conflict)
+            .filter(|other| other.key != run.key && !other.execution_info.ended_by_conflict)
             .map(pointer::facts);
         !earlier.ended_by_conflict
             && others.any(|later| {

@@ -131,14 +131,14 @@ async fn a_lost_workflow_task_is_listed_only_if_it_did_not_complete() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_activities_of_a_child_are_listed_only_if_its_start_lost() {
     let (west, east) = replicating().await;
-    let families = [("behind", "wanted"), ("diverged", "orphan")];
-    for (parent, _) in families {
+    for parent in ["replicated", "diverged"] {
         west.begin(starting(parent)).await;
-        alike(&west, &east, &[parent]).await;
     }
+    west.work("replicated", starting_child("wanted")).await;
+    alike(&west, &east, &["replicated", "diverged"]).await;
     cut(&west, &east).await;
-    for (parent, child) in families {
-        west.work(parent, starting_child(child)).await;
+    west.work("diverged", starting_child("orphan")).await;
+    for child in ["wanted", "orphan"] {
         west.work(child, [charging(), completing()].concat()).await;
     }
     take_over(&east, &west).await;
