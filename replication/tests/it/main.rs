@@ -1,5 +1,6 @@
 //! The parts of replication against each other, over real connections.
 
+mod closed_activities;
 mod completeness;
 mod divergence;
 mod dlq;

@@ -6,7 +6,7 @@
 use cluster_core::{BranchDigest, MutableState, VersionHistory, VersionItem};
 use cluster_shard::{ReadError, Shard, ShardError};
 use futures::{StreamExt, TryStreamExt, stream};
-use proto_ids::{FailoverVersion, NamespaceId, RunKey};
+use proto_ids::{FailoverVersion, FormatLevel, NamespaceId, RunKey};
 use proto_messages::temporal::api::enums::v1::WorkflowExecutionStatus::{Paused, Running};
 use proto_replication::meridian::replication::v1::{
     CompareRunsResponse, CompareShardRunsRequest, RunDifference, RunStanding, run_difference::Kind,
@@ -35,6 +35,8 @@ struct Comparison<'a> {
     own_version: Option<FailoverVersion>,
     /// The namespace's failover version, whichever cluster is active.
     version: Option<FailoverVersion>,
+    /// Whether every Meridian peer resends the activities of a closed run.
+    compares_closed: bool,
 }
 
 /// What the comparison reads from this cluster's copy.
@@ -69,6 +71,8 @@ impl ReplicationHost {
         let version = namespace
             .as_ref()
             .map(|namespace| namespace.failover_version);
+        let compares_closed = (namespace.as_ref())
+            .is_some_and(|namespace| self.deps.clusters.all_reached(namespace, FormatLevel::V5));
         let active = namespace.filter(|namespace| namespace.is_active_in(&here));
         let own_version = active.map(|namespace| namespace.failover_version);
         let found: Vec<Option<RunDifference>> = stream::iter(request.runs)
@@ -80,6 +84,7 @@ impl ReplicationHost {
                     their_items: wire::items_from_wire(&theirs.items),
                     own_version,
                     version,
+                    compares_closed,
                 };
                 comparison.run().await
             })
@@ -164,7 +169,10 @@ impl Comparison<'_> {
             has_lost: lost.is_some(),
             is_zombie: run.execution_info.zombie && run.is_running(),
             facts: pointer::facts(run),
-            state_difference: state::compare(run, self.theirs, self.own_version),
+            state_difference: state::compare(run, self.theirs, self.own_version).or_else(|| {
+                state::compare_closed(run, self.theirs, self.own_version)
+                    .filter(|_| self.compares_closed)
+            }),
         })
     }
 

@@ -43,12 +43,9 @@ pub(super) fn compare(
     theirs: &RunStanding,
     own_version: Option<FailoverVersion>,
 ) -> Option<(Kind, String)> {
-    let activities = theirs.activities.iter();
-    let mut activities = activities.filter(|a| own_version != Some(a.version.into()));
+    let mut activities = foreign_activities(theirs, own_version);
     if let Some(newer) = activities.find(|a| !run.knows_activity(&activity_of(a))) {
-        let id = newer.scheduled_event_id;
-        let text = format!("attempts or heartbeats of activity {id} are missing");
-        return Some((Kind::Activity, text));
+        return Some(missing_activity_state(newer));
     }
     // Later events complete operations and remove pending items.
     let last = wire::items_from_wire(&theirs.items).last().copied();
@@ -82,6 +79,44 @@ pub(super) fn compare(
         return Some((Kind::Diverged, text.to_owned()));
     }
     None
+}
+
+/// Returns how the activities that a closed run left pending are behind `theirs`, if they are.
+/// They never execute again, but the run's description shows them.
+pub(super) fn compare_closed(
+    run: &MutableState,
+    theirs: &RunStanding,
+    own_version: Option<FailoverVersion>,
+) -> Option<(Kind, String)> {
+    let last = wire::items_from_wire(&theirs.items).last().copied();
+    if run.is_running() || run.versions.current().last() != last {
+        return None;
+    }
+    // The order of `sync_activity`, so that a resend always removes the difference.
+    let age = |a: &ActivityStanding| {
+        let heartbeat = a.last_heartbeat_time.as_ref().map(time::from_proto);
+        let attempt = (a.version, a.stamp, a.attempt, a.started);
+        (attempt, heartbeat.unwrap_or_default(), a.changes, a.paused)
+    };
+    let is_newer = |other: &&ActivityStanding| {
+        let local = run.activities.get(&other.scheduled_event_id.into());
+        local.is_some_and(|local| age(&summarize_activity(local)) < age(other))
+    };
+    let newer = foreign_activities(theirs, own_version).find(is_newer);
+    newer.map(missing_activity_state)
+}
+
+fn foreign_activities(
+    theirs: &RunStanding,
+    own_version: Option<FailoverVersion>,
+) -> impl Iterator<Item = &ActivityStanding> {
+    (theirs.activities.iter()).filter(move |a| own_version != Some(a.version.into()))
+}
+
+fn missing_activity_state(activity: &ActivityStanding) -> (Kind, String) {
+    let id = activity.scheduled_event_id;
+    let text = format!("attempts or heartbeats of activity {id} are missing");
+    (Kind::Activity, text)
 }
 
 fn summarize_activity(activity: &ActivityInfo) -> ActivityStanding {
