@@ -33,6 +33,9 @@ use crate::{
 /// The durable queue's name.
 pub const QUEUE: &str = "namespace-replication";
 
+/// A queue without messages. Its positions record which databases of each cluster have pulled.
+const DATABASES: &str = "namespace-replication-databases";
+
 /// Messages of one answer.
 const BATCH: usize = 100;
 
@@ -73,6 +76,8 @@ struct State {
     /// The acknowledgement that was stored last: consumers repeat themselves while nothing happens, and a
     /// repetition must not cost a write.
     noted: HashMap<ClusterName, (String, i64)>,
+    /// The database that each consumer pulled with last, and its [`Outbox::replaced_at`].
+    replaced_at: HashMap<ClusterName, (String, i64)>,
     /// The highest id that the queue is known to have given.
     end: i64,
 }
@@ -145,6 +150,15 @@ fn hide_foreign_keys(task: &mut ReplicationTask, consumer: &ClusterName) {
         && let Some(nexus) = &mut namespace.nexus_endpoints
     {
         nexus.callback_keys.clear();
+    }
+}
+
+/// A registration promises that streams bring every run. An update marks the replica as partial.
+fn turn_into_update(task: &mut ReplicationTask) {
+    if let Some(Attributes::NamespaceTaskAttributes(namespace)) = &mut task.attributes
+        && namespace.namespace_operation() == NamespaceOperation::Create
+    {
+        namespace.set_namespace_operation(NamespaceOperation::Update);
     }
 }
 
@@ -283,6 +297,10 @@ impl Outbox {
             (None, _) => self.all_of(consumer).await?,
             (Some(_), _) => Vec::with_capacity(messages.len()),
         };
+        let replaced_at = match claimed {
+            Some(store_id) => self.replaced_at(&known, store_id).await?,
+            None => 0,
+        };
         for message in messages {
             let mut task = ReplicationTask::from_wire(message.data).map_err(|source| {
                 MessageError::Corrupt {
@@ -292,6 +310,9 @@ impl Outbox {
             })?;
             task.source_task_id = message.id;
             hide_foreign_keys(&mut task, consumer);
+            if message.id <= replaced_at {
+                turn_into_update(&mut task);
+            }
             last = message.id;
             tasks.push(task);
         }
@@ -324,6 +345,41 @@ impl Outbox {
         // A consumer never acknowledges the messages that were deleted before it came.
         let has_next = acked < last && !self.store.queue_read(QUEUE, acked, 1).await?.is_empty();
         Ok((last, if has_next { acked } else { last }))
+    }
+
+    /// Returns the id of the last message when this database replaced an earlier one of the consumer,
+    /// or 0 if it is the first. The earlier database may have taken runs of the namespaces until then.
+    async fn replaced_at(&self, consumer: &ClusterInfo, store_id: &str) -> Result<i64, StoreError> {
+        let cached = self.state.lock().replaced_at.get(&consumer.name).cloned();
+        if let Some((_, at)) = cached.filter(|(id, _)| id == store_id) {
+            return Ok(at);
+        }
+        let (name, key) = (
+            consumer.name.as_str(),
+            consumer_key(&consumer.name, store_id),
+        );
+        // Read first: another host stores it only after the position of the database.
+        let has_pulled = self.store.queue_ack_get(DATABASES, name).await?.is_some();
+        let at = match self.store.queue_ack_get(DATABASES, &key).await? {
+            Some(at) => at,
+            None => {
+                let at = match has_pulled || store_id != consumer.cluster_id {
+                    true => self.store.queue_last_id(QUEUE).await?,
+                    false => 0,
+                };
+                self.store.queue_ack_set(DATABASES, &key, at).await?;
+                at
+            }
+        };
+        if !has_pulled {
+            self.store.queue_ack_set(DATABASES, name, 0).await?;
+        }
+        let entry = (store_id.to_owned(), at);
+        self.state
+            .lock()
+            .replaced_at
+            .insert(consumer.name.clone(), entry);
+        Ok(at)
     }
 
     /// The namespaces a consumer has a copy of, as if each had changed just now.

@@ -105,6 +105,7 @@ class Migration:
             for words in ["search-attribute create", "force-replication"]:
                 await self.guide.type(4, words)
             await self.guide.check(4, "dlq list", "no dead letters")
+            await self.guide.type(4, "mark-complete")
             if "earlier" in await reused.query(basic.Basket.content):
                 raise RuntimeError(f"the current run of {REUSED} was given signals of the earlier one")
             if not is_final:

@@ -1,6 +1,7 @@
 //! `meridian namespace ...`
 
 mod failover;
+mod mark_complete;
 pub(crate) mod rejoin;
 mod switchover;
 mod update;
@@ -41,6 +42,12 @@ pub enum NamespaceCommand {
     /// A cluster that is added also receives the existing workflows (backfill). Point --address at
     /// the namespace's active cluster.
     Update(update::UpdateArgs),
+    /// Declare that a partial replica has received every workflow from a Temporal cluster.
+    ///
+    /// Temporal does not report when it has sent everything, so run this after its
+    /// force-replication workflow has completed. Point --address at the partial replica. The command
+    /// compares nothing, and is refused if a Meridian cluster fills the replica.
+    MarkComplete(OneArgs),
     /// Move a namespace to another cluster without data loss (planned failover).
     ///
     /// Both clusters must be running. The active cluster verifies that the target has every run,
@@ -131,6 +138,7 @@ pub(crate) async fn run(command: NamespaceCommand) -> anyhow::Result<ExitCode> {
         }
         NamespaceCommand::Register(args) => register(args).await,
         NamespaceCommand::Update(args) => update::run(args).await,
+        NamespaceCommand::MarkComplete(args) => mark_complete::run(args).await,
         NamespaceCommand::Switchover(args) => switchover::run(args).await,
         NamespaceCommand::Failover(args) => failover::run(args).await,
         NamespaceCommand::Rejoin(args) => rejoin::run(args).await,

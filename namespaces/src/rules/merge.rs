@@ -181,7 +181,7 @@ impl<'a> Message<'a> {
         self.merge_suspect_versions(&mut namespace);
         self.merge_rewind_version(&mut namespace, None);
         if self.task.namespace_operation() == NamespaceOperation::Update {
-            self.join_late(current, &mut namespace);
+            Self::join_late(current, &mut namespace);
         }
         namespace.notification_version = stamp.notification_version;
         Ok(Merge::Create(namespace))
@@ -203,6 +203,15 @@ impl<'a> Message<'a> {
             if was_writable && !namespace.is_active_in(current) {
                 namespace.deposed_at = stamp.now;
             }
+            // Temporal, whose messages have no task queues, never reports that it has sent every run.
+            // Its operator vouches for this cluster by handing the namespace over.
+            if self.task.task_queues.is_none()
+                && source.is_some_and(|source| known.is_active_in(source))
+                && namespace.is_active_in(current)
+                && known.lacks_past_of.as_ref() == source
+            {
+                namespace.lacks_past_of = None;
+            }
         }
         let remote = settings::Remote {
             source,
@@ -216,7 +225,7 @@ impl<'a> Message<'a> {
         self.merge_suspect_versions(&mut namespace);
         self.merge_rewind_version(&mut namespace, Some(known));
         if namespace.lives_in(current) && !known.lives_in(current) {
-            self.join_late(current, &mut namespace);
+            Self::join_late(current, &mut namespace);
         }
         partial::give_up_the_gone(&mut namespace, current);
         if namespace == *known {
@@ -251,10 +260,10 @@ impl<'a> Message<'a> {
         namespace.rewind_version = namespace.rewind_version.max(version);
     }
 
-    /// Only a Meridian tells of task queues here, and only a Meridian will say when this cluster has everything.
-    fn join_late(&self, current: &ClusterName, namespace: &mut Namespace) {
-        let will_hear = self.task.task_queues.is_some() && !namespace.is_active_in(current);
-        namespace.lacks_past_of = will_hear.then(|| namespace.active_cluster.clone());
+    /// Marks a standby as partial. The caller of [`merge`] marks an active cluster.
+    fn join_late(current: &ClusterName, namespace: &mut Namespace) {
+        let is_standby = !namespace.is_active_in(current);
+        namespace.lacks_past_of = is_standby.then(|| namespace.active_cluster.clone());
     }
 
     /// Returns the sender's settings and active cluster.

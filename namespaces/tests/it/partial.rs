@@ -6,7 +6,7 @@ use namespaces::{
 };
 use proto_ids::NamespaceId;
 
-use crate::{Cluster, described, orders, pull, start, start_on};
+use crate::{Attributes, Cluster, described, orders, pull, start, start_on};
 
 /// East, which was added to a namespace of west.
 async fn added() -> (Cluster, NamespaceId) {
@@ -28,6 +28,44 @@ async fn added() -> (Cluster, NamespaceId) {
 
 fn is_partial(host: &Cluster, id: &NamespaceId) -> bool {
     host.registry.by_id(id).unwrap().is_partial()
+}
+
+#[tokio::test]
+async fn a_replaced_replica_is_partial_although_the_registration_is_still_queued() {
+    for is_upserted in [false, true] {
+        let (west, first) = (start("west", 1).await, start("east", 2).await);
+        west.clusters.upsert(described(&first)).await.unwrap();
+        // Without an acknowledgement the queue keeps every message, as it does for a third cluster.
+        let pull_all = async |east: &Cluster| {
+            let own = east.clusters.current();
+            let pulled = west.outbox.pull(&own.name, Some(&own.cluster_id), -1, -1);
+            for task in pulled.await.unwrap().replication_tasks {
+                let Some(Attributes::NamespaceTaskAttributes(message)) = &task.attributes else {
+                    panic!("{task:?}")
+                };
+                east.manager.merge(&"west".into(), message).await.unwrap();
+            }
+        };
+        let old = west.manager.register(orders()).await.unwrap().id.clone();
+        first.clusters.upsert(described(&west)).await.unwrap();
+        pull_all(&first).await;
+        assert!(!is_partial(&first, &old));
+
+        let second = start("east", 2).await;
+        second.clusters.upsert(described(&west)).await.unwrap();
+        if is_upserted {
+            west.clusters.upsert(described(&second)).await.unwrap();
+        }
+        pull_all(&second).await;
+        let later = Registration {
+            name: "later".into(),
+            ..orders()
+        };
+        let new = west.manager.register(later).await.unwrap().id.clone();
+        pull_all(&second).await;
+        assert!(is_partial(&second, &old));
+        assert!(!is_partial(&second, &new));
+    }
 }
 
 #[tokio::test(start_paused = true)]

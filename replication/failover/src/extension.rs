@@ -39,6 +39,7 @@ mod access;
 mod changed_namespaces;
 mod comparison;
 mod full_pass;
+mod mark_complete;
 pub(crate) mod peers;
 mod repair_run;
 mod replaced_copies;
@@ -282,7 +283,9 @@ impl ReplicationExtensionService for Extension {
             return Err(self.namespace_missing(&request));
         };
         let filled_by = ClusterName::new(&request.get_ref().filled_by);
-        if !filled_by.is_empty() {
+        if filled_by == here {
+            self.mark_complete(&request, &namespace).await?;
+        } else if !filled_by.is_empty() {
             check_speaks_for(request.extensions(), filled_by.as_str())?;
             let manager = &self.0.switchovers.manager;
             let noted = manager.note_filled(&namespace.id, &filled_by).await;

@@ -69,7 +69,7 @@ pub struct FailoverArgs {
     /// cluster active again.
     #[arg(long)]
     pub accept_unknown: bool,
-    /// Fail over even if the target is a partial replica: it was added to the namespace later and
+    /// Fail over even if the target is a partial replica: it was added or replaced later and
     /// may be missing any number of older workflows.
     #[arg(long)]
     pub accept_partial: bool,

@@ -105,7 +105,20 @@ fn a_cluster_that_gets_a_namespace_late_is_partial_until_it_is_filled() {
         task_queues: None,
         ..told(1, &with, Update)
     };
-    assert!(!after(None, &by_temporal).is_partial());
+    let filling = after(None, &by_temporal);
+    assert!(filling.is_partial());
+    let to_east = Namespace {
+        active_cluster: "east".into(),
+        failover_version: 2.into(),
+        ..filling.clone()
+    };
+    assert!(after(Some(&filling), &task(&to_east, Update)).is_partial());
+    let handed_over = NamespaceTaskAttributes {
+        task_queues: None,
+        ..task(&to_east, Update)
+    };
+    assert!(!after(Some(&filling), &handed_over).is_partial());
+    assert!(after(Some(&to_east), &handed_over).is_partial(), "forced");
 
     for (active, is_partial) in [("east", false), ("north", true)] {
         let forced = Namespace {
