@@ -45,6 +45,7 @@ mod state;
 pub(crate) mod status;
 mod transaction;
 mod unwritten;
+mod zombie;
 
 pub use context::{Applier, ApplyDeps};
 pub(crate) use ledger::{InheritedTaskExecutor, LedgerExecutor};
@@ -264,6 +265,7 @@ impl Applier {
             initial_version: own.initial_failover_version,
             increment: own.failover_version_increment.max(1),
             format_level: self.0.clusters.format_level(),
+            clusters: self.0.clusters.clone(),
         }
     }
 

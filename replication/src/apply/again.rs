@@ -149,7 +149,7 @@ impl Applier {
     }
 
     /// Whether that cluster says that it does not have the run.
-    async fn lacks(&self, cluster: &ClusterName, key: &RunKey) -> Result<bool, Status> {
+    pub(super) async fn lacks(&self, cluster: &ClusterName, key: &RunKey) -> Result<bool, Status> {
         let Some(namespace) = self.deps().registry.by_id(&key.namespace_id) else {
             return Ok(false);
         };

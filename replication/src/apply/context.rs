@@ -91,12 +91,19 @@ pub(crate) struct LocalCluster {
     pub(super) initial_version: i64,
     pub(super) increment: i64,
     pub(super) format_level: FormatLevel,
+    pub(super) clusters: Clusters,
 }
 
 impl LocalCluster {
     /// Whether a version is one of this cluster's own.
     pub(super) fn wrote(&self, version: FailoverVersion) -> bool {
         version.get() != 0 && (version.get() - self.initial_version) % self.increment == 0
+    }
+
+    /// Whether `name` is another cluster that runs Meridian.
+    pub(super) fn is_meridian_peer(&self, name: &ClusterName) -> bool {
+        let known = self.clusters.get(name);
+        *name != self.name && known.is_some_and(|peer| peer.release.is_some())
     }
 }
 

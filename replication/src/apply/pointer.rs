@@ -6,7 +6,7 @@ use cluster_core::{
     component::{close::Terminate, schedule::drop_finished_actions},
 };
 use cluster_shard::Txn;
-use proto_ids::{EventId, RunId};
+use proto_ids::{EventId, FailoverVersion, RunId};
 use proto_messages::temporal::api::common::v1::{Payload, Payloads};
 use replication_ndc::{
     Arbitration, Reappliable, RunFacts, Suppress, reapply::SERVER_IDENTITY, runs,
@@ -17,6 +17,7 @@ use super::{
     error::ApplyError,
     rebuild,
     transaction::{keep_tasks, loaded},
+    zombie,
 };
 use crate::resend::resend_last_batch;
 
@@ -39,11 +40,12 @@ pub(super) async fn update_current_run(
         &current_id,
     ) {
         (Arbitration::Beside, _) => {
-            let suppressed = suppress_as_zombie(txn, run_id, current.as_ref()).await;
+            let suppressed = suppress_as_zombie(txn, run_id, current.as_ref(), here).await;
             return suppressed.map(|()| None);
         }
         (Arbitration::Takes(Suppress::Zombie), Some(loser)) => {
-            suppress_as_zombie(txn, loser, Some(&target)).await?;
+            suppress_as_zombie(txn, loser, Some(&target), here).await?;
+            Box::pin(zombie::stage_reapplication(txn, loser, &target, here)).await?;
             resend_if_forgotten(txn, loser, &target, here).await?;
         }
         (Arbitration::Takes(Suppress::Terminate), Some(loser)) => {
@@ -100,6 +102,7 @@ async fn suppress_as_zombie(
     txn: &mut Txn,
     run_id: &RunId,
     winner: Option<&RunFacts>,
+    here: &LocalCluster,
 ) -> Result<(), ApplyError> {
     let retention = txn.decision_context().borrowed().limits.retention;
     let run = loaded(txn, run_id).await?;
@@ -126,6 +129,9 @@ async fn suppress_as_zombie(
                 ..Transition::default()
             },
         )?;
+        if winner.is_some_and(|winner| version < winner.last_version) && !here.wrote(version) {
+            zombie::stage_first_check(txn, run_id, here)?;
+        }
     }
     Ok(())
 }
@@ -182,6 +188,17 @@ pub(super) async fn terminate(
     loser: &RunId,
     winner: &RunFacts,
 ) -> Result<Reappliable, ApplyError> {
+    let version = loaded(txn, loser).await?.last_version();
+    terminate_under(txn, loser, winner, version).await
+}
+
+/// The same under `version`, which must be this cluster's and must not exceed the winner's.
+pub(super) async fn terminate_under(
+    txn: &mut Txn,
+    loser: &RunId,
+    winner: &RunFacts,
+    version: FailoverVersion,
+) -> Result<Reappliable, ApplyError> {
     let context = txn.decision_context();
     let mut history = unshared_history(txn, loser, winner).await?;
     let (run, winner) = (loaded(txn, loser).await?, winner.last_version);
@@ -192,7 +209,7 @@ pub(super) async fn terminate(
         "terminated a run: it lost a conflict with another cluster's run of the same workflow ID"
     );
     let mut ctx = context.borrowed();
-    ctx.version = run.last_version();
+    ctx.version = version;
     let text = format!("terminated by version: {winner}");
     let details = Payload {
         metadata: [(

@@ -19,7 +19,7 @@ use super::{
     absorb::Absorbed,
     context::{Applier, ApplyTarget, LocalCluster},
     error::ApplyError,
-    rebuild, status,
+    rebuild, status, zombie,
 };
 
 /// By this time, the first attempt has usually marked the events as reapplied.
@@ -40,9 +40,9 @@ pub(crate) struct ReapplyExecutor {
 
 /// Stages tasks for the events that lost in this transaction.
 ///
-/// If a standby learns of the loss from another standby, it stages only its own events. The active
-/// cluster gets the others from their writers. Its stream is not enough for these either: it may
-/// have received them as a standby, before a second failover.
+/// A standby that learns of the loss from another standby stages them too: their writer may never
+/// reach the active cluster, or the active cluster may have received them before a second failover.
+/// A Temporal cluster does not deduplicate them reliably, so the standby then stages only its own.
 pub(super) async fn stage_absorbed(
     txn: &mut Txn,
     at: &ApplyTarget,
@@ -50,14 +50,15 @@ pub(super) async fn stage_absorbed(
     absorbed: &Absorbed,
     here: &LocalCluster,
 ) -> Result<(), ApplyError> {
-    let involves_active = [&here.name, &at.source].contains(&&txn.namespace().active_cluster);
+    let active = &txn.namespace().active_cluster;
+    let stages_all = [&here.name, &at.source].contains(&active) || here.is_meridian_peer(active);
     let displaced = (absorbed.displaced.iter()).map(|lost| (&lost.run_id, &lost.events));
     let all: Vec<_> = [(run_id, &absorbed.lost)]
         .into_iter()
         .chain(displaced)
         .collect();
     for (run_id, lost) in all {
-        let is_due = |event: &&HistoryEvent| involves_active || here.wrote(event.version.into());
+        let is_due = |event: &&HistoryEvent| stages_all || here.wrote(event.version.into());
         let lost: Vec<_> = lost.iter().filter(is_due).cloned().collect();
         stage(txn, run_id, &lost, here).await?;
     }
@@ -139,6 +140,15 @@ impl ReapplyExecutor {
         let Some((source, namespace)) = active_cluster() else {
             return Ok(());
         };
+        let here = self.applier.here();
+        let is_of_others = |event: &HistoryEvent| !here.wrote(event.version.into());
+        // Without the run, the active cluster could not mark the events, and might reapply them twice.
+        if here.is_meridian_peer(&source)
+            && lost.events.iter().any(is_of_others)
+            && self.applier.lacks(&source, key).await?
+        {
+            return Err(Status::unavailable("the active cluster is missing the run"));
+        }
         let at = ApplyTarget {
             source,
             namespace,
@@ -171,7 +181,11 @@ impl Executor for ReapplyExecutor {
             event_id: last_event_id,
             version: task.task.version,
         };
-        match Box::pin(self.reapply(shard, &task.run, first_event_id, last)).await {
+        let done = match first_event_id == zombie::CHECK_MARKER {
+            true => Box::pin(self.applier.check_zombie(shard, &task.run, last)).await,
+            false => Box::pin(self.reapply(shard, &task.run, first_event_id, last)).await,
+        };
+        match done {
             Ok(()) => Outcome::Done,
             Err(error) if matches!(error.code(), Code::DataLoss | Code::InvalidArgument) => {
                 Outcome::PermanentFailure(error.message().to_owned())

@@ -1,10 +1,15 @@
 //! Repairs findings. The active cluster resends runs, and a standby requests the repair of its
 //! damaged or diverged copies. The history host then decides which copy is replaced, if any.
+//!
+//! A standby also relays to the active cluster what a third cluster wrote, because that cluster may
+//! never return.
 
 use std::time::Duration;
 
 use proto_ids::NamespaceId;
-use proto_replication::meridian::replication::v1::RepairRunRequest;
+use proto_replication::meridian::replication::v1::{
+    RepairRunRequest, RunStanding, run_difference::Kind,
+};
 use tokio::time::Instant;
 
 use super::{
@@ -48,22 +53,37 @@ impl Verifier {
             }
             match state.active_in {
                 ActiveIn::Local => {
-                    let runs = state.take_due_repairs(&mut resends, |found| !found.is_local);
+                    let runs = state.take_due_repairs(&mut resends, |found, _| !found.is_local);
                     if let Err(error) = self.resend(state, &runs, per_second).await {
                         state.compare_error = error.to_string();
                     }
                 }
                 ActiveIn::Remote => {
                     for (key, found) in
-                        state.take_due_repairs(&mut replacements, |found| found.is_local)
+                        state.take_due_repairs(&mut replacements, |found, _| found.is_local)
                     {
                         self.replace(state, &key, &found).await;
+                    }
+                    let runs = state.take_due_repairs(&mut resends, |found, run| {
+                        matches!(found.kind, Kind::Missing | Kind::Behind)
+                            && self.is_written_by_third(run)
+                    });
+                    if let Err(error) = self.resend(state, &runs, per_second).await {
+                        state.compare_error = error.to_string();
                     }
                 }
                 ActiveIn::Third => {}
             }
         }
         self.namespaces = namespaces;
+    }
+
+    /// Whether neither this cluster nor the remote one wrote the run's last event.
+    fn is_written_by_third(&self, run: &RunStanding) -> bool {
+        let clusters = self.context.deps.remotes.clusters();
+        let last = run.items.last().filter(|last| last.version != 0);
+        let writer = last.map(|last| clusters.cluster_of(last.version.into()));
+        writer.is_some_and(|writer| writer != self.cluster && writer != clusters.current_name())
     }
 
     /// Handles namespaces with more differences than can be tracked run by run.
@@ -108,7 +128,9 @@ impl Verifier {
             .check(&state.namespace, &self.cluster)
             .in_background();
         let repeated = state.deletions_repeated_at;
-        if repeated.is_none_or(|at| at.elapsed() >= REPEAT_DELETIONS_EVERY) {
+        if state.active_in == ActiveIn::Local
+            && repeated.is_none_or(|at| at.elapsed() >= REPEAT_DELETIONS_EVERY)
+        {
             check.repeat_deletions().await?;
             state.deletions_repeated_at = Some(Instant::now());
         }
@@ -163,16 +185,15 @@ impl NamespaceState {
     fn take_due_repairs(
         &mut self,
         budget: &mut usize,
-        is_meant: impl Fn(&Difference) -> bool,
+        is_meant: impl Fn(&Difference, &RunStanding) -> bool,
     ) -> Vec<(Key, Difference)> {
         let mut due = Vec::new();
         for (key, run) in &mut self.pending {
             // A finding that was loaded from the store is repaired only after it was seen again.
-            let is_due = *budget > 0 && run.next_repair.is_due() && run.sighting.is_some();
-            if let Some(found) = run
-                .finding
-                .as_ref()
-                .filter(|found| is_due && is_meant(found))
+            if let (Some(found), Some(sighting)) = (&run.finding, &run.sighting)
+                && *budget > 0
+                && run.next_repair.is_due()
+                && is_meant(found, &sighting.run)
             {
                 due.push((key.clone(), found.clone()));
                 *budget -= 1;

@@ -1,0 +1,151 @@
+//! Zombies whose writer may never return.
+//!
+//! The cluster that wrote a losing run sends it to all others and terminates it. Verification skips
+//! zombies, so nothing else would do either. Every other cluster that has the zombie therefore
+//! checks it until it closes. The check relays the run's last events, and terminates the run once
+//! an operator has removed its writer from the namespace. Until then, the writer may return with
+//! the run's real end.
+
+use std::time::Duration;
+
+use cluster_core::{Task, TaskKind, VersionItem};
+use cluster_shard::{Shard, Txn};
+use proto_ids::{EventId, FailoverVersion, FormatLevel, RunId, RunKey};
+use replication_ndc::RunFacts;
+use tonic::Status;
+
+use super::{
+    context::{Applier, LocalCluster},
+    error::ApplyError,
+    pointer, reapply_task, status,
+    transaction::loaded,
+};
+use crate::resend::resend_last_batch;
+
+/// A [`TaskKind::Reapply`] with this first event is a check. Its last event is the last one relayed.
+pub(super) const CHECK_MARKER: EventId = EventId::new(0);
+
+/// By this time, a writer that is connected has usually terminated the run.
+const FIRST_CHECK_AFTER: Duration = Duration::from_secs(5);
+const CHECK_EVERY: Duration = Duration::from_secs(30);
+
+/// Stages the first check of a run that has just become a zombie.
+pub(super) fn stage_first_check(
+    txn: &mut Txn,
+    run_id: &RunId,
+    here: &LocalCluster,
+) -> Result<(), ApplyError> {
+    if here.format_level < FormatLevel::V5 {
+        return Ok(());
+    }
+    stage_check(txn, run_id, VersionItem::default(), FIRST_CHECK_AFTER)
+}
+
+/// Stages the reapplication of the events that a standby had stored before `loser` became a zombie,
+/// if a third cluster wrote them.
+pub(super) async fn stage_reapplication(
+    txn: &mut Txn,
+    loser: &RunId,
+    winner: &RunFacts,
+    here: &LocalCluster,
+) -> Result<(), ApplyError> {
+    let facts = pointer::facts(loaded(txn, loser).await?);
+    let active = &txn.namespace().active_cluster;
+    if !here.is_meridian_peer(active)
+        || here.clusters.cluster_of(facts.last_version) == *active
+        || facts.last_version == winner.last_version
+        || facts.precedes(winner)
+    {
+        return Ok(());
+    }
+    let history = pointer::unshared_history(txn, loser, winner).await?;
+    let lost = pointer::reappliable(loser, &history);
+    reapply_task::stage(txn, loser, &lost.events, here).await
+}
+
+impl Applier {
+    /// Checks a zombie whose events up to `relayed` this cluster has already relayed.
+    pub(super) async fn check_zombie(
+        &self,
+        shard: &Shard,
+        key: &RunKey,
+        relayed: VersionItem,
+    ) -> Result<(), Status> {
+        let here = self.here();
+        let check = async |txn: &mut Txn| check(txn, &key.run_id, relayed, &here).await;
+        let checked = shard.replicate(&key.namespace_id, &key.workflow_id, check);
+        checked.await.map_err(|error| status::txn(error, key))
+    }
+}
+
+async fn check(
+    txn: &mut Txn,
+    run_id: &RunId,
+    relayed: VersionItem,
+    here: &LocalCluster,
+) -> Result<(), ApplyError> {
+    let Some(run) = txn.peek(run_id).await?.filter(|run| run.is_displaced()) else {
+        return Ok(());
+    };
+    let last = run.versions.current().last().unwrap_or_default();
+    let (is_open, resend) = (run.is_running(), resend_last_batch(run));
+    let (namespace, writer) = (txn.namespace(), here.clusters.cluster_of(last.version));
+    if here.wrote(last.version) || !namespace.lives_in(&here.name) {
+        return Ok(());
+    }
+    let is_writer_removed = !namespace.lives_in(&writer);
+    let mut peers = namespace.clusters.iter();
+    if last != relayed && peers.any(|peer| *peer != writer && here.is_meridian_peer(peer)) {
+        txn.add_tasks(run_id, resend.into_iter().collect())?;
+    }
+    if !is_open || (is_writer_removed && terminate(txn, run_id, last.version, here).await?) {
+        return Ok(());
+    }
+    stage_check(txn, run_id, last, CHECK_EVERY)
+}
+
+/// Terminates the zombie if this cluster wrote the current run's last event, and returns whether it
+/// did. It writes under that event's version, because a higher one would make the zombie win.
+async fn terminate(
+    txn: &mut Txn,
+    run_id: &RunId,
+    last_version: FailoverVersion,
+    here: &LocalCluster,
+) -> Result<bool, ApplyError> {
+    let Some(current) = txn.current_run().await? else {
+        return Ok(false);
+    };
+    let Some(winner) = txn.peek(&current).await?.map(pointer::facts) else {
+        return Ok(false);
+    };
+    let (version, namespace) = (winner.last_version, txn.namespace());
+    // A database that went back in time may have written other events under that version.
+    let may_write = here.wrote(version)
+        && !here.clusters.is_suspect(namespace, &here.name, version)
+        && here.clusters.current().recovery([&**namespace]).is_none();
+    if !may_write || version <= last_version {
+        return Ok(false);
+    }
+    let mut lost = Box::pin(pointer::terminate_under(txn, run_id, &winner, version)).await?;
+    // Only events that were buffered are new. The others have their task.
+    lost.events.retain(|event| event.version == version.get());
+    reapply_task::stage(txn, run_id, &lost.events, here).await?;
+    Ok(true)
+}
+
+fn stage_check(
+    txn: &mut Txn,
+    run_id: &RunId,
+    relayed: VersionItem,
+    delay: Duration,
+) -> Result<(), ApplyError> {
+    let task = Task {
+        version: relayed.version,
+        fire_at: Some(txn.decision_context().borrowed().now.plus(delay)),
+        kind: TaskKind::Reapply {
+            first_event_id: CHECK_MARKER,
+            last_event_id: relayed.event_id,
+        },
+    };
+    Ok(txn.add_tasks(run_id, vec![task])?)
+}
