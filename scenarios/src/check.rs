@@ -47,7 +47,7 @@ pub(crate) use limits::{
 };
 pub(crate) use loss_window::lost_within_window;
 pub(crate) use open::open_runs;
-pub(crate) use settings::settings_kept;
+pub(crate) use settings::{settings_kept, unreplicated_settings};
 pub(crate) use state::{ClusterState, equal_state, parents_notified};
 pub(crate) use tail::lost_only_tail;
 pub(crate) use verification::{no_false_alarm, nothing_replaced};

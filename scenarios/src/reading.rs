@@ -31,7 +31,7 @@ use scenarios_load::{
 use tokio::time::Instant;
 use tonic::{Code, Status};
 
-pub(crate) use state::cluster_state;
+pub(crate) use state::{cluster_settings, cluster_state};
 
 use crate::{
     check::{EVIDENCE_MAX, Histories, LosingBranch, RunKey, equal_difference, is_open, successor},

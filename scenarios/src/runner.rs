@@ -250,6 +250,8 @@ impl Course<'_> {
             );
             self.judge_step("clients finish their calls", false, text);
         }
+        let steps = &self.drill.steps;
+        (self.sides).retain(|side| !destroyed::never_returns(steps, &side.cluster));
         let ended = self.settle().await?;
         workload.stop_workers().await;
         self.oracle.flush()?;
@@ -290,6 +292,12 @@ impl Course<'_> {
             Action::PauseReplication { .. } => self.faults.paused_ms = Some(from_ms),
             Action::ResumeReplication {} => self.faults.paused_ms = None,
             Action::Failover { to, .. } => self.after_failover(to, acted_ms).await,
+            Action::Backup { cluster, .. } => {
+                self.faults.backup_ms.insert(cluster.clone(), acted_ms);
+            }
+            Action::Restore { cluster } => {
+                self.excuse_unreplicated_settings(cluster, acted_ms).await
+            }
             _ => {}
         }
         if action.is_fault() {
@@ -340,8 +348,7 @@ impl Course<'_> {
         if self.drill.limits.loss_window {
             self.check_loss_window(&side).await?;
         }
-        self.excuse_destroyed_tail(nth, (&old, &side), from_ms)
-            .await;
+        self.excuse_destroyed_tail(nth, &old, from_ms).await;
         Ok(())
     }
 

@@ -10,17 +10,7 @@ use crate::oracle::{Call, Op, Setting, SettingKind};
 
 /// Checks the active cluster's `state`. Returns `None` if the workload changed no setting.
 pub(crate) fn settings_kept(case: &Case, state: &ClusterState) -> Option<Judgement> {
-    let mut registers: BTreeMap<_, Vec<(&Call, &Setting)>> = BTreeMap::new();
-    for call in &case.calls {
-        if let Op::Request {
-            setting: Some(setting),
-            ..
-        } = &call.op
-        {
-            let key = (setting.kind, setting.name.as_str());
-            registers.entry(key).or_default().push((call, setting));
-        }
-    }
+    let registers = registers(&case.calls);
     let mut against = Vec::new();
     for ((kind, name), writes) in &registers {
         let durable = writes.iter().filter(|(call, setting)| {
@@ -50,6 +40,60 @@ pub(crate) fn settings_kept(case: &Case, state: &ClusterState) -> Option<Judgeme
             "changes were undone",
         )
     })
+}
+
+/// Returns the changes that only the database of `restored` had: those that it accepted from
+/// `from_ms` on, after the last change of the same setting that one of its `peers` shows.
+pub(crate) fn unreplicated_settings(
+    calls: &[Call],
+    restored: &str,
+    peers: &[ClusterState],
+    from_ms: u64,
+) -> Vec<Call> {
+    // Other clusters forward calls only to the active one.
+    let was_active = peers.iter().any(|peer| {
+        let config = peer.namespace.replication_config.as_ref();
+        config.is_some_and(|config| config.active_cluster_name == restored)
+    });
+    let mut lost = Vec::new();
+    for ((kind, name), writes) in registers(calls) {
+        let is_shown = |setting: &Setting| {
+            (peers.iter()).any(|peer| value_in(peer, kind, name) == setting.value.as_deref())
+        };
+        let shown = writes.iter().filter(|(_, setting)| is_shown(setting));
+        let shown: Vec<&Call> = shown.map(|(call, _)| *call).collect();
+        let may_be_overwritten = |call: &Call| {
+            (shown.iter()).any(|other| !other.acknowledged() || other.at_ms >= call.sent_ms())
+        };
+        // A schedule is a run, which only the active cluster writes.
+        let is_local = |call: &Call| call.cluster == restored && kind != SettingKind::Schedule;
+        let tail = writes.iter().filter(|(call, _)| {
+            call.acknowledged()
+                && (was_active || is_local(call))
+                && from_ms <= call.at_ms
+                && !may_be_overwritten(call)
+        });
+        lost.extend(tail.map(|(call, _)| Call::clone(call)));
+    }
+    lost
+}
+
+/// The writes of each setting.
+type Registers<'a> = BTreeMap<(SettingKind, &'a str), Vec<(&'a Call, &'a Setting)>>;
+
+fn registers(calls: &[Call]) -> Registers<'_> {
+    let mut registers = Registers::new();
+    for call in calls {
+        if let Op::Request {
+            setting: Some(setting),
+            ..
+        } = &call.op
+        {
+            let key = (setting.kind, setting.name.as_str());
+            registers.entry(key).or_default().push((call, setting));
+        }
+    }
+    registers
 }
 
 fn value_in<'a>(state: &'a ClusterState, kind: SettingKind, name: &str) -> Option<&'a str> {
@@ -120,6 +164,28 @@ mod tests {
         ];
         assert!(passes(&later, true) && passes(&later, false));
         assert!(passes(&[write("west", 2_000, created())], false));
+    }
+
+    #[test]
+    fn a_restore_excuses_only_recent_changes_of_its_cluster_that_no_peer_has() {
+        let rule = |name| Setting::new(SettingKind::WorkflowRule, name, Setting::PRESENT);
+        let calls = [
+            write("east", 500, rule("old")),
+            write("east", 2_000, rule("replicated")),
+            write("west", 2_000, rule("of-west")),
+            write("east", 2_000, rule("overwritten")),
+            write(
+                "west",
+                3_000,
+                Setting::removed(SettingKind::WorkflowRule, "overwritten"),
+            ),
+            write("east", 3_000, rule("lost")),
+        ];
+        let mut north = ClusterState::default();
+        north.rules.insert("replicated".into(), Default::default());
+        let peers = [ClusterState::default(), north];
+        let lost = unreplicated_settings(&calls, "east", &peers, 1_000);
+        assert_eq!(lost, calls[5..]);
     }
 
     #[test]

@@ -46,6 +46,25 @@ pub(crate) async fn cluster_state(
     runs: &BTreeSet<RunKey>,
     task_queues: &BTreeSet<String>,
 ) -> Result<ClusterState, Status> {
+    Ok(ClusterState {
+        // First, because it waits.
+        operations: describe_all(&operation_ids(side).await?, |run| {
+            closed_operation(side, run)
+        })
+        .await?,
+        endpoints: endpoints(side).await?,
+        workflows: describe_all(runs, |run| workflow(side, run)).await?,
+        activities: describe_all(&activity_ids(side).await?, |run| activity(side, run)).await?,
+        batches: describe_all(&batch_ids(side).await?, |id| batch(side, id)).await?,
+        ..cluster_settings(side, task_queues).await?
+    })
+}
+
+/// Reads only the settings and schedules of one cluster.
+pub(crate) async fn cluster_settings(
+    side: &Side,
+    task_queues: &BTreeSet<String>,
+) -> Result<ClusterState, Status> {
     let request = ListSearchAttributesRequest {
         namespace: side.namespace(),
     };
@@ -54,21 +73,13 @@ pub(crate) async fn cluster_state(
     });
     Ok(ClusterState {
         cluster: side.cluster.clone(),
-        // First, because it waits.
-        operations: describe_all(&operation_ids(side).await?, |run| {
-            closed_operation(side, run)
-        })
-        .await?,
         namespace: world::describe(&side.client).await?,
         search_attributes: attributes.await?,
         rules: rules(side).await?,
         deployments: deployments(side).await?,
-        endpoints: endpoints(side).await?,
         task_queues: describe_all(task_queues, |name| task_queue(side, name)).await?,
-        workflows: describe_all(runs, |run| workflow(side, run)).await?,
-        activities: describe_all(&activity_ids(side).await?, |run| activity(side, run)).await?,
         schedules: describe_all(&schedule_ids(side).await?, |id| schedule(side, id)).await?,
-        batches: describe_all(&batch_ids(side).await?, |id| batch(side, id)).await?,
+        ..ClusterState::default()
     })
 }
 

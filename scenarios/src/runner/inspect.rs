@@ -8,6 +8,7 @@ use proto_ids::Timestamp;
 use scenarios_sim::{Audited, Branches, Disk, audit, stored_branches};
 use tokio::{task::AbortHandle, time::Instant};
 
+use super::destroyed::never_returns;
 use crate::{
     check::{Case, Checker, EVIDENCE_MAX, IntactHistories, Judgement},
     definition::{Action, Drill},
@@ -63,6 +64,7 @@ impl Inspection {
                 // What was written before it joined is sent by a repair.
                 is_incomplete: drill.outlives_retention()
                     || !drill.world.homes().contains(&cluster.name)
+                    || never_returns(&drill.steps, &cluster.name)
                     || drill.steps.iter().any(|step| loses(&step.action)),
                 leaps: drill.outlives_retention(),
             })

@@ -27,7 +27,7 @@ impl Course<'_> {
             .any(|step| destroys_data(&step.action));
         let Some(surviving) = case
             .surviving()
-            .filter(|_| case.loss == Loss::AccountedFor && !destroys_data)
+            .filter(|_| case.loss == Loss::AccountedFor && !destroys_data && !case.lost_disk)
         else {
             return;
         };

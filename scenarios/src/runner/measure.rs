@@ -39,6 +39,8 @@ pub(super) struct Faults {
     /// The start and end of the first forced failover whose old active cluster kept serving. Until
     /// its end, the target's acknowledgements can be those of forwarded calls.
     pub(super) rehearsed_ms: Option<(u64, u64)>,
+    /// When the last backup of each cluster began.
+    pub(super) backup_ms: BTreeMap<String, u64>,
     struck: Vec<u64>,
     mended: Vec<u64>,
     /// Forced failovers: from whom, to whom, and the fault that led to it.
@@ -65,6 +67,14 @@ impl Faults {
 
     pub(super) fn forced(&mut self, from: String, to: &str, fault_ms: u64) {
         self.forced.push((from, to.to_owned(), fault_ms));
+    }
+
+    /// Records that the old active cluster of the last failover never returns. The survivors have
+    /// met as soon as the target is active.
+    pub(super) fn abandon_old_cluster(&mut self) {
+        if let Some((from, to, _)) = self.forced.last_mut() {
+            from.clone_from(to);
+        }
     }
 
     /// When every side that lost its role was seen to know the new active one, and both talked to each other

@@ -88,7 +88,7 @@ impl Course<'_> {
         }
     }
 
-    fn configured_task_queues(&self) -> BTreeSet<String> {
+    pub(super) fn configured_task_queues(&self) -> BTreeSet<String> {
         let calls = self.oracle.calls().into_iter();
         let settings = calls.filter_map(|call| match call.op {
             Op::Request { setting, .. } => setting,

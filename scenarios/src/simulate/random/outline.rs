@@ -2,7 +2,7 @@
 //!
 //! Each episode starts and ends with every cluster running, connected, and agreeing on the active
 //! cluster. It names clusters by their offset from the active one. So any subset of the episodes is
-//! a valid drill, which is what shrinking needs.
+//! a valid drill, which is what shrinking needs. Only the ending may lose a cluster for good.
 
 use cluster_runtime::Random;
 
@@ -28,6 +28,10 @@ const WORKLOAD: [(&str, &[&str]); 12] = [
     ("clients_stay", &["false", "true", "true"]),
 ];
 
+/// The values that replace the drawn ones if a cluster never returns. A parent would wait
+/// indefinitely for a child that was lost with it, and no checker excuses its last settings.
+const WORKLOAD_WITH_LOSS: [(&str, &str); 2] = [("mix", r#"["echo"]"#), ("all_rpcs", "false")];
+
 /// A drill in a form that can be reduced.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Outline {
@@ -37,6 +41,18 @@ pub(super) struct Outline {
     /// The value of each key of [`WORKLOAD`].
     workload: [&'static str; WORKLOAD.len()],
     episodes: Vec<Episode>,
+    /// Applies only to three clusters.
+    ending: Option<Ending>,
+}
+
+/// The active cluster reaches only one standby, and then dies and never returns.
+#[derive(Clone, Copy, Debug, PartialEq)]
+struct Ending {
+    /// The offsets of the standby that falls behind, and of the one that is forced active.
+    behind: usize,
+    target: usize,
+    /// How long the workload runs before the cluster dies, and after the failover.
+    run_ms: [u64; 2],
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -105,6 +121,12 @@ impl Outline {
             episodes: episodes
                 .map(|_| Episode::draw(random, may_restore))
                 .collect(),
+            // The ledger's checker skips these drills too.
+            ending: pick(random, &[true, false, false, false]).then(|| Ending {
+                behind: pick(random, &[1, 2]),
+                target: pick(random, &[1, 2]),
+                run_ms: [(); 2].map(|()| pick(random, &RUN_MS)),
+            }),
         }
     }
 
@@ -136,6 +158,7 @@ impl Outline {
         for index in (0..self.episodes.len()).rev() {
             add(&|outline| _ = outline.episodes.remove(index));
         }
+        add(&|outline| outline.ending = None);
         add(&|outline| outline.clusters = 2);
         add(&|outline| outline.shards = 1);
         for (index, (_, values)) in WORKLOAD.iter().enumerate() {
@@ -160,13 +183,23 @@ impl Outline {
         for episode in &self.episodes {
             script.add_episode(episode);
         }
+        let ending = self.ending.filter(|_| self.clusters == CLUSTERS.len());
+        let survivors = ending.map(|ending| script.add_ending(ending));
         script.run(RUN_MS[1]);
         let loss = match script.has_failover {
             true => "accounted_for",
             false => "none",
         };
         let workload = WORKLOAD.iter().zip(self.workload);
-        let workload = workload.map(|((key, _), value)| format!("{key} = {value}\n"));
+        let workload = workload.map(|((key, _), drawn)| {
+            let mut fixed = WORKLOAD_WITH_LOSS.iter().filter(|_| ending.is_some());
+            let value = fixed
+                .find(|(name, _)| name == key)
+                .map_or(drawn, |(_, v)| v);
+            format!("{key} = {value}\n")
+        });
+        // Clients that stay with the lost cluster would retry indefinitely.
+        let workload = workload.chain(survivors.map(|names| format!("clients = {names:?}\n")));
         let steps = script.steps.iter().map(|step| format!("  {{ {step} }},\n"));
         format!(
             "name = \"random\"\n\
@@ -250,6 +283,33 @@ impl Script {
         }
         let active = self.clusters[self.active];
         self.add("expect_active", &[("cluster", active), ("within", "90s")]);
+    }
+
+    /// Returns the survivors.
+    fn add_ending(&mut self, ending: Ending) -> [&'static str; 2] {
+        let (clusters, active) = (self.clusters, self.active);
+        let index = |offset| (active + offset) % clusters.len();
+        let [lost, behind, target] =
+            [0, ending.behind, ending.target].map(|at| clusters[index(at)]);
+        // A partial target would be refused, and an earlier episode's writes could be lost.
+        self.wait_until_ready(index(1));
+        self.wait_until_ready(index(2));
+        let cut =
+            format!(r#"do = "partition", from = "{lost}", to = "{behind}", both_ways = true"#);
+        self.steps.push(cut);
+        self.run(ending.run_ms[0]);
+        self.add("kill", &[("cluster", lost)]);
+        self.fail_over(index(ending.target), "api", ending.run_ms[1]);
+        let survivors = [1, 2].map(|offset| clusters[index(offset)]);
+        self.steps.push(format!(
+            r#"do = "update_namespace", cluster = "{target}", clusters = {survivors:?}"#
+        ));
+        let line = format!("cluster remove --name {lost}");
+        for cluster in survivors {
+            let keys = [("cluster", cluster), ("line", &*line), ("within", "60s")];
+            self.add("command", &keys);
+        }
+        survivors
     }
 
     fn inject(&mut self, fault: Fault, cluster: usize, run_ms: u64) {
@@ -370,7 +430,14 @@ mod tests {
                 actions.extend(steps.filter_map(|(_, s)| s.split('"').next().map(str::to_owned)));
             }
         }
-        for action in ["partition", "kill", "restore", "switchover", "failover"] {
+        for action in [
+            "partition",
+            "kill",
+            "restore",
+            "switchover",
+            "failover",
+            "update_namespace",
+        ] {
             assert!(actions.contains(action), "no seed draws {action}");
         }
     }
