@@ -88,7 +88,9 @@ async fn check(
         return Ok(());
     };
     let last = run.versions.current().last().unwrap_or_default();
-    let (is_open, resend) = (run.is_running(), resend_last_batch(run));
+    let is_open = run.is_running();
+    let mut resends = Vec::from_iter(resend_last_batch(run));
+    resends.extend(run.resend_activities());
     let (namespace, writer) = (txn.namespace(), here.clusters.cluster_of(last.version));
     if here.wrote(last.version) || !namespace.lives_in(&here.name) {
         return Ok(());
@@ -96,7 +98,7 @@ async fn check(
     let is_writer_removed = !namespace.lives_in(&writer);
     let mut peers = namespace.clusters.iter();
     if last != relayed && peers.any(|peer| *peer != writer && here.is_meridian_peer(peer)) {
-        txn.add_tasks(run_id, resend.into_iter().collect())?;
+        txn.add_tasks(run_id, resends)?;
     }
     if !is_open || (is_writer_removed && terminate(txn, run_id, last.version, here).await?) {
         return Ok(());
