@@ -9,7 +9,7 @@ use std::{collections::BTreeSet, time::Duration};
 use cluster_core::{MutableState, Task, TaskKind};
 use cluster_shard::{ReadError, Txn};
 use proto_ids::{
-    RunKey,
+    ClusterName, RunKey,
     mutant::{self, Mutant},
 };
 use proto_messages::{
@@ -62,8 +62,9 @@ impl Applier {
         if let Some(removal) = removal {
             // The active cluster's stored verification result may still count this copy.
             removal.finish_with_loss();
-            let requested =
-                tokio::time::timeout(RESEND_REQUEST_TIMEOUT, self.request_resend(at, key));
+            // A third cluster may have received the active cluster's resent copy before the deletion.
+            let resend = self.request_resend(at, &at.namespace.active_cluster, key);
+            let requested = tokio::time::timeout(RESEND_REQUEST_TIMEOUT, resend);
             if !matches!(requested.await, Ok(Ok(()))) {
                 tracing::info!(run = %key, remote_cluster = %at.namespace.active_cluster,
                     "cannot ask the active cluster whether it keeps a deleted run; the next comparison resends it if so");
@@ -72,10 +73,14 @@ impl Applier {
         Ok(Outcome::Applied)
     }
 
-    /// Asks the active cluster to resend a run if it still has it. A third cluster needs this because
-    /// it may have received the active cluster's resent copy before the deletion.
-    async fn request_resend(&self, at: &ApplyTarget, key: &RunKey) -> Result<(), Status> {
-        let (remotes, active) = (&self.deps().remotes, &at.namespace.active_cluster);
+    /// Asks `cluster` to resend a run and its activities if it still has the run.
+    pub(super) async fn request_resend(
+        &self,
+        at: &ApplyTarget,
+        cluster: &ClusterName,
+        key: &RunKey,
+    ) -> Result<(), Status> {
+        let remotes = &self.deps().remotes;
         let describe = request(DescribeMutableStateRequest {
             namespace: at.namespace.name.to_string(),
             execution: Some(WorkflowExecution {
@@ -85,14 +90,14 @@ impl Applier {
             skip_force_reload: true,
             ..Default::default()
         });
-        let mut admin = remotes.admin(active)?;
+        let mut admin = remotes.admin(cluster)?;
         let described = match admin.describe_mutable_state(describe).await {
             Ok(described) => described.into_inner(),
             Err(error) if error.code() == Code::NotFound => return Ok(()),
             Err(error) => return Err(error),
         };
         // A Temporal cluster applies every deletion, and does not forward it.
-        if remotes.is_temporal(active, &key.namespace_id).await {
+        if remotes.is_temporal(cluster, &key.namespace_id).await {
             return Ok(());
         }
         let state = described.database_mutable_state.unwrap_or_default();

@@ -71,6 +71,11 @@ impl Applier {
         {
             self.refill(at, key, &missing, &mut Progress::default())
                 .await?;
+            // Fetched events carry no activity state, and verification skips the source's zombies.
+            if let Err(error) = Box::pin(self.request_resend(at, &at.source, key)).await {
+                tracing::warn!(run = %key, remote_cluster = %at.source, %error,
+                    "cannot request the activity state of a refilled run");
+            }
         }
         Ok(())
     }
