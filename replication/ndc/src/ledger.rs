@@ -124,7 +124,9 @@ fn is_adopted(lost: &HistoryEvent, other: &HistoryEvent) -> bool {
         Some(activity) => ended_activity(other) == Some(activity),
         None => lost.attributes == other.attributes,
     };
+    // A worker's close is never buffered, but both sides can write the same one at the same time.
     lost.version != other.version
+        && !is_closed_by_worker(lost)
         && (lost.event_type, lost.event_time) == (other.event_type, other.event_time)
         && is_same
 }
