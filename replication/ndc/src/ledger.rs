@@ -120,13 +120,19 @@ pub fn is_copy(lost: &HistoryEvent, other: &HistoryEvent) -> bool {
 /// Whether both events are one buffered event, which two clusters wrote to their branches. Such an
 /// event keeps the time at which it was accepted.
 fn is_adopted(lost: &HistoryEvent, other: &HistoryEvent) -> bool {
+    let is_change_of_run = matches!(
+        lost.attributes,
+        Some(
+            A::WorkflowExecutionOptionsUpdatedEventAttributes(_)
+                | A::WorkflowExecutionPausedEventAttributes(_)
+                | A::WorkflowExecutionUnpausedEventAttributes(_)
+        )
+    );
     let is_same = match ended_activity(lost) {
         Some(activity) => ended_activity(other) == Some(activity),
-        None => lost.attributes == other.attributes,
+        None => is_change_of_run && lost.attributes == other.attributes,
     };
-    // A worker's close is never buffered, but both sides can write the same one at the same time.
     lost.version != other.version
-        && !is_closed_by_worker(lost)
         && (lost.event_type, lost.event_time) == (other.event_type, other.event_time)
         && is_same
 }

@@ -194,9 +194,8 @@ fn has_request_of(entry: &LedgerEntry, event: &HistoryEvent) -> bool {
     let has_name = |name: &str| is_same_type && name == entry.name;
     let is_update = |id: &str| !id.is_empty() && id == entry.update_id;
     // A takeover writes a buffered event under its own version, with the time of its acceptance.
-    if is_same_type && event.version != entry.version && event.event_time == entry.event_time {
-        return !is_progress(entry);
-    }
+    let is_adopted =
+        is_same_type && event.version != entry.version && event.event_time == entry.event_time;
     match &event.attributes {
         Some(A::WorkflowExecutionSignaledEventAttributes(a)) => {
             has_name(&a.signal_name) && has_id(&a.request_id)
@@ -211,8 +210,15 @@ fn has_request_of(entry: &LedgerEntry, event: &HistoryEvent) -> bool {
             meta.is_some_and(|meta| is_update(&meta.update_id))
         }
         Some(A::WorkflowExecutionOptionsUpdatedEventAttributes(a)) => {
-            !a.attached_request_id.is_empty() && has_id(&a.attached_request_id)
+            is_adopted || !a.attached_request_id.is_empty() && has_id(&a.attached_request_id)
         }
+        Some(
+            A::ActivityTaskCompletedEventAttributes(_)
+            | A::ActivityTaskFailedEventAttributes(_)
+            | A::ActivityTaskCanceledEventAttributes(_)
+            | A::WorkflowExecutionPausedEventAttributes(_)
+            | A::WorkflowExecutionUnpausedEventAttributes(_),
+        ) => is_adopted,
         Some(A::NexusOperationStartedEventAttributes(a)) => has_id(&a.request_id),
         Some(A::NexusOperationCompletedEventAttributes(a)) => has_id(&a.request_id),
         Some(A::NexusOperationFailedEventAttributes(a)) => has_id(&a.request_id),
