@@ -169,6 +169,9 @@ pub(super) async fn take_non_history(
     if non_history == NonHistoryState::default() {
         return Ok(());
     }
+    if is_earlier_reset(txn, run_id, &non_history.reset_run_id).await? {
+        non_history.reset_run_id = RunId::default();
+    }
     let tasks = unwritten::admit(txn, run_id, &mut non_history).await?;
     if let Some(delta) = loaded(txn, run_id).await?.sync_non_history(non_history) {
         let transition = Transition {
@@ -182,6 +185,20 @@ pub(super) async fn take_non_history(
         again::mark(txn, reapplied).await?;
     }
     Ok(())
+}
+
+/// Whether the run already names a later reset than `reset`. Two clusters can reset the same run, and
+/// the higher failover version wins. A run that is missing here is considered when it arrives.
+async fn is_earlier_reset(txn: &mut Txn, base: &RunId, reset: &RunId) -> Result<bool, ApplyError> {
+    let Some(base) = txn.peek(base).await? else {
+        return Ok(false);
+    };
+    let known = base.execution_info.reset_run_id.clone();
+    if reset.is_empty() || known.is_empty() || known == *reset {
+        return Ok(false);
+    }
+    let known = txn.peek(&known).await?.map(again::began_under);
+    Ok(txn.peek(reset).await?.map(again::began_under) < known)
 }
 
 /// A run that a reset made names the run it was made of: that one says since when it goes on elsewhere.

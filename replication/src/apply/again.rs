@@ -297,7 +297,7 @@ fn leave_out_early_callbacks(events: &mut Vec<HistoryEvent>, target: &MutableSta
 }
 
 /// The version of the first event that a run shares with no other; of its last one where that is not known.
-fn began_under(run: &MutableState) -> FailoverVersion {
+pub(super) fn began_under(run: &MutableState) -> FailoverVersion {
     let first = match &run.start.base {
         Some(base) => Some(base.last_shared.event_id.next()),
         None => (run.start.original_run_id == run.key.run_id).then(|| EventId::new(1)),

@@ -14,9 +14,10 @@ use replication_peer::wire;
 use crate::{
     forms::{Stream, apply},
     laws::update_request,
+    losing_side::deliver,
     reapplying::{OTHER, RUN},
     two_clusters::equal,
-    world::{Cluster, World, key},
+    world::{Cluster, World, key, namespace},
 };
 
 /// Resets the current run in a cluster, as the history service does it.
@@ -226,4 +227,25 @@ async fn a_temporal_server_is_told_of_the_base_where_it_can_fork_it() {
     apply_all(&world, &tasks).await;
     assert_eq!(own_from(&world).await, 6, "a Meridian can");
     equal(&world, "wf", OTHER).await;
+}
+
+#[tokio::test]
+async fn a_run_that_both_clusters_reset_names_the_later_versions_reset() {
+    const THIRD: &str = "2f7e2b30-4c9c-4f6a-9a6c-d4c1a5b0e003";
+    let world = World::new(1, 1).await;
+    let (west, east) = (&world.west, &world.east);
+    west.start("wf", RUN).await;
+    west.start_task("wf", RUN, 2).await;
+    west.complete_task("wf", RUN, 3, Vec::new()).await;
+    deliver(west, east).await;
+    east.registry.set(vec![namespace("east", 2)]);
+    reset_to(west, RUN, 4, OTHER).await;
+    reset_to(east, RUN, 4, THIRD).await;
+    world.fail_over("east", 2);
+    deliver(west, east).await;
+    deliver(east, west).await;
+    for cluster in [west, east] {
+        let reset = |run: &MutableState| run.execution_info.reset_run_id.to_string();
+        assert_eq!(cluster.read("wf", RUN, reset).await.unwrap(), THIRD);
+    }
 }
