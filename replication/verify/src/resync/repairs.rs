@@ -65,8 +65,7 @@ impl Verifier {
                         self.replace(state, &key, &found).await;
                     }
                     let runs = state.take_due_repairs(&mut resends, |found, run| {
-                        matches!(found.kind, Kind::Missing | Kind::Behind)
-                            && self.is_written_by_third(run)
+                        self.is_written_by_third(found.kind, run)
                     });
                     if let Err(error) = self.resend(state, &runs, per_second).await {
                         state.compare_error = error.to_string();
@@ -78,12 +77,20 @@ impl Verifier {
         self.namespaces = namespaces;
     }
 
-    /// Whether neither this cluster nor the remote one wrote the run's last event.
-    fn is_written_by_third(&self, run: &RunStanding) -> bool {
+    /// Whether neither this cluster nor the remote one wrote what the remote copy is missing.
+    fn is_written_by_third(&self, difference: Kind, run: &RunStanding) -> bool {
         let clusters = self.context.deps.remotes.clusters();
-        let last = run.items.last().filter(|last| last.version != 0);
-        let writer = last.map(|last| clusters.cluster_of(last.version.into()));
-        writer.is_some_and(|writer| writer != self.cluster && writer != clusters.current_name())
+        let is_third = |version: i64| {
+            let writer = clusters.cluster_of(version.into());
+            version != 0 && writer != self.cluster && writer != clusters.current_name()
+        };
+        match difference {
+            Kind::Missing | Kind::Behind => {
+                run.items.last().is_some_and(|last| is_third(last.version))
+            }
+            Kind::Activity => run.activities.iter().any(|a| is_third(a.version)),
+            _ => false,
+        }
     }
 
     /// Handles namespaces with more differences than can be tracked run by run.

@@ -48,7 +48,9 @@ pub(super) fn changes(source: &Stored<'_>, reader: &Stored<'_>) -> Vec<String> {
 
 /// Names the acknowledged state of `run` that `copy` does not have. Both end with the same event.
 fn missing(run: &MutableState, is_deleting: bool, copy: &MutableState) -> Option<&'static str> {
-    let mut activities = run.activities.values().filter(|_| run.is_running());
+    // What an earlier active cluster changed is that cluster's to send.
+    let activities = run.activities.values();
+    let mut activities = activities.filter(|activity| activity.version == run.last_version());
     if copy.unwritten_events().len() < run.buffered.len() {
         Some("a buffered event")
     } else if is_deleting && !copy.is_deletion_requested() {
