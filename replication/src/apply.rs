@@ -43,6 +43,7 @@ mod schedule;
 mod standalone;
 mod state;
 pub(crate) mod status;
+mod timers;
 mod transaction;
 mod unwritten;
 mod zombie;
@@ -300,7 +301,7 @@ impl Applier {
                         return Ok(None);
                     }
                     if let Some(run) = txn.peek(&work.key.run_id).await? {
-                        let mut events = unwritten::passed_over(run, work);
+                        let mut events = unwritten::passed_over(run, &work.items, &work.batches);
                         events.retain(|event| !progress.forwarded.contains(&event.event_id));
                         if !events.is_empty() {
                             return Err(ApplyError::PassedOver(events));

@@ -65,7 +65,7 @@ pub(super) struct Absorbed {
 }
 
 impl Work {
-    pub(super) fn incoming<'a>(&'a self, batch: &EventBatch) -> Incoming<'a> {
+    fn incoming<'a>(&'a self, batch: &EventBatch) -> Incoming<'a> {
         Incoming {
             items: &self.items,
             first: batch.first_event_id(),

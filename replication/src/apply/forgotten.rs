@@ -20,9 +20,9 @@ use super::{
     backfill::{whole_history_request, work_of},
     context::{Applier, ApplyTarget, Progress},
     error::ApplyError,
-    pointer, reapply_task,
+    pointer,
     schedule::missing_beyond,
-    status,
+    status, timers,
 };
 
 impl Applier {
@@ -112,7 +112,7 @@ impl Applier {
             } else {
                 return Ok::<_, ApplyError>(());
             };
-            reapply_task::stage(txn, &key.run_id, &lost.events, &here).await
+            timers::stage_reapplication(txn, &key.run_id, &lost.events, &here).await
         };
         let resolved = at
             .shard

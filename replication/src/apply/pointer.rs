@@ -15,9 +15,8 @@ use replication_ndc::{
 use super::{
     context::LocalCluster,
     error::ApplyError,
-    rebuild,
+    rebuild, timers,
     transaction::{keep_tasks, loaded},
-    zombie,
 };
 use crate::resend::resend_last_batch;
 
@@ -45,7 +44,7 @@ pub(super) async fn update_current_run(
         }
         (Arbitration::Takes(Suppress::Zombie), Some(loser)) => {
             suppress_as_zombie(txn, loser, Some(&target), here).await?;
-            Box::pin(zombie::stage_reapplication(txn, loser, &target, here)).await?;
+            Box::pin(stage_relayed_events(txn, loser, &target, here)).await?;
             resend_if_forgotten(txn, loser, &target, here).await?;
         }
         (Arbitration::Takes(Suppress::Terminate), Some(loser)) => {
@@ -130,7 +129,7 @@ async fn suppress_as_zombie(
             },
         )?;
         if winner.is_some_and(|winner| version < winner.last_version) && !here.wrote(version) {
-            zombie::stage_first_check(txn, run_id, here)?;
+            timers::stage_first_check(txn, run_id, here)?;
         }
     }
     Ok(())
@@ -246,4 +245,26 @@ pub(super) async fn terminate_under(
             )))
         }
     }
+}
+
+/// Stages the reapplication of the events that a standby had stored before `loser` became a zombie,
+/// if a third cluster wrote them.
+async fn stage_relayed_events(
+    txn: &mut Txn,
+    loser: &RunId,
+    winner: &RunFacts,
+    here: &LocalCluster,
+) -> Result<(), ApplyError> {
+    let facts = facts(loaded(txn, loser).await?);
+    let active = &txn.namespace().active_cluster;
+    if !here.is_meridian_peer(active)
+        || here.clusters.cluster_of(facts.last_version) == *active
+        || facts.last_version == winner.last_version
+        || facts.precedes(winner)
+    {
+        return Ok(());
+    }
+    let history = unshared_history(txn, loser, winner).await?;
+    let lost = reappliable(loser, &history);
+    timers::stage_reapplication(txn, loser, &lost.events, here).await
 }

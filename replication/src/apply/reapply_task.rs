@@ -7,9 +7,9 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use cluster_core::{MutableState, Task, TaskKind, VersionItem};
+use cluster_core::{MutableState, TaskKind, VersionItem};
 use cluster_shard::{ExecutionMode, Executor, Outcome, QueuedTask, ReadError, Shard, Txn};
-use proto_ids::{EventId, FormatLevel, RunId, RunKey};
+use proto_ids::{EventId, RunId, RunKey};
 use proto_messages::temporal::api::history::v1::HistoryEvent;
 use replication_ndc::{Reappliable, branch};
 use tokio::sync::Semaphore;
@@ -19,11 +19,8 @@ use super::{
     absorb::Absorbed,
     context::{Applier, ApplyTarget, LocalCluster},
     error::ApplyError,
-    rebuild, status, zombie,
+    rebuild, status, timers,
 };
-
-/// By this time, the first attempt has usually marked the events as reapplied.
-const DELAY: Duration = Duration::from_secs(2);
 
 /// The first backoff after a failed attempt.
 const BACKOFF: Duration = Duration::from_millis(500);
@@ -60,45 +57,9 @@ pub(super) async fn stage_absorbed(
     for (run_id, lost) in all {
         let is_due = |event: &&HistoryEvent| stages_all || here.wrote(event.version.into());
         let lost: Vec<_> = lost.iter().filter(is_due).cloned().collect();
-        stage(txn, run_id, &lost, here).await?;
+        timers::stage_reapplication(txn, run_id, &lost, here).await?;
     }
     Ok(())
-}
-
-/// Stages one task for each branch of the run that has some of the `lost` events.
-pub(super) async fn stage(
-    txn: &mut Txn,
-    run_id: &RunId,
-    lost: &[HistoryEvent],
-    here: &LocalCluster,
-) -> Result<(), ApplyError> {
-    if lost.is_empty() || here.format_level < FormatLevel::V4 {
-        return Ok(());
-    }
-    let fire_at = Some(txn.decision_context().borrowed().now.plus(DELAY));
-    let Some(run) = txn.peek(run_id).await? else {
-        return Ok(());
-    };
-    let precedes = |earlier: &HistoryEvent, later: &HistoryEvent| {
-        let mut branches = run.versions.histories.iter().map(|history| &history.items);
-        earlier.event_id < later.event_id
-            && branches.any(|items| {
-                branch::contains(items, item(earlier)) && branch::contains(items, item(later))
-            })
-    };
-    let tasks = lost.chunk_by(precedes).filter_map(|events| {
-        let (first, last) = (item(events.first()?), item(events.last()?));
-        Some(Task {
-            version: last.version,
-            fire_at,
-            kind: TaskKind::Reapply {
-                first_event_id: first.event_id,
-                last_event_id: last.event_id,
-            },
-        })
-    });
-    let tasks = tasks.collect();
-    Ok(txn.add_tasks(run_id, tasks)?)
 }
 
 impl ReapplyExecutor {
@@ -181,7 +142,7 @@ impl Executor for ReapplyExecutor {
             event_id: last_event_id,
             version: task.task.version,
         };
-        let done = match first_event_id == zombie::CHECK_MARKER {
+        let done = match first_event_id == timers::CHECK_MARKER {
             true => Box::pin(self.applier.check_zombie(shard, &task.run, last)).await,
             false => Box::pin(self.reapply(shard, &task.run, first_event_id, last)).await,
         };
@@ -195,12 +156,5 @@ impl Executor for ReapplyExecutor {
                 Outcome::Retry(BACKOFF)
             }
         }
-    }
-}
-
-pub(super) fn item(event: &HistoryEvent) -> VersionItem {
-    VersionItem {
-        event_id: event.event_id.into(),
-        version: event.version.into(),
     }
 }

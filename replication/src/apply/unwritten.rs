@@ -1,6 +1,6 @@
 //! Receives another cluster's buffered events and requests to delete a run.
 
-use cluster_core::{MutableState, NonHistoryState, Task, TaskKind};
+use cluster_core::{EventBatch, MutableState, NonHistoryState, Task, TaskKind, VersionItem};
 use cluster_shard::Txn;
 use proto_ids::{FailoverVersion, RunId};
 use proto_messages::temporal::api::history::v1::HistoryEvent;
@@ -9,7 +9,7 @@ use replication_ndc::{
     divergence::{BranchCopy, KeptCopy},
 };
 
-use super::{absorb::Work, error::ApplyError, transaction::loaded};
+use super::{error::ApplyError, transaction::loaded};
 
 /// Removes what this cluster cannot store yet from `state`, and returns the tasks for the rest.
 pub(super) async fn admit(
@@ -39,17 +39,26 @@ pub(super) async fn admit(
     Ok(Vec::from_iter(is_new.then_some(task)))
 }
 
-/// Returns the requests in the run's remote buffer that `work` would drop without containing them.
+/// Returns the requests in the run's remote buffer that `batches` would drop without containing them.
 ///
-/// Its writer never had them: it is a third cluster, or its database went back in time. This
+/// Their writer never had them: it is a third cluster, or its database went back in time. This
 /// cluster may then have the only copy.
-pub(super) fn passed_over(run: &MutableState, work: &Work) -> Vec<HistoryEvent> {
+pub(super) fn passed_over(
+    run: &MutableState,
+    items: &[VersionItem],
+    batches: &[EventBatch],
+) -> Vec<HistoryEvent> {
     let buffer = &run.execution_info.remote_buffer;
     if buffer.is_empty() {
         return Vec::new();
     }
-    let replaces_end = work.batches.iter().any(|batch| {
-        let incoming: Incoming<'_> = work.incoming(batch);
+    let replaces_end = batches.iter().any(|batch| {
+        let incoming = Incoming {
+            items,
+            first: batch.first_event_id(),
+            next: batch.next_event_id(),
+            version: batch.version(),
+        };
         matches!(incoming.against(&run.versions),
             Ok(BatchDecision::Apply(plan)) if plan.role != BranchRole::NonCurrent)
     });
@@ -60,7 +69,7 @@ pub(super) fn passed_over(run: &MutableState, work: &Work) -> Vec<HistoryEvent> 
         events,
         is_verified: true,
     };
-    let events = work.batches.iter().flat_map(|batch| &batch.events);
+    let events = batches.iter().flat_map(|batch| &batch.events);
     let winner = KeptCopy {
         branches: &[copy(events.cloned().collect())],
         buffered: &[],

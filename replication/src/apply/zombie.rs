@@ -8,60 +8,19 @@
 
 use std::time::Duration;
 
-use cluster_core::{Task, TaskKind, VersionItem};
+use cluster_core::VersionItem;
 use cluster_shard::{Shard, Txn};
-use proto_ids::{EventId, FailoverVersion, FormatLevel, RunId, RunKey};
-use replication_ndc::RunFacts;
+use proto_ids::{FailoverVersion, RunId, RunKey};
 use tonic::Status;
 
 use super::{
     context::{Applier, LocalCluster},
     error::ApplyError,
-    pointer, reapply_task, status,
-    transaction::loaded,
+    pointer, status, timers,
 };
 use crate::resend::resend_last_batch;
 
-/// A [`TaskKind::Reapply`] with this first event is a check. Its last event is the last one relayed.
-pub(super) const CHECK_MARKER: EventId = EventId::new(0);
-
-/// By this time, a writer that is connected has usually terminated the run.
-const FIRST_CHECK_AFTER: Duration = Duration::from_secs(5);
 const CHECK_EVERY: Duration = Duration::from_secs(30);
-
-/// Stages the first check of a run that has just become a zombie.
-pub(super) fn stage_first_check(
-    txn: &mut Txn,
-    run_id: &RunId,
-    here: &LocalCluster,
-) -> Result<(), ApplyError> {
-    if here.format_level < FormatLevel::V5 {
-        return Ok(());
-    }
-    stage_check(txn, run_id, VersionItem::default(), FIRST_CHECK_AFTER)
-}
-
-/// Stages the reapplication of the events that a standby had stored before `loser` became a zombie,
-/// if a third cluster wrote them.
-pub(super) async fn stage_reapplication(
-    txn: &mut Txn,
-    loser: &RunId,
-    winner: &RunFacts,
-    here: &LocalCluster,
-) -> Result<(), ApplyError> {
-    let facts = pointer::facts(loaded(txn, loser).await?);
-    let active = &txn.namespace().active_cluster;
-    if !here.is_meridian_peer(active)
-        || here.clusters.cluster_of(facts.last_version) == *active
-        || facts.last_version == winner.last_version
-        || facts.precedes(winner)
-    {
-        return Ok(());
-    }
-    let history = pointer::unshared_history(txn, loser, winner).await?;
-    let lost = pointer::reappliable(loser, &history);
-    reapply_task::stage(txn, loser, &lost.events, here).await
-}
 
 impl Applier {
     /// Checks a zombie whose events up to `relayed` this cluster has already relayed.
@@ -103,7 +62,7 @@ async fn check(
     if !is_open || (is_writer_removed && terminate(txn, run_id, last.version, here).await?) {
         return Ok(());
     }
-    stage_check(txn, run_id, last, CHECK_EVERY)
+    timers::stage_check(txn, run_id, last, CHECK_EVERY)
 }
 
 /// Terminates the zombie if this cluster wrote the current run's last event, and returns whether it
@@ -131,23 +90,6 @@ async fn terminate(
     let mut lost = Box::pin(pointer::terminate_under(txn, run_id, &winner, version)).await?;
     // Only events that were buffered are new. The others have their task.
     lost.events.retain(|event| event.version == version.get());
-    reapply_task::stage(txn, run_id, &lost.events, here).await?;
+    timers::stage_reapplication(txn, run_id, &lost.events, here).await?;
     Ok(true)
-}
-
-fn stage_check(
-    txn: &mut Txn,
-    run_id: &RunId,
-    relayed: VersionItem,
-    delay: Duration,
-) -> Result<(), ApplyError> {
-    let task = Task {
-        version: relayed.version,
-        fire_at: Some(txn.decision_context().borrowed().now.plus(delay)),
-        kind: TaskKind::Reapply {
-            first_event_id: CHECK_MARKER,
-            last_event_id: relayed.event_id,
-        },
-    };
-    Ok(txn.add_tasks(run_id, vec![task])?)
 }

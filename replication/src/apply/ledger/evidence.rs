@@ -29,8 +29,8 @@ use crate::apply::{
     context::{Applier, ApplyTarget, LocalCluster},
     error::ApplyError,
     finished_actions::without_finished_actions,
-    reapply_task::item,
     status,
+    timers::item,
 };
 
 /// How many events after a range are searched for the completion of its last workflow task.

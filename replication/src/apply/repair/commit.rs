@@ -12,8 +12,7 @@ use replication_ndc::Reappliable;
 use super::{local_copy::LocalCopy, remote_copy::RemoteCopy};
 use crate::{
     apply::{
-        again, context::LocalCluster, error::ApplyError, pointer, reapply_task,
-        transaction::keep_tasks,
+        again, context::LocalCluster, error::ApplyError, pointer, timers, transaction::keep_tasks,
     },
     resend::resend_last_batch,
 };
@@ -99,7 +98,7 @@ pub(super) async fn stage(
     txn.overwrite(run, batches.clone(), tasks).await?;
     let to_reapply = update_current_run(txn, run_id, plan.orphans, here).await?;
     for lost in &to_reapply {
-        reapply_task::stage(txn, &lost.run_id, &lost.events, here).await?;
+        timers::stage_reapplication(txn, &lost.run_id, &lost.events, here).await?;
     }
     if is_active && !plan.missing.is_empty() {
         again::deliver(txn, run_id, plan.missing, here, Some(batches)).await?;
