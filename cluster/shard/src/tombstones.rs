@@ -47,13 +47,27 @@ pub async fn tombstones(
     queues: &dyn QueueStore,
     shard: ShardId,
 ) -> Result<Vec<RunKey>, StoreError> {
+    let all = read_all(queues, shard).await?;
+    Ok(all.into_iter().map(|(key, _)| key).collect())
+}
+
+/// Returns each run with the failover version of its deletion.
+async fn read_all(
+    queues: &dyn QueueStore,
+    shard: ShardId,
+) -> Result<Vec<(RunKey, FailoverVersion)>, StoreError> {
     let rows = queues
         .queue_read(&queue_name(shard), 0, 2 * KEPT as usize)
         .await?;
     let read = rows
         .into_iter()
         .filter_map(|row| Tombstone::decode(row.data).ok());
-    let keys = read.map(|t| RunKey::new(t.namespace_id, t.workflow_id, t.run_id));
+    let keys = read.map(|t| {
+        (
+            RunKey::new(t.namespace_id, t.workflow_id, t.run_id),
+            t.version.into(),
+        )
+    });
     Ok(keys.collect())
 }
 
@@ -116,16 +130,25 @@ impl Shard {
         &self,
         namespace_id: Option<&NamespaceId>,
     ) -> Result<(), ShardError> {
-        let mut all = tombstones(&*self.0.host.deps.store.queue, self.id()).await?;
-        all.retain(|key| namespace_id.is_none_or(|id| key.namespace_id == *id));
-        let repeated = stream::iter(all).map(|key| self.repeat_deletion(key));
+        let mut all = read_all(&*self.0.host.deps.store.queue, self.id()).await?;
+        all.retain(|(key, _)| namespace_id.is_none_or(|id| key.namespace_id == *id));
+        let repeated = stream::iter(all).map(|(key, version)| self.repeat_deletion(key, version));
         repeated.buffer_unordered(AT_ONCE).try_collect().await
     }
 
-    async fn repeat_deletion(&self, key: RunKey) -> Result<(), ShardError> {
-        let here = self.0.host.deps.clusters.current_name();
+    async fn repeat_deletion(
+        &self,
+        key: RunKey,
+        version: FailoverVersion,
+    ) -> Result<(), ShardError> {
+        let clusters = &self.0.host.deps.clusters;
+        let here = clusters.current_name();
+        // A standby repeats the deletions that it made while active. The active cluster decides on them.
+        let was_active =
+            version != FailoverVersion::default() && clusters.cluster_of(version) == here;
         let repeat = async |txn: &mut Txn| {
-            let is_ours = txn.namespace().is_replicated() && txn.namespace().is_active_in(&here);
+            let is_ours = txn.namespace().is_replicated()
+                && (was_active || txn.namespace().is_active_in(&here));
             if is_ours && txn.peek(&key.run_id).await?.is_none() {
                 txn.repeat_deletion(&key.run_id);
             }

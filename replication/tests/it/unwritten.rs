@@ -11,7 +11,10 @@ use cluster_core::{
 use proto_messages::temporal::api::{
     enums::v1::EventType, history::v1::history_event::Attributes as Event,
 };
-use proto_replication::temporal::server::api::replication::v1::replication_task::Attributes;
+use proto_messages::temporal::server::api::enums::v1::ReplicationTaskType;
+use proto_replication::temporal::server::api::replication::v1::{
+    ReplicationTask, replication_task::Attributes,
+};
 
 use crate::{
     forms::Stream,
@@ -197,4 +200,21 @@ async fn a_request_to_delete_reaches_the_standby_before_the_run_is_deleted() {
         .east
         .read("wf", RUN, MutableState::is_deletion_requested);
     assert_eq!(is_requested.await, Some(true));
+}
+
+#[tokio::test]
+async fn a_deposed_cluster_repeats_its_own_deletions_for_a_peer_that_missed_tasks() {
+    let world = World::new(1, 1).await;
+    world.west.start("wf", RUN).await;
+    world.west.ask(&key("wf", RUN), Terminate::default()).await;
+    deliver(&world.west, &world.east).await;
+    let shard = world.west.shard("wf").await;
+    shard.delete_run_for_good(&key("wf", RUN)).await.unwrap();
+    world.west.forget_backlog("wf", "east/1").await;
+
+    world.fail_over("east", 2);
+    shard.repeat_deletions(None).await.unwrap();
+    let tasks = Stream::all(&world.west, &world.east).await;
+    let types: Vec<_> = tasks.iter().map(ReplicationTask::task_type).collect();
+    assert_eq!(types, [ReplicationTaskType::DeleteExecutionTask]);
 }
