@@ -76,8 +76,13 @@ impl LateBatches {
         work: &Work,
         here: &LocalCluster,
     ) -> Result<Option<Self>, ApplyError> {
+        let own = txn.peek(&work.key.run_id).await?;
+        let own = own.and_then(|run| lateness::last_own_version(run, here));
+        let is_late = |version| {
+            is_late(txn.namespace(), version, here) || lateness::is_overtaken(version, own, here)
+        };
         let mut indexes: Vec<_> = (0..work.batches.len())
-            .filter(|&index| is_late(txn.namespace(), work.batches[index].version(), here))
+            .filter(|&index| is_late(work.batches[index].version()))
             .collect();
         if indexes.is_empty() {
             return Ok(None);

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cluster_core::MutableState;
 use namespaces::Namespace;
 use proto_ids::{FailoverVersion, FormatLevel};
 
@@ -26,4 +27,25 @@ pub(super) fn is_late(
     let later = namespace.failover_history.iter().map(|(_, later)| *later);
     let successor = later.filter(|later| version < *later).min();
     namespace.is_active_in(&here.name) || successor.is_some_and(|next| here.wrote(next))
+}
+
+/// Returns the highest version under which this cluster has written to the run.
+pub(super) fn last_own_version(run: &MutableState, here: &LocalCluster) -> Option<FailoverVersion> {
+    let items = run
+        .versions
+        .histories
+        .iter()
+        .flat_map(|branch| &branch.items);
+    let versions = items.map(|item| item.version);
+    versions.filter(|version| here.wrote(*version)).max()
+}
+
+/// Whether this cluster continued a run under `own` without another cluster's events of `version`.
+/// The namespace's failover history omits `own` if a concurrent failover to a third cluster won.
+pub(super) fn is_overtaken(
+    version: FailoverVersion,
+    own: Option<FailoverVersion>,
+    here: &LocalCluster,
+) -> bool {
+    Some(version) < own && !here.wrote(version) && FormatLevel::V4 <= here.format_level
 }
