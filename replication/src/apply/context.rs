@@ -6,6 +6,7 @@ use cluster_audit::AuditLog;
 use cluster_core::EventBatch;
 use cluster_runtime::SharedClock;
 use cluster_shard::{Shard, Shards};
+use namespaces::rules::same_cluster;
 use namespaces::{Clusters, Namespace, Registry};
 use proto_ids::{ClusterName, EventId, FailoverVersion, FormatLevel, RunKey};
 use replication_ndc::Missing;
@@ -97,7 +98,7 @@ pub(crate) struct LocalCluster {
 impl LocalCluster {
     /// Whether a version is one of this cluster's own.
     pub(super) fn wrote(&self, version: FailoverVersion) -> bool {
-        version.get() != 0 && (version.get() - self.initial_version) % self.increment == 0
+        version.get() != 0 && same_cluster(version, self.initial_version.into(), self.increment)
     }
 
     /// Whether `name` is another cluster that runs Meridian.

@@ -6,6 +6,7 @@ use cluster_core::{
     component::{close::Terminate, schedule::drop_finished_actions},
 };
 use cluster_shard::Txn;
+use namespaces::rules::same_cluster;
 use proto_ids::{EventId, FailoverVersion, RunId};
 use proto_messages::temporal::api::common::v1::{Payload, Payloads};
 use replication_ndc::{
@@ -144,8 +145,7 @@ async fn resend_if_forgotten(
     here: &LocalCluster,
 ) -> Result<(), ApplyError> {
     let run = loaded(txn, loser).await?;
-    let is_same_writer =
-        (winner.first_version.get() - run.last_version().get()) % here.increment == 0;
+    let is_same_writer = same_cluster(winner.first_version, run.last_version(), here.increment);
     let is_new_workflow = winner.continues.is_empty() && winner.original == winner.run_id;
     if is_same_writer && is_new_workflow {
         let tasks = resend_last_batch(run).into_iter().collect();

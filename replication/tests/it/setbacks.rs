@@ -285,6 +285,30 @@ async fn numbers_that_no_version_or_event_has_are_refused() {
 }
 
 #[tokio::test]
+async fn an_activity_with_an_impossible_start_version_is_skipped() {
+    use proto_replication::temporal::server::api::replication::v1::SyncActivityTaskAttributes;
+
+    let world = World::new(1, 1).await;
+    world.east.registry.set(vec![namespace("east", 2)]);
+    let attributes = SyncActivityTaskAttributes {
+        namespace_id: NAMESPACE.to_owned(),
+        workflow_id: "forged".to_owned(),
+        run_id: RUN.to_owned(),
+        version: 1,
+        start_version: i64::MIN,
+        ..Default::default()
+    };
+    let mut request = forged(NAMESPACE, 1);
+    request.task = Some(ReplicationTask {
+        task_type: ReplicationTaskType::SyncActivityTask as i32,
+        attributes: Some(Attributes::SyncActivityTaskAttributes(attributes)),
+        ..Default::default()
+    });
+    let skipped = world.east.client.apply(request).await.unwrap();
+    assert_eq!(skipped.outcome(), Outcome::Skipped);
+}
+
+#[tokio::test]
 async fn a_shard_that_there_is_not_is_the_callers_mistake() {
     let world = World::new(1, 1).await;
     for shard_id in [-1, 0, 2, i32::MAX] {

@@ -23,7 +23,7 @@ pub(crate) async fn stage_repeated_attempt(
     // A state of another version has replaced the one that the sender wrote.
     let may_have_run =
         state.started_event_id != 0 || state.attempt != 1 || state.version != state.start_version;
-    if !may_have_run || state.start_version == 0 || !is_late(txn.namespace(), attempted_under, here)
+    if !may_have_run || state.start_version <= 0 || !is_late(txn.namespace(), attempted_under, here)
     {
         return Ok(());
     }
