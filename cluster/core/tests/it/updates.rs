@@ -3,7 +3,7 @@
 use cluster_core::{
     DecisionContext, Limits, MessageEnd, MutableState, Refusal, Reply, Reset, TaskKind,
     component::{cancel::RequestCancel, close::Terminate, update::UpdateStage},
-    request::Fire,
+    request::{Fire, Reapply},
     task::Timeout,
 };
 use prost::Name;
@@ -526,6 +526,32 @@ fn a_run_takes_so_many_updates_and_no_more() {
         ),
         "{refused:?}"
     );
+}
+
+#[test]
+fn an_update_that_the_worker_already_has_is_not_admitted_after_its_acceptance() {
+    let mut loser = idle();
+    loser.must(calling_back("a", "first")).poll();
+    loser.answer(vec![accept("a")]);
+    let mut run = idle();
+    run.signal("wake").must(calling_back("a", "first")).poll();
+    // The run leaves memory while the worker has the request.
+    run.ms.updates_in_flight = Default::default();
+    run.seconds(1).must(Reapply {
+        run_id: "other".into(),
+        events: vec![loser.last().clone()],
+    });
+    run.answer(vec![accept("a")]);
+    assert_eq!(
+        run.names_from(8),
+        ["WorkflowTaskCompleted", "WorkflowExecutionUpdateAccepted"]
+    );
+    let accepted = &run.last().attributes;
+    assert!(
+        matches!(accepted, Some(A::WorkflowExecutionUpdateAcceptedEventAttributes(a))
+        if a.accepted_request == Some(calling_back("a", "first")))
+    );
+    run.check();
 }
 
 #[test]

@@ -47,6 +47,11 @@ impl MutableState {
         }
     }
 
+    /// Removes a request's callbacks, which the caller adds again with another event.
+    pub(crate) fn remove_update_callbacks(&mut self, update_id: &str, request_id: &str) {
+        (self.callbacks.0).retain(|_, c| c.update_id != update_id || c.request_id != request_id);
+    }
+
     /// Lets the callbacks of updates be due that have ended. One that an event admitted counts as refused from the completion of its
     /// workflow task on, until an event of the same batch accepts it.
     pub(crate) fn call_updates_back(&mut self, event: &HistoryEvent, scope: &mut Scope<'_>) {

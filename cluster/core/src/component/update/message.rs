@@ -12,7 +12,7 @@ use proto_messages::temporal::api::{
     update::v1::{Acceptance, Outcome, Rejection, Request, Response, outcome::Value},
 };
 
-use super::{UpdateStage, in_flight::request_message_id};
+use super::{UpdateStage, in_flight::request_message_id, reapply::take_back_admission};
 use crate::{
     MessageAnswer, MessageEnd, MutableState, Refusal,
     command::{Check, CommandError, Write},
@@ -218,9 +218,11 @@ fn accept(
     update_id: String,
     acceptance: Acceptance,
 ) -> Result<(), Refusal> {
+    let buffered = take_back_admission(cx.decision, &update_id);
     let ms = &mut *cx.decision.ms;
     let request = match ms.updates_in_flight.remove(&update_id) {
         Some(in_flight) => Some(*in_flight.request),
+        None if buffered.is_some() => buffered,
         // The event that admitted it has the request already.
         None if ms.updates.contains_key(&update_id) => None,
         // Nobody has checked where a worker's callbacks lead. A caller that waits attaches its own again.

@@ -9,7 +9,7 @@ use proto_messages::temporal::api::{
 };
 
 use super::Request;
-use crate::{MutableState, event::Attributes};
+use crate::{MutableState, component::buffer, decision::Decision, event::Attributes};
 
 /// The request in an event that took an update. An event that accepts one that was admitted by an event has none.
 fn request(event: &HistoryEvent) -> Option<&Request> {
@@ -62,6 +62,22 @@ pub(crate) fn take_waiting(
 ) -> Option<WorkflowUpdateOptionsUpdate> {
     let update_id = lacked(ms, event)?;
     callbacks_of(&ms.updates_in_flight.remove(update_id)?.request)
+}
+
+/// Removes the buffered event that admits an update, and returns its request. Call this when the
+/// worker accepts the update: it got the request before the run left memory, and an admission after
+/// the acceptance would make it run the update again.
+pub(super) fn take_back_admission(decision: &mut Decision<'_>, update_id: &str) -> Option<Request> {
+    let ms = &mut *decision.ms;
+    let (index, request) = ms.buffered.iter().enumerate().find_map(|(index, event)| {
+        let request = request(event)?;
+        (request.meta.as_ref()?.update_id == update_id).then(|| (index, request.clone()))
+    })?;
+    ms.buffered.take_back(index);
+    ms.updates.0.remove(update_id);
+    ms.remove_update_callbacks(update_id, &request.request_id);
+    decision.touch(buffer::item_key());
+    Some(request)
 }
 
 /// The event's attributes in a run that does not know the update.
