@@ -64,6 +64,8 @@ pub struct ReplicationChange {
     pub hold_for: Option<Duration>,
     /// Refuse when the row was written since it had this `notification_version`.
     pub expected_version: Option<i64>,
+    /// Refuse unless the namespace is still in the handover with this deadline.
+    pub expected_handover: Option<Timestamp>,
     /// The new active cluster comes from another cluster's switchover, which has lost nothing.
     pub is_announced: bool,
 }
@@ -81,8 +83,10 @@ pub fn update(
     wanted: Update,
     stamp: Stamp,
 ) -> Result<Option<Change>, Refusal> {
-    if let Some(expected) = wanted.replication.expected_version
-        && expected != before.notification_version
+    let expected = &wanted.replication;
+    let handover = before.handover.then_some(before.handover_until);
+    if (expected.expected_version).is_some_and(|version| version != before.notification_version)
+        || (expected.expected_handover).is_some_and(|until| Some(until) != handover)
     {
         return Err(Refusal::Precondition(format!(
             "namespace {} was modified concurrently; retry the request",

@@ -10,7 +10,8 @@ use namespaces::{
 use super::{Run, drain::Drained};
 
 impl Run {
-    /// Makes the target active, unless the hold was ended meanwhile.
+    /// Makes the target active, unless the handover has ended. Settings that changed during the
+    /// handover are announced with the new active cluster.
     pub(super) async fn flip(
         &self,
         held: &Namespace,
@@ -19,7 +20,7 @@ impl Run {
         let wanted = Update {
             replication: ReplicationChange {
                 active_cluster: self.to.clone(),
-                expected_version: Some(held.notification_version),
+                expected_handover: Some(held.handover_until),
                 ..Default::default()
             },
             ..Default::default()

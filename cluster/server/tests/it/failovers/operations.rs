@@ -243,3 +243,25 @@ async fn an_outdated_id_in_the_directory_affects_neither_the_loss_window_nor_the
     .await;
     stop([west, east]).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_change_of_settings_during_the_pause_does_not_roll_a_switchover_back() {
+    let (west, east, _folders) = replicating_pair(&[]).await;
+    let (manager, name) = (west.node.manager(), "orders".into());
+    let change = async {
+        while !manager.get(&name).await.unwrap().handover {
+            tokio::task::yield_now().await;
+        }
+        let wanted = namespaces::rules::Update {
+            description: "changed".into(),
+            ..Default::default()
+        };
+        manager.update(&name, wanted).await.unwrap();
+        std::future::pending::<()>().await;
+    };
+    tokio::select! {
+        () = change => {}
+        _ = expect(&west, 0, "namespace switchover --to east --max-pause 20s") => {}
+    }
+    stop([west, east]).await;
+}
