@@ -83,11 +83,17 @@ pub enum Op {
     Heartbeat {
         /// The progress that was reported.
         number: u64,
+        /// When its activity was scheduled, in Unix milliseconds.
+        #[serde(default)]
+        scheduled_ms: i64,
     },
     /// An attempt of an activity began.
     Attempt {
         /// The last number that it was told of; 0 for none.
         found: u64,
+        /// When its activity was scheduled, in Unix milliseconds.
+        #[serde(default)]
+        scheduled_ms: i64,
     },
     /// A request whose effect is not looked up in a history. The call's workflow id is its target.
     Request {
@@ -252,8 +258,8 @@ impl Call {
                 started_event_id, ..
             } => format!(" started by event {started_event_id}"),
             Op::Activity { activity_id } => format!(" {activity_id}"),
-            Op::Heartbeat { number } => format!(" {number}"),
-            Op::Attempt { found } => format!(" with heartbeat {found}"),
+            Op::Heartbeat { number, .. } => format!(" {number}"),
+            Op::Attempt { found, .. } => format!(" with heartbeat {found}"),
             Op::Request { rpc, .. } => format!(" {}", rpc.rsplit('.').next().unwrap_or(rpc)),
         };
         format!(

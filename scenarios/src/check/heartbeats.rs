@@ -3,23 +3,32 @@
 use std::collections::BTreeMap;
 
 use super::{Case, Checker, Judgement};
-use crate::oracle::Op;
+use crate::{definition::Loss, oracle::Op};
 
 const RULE: &str = "the next activity attempt receives the last acknowledged heartbeat";
 
 /// Checks every attempt against the earlier heartbeats that no forced failover can have lost.
 pub(super) fn judge(case: &Case) -> Option<Judgement> {
-    // Each run has one activity and one who reports: numbers rise.
-    let mut acknowledged: BTreeMap<&str, u64> = BTreeMap::new();
+    // Each run has one activity and one who reports: numbers rise. After a forced failover, each
+    // branch may have scheduled its own activity, and heartbeats belong to one of them.
+    let may_fork = case.loss == Loss::AccountedFor;
+    let mut acknowledged: BTreeMap<(&str, Option<i64>), u64> = BTreeMap::new();
     let (mut attempts, mut against) = (0, Vec::new());
     for call in case.calls.iter().filter(|call| case.must_survive(call)) {
+        let activity = |at: &i64| (call.run_id.as_str(), may_fork.then_some(*at));
         match &call.op {
-            Op::Heartbeat { number } => {
-                let last = acknowledged.entry(&call.run_id).or_default();
+            Op::Heartbeat {
+                number,
+                scheduled_ms,
+            } => {
+                let last = acknowledged.entry(activity(scheduled_ms)).or_default();
                 *last = (*last).max(*number);
             }
-            Op::Attempt { found } => {
-                let Some(last) = acknowledged.get(call.run_id.as_str()) else {
+            Op::Attempt {
+                found,
+                scheduled_ms,
+            } => {
+                let Some(last) = acknowledged.get(&activity(scheduled_ms)) else {
                     continue;
                 };
                 attempts += 1;
@@ -50,6 +59,36 @@ pub(super) fn judge(case: &Case) -> Option<Judgement> {
 mod tests {
     use super::{super::crafted::*, *};
 
+    fn beat(number: u64) -> Op {
+        let scheduled_ms = 1;
+        Op::Heartbeat {
+            number,
+            scheduled_ms,
+        }
+    }
+
+    fn attempt(found: u64) -> Op {
+        let scheduled_ms = 1;
+        Op::Attempt {
+            found,
+            scheduled_ms,
+        }
+    }
+
+    #[test]
+    fn only_a_forced_failover_gives_a_run_a_second_activity() {
+        let passes = |mut case: Case| {
+            let other = Op::Attempt {
+                found: 0,
+                scheduled_ms: 2,
+            };
+            case.calls = vec![acknowledged(beat(2), 25_000), acknowledged(other, 30_000)];
+            judge(&case).unwrap().passed
+        };
+        assert!(passes(failed_over(good())));
+        assert!(!passes(case(good())));
+    }
+
     fn judged(ops: Vec<Op>) -> Option<bool> {
         let mut case = case(good());
         let calls = (0..).zip(ops);
@@ -62,8 +101,8 @@ mod tests {
         let passes = |heartbeat_ms| {
             let mut case = failed_over(good());
             case.calls = vec![
-                acknowledged(Op::Heartbeat { number: 2 }, heartbeat_ms),
-                acknowledged(Op::Attempt { found: 1 }, 30_000),
+                acknowledged(beat(2), heartbeat_ms),
+                acknowledged(attempt(1), 30_000),
             ];
             judge(&case).is_none_or(|judgement| judgement.passed)
         };
@@ -73,8 +112,6 @@ mod tests {
 
     #[test]
     fn an_attempt_that_is_not_told_of_acknowledged_progress_fails() {
-        let beat = |number| Op::Heartbeat { number };
-        let attempt = |found| Op::Attempt { found };
         assert_eq!(judged(vec![attempt(0)]), None);
         assert_eq!(
             judged(vec![attempt(0), beat(1), beat(2), attempt(2)]),

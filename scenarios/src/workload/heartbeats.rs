@@ -205,8 +205,11 @@ impl<'a> Beats<'a> {
             return self.has(EventType::ActivityTaskCompleted).await;
         }
         let run = task.workflow_execution.clone().unwrap_or_default().run_id;
+        let scheduled = task.scheduled_time.unwrap_or_default();
+        let scheduled_ms = scheduled.seconds * 1_000 + i64::from(scheduled.nanos) / 1_000_000;
         let found = Op::Attempt {
             found: found_in(&task),
+            scheduled_ms,
         };
         self.record(&run, found, Duration::ZERO, Ok(()));
         for _ in 0..REPORTS {
@@ -222,7 +225,10 @@ impl<'a> Beats<'a> {
             let told = api
                 .record_activity_task_heartbeat(timed(report, CALL))
                 .await;
-            let op = Op::Heartbeat { number: *reported };
+            let op = Op::Heartbeat {
+                number: *reported,
+                scheduled_ms,
+            };
             self.record(&run, op, begun.elapsed(), told.as_ref().map(drop));
             if told.is_err_and(|status| status.code() == Code::NotFound) {
                 // It has taken too long, and the next attempt is due.

@@ -11,6 +11,8 @@ const CLUSTERS: [&str; 3] = ["west", "east", "north"];
 const EPISODES_MAX: u64 = 5;
 /// The duration of a `run` step, shortest first. The short form of a drill raises less to 500 ms.
 const RUN_MS: [u64; 4] = [500, 1_000, 3_000, 5_000];
+/// The runs that lost their ids to a removed cluster's runs are terminated within 30 s.
+const ZOMBIES_END_MS: u64 = 35_000;
 
 /// The keys of the workload, each with its possible values, smallest first.
 const WORKLOAD: [(&str, &[&str]); 12] = [
@@ -309,6 +311,7 @@ impl Script {
             let keys = [("cluster", cluster), ("line", &*line), ("within", "60s")];
             self.add("command", &keys);
         }
+        self.run(ZOMBIES_END_MS);
         survivors
     }
 
