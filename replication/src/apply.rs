@@ -14,7 +14,9 @@ use proto_replication::{
     temporal::server::api::replication::v1::SyncActivityTaskAttributes,
 };
 use replication_ndc::Missing;
-use replication_peer::wire::{EventCheck, IncomingHistory, IncomingTask, Kind, items_from_wire};
+use replication_peer::wire::{
+    ErasedEvents, EventCheck, IncomingHistory, IncomingTask, Kind, items_from_wire,
+};
 use tonic::Status;
 use tracing::Instrument;
 
@@ -39,6 +41,7 @@ pub(crate) mod rebuild;
 mod refill;
 mod reopen;
 mod repair;
+mod resets;
 mod schedule;
 mod standalone;
 mod state;
@@ -122,8 +125,9 @@ impl Applier {
         };
         let mut incoming =
             IncomingTask::read(task).map_err(|e| Status::invalid_argument(e.to_string()))?;
+        let erased = ErasedEvents::of(task);
         match incoming.kind {
-            Kind::Nothing => return Ok(skipped("nothing to do")),
+            Kind::Nothing if erased.is_none() => return Ok(skipped("nothing to do")),
             Kind::Unknown(number) => return Err(unsupported(number)),
             // Before the claim is looked at: what is fetched may be of a later version than the task.
             Kind::Standalone(None) => {
@@ -162,6 +166,9 @@ impl Applier {
             return Ok(skipped(
                 "the run was deleted after its task was moved to the DLQ",
             ));
+        }
+        if let Some(erased) = erased {
+            Box::pin(self.record_erased(&at, key, erased)).await?;
         }
         if self.was_too_late(&at, key, claim.highest).await? {
             if let Kind::History(history) = &incoming.kind {

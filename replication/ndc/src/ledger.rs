@@ -3,6 +3,7 @@
 //! The caller reads the runs. This module compares the event with what the winning side wrote. A
 //! later conflict can change the winning side, and the entry is then revised by the same rules.
 
+use cluster_core::VersionItem;
 use proto_failover::meridian::failover::v1::{Disposition, LedgerEntry, SideEffect};
 use proto_ids::RunId;
 use proto_messages::temporal::api::history::v1::{
@@ -99,6 +100,26 @@ pub fn ended_activity(event: &HistoryEvent) -> Option<i64> {
         A::ActivityTaskCanceledEventAttributes(a) => Some(a.scheduled_event_id),
         _ => None,
     }
+}
+
+/// Returns the entry for events from `first` on that a deletion erased in the cluster that wrote them.
+/// Their types are unknown, so they may have been requests and may have run activities.
+pub fn erased_entry(run_id: &RunId, first: VersionItem) -> LedgerEntry {
+    LedgerEntry {
+        run_id: run_id.to_string(),
+        event_id: first.event_id.get(),
+        version: first.version.get(),
+        name: format!("deleted events from {}", first.event_id),
+        disposition: Disposition::Discarded.into(),
+        detail: "the old cluster deleted the run before it sent these events".to_owned(),
+        side_effect: SideEffect::ActivityMayRunTwice.into(),
+        ..Default::default()
+    }
+}
+
+/// Whether [`erased_entry`] made this entry.
+pub fn is_for_erased_events(entry: &LedgerEntry) -> bool {
+    entry.event_type == 0
 }
 
 /// Whether `other` carries the same request as `lost`. A request without an id is recognized only

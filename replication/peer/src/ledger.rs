@@ -11,6 +11,7 @@ use prost::Message;
 use proto_failover::meridian::failover::v1::{CopyLedgerEntriesRequest, Disposition, LedgerEntry};
 use proto_failover_service::meridian::failover::v1::failover_service_client::FailoverServiceClient;
 use proto_ids::{FormatLevel, NamespaceId};
+use proto_messages::temporal::api::enums::v1::EventType;
 use schema_store::{StoreError, record::RecordStore};
 use tonic::Status;
 
@@ -193,10 +194,12 @@ fn workflow_prefix(namespace: &NamespaceId, version: i64, workflow_id: &str) -> 
     format!("{namespace}/{version:020}/{start}/")
 }
 
-/// A final disposition beats a pending one. Then the later failover's decision wins, and then the
-/// later revision. The encoding breaks ties, so that all copies keep the same entry.
+/// The entry of an event beats one for erased events, and a final disposition beats a pending one.
+/// Then the later failover's decision wins, and then the later revision. The encoding breaks ties, so
+/// that all copies keep the same entry.
 fn rank(entry: &LedgerEntry) -> impl Ord {
     (
+        entry.event_type() != EventType::Unspecified,
         entry.disposition() != Disposition::Pending,
         entry.recorder_version,
         entry.revision,

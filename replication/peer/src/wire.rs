@@ -20,11 +20,13 @@ use proto_messages::temporal::{
 };
 
 mod checkpoint;
+mod erased;
 mod incoming;
 mod run;
 pub mod state;
 
 pub use checkpoint::{Checkpoint, EventCheck};
+pub use erased::ErasedEvents;
 pub use incoming::{
     IncomingHistory, IncomingState, IncomingTask, Kind, NewRun, of_standalone, run_key,
 };

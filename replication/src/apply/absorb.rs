@@ -26,7 +26,7 @@ use super::{
     again, check,
     context::LocalCluster,
     error::ApplyError,
-    pointer, rebuild,
+    pointer, rebuild, resets,
     transaction::{filter_tasks, keep_tasks, loaded},
     unwritten,
 };
@@ -85,6 +85,7 @@ pub(super) async fn absorb(
         let incoming = work.incoming(first);
         check::check(txn, &work.key, incoming, &work.batches, checkpoints).await?;
     }
+    let is_new = txn.peek(&work.key.run_id).await?.is_none();
     let mut absorbed = Absorbed::default();
     for batch in &work.batches {
         // Events that this cluster wrote and lost are all applied before anything is reapplied.
@@ -103,6 +104,13 @@ pub(super) async fn absorb(
     if absorbed.batches > 0 {
         take_non_history(txn, &work.key.run_id, work.non_history.clone()).await?;
         note_reset(txn, work, absorbed.batches).await?;
+        if is_new && let Some(reset_run_id) = resets::find_reset_of(txn, &work.key.run_id).await? {
+            let non_history = NonHistoryState {
+                reset_run_id,
+                ..NonHistoryState::default()
+            };
+            take_non_history(txn, &work.key.run_id, non_history).await?;
+        }
     }
     if absorbed.events > 0 {
         settle_place(txn, &work.key.run_id, here, &mut absorbed).await?;
@@ -169,7 +177,7 @@ pub(super) async fn take_non_history(
     if non_history == NonHistoryState::default() {
         return Ok(());
     }
-    if is_earlier_reset(txn, run_id, &non_history.reset_run_id).await? {
+    if resets::is_earlier_reset(txn, run_id, &non_history.reset_run_id).await? {
         non_history.reset_run_id = RunId::default();
     }
     let tasks = unwritten::admit(txn, run_id, &mut non_history).await?;
@@ -185,20 +193,6 @@ pub(super) async fn take_non_history(
         again::mark(txn, reapplied).await?;
     }
     Ok(())
-}
-
-/// Whether the run already names a later reset than `reset`. Two clusters can reset the same run, and
-/// the higher failover version wins. A run that is missing here is considered when it arrives.
-async fn is_earlier_reset(txn: &mut Txn, base: &RunId, reset: &RunId) -> Result<bool, ApplyError> {
-    let Some(base) = txn.peek(base).await? else {
-        return Ok(false);
-    };
-    let known = base.execution_info.reset_run_id.clone();
-    if reset.is_empty() || known.is_empty() || known == *reset {
-        return Ok(false);
-    }
-    let known = txn.peek(&known).await?.map(again::began_under);
-    Ok(txn.peek(reset).await?.map(again::began_under) < known)
 }
 
 /// A run that a reset made names the run it was made of: that one says since when it goes on elsewhere.

@@ -15,7 +15,7 @@ use proto_failover::meridian::failover::v1::{Disposition, LedgerEntry};
 use proto_ids::{RunId, RunKey, Timestamp};
 use replication_ndc::{
     branch,
-    ledger::{Delivery, LateEvent, Place, ended_activity, is_write},
+    ledger::{Place, ended_activity, is_write},
 };
 use replication_peer::{dlq::unavailable, ledger::copy_to_writer};
 use tokio::sync::Semaphore;
@@ -29,6 +29,7 @@ use super::{
 
 mod attempts;
 mod backlog;
+mod deleted_runs;
 mod evidence;
 mod inherited;
 mod lateness;
@@ -164,40 +165,6 @@ impl LateBatches {
 }
 
 impl Applier {
-    /// Records late events that are dropped because their run was deleted here.
-    pub(super) async fn record_discarded(
-        &self,
-        at: &ApplyTarget,
-        key: &RunKey,
-        batches: &[EventBatch],
-    ) -> Result<(), Status> {
-        let here = self.here();
-        let late = batches
-            .iter()
-            .filter(|b| is_late(&at.namespace, b.version(), &here));
-        let entries = late.flat_map(|batch| &batch.events).filter_map(|event| {
-            let late = LateEvent {
-                event,
-                run_id: &key.run_id,
-                place: Place::DeletedRun,
-                delivery: Delivery::Unneeded,
-                scheduled: None,
-                started: None,
-                shares_scheduled: false,
-                ran_on_winner: false,
-                may_be_repeated: false,
-                is_unfinished_task: false,
-            };
-            late.entry(&[])
-        });
-        let entries = self
-            .store_entries(&at.namespace, key, entries.collect())
-            .await?;
-        // Ignore the error: a missing copy must not block replication.
-        let _ = copy_to_writer(&self.deps().remotes, &at.namespace, &entries).await;
-        Ok(())
-    }
-
     /// Reapplies the range's losing requests if this cluster is active, and stores its entries.
     /// Returns the entries to copy to their writer.
     async fn record_range(

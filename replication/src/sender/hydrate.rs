@@ -29,7 +29,7 @@ use proto_replication::{
     },
 };
 use replication_ndc::branch;
-use replication_peer::wire::{self, Checkpoint, state};
+use replication_peer::wire::{self, Checkpoint, ErasedEvents, state};
 
 use super::source::SourceError;
 
@@ -56,7 +56,10 @@ pub(super) async fn message(
             new_run_id,
             digest,
         } => {
-            let deletion = is_active.then_some((ReplicationTaskType::DeleteExecutionTask, None));
+            let when_gone = match is_active {
+                true => ReplicationTaskType::DeleteExecutionTask,
+                false => ErasedEvents::REPORT_TYPE,
+            };
             history(
                 shard,
                 row,
@@ -67,7 +70,7 @@ pub(super) async fn message(
                 is_active,
             )
             .await?
-            .unwrap_or(deletion)
+            .or(Some((when_gone, None)))
         }
         TaskKind::SyncActivity { scheduled_event_id } => {
             let found = shard
@@ -187,9 +190,9 @@ fn fits(task: &ReplicationTask) -> Result<(), String> {
     Ok(())
 }
 
-type Made = Option<(ReplicationTaskType, Option<Attributes>)>;
+type Made = (ReplicationTaskType, Option<Attributes>);
 
-/// `None` when the run is gone.
+/// `None` when the run is gone, or came back to a standby without these events.
 async fn history(
     shard: &Shard,
     row: &QueuedTask,
@@ -224,7 +227,7 @@ async fn history(
         // deleted cannot be had any more.
         tracing::warn!(run = %row.run, event = %last.event_id, version = %last.version,
             "an event was deleted before it was replicated");
-        return Ok(Some(None));
+        return Ok(None);
     };
     let read = shard
         .history(&row.run, Some(&history.branch), first, next, BATCHES_MAX)
@@ -273,10 +276,10 @@ async fn history(
         run_state: Checkpoint::attach(checkpoint(history, last, digest), run_state),
         new_run_state: new_run_state.flatten(),
     };
-    Ok(Some(Some((
+    Ok(Some((
         ReplicationTaskType::HistoryV2Task,
         Some(Attributes::HistoryTaskAttributes(attributes)),
-    ))))
+    )))
 }
 
 /// The digest of the branch after `last`. A row that was queued again has none of its own.

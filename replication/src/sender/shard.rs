@@ -10,7 +10,7 @@ use proto_ids::{
     mutant::{self, Mutant},
 };
 use proto_replication::temporal::server::api::replication::v1::ReplicationTask;
-use replication_peer::replaced::ReplacedCopies;
+use replication_peer::{replaced::ReplacedCopies, wire::ErasedEvents};
 
 use super::{
     aside::UnsentRows,
@@ -75,83 +75,7 @@ impl ShardSource {
         self.hydrate(row, cluster).await.is_ok()
     }
 
-    /// A Meridian cluster whose level is not known yet gets them: an older one would ignore them.
-    fn keeps_unwritten_requests(&self, cluster: &str) -> bool {
-        let is_older = |peer: &ClusterInfo| {
-            let release = peer.release.as_ref();
-            release.is_some_and(|release| release.format_level < FormatLevel::V5)
-        };
-        let peer = self.clusters.get(&cluster.into());
-        !self.is_for_temporal
-            && !mutant::is(Mutant::BufferedNotCounted)
-            && !peer.is_some_and(|peer| is_older(&peer))
-    }
-
-    /// Whether a repair has replaced the row's events. It reapplied them and resent the run.
-    async fn was_replaced(
-        &self,
-        namespace: &Namespace,
-        row: &QueuedTask,
-    ) -> Result<bool, SourceError> {
-        if !hydrate::is_on_no_branch(&self.shard, row).await? {
-            return Ok(false);
-        }
-        let copies = self
-            .replaced
-            .list(namespace, row.run.run_id.as_str(), "")
-            .await;
-        let copies = copies.map_err(|error| SourceError::Unavailable(error.to_string()))?;
-        Ok(!copies.is_empty())
-    }
-}
-
-impl From<ShardError> for SourceError {
-    fn from(error: ShardError) -> Self {
-        match error {
-            ShardError::NotOwner { owner, .. } => Self::NotOwner {
-                owner: owner.unwrap_or_default(),
-            },
-            ShardError::Lost(_) => Self::NotOwner {
-                owner: String::new(),
-            },
-            ShardError::Corrupt(_) => Self::Stuck(error.to_string()),
-            other => Self::Unavailable(other.to_string()),
-        }
-    }
-}
-
-#[async_trait]
-impl TaskSource for ShardSource {
-    fn end(&self) -> TaskId {
-        *self.shard.replication_watermark().borrow()
-    }
-
-    async fn grown(&self, seen: TaskId) -> Result<(), SourceError> {
-        let mut end = self.shard.replication_watermark();
-        tokio::select! {
-            biased;
-            () = self.shard.lost() => Err(SourceError::NotOwner { owner: String::new() }),
-            grown = end.wait_for(|end| *end > seen) => match grown {
-                Ok(_) => Ok(()),
-                Err(_) => Err(SourceError::NotOwner { owner: String::new() }),
-            },
-        }
-    }
-
-    async fn read(
-        &self,
-        from: TaskId,
-        until: TaskId,
-        limit: usize,
-    ) -> Result<Vec<QueuedTask>, SourceError> {
-        Ok(self.shard.replication_read(from, until, limit).await?)
-    }
-
-    async fn turn(&self, most: usize) -> usize {
-        self.shard.background_turn(1.0, most).await
-    }
-
-    async fn hydrate(
+    async fn message(
         &self,
         row: &QueuedTask,
         cluster: &str,
@@ -218,15 +142,107 @@ impl TaskSource for ShardSource {
         if let (Ok(Some(task)), false) = (&mut message, keeps_unwritten) {
             unwritten::remove_buffered_events(task);
         }
-        if matches!(message, Err(SourceError::Stuck(_)))
-            && Box::pin(self.was_replaced(&namespace, row)).await?
-        {
+        let is_missing = match &message {
+            Ok(task) => task.as_ref().is_some_and(is_report),
+            Err(error) => matches!(error, SourceError::Stuck(_)),
+        };
+        if is_missing && Box::pin(self.was_replaced(&namespace, row)).await? {
             return Ok(None);
         }
         if !is_active && !self.is_for_temporal && row.task.version < namespace.rewind_version {
             return Box::pin(super::late_attempt::add_version(&self.shard, row, message?)).await;
         }
         message
+    }
+
+    /// A Meridian cluster whose level is not known yet gets them: an older one would ignore them.
+    fn keeps_unwritten_requests(&self, cluster: &str) -> bool {
+        let is_older = |peer: &ClusterInfo| {
+            let release = peer.release.as_ref();
+            release.is_some_and(|release| release.format_level < FormatLevel::V5)
+        };
+        let peer = self.clusters.get(&cluster.into());
+        !self.is_for_temporal
+            && !mutant::is(Mutant::BufferedNotCounted)
+            && !peer.is_some_and(|peer| is_older(&peer))
+    }
+
+    /// Whether a repair has replaced the row's events. It reapplied them and resent the run.
+    async fn was_replaced(
+        &self,
+        namespace: &Namespace,
+        row: &QueuedTask,
+    ) -> Result<bool, SourceError> {
+        if !hydrate::is_on_no_branch(&self.shard, row).await? {
+            return Ok(false);
+        }
+        let copies = self
+            .replaced
+            .list(namespace, row.run.run_id.as_str(), "")
+            .await;
+        let copies = copies.map_err(|error| SourceError::Unavailable(error.to_string()))?;
+        Ok(!copies.is_empty())
+    }
+}
+
+/// Whether the task only reports [`ErasedEvents`].
+fn is_report(task: &ReplicationTask) -> bool {
+    task.task_type == ErasedEvents::REPORT_TYPE as i32
+}
+
+impl From<ShardError> for SourceError {
+    fn from(error: ShardError) -> Self {
+        match error {
+            ShardError::NotOwner { owner, .. } => Self::NotOwner {
+                owner: owner.unwrap_or_default(),
+            },
+            ShardError::Lost(_) => Self::NotOwner {
+                owner: String::new(),
+            },
+            ShardError::Corrupt(_) => Self::Stuck(error.to_string()),
+            other => Self::Unavailable(other.to_string()),
+        }
+    }
+}
+
+#[async_trait]
+impl TaskSource for ShardSource {
+    fn end(&self) -> TaskId {
+        *self.shard.replication_watermark().borrow()
+    }
+
+    async fn grown(&self, seen: TaskId) -> Result<(), SourceError> {
+        let mut end = self.shard.replication_watermark();
+        tokio::select! {
+            biased;
+            () = self.shard.lost() => Err(SourceError::NotOwner { owner: String::new() }),
+            grown = end.wait_for(|end| *end > seen) => match grown {
+                Ok(_) => Ok(()),
+                Err(_) => Err(SourceError::NotOwner { owner: String::new() }),
+            },
+        }
+    }
+
+    async fn read(
+        &self,
+        from: TaskId,
+        until: TaskId,
+        limit: usize,
+    ) -> Result<Vec<QueuedTask>, SourceError> {
+        Ok(self.shard.replication_read(from, until, limit).await?)
+    }
+
+    async fn turn(&self, most: usize) -> usize {
+        self.shard.background_turn(1.0, most).await
+    }
+
+    async fn hydrate(
+        &self,
+        row: &QueuedTask,
+        cluster: &str,
+    ) -> Result<Option<ReplicationTask>, SourceError> {
+        let message = self.message(row, cluster).await?;
+        Ok(message.filter(|task| !is_report(task) || self.keeps_unwritten_requests(cluster)))
     }
 
     async fn unsent_rows(

@@ -9,6 +9,7 @@ use proto_ids::EventId;
 use proto_replication::temporal::server::api::replication::v1::{
     ReplicationTask, replication_task::Attributes,
 };
+use replication_peer::wire::ErasedEvents;
 
 use super::{hydrate, source::SourceError};
 
@@ -23,17 +24,29 @@ pub(super) async fn message(
         let last = run.versions.current().last();
         last.is_some_and(|last| (last.event_id, last.version) == (last_event_id, row.task.version))
     };
-    if hydrate::present(shard.read(&row.run, is_unwritten).await)? != Some(true) {
-        return Ok(None);
+    match hydrate::present(shard.read(&row.run, is_unwritten).await)? {
+        Some(true) => hydrate::message(shard, &row_of_event(row, last_event_id), is_active).await,
+        Some(false) => Ok(None),
+        None => {
+            let erased = row_of_event(row, last_event_id.next());
+            Ok(Some(hydrate::task(
+                &erased,
+                ErasedEvents::REPORT_TYPE,
+                None,
+            )))
+        }
     }
-    let mut batch = row.clone();
-    batch.task.kind = TaskKind::ReplicateHistory {
-        first_event_id: last_event_id,
-        next_event_id: last_event_id.next(),
+}
+
+fn row_of_event(row: &QueuedTask, event_id: EventId) -> QueuedTask {
+    let mut row = row.clone();
+    row.task.kind = TaskKind::ReplicateHistory {
+        first_event_id: event_id,
+        next_event_id: event_id.next(),
         new_run_id: None,
         digest: None,
     };
-    hydrate::message(shard, &batch, is_active).await
+    row
 }
 
 /// Removes the buffered events from a message to a peer that would ignore them.

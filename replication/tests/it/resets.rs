@@ -249,3 +249,22 @@ async fn a_run_that_both_clusters_reset_names_the_later_versions_reset() {
         assert_eq!(cluster.read("wf", RUN, reset).await.unwrap(), THIRD);
     }
 }
+
+#[tokio::test]
+async fn a_run_that_arrives_after_its_reset_names_it() {
+    let world = World::new(1, 1).await;
+    let (west, east) = (&world.west, &world.east);
+    west.start("wf", RUN).await;
+    west.start_task("wf", RUN, 2).await;
+    west.complete_task("wf", RUN, 3, Vec::new()).await;
+    // As a third cluster sends it, which does not know of the reset.
+    let base = Stream::all(west, east).await;
+    world.fail_over("west", 11);
+    reset_to(west, RUN, 4, OTHER).await;
+    let mut reset = Stream::all(west, east).await;
+    reset.retain(|task| wire::run_key(task).run_id.as_str() == OTHER);
+    apply_all(&world, &reset).await;
+    apply_all(&world, &base).await;
+    let reset = |run: &MutableState| run.execution_info.reset_run_id.to_string();
+    assert_eq!(east.read("wf", RUN, reset).await.unwrap(), OTHER);
+}

@@ -8,6 +8,7 @@ use cluster_core::{Task, TaskKind, VersionItem};
 use cluster_shard::{Shard, Txn};
 use proto_failover::meridian::failover::v1::{Disposition, LedgerEntry};
 use proto_ids::{EventId, FormatLevel, RunId, RunKey};
+use replication_ndc::ledger::is_for_erased_events;
 use replication_peer::dlq::unavailable;
 use tonic::Status;
 
@@ -112,7 +113,8 @@ impl Applier {
     ) -> Result<Vec<LedgerEntry>, Status> {
         let ledger = &self.deps().ledger;
         let stored = ledger.list_workflow(&key.namespace_id, key.workflow_id.as_str());
-        let stored = stored.await.map_err(unavailable)?;
+        let mut stored = stored.await.map_err(unavailable)?;
+        stored.retain(|entry| !is_for_erased_events(entry));
         let (here, mut entries) = (self.here(), Vec::new());
         for group in stored.chunk_by(|a, b| (a.version, &a.run_id) == (b.version, &b.run_id)) {
             let evidence = self.read_evidence(&at.shard, key, group).await?;

@@ -12,7 +12,9 @@ use proto_messages::temporal::api::{
     },
     common::v1::{ActivityType, WorkflowType},
     enums::v1::{CommandType, EventType as E},
+    workflowservice::v1 as api,
 };
+use proto_replication::temporal::server::api::adminservice::v1::DeleteWorkflowExecutionRequest;
 
 use super::{
     losing_side::{cut, heal, take_over},
@@ -249,6 +251,79 @@ async fn each_late_write_gets_a_disposition_in_both_clusters() {
         signals.last().unwrap().event_id
     );
     assert_eq!(diverged[0].operation_id, waiting.coverage[0].operation_id);
+    stop([west, east]).await;
+}
+
+async fn delete(cluster: &Cluster, id: &str) {
+    let request = api::DeleteWorkflowExecutionRequest {
+        namespace: "orders".into(),
+        workflow_execution: run(id, ""),
+    };
+    let deleted = cluster.workflows().delete_workflow_execution(request).await;
+    deleted.unwrap();
+    until("the run is deleted", async || {
+        cluster.events(id, "").await.is_empty()
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn writes_that_a_deletion_erased_in_the_old_cluster_are_listed() {
+    let (west, east) = replicating().await;
+    let ids = ["by-west", "by-east", "untouched"];
+    for id in ids {
+        west.begin(starting(id)).await;
+    }
+    alike(&west, &east, &ids).await;
+    // Waits for the acknowledgements, so that west sends no start again.
+    heal(&west, &east).await;
+    cut(&west, &east).await;
+    west.signal("by-west").await;
+    west.signal("by-east").await;
+    delete(&west, "by-west").await;
+    take_over(&east, &west).await;
+    east.signal("by-west").await;
+    delete(&east, "by-east").await;
+    delete(&east, "untouched").await;
+    // As if east's deletion arrived before west could send anything.
+    let request = DeleteWorkflowExecutionRequest {
+        namespace: "orders".into(),
+        execution: run("by-east", ""),
+        ..Default::default()
+    };
+    west.admin()
+        .delete_workflow_execution(request)
+        .await
+        .unwrap();
+    heal(&west, &east).await;
+    wait_until_complete(&east).await;
+    for id in ["by-west", "by-east"] {
+        let entries = late_entries(&east, id).await;
+        let first = entries.first().map(|e| (&*e.name, e.disposition()));
+        let expected = ("deleted events from 3", Disposition::Discarded);
+        assert_eq!(first, Some(expected), "{id}");
+    }
+    assert_eq!(late_entries(&east, "untouched").await, []);
+    stop([west, east]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_activity_whose_branch_loses_after_a_failback_is_listed() {
+    let (west, east) = replicating().await;
+    west.begin(starting("order")).await;
+    alike(&west, &east, &["order"]).await;
+    cut(&west, &east).await;
+    west.work("order", charging()).await;
+    take_over(&east, &west).await;
+    east.work("order", charging()).await;
+    // West writes no event under its new version, so east's branch still wins.
+    take_over(&west, &east).await;
+    heal(&west, &east).await;
+    until("the losing activity is listed", async || {
+        let lost = ("charge".to_owned(), Disposition::Superseded);
+        repeated(&west, "order").await.contains(&lost)
+    })
+    .await;
     stop([west, east]).await;
 }
 
