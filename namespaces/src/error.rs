@@ -52,6 +52,17 @@ pub enum Refusal {
     /// Others changed namespaces all the time while this was tried; try again.
     #[error("too many concurrent namespace changes; retry the request")]
     Contended,
+    /// The change is stored, but the other cluster of a synchronous namespace has not received it.
+    #[error(
+        "cluster {cluster} has not confirmed the change of the synchronous namespace {namespace}. \
+         The change is stored in this cluster; retry the request"
+    )]
+    Unconfirmed {
+        /// The namespace's name.
+        namespace: String,
+        /// The other cluster.
+        cluster: String,
+    },
     /// The store did not do it.
     #[error("cannot store the change")]
     Store(#[from] StoreError),

@@ -11,6 +11,7 @@ mod again;
 mod brief;
 mod callback_keys;
 pub mod clusters;
+mod durability;
 mod error;
 pub mod limits;
 mod manager;
@@ -20,9 +21,11 @@ mod record;
 mod registry;
 pub mod rules;
 mod suspect_versions;
+mod write_right;
 
 pub use callback_keys::CallbackKeys;
 pub use clusters::{ClusterInfo, Clusters};
+pub use durability::{DURABILITY_KEY, SYNC_PHASE_KEY, SyncPhase, Synchronous};
 pub use error::Refusal;
 pub use manager::{Changed, Manager, ManagerOptions};
 pub use message::{MessageError, Outbox, QUEUE};
@@ -30,6 +33,7 @@ pub use namespace::{Archival, Deletion, Namespace, TaskQueueConfigs};
 pub use record::RecordError;
 pub use registry::{PacedWatch, REFRESH_INTERVAL, Registry};
 pub use suspect_versions::SuspectVersions;
+pub use write_right::{HostView, WriteRight};
 
 /// The live settings that the registry and the directory obey.
 pub static SETTINGS: &[&dyn cluster_runtime::AnyKey] = &[

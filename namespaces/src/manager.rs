@@ -35,6 +35,7 @@ mod acting;
 mod callback_keys;
 mod deletions;
 mod deployments;
+mod durability;
 mod endpoints;
 mod master;
 mod merging;
@@ -59,7 +60,11 @@ pub struct ManagerOptions {
 
 /// Changes namespaces. Cheap to clone.
 #[derive(Clone)]
-pub struct Manager(Arc<ManagerInner>, Option<Arc<Acting>>);
+pub struct Manager(
+    Arc<ManagerInner>,
+    Option<Arc<Acting>>,
+    Option<message::Outbox>,
+);
 
 struct ManagerInner {
     options: ManagerOptions,
@@ -128,7 +133,7 @@ impl Manager {
             env,
             turns: Turns::default(),
         };
-        Self(Arc::new(inner), None)
+        Self(Arc::new(inner), None, None)
     }
 
     /// Makes sure that the server's own namespace exists. Called at start by every process.
@@ -277,7 +282,9 @@ impl Manager {
             Changed::Ignored => String::new(),
         };
         self.end(begun, &written, after).await;
-        written
+        let changed = written?;
+        self.await_confirmation(request, &changed).await?;
+        Ok(changed)
     }
 
     async fn try_to_write(
@@ -344,12 +351,16 @@ impl Manager {
                 let (wanted, id) = (wanted.clone(), id.clone());
                 let change = rules::register(&topology, self.is_master(), wanted, id, stamp);
                 let change = change.map_err(|refusal| self.with_master_remedy(refusal))?;
+                self.check_synchronous(None, &change.namespace)?;
                 Ok(Write::Create(self.with_callback_key(change)))
             }
             Request::Update(name, wanted) => {
                 let before = self.stored(name).await?;
                 let change = rules::update(&topology, &before, wanted.clone(), stamp)?;
                 self.check_new_clusters(&before, change.as_ref())?;
+                if let Some(change) = &change {
+                    self.check_synchronous(Some(&before), &change.namespace)?;
+                }
                 Ok(Write::update(before, change))
             }
             Request::Deprecate(name) => {

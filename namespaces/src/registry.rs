@@ -4,7 +4,7 @@
 
 mod paced;
 
-use std::{fmt, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
 use cluster_runtime::{Key, Settings, TaskKind, Tasks};
 use parking_lot::RwLock;
@@ -53,6 +53,7 @@ struct RegistryInner {
 struct Snapshot {
     by_id: HashMap<NamespaceId, Arc<Namespace>>,
     by_name: HashMap<NamespaceName, Arc<Namespace>>,
+    synchronous: Arc<BTreeMap<NamespaceId, Arc<Namespace>>>,
 }
 
 impl Registry {
@@ -131,6 +132,16 @@ impl Registry {
         let mut all: Vec<_> = self.0.current.read().by_id.values().cloned().collect();
         all.sort_by(|a, b| a.name.cmp(&b.name));
         all
+    }
+
+    /// The synchronous namespaces by id. A change of any of them yields another allocation.
+    pub fn synchronous(&self) -> Arc<BTreeMap<NamespaceId, Arc<Namespace>>> {
+        self.0.current.read().synchronous.clone()
+    }
+
+    /// The namespace with this id, if it is synchronous. Cheap while no namespace is.
+    pub fn synchronous_by_id(&self, id: &NamespaceId) -> Option<Arc<Namespace>> {
+        self.0.current.read().synchronous.get(id).cloned()
     }
 
     /// Changes whenever any namespace changed, for this host.
@@ -331,6 +342,11 @@ impl Snapshot {
     }
 
     fn put(&mut self, namespace: Arc<Namespace>) {
+        if namespace.synchronous().is_some() {
+            Arc::make_mut(&mut self.synchronous).insert(namespace.id.clone(), namespace.clone());
+        } else if self.synchronous.contains_key(&namespace.id) {
+            Arc::make_mut(&mut self.synchronous).remove(&namespace.id);
+        }
         if let Some(before) = self.by_id.insert(namespace.id.clone(), namespace.clone())
             && before.name != namespace.name
             && (self.by_name.get(&before.name)).is_some_and(|holder| holder.id == before.id)

@@ -5,6 +5,7 @@ mod attributes;
 mod change;
 mod delete;
 mod directory;
+mod durability;
 pub(crate) mod endpoint;
 pub(crate) mod failover;
 mod handover;

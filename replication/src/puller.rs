@@ -19,6 +19,7 @@ use tracing::Instrument;
 use crate::metrics::Received;
 
 mod applying;
+mod confirmations;
 mod connection;
 mod context;
 mod dead_letters;

@@ -12,7 +12,7 @@ use cluster_runtime::{TaskKind, Tasks, retry};
 use futures::{StreamExt, future::join_all, stream};
 use namespaces::{
     Manager, Namespace, Refusal,
-    clusters::rollback::{PeerResponses, Rollback, RollbackGuard, Stage},
+    clusters::rollback::{Effect, PeerResponses, Rollback, RollbackGuard, Stage},
     rules::{ReplicationChange, Update},
 };
 use proto_ids::{ClusterName, NamespaceId};
@@ -118,23 +118,26 @@ impl RecoveryDeps {
         }
         let (peers, on_peers) = self.ask_peers(from).await?;
         registry.catch_up().await?;
-        let to = from.next(&clusters.current_name(), &peers, &registry.all());
-        if from.stage == Stage::Refilling {
-            self.resume(from, &peers).await?;
-        } else if to.stage == Stage::Refilling {
-            self.guard.rejoin_namespaces(from, &to, &on_peers).await?;
+        let (to, effects) = from.next(&clusters.current_name(), &peers, &registry.all());
+        let mut stored = from;
+        for effect in effects {
+            match effect {
+                Effect::Rejoin => self.guard.rejoin_namespaces(from, &to, &on_peers).await?,
+                Effect::Resume => self.resume(stored, &peers).await?,
+                Effect::Store { takes_new_id } => {
+                    let takes_new_id = takes_new_id && clusters.all().len() > 1;
+                    let id = takes_new_id.then(|| env.random.uuid().to_string());
+                    if !clusters.advance_rollback(from, &to, id.as_deref()).await? {
+                        break;
+                    }
+                    stored = &to;
+                }
+            }
         }
-        let takes_id = to.has_new_id && !from.has_new_id && clusters.all().len() > 1;
-        let id = takes_id.then(|| env.random.uuid().to_string());
-        if to == *from || !clusters.advance_rollback(from, &to, id.as_deref()).await? {
-            return Ok(from.stage);
+        if stored != from {
+            self.announce(stored);
         }
-        if to.stage == Stage::Recovered {
-            // A concurrent merge may have paused another namespace.
-            self.resume(&to, &peers).await?;
-        }
-        self.announce(&to);
-        Ok(to.stage)
+        Ok(stored.stage)
     }
 
     /// Asks every peer concurrently. Also returns the namespaces that any peer still has.

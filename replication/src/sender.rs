@@ -34,6 +34,7 @@ mod held;
 mod hydrate;
 mod lane;
 mod late_attempt;
+mod latest;
 mod merge;
 mod peer;
 mod settings;
@@ -129,6 +130,7 @@ impl Senders {
             meters: self.0.meters.clone(),
             batch_timer: self.0.batch_timer.clone(),
             lanes: lane::Lane::all(&self.0.settings),
+            confirmed_versions: Mutex::default(),
         };
         let name = format!("send-{}-{}", key.server.shard, key.client.cluster);
         let span = tracing::info_span!("send", remote_cluster = %stream.peer.name,

@@ -52,3 +52,18 @@ tests:
           - { labels: '{alertname="MeridianArchivalFailing",cluster="east"}', value: 1 }
           - { labels: '{alertname="MeridianNamespaceNotReady",cluster="east"}', value: 1 }
           - { labels: '{alertname="MeridianCallsFailing",cluster="east"}', value: 1 }
+
+  - name: the standby of one synchronous namespace stops confirming, and another does not catch up
+    interval: 15s
+    input_series:
+      - { series: 'up{job="meridian"}', values: 1x120 }
+      - { series: 'meridian_unconfirmed_calls_total{cluster="west"}', values: 0x40 0+5x80 }
+      - { series: 'meridian_namespace_sync_phase{cluster="west",namespace="orders"}', values: 3x120 }
+      - { series: 'meridian_namespace_sync_phase{cluster="west",namespace="billing"}', values: 1x120 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 5m, exp_samples: [] }
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="MeridianStandbyNotConfirming",cluster="west"}', value: 1 }
+          - { labels: '{alertname="MeridianSyncNotGuaranteed",cluster="west"}', value: 1 }

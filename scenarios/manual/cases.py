@@ -176,6 +176,24 @@ def replication_lag(page: Page, pair: Pair) -> None:
     require(all(map(east.has_order, orders)), "east is missing workflows")
 
 
+def standby_down(page: Page, pair: Pair) -> None:
+    west, east = pair.west, pair.east
+    pair.up()
+    west.cli("namespace", "update", "--durability", "sync")
+    pair.kill(east)
+    status, response = west.try_start("unconfirmed")
+    require(status == HTTPStatus.SERVICE_UNAVAILABLE and "east has not confirmed" in str(response), f"a start returned {status}: {response}")
+    page.run("Diagnose")
+    page.run("Continue without the standby")
+    west.start_order("alone")
+    pair.restart(east)
+    page.run("Restore the guarantee")
+    west.start_order("confirmed")
+    pair.kill(west)
+    east.cli("namespace", "failover", "--to", "east", "--accept-loss", "0")
+    require(east.has_order("alone") and east.has_order("confirmed"), "east is missing acknowledged workflows")
+
+
 def swap_run_state(database: Path, run_id: str, state: bytes) -> bytes:
     """Overwrites the stored state of a run, and returns the previous state."""
     with contextlib.closing(sqlite3.connect(database, timeout=TIMEOUT)) as connection, connection:
@@ -346,4 +364,5 @@ RUNBOOKS: dict[str, Scenario] = {
     "docs/runbooks/replication-lag.md": replication_lag,
     "docs/runbooks/switchover.md": switchover,
     "docs/runbooks/overload.md": overload,
+    "docs/runbooks/standby-down.md": standby_down,
 }

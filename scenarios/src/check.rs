@@ -15,6 +15,7 @@ mod loss_window;
 mod open;
 mod operations;
 mod queries;
+mod repeats;
 mod results;
 mod schedules;
 mod settings;
@@ -197,6 +198,7 @@ pub fn judge(case: &Case) -> Vec<Judgement> {
     judgements.extend(heartbeats::judge(case));
     judgements.extend(operations::judge(case));
     judgements.extend(queries::judge(case));
+    judgements.extend(repeats::judge(case));
     judgements.extend(results::judge(case));
     judgements.extend(schedules::judge(case));
     judgements.extend(families::judge(case));

@@ -188,8 +188,11 @@ class Deployment:
 
     def stall_links(self) -> None:
         """Holds back all data between the clusters, without closing a connection."""
+        self.delay_links(3600)
+
+    def delay_links(self, seconds: float) -> None:
         for cluster in self.clusters:
-            cluster.link.delay = 3600
+            cluster.link.delay = seconds
 
     def cut_links(self) -> None:
         """Drops the data in flight with its connections, and refuses new connections."""

@@ -6,7 +6,7 @@ import signal
 from deployment import Deployment
 from temporalio.api.workflowservice.v1 import GetClusterInfoRequest
 
-from scenarios.upgrade.servers import NAMESPACE, succeed
+from scenarios.upgrade.servers import NAMESPACE, succeed, until
 
 
 class Fault:
@@ -14,6 +14,7 @@ class Fault:
 
     # Whether the failed cluster forgets acknowledged writes.
     destroys_writes = False
+    is_synchronous = False
 
     def __init__(self, deployment: Deployment) -> None:
         self.deployment = deployment
@@ -29,13 +30,16 @@ class Fault:
 
     async def fail_over(self) -> str:
         """Returns the operation's id when the failed cluster's lost writes can no longer reach a client."""
-        report = await self.peer.cli(f"namespace failover -n {NAMESPACE} --to {self.peer.name}")
-        self.deployment.active, self.deployment.standby = self.peer, self.failed
-        return str(report["operation_id"])
+        return await self._force()
 
     async def rejoin(self) -> None:
         """Brings the other cluster back as the standby."""
         raise NotImplementedError
+
+    async def _force(self, options: str = "") -> str:
+        report = await self.peer.cli(f"namespace failover -n {NAMESPACE} --to {self.peer.name} {options}")
+        self.deployment.active, self.deployment.standby = self.peer, self.failed
+        return str(report["operation_id"])
 
 
 class Kill(Fault):
@@ -125,10 +129,46 @@ class RestoreAlone(Restore):
         self.deployment.reset_links()
 
 
+class Destroy(Fault):
+    """The namespace is synchronous, and the active cluster is lost with its database."""
+
+    is_synchronous = True
+
+    async def prepare(self) -> None:
+        await self.failed.cli(f"namespace update -n {NAMESPACE} --durability sync")
+
+        async def has_guarantee() -> bool:
+            return bool((await self.peer.cli(f"namespace describe -n {NAMESPACE}"))["sync_phase"] == "guaranteed")
+
+        await until("the standby knows that it has every write", has_guarantee)
+
+    async def inject(self) -> None:
+        # The active cluster commits writes that the standby never receives.
+        self.deployment.stall_links()
+        await asyncio.sleep(0.5)
+        self.failed.kill()
+        self.deployment.reset_links()
+        await asyncio.to_thread(self.deployment.postgres.drop, self.failed.name)
+
+    async def fail_over(self) -> str:
+        return await self._force("--accept-loss 0")
+
+    async def rejoin(self) -> None:
+        await asyncio.to_thread(self.deployment.postgres.create, self.failed.name)
+        await self.failed.schema("setup")
+        await self.failed.start()
+        for cluster, peer in ((self.failed, self.peer), (self.peer, self.failed)):
+            await cluster.retry_cli(f"cluster upsert --frontend-address 127.0.0.1:{peer.link_port}")
+        # The first command returns when the guarantee holds again. Later rounds are asynchronous.
+        for durability in ("sync", "async"):
+            await self.peer.cli(f"namespace update -n {NAMESPACE} --durability {durability}")
+
+
 FAULTS: dict[str, type[Fault]] = {
     "kill": Kill,
     "freeze": Freeze,
     "partition": Partition,
     "restore": Restore,
     "restore-alone": RestoreAlone,
+    "destroy": Destroy,
 }

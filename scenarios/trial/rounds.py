@@ -28,7 +28,7 @@ from temporalio.client import (
     WorkflowQueryFailedError,
     WorkflowUpdateFailedError,
 )
-from workload import CACHED, CASES, ScriptedAccount, send_random_traffic
+from workload import CACHED, CASES, Case, ScriptedAccount, send_random_traffic
 
 from scenarios.upgrade.servers import NAMESPACE, until
 
@@ -75,7 +75,7 @@ class Round:
         self.name = f"{number}-{fault}"
         self.hang_seconds = hang_seconds
         gates = deployment.folder / "gates"
-        self.accounts = [ScriptedAccount(self.client, gates, f"{self.name}-{name}", case) for name, case in CASES.items()]
+        self.accounts = [ScriptedAccount(self.client, gates, f"{self.name}-{name}", case) for name, case in self._cases().items()]
         self.violations: list[Violation] = []
         self.began = time.monotonic()
 
@@ -135,6 +135,9 @@ class Round:
             recovery_from_command_seconds=round(recovered - commanded, 2),
             violations=self.violations,
         )
+
+    def _cases(self) -> dict[str, Case]:
+        return CASES
 
     def _progress(self, message: str) -> None:
         print(f"{self.name} {time.monotonic() - self.began:5.1f} s  {message}", file=sys.stderr)

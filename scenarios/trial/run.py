@@ -23,6 +23,7 @@ from checker import Violation
 from deployment import PORT_COUNT, ROOT, deploy
 from faults import FAULTS
 from rounds import Outcome, Round
+from synchronous_round import SynchronousRound
 from temporalio.runtime import Runtime, TelemetryConfig
 from workers import BUILDERS, PROGRAMS
 from workload import CACHE_SIZES
@@ -91,7 +92,8 @@ async def run_rounds(trial: Trial, arguments: argparse.Namespace, binary: Path, 
             deployment.spawn(f"worker-{task_queue}", [*worker, deployment.address, "certs", "gates", task_queue, str(cache_size)])
         client = await deployment.connect(deployment.address)
         for number, fault in enumerate(arguments.fault, 1):
-            outcome = await Round(deployment, client, number, fault, arguments.hang_after).run()
+            kind = SynchronousRound if FAULTS[fault].is_synchronous else Round
+            outcome = await kind(deployment, client, number, fault, arguments.hang_after).run()
             if arguments.enforce_recovery and outcome.recovery_from_command_seconds > RECOVERY_TARGET_SECONDS:
                 outcome.violations.append(Violation("slow-recovery", f"{number}-{fault}", f"the target is {RECOVERY_TARGET_SECONDS} s"))
             trial.rounds.append(outcome)

@@ -1,5 +1,6 @@
 //! `meridian namespace ...`
 
+mod durability;
 mod failover;
 mod mark_complete;
 pub(crate) mod rejoin;
@@ -37,7 +38,7 @@ pub enum NamespaceCommand {
     Describe(OneArgs),
     /// Register a namespace. A namespace with several clusters is global (replicated).
     Register(RegisterArgs),
-    /// Set the clusters that a namespace is replicated to.
+    /// Set the clusters that a namespace is replicated to, or its durability.
     ///
     /// A cluster that is added also receives the existing workflows (backfill). Point --address at
     /// the namespace's active cluster.
@@ -108,6 +109,9 @@ pub struct RegisterArgs {
     /// Description of the namespace.
     #[arg(long, default_value = "")]
     pub description: String,
+    /// When its writes are acknowledged.
+    #[command(flatten)]
+    pub durability: durability::DurabilityArgs,
     /// Where and how.
     #[command(flatten)]
     pub global: GlobalArgs,
@@ -124,6 +128,10 @@ struct Shown {
     global: bool,
     failover_version: i64,
     replication_state: &'static str,
+    durability: &'static str,
+    /// For a synchronous namespace: `catching-up`, `enforced` or `guaranteed`.
+    sync_phase: Option<String>,
+    sync_standby: Option<String>,
     retention_days: f64,
     description: String,
 }
@@ -173,6 +181,7 @@ async fn register(args: RegisterArgs) -> anyhow::Result<ExitCode> {
     let request = RegisterNamespaceRequest {
         namespace: args.namespace.clone(),
         description: args.description,
+        data: args.durability.data()?,
         workflow_execution_retention_period: Some(prost_types::Duration { seconds, nanos: 0 }),
         is_global_namespace: args.clusters.len() > 1,
         clusters: named(args.clusters),
@@ -184,6 +193,9 @@ async fn register(args: RegisterArgs) -> anyhow::Result<ExitCode> {
         .register_namespace(request)
         .await
         .context(server.cannot(&format!("register namespace {}", args.namespace)))?;
+    args.durability
+        .wait_for_guarantee(&server, &args.namespace)
+        .await?;
     show(&server, &args.namespace, args.global.output).await
 }
 
@@ -238,10 +250,10 @@ fn rows(all: &[Shown]) -> Vec<String> {
                 s.active_cluster.clone(),
                 s.clusters.join(","),
                 s.failover_version.to_string(),
-                if s.global {
-                    s.replication_state.into()
-                } else {
-                    "local".into()
+                match &s.sync_phase {
+                    _ if !s.global => "local".into(),
+                    Some(phase) => format!("{}, sync ({phase})", s.replication_state),
+                    None => s.replication_state.into(),
                 },
                 format!("{} d", s.retention_days),
                 s.state.into(),
@@ -255,7 +267,15 @@ impl From<DescribeNamespaceResponse> for Shown {
         let info = d.namespace_info.unwrap_or_default();
         let replication = d.replication_config.unwrap_or_default();
         let retention = d.config.and_then(|c| c.workflow_execution_retention_ttl);
+        let sync = durability::Described::of(&info.data, &replication.active_cluster_name);
         Self {
+            durability: if sync.phase.is_some() {
+                "sync"
+            } else {
+                "async"
+            },
+            sync_phase: sync.phase,
+            sync_standby: sync.standby,
             name: info.name,
             id: info.id,
             state: match NamespaceState::try_from(info.state) {

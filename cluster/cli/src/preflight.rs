@@ -43,6 +43,8 @@ pub(crate) struct Preflight {
     readiness: Option<Readiness>,
     checks: Vec<PreflightCheck>,
     pub loss_window: Option<Window>,
+    /// For a synchronous namespace, the target's claim of no loss, with its condition.
+    pub guarantee: Option<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -69,6 +71,10 @@ pub(crate) async fn run(mut args: PreflightArgs) -> anyhow::Result<ExitCode> {
     let report = Preflight::from(response.into_inner().report.unwrap_or_default());
     let (code, verdict) = match report.verdict.as_str() {
         "go" => (0, "GO  a switchover loses no writes"),
+        "go_with_loss" if report.guarantee.is_some() => (
+            UNKNOWN,
+            "GO WITH LOSS  a forced failover loses no write if the durability check's condition holds",
+        ),
         "go_with_loss" => (
             UNKNOWN,
             "GO WITH LOSS  a forced failover is possible, but may lose writes",
@@ -111,6 +117,9 @@ impl From<PreflightReport> for Preflight {
             verdict,
             readiness: report.readiness.map(Readiness::from),
             checks: checks.collect(),
+            guarantee: (report.forecast.as_ref())
+                .map(|forecast| forecast.guarantee.clone())
+                .filter(|guarantee| !guarantee.is_empty()),
             loss_window: report.forecast.and_then(|f| f.window).map(Window::from),
         }
     }
@@ -159,6 +168,8 @@ impl Preflight {
             .iter()
             .any(|check| check.name == "runs" && check.status == "unknown")
         {
+            let condition = "if the durability check's condition does not hold:";
+            lines.extend(self.guarantee.as_ref().map(|_| condition.to_owned()));
             lines.extend(self.window_lines());
         }
         lines

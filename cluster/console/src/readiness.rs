@@ -23,6 +23,8 @@ pub(crate) struct Namespace {
     pub active: String,
     pub standbys: Vec<String>,
     pub failover_version: i64,
+    /// Set for a synchronous namespace.
+    pub sync_phase: Option<String>,
 }
 
 /// The state of one standby of a namespace.
@@ -44,6 +46,7 @@ impl From<DescribeNamespaceResponse> for Namespace {
             .into_iter()
             .map(|cluster| cluster.cluster_name);
         Self {
+            sync_phase: info.data.get("meridian.syncPhase").cloned(),
             name: info.name,
             id: info.id,
             standbys: clusters.filter(|cluster| *cluster != active).collect(),

@@ -4,7 +4,7 @@ use std::{fmt, str::FromStr};
 
 use cluster_rpc::origin;
 use cluster_runtime::{AnyKey, Key, Settings};
-use namespaces::Namespace;
+use namespaces::{HostView, Namespace, WriteRight};
 use proto_ids::ClusterName;
 use proto_rpcs::Forwarded;
 use tonic::metadata::{MetadataMap, MetadataValue};
@@ -92,7 +92,8 @@ pub(crate) fn elsewhere<'a>(
     namespace: &'a Namespace,
     current: &ClusterName,
 ) -> Option<&'a ClusterName> {
-    let away = namespace.is_replicated() && !namespace.is_active_in(current);
+    let away = namespace.is_replicated()
+        && namespace.write_right(current, HostView::default()) == WriteRight::Standby;
     away.then_some(&namespace.active_cluster)
 }
 

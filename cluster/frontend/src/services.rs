@@ -95,11 +95,16 @@ pub struct Frontend {
 impl Frontend {
     /// A frontend over its parts.
     pub fn new(deps: FrontendDeps) -> Self {
+        let outbox = Outbox::new(
+            deps.queue.clone(),
+            deps.clusters.clone(),
+            deps.registry.clone(),
+        );
         let host = Host {
-            audit_copies: Copies::new(deps.queue.clone(), deps.settings.clone()),
-            outbox: Outbox::new(deps.queue, deps.clusters.clone(), deps.registry.clone()),
+            audit_copies: Copies::new(deps.queue, deps.settings.clone()),
             registry: deps.registry,
-            manager: deps.manager,
+            manager: deps.manager.confirming(outbox.clone()),
+            outbox,
             clusters: deps.clusters,
             audit: deps.audit,
             visibility: deps.visibility,

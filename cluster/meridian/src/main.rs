@@ -25,7 +25,7 @@ struct Arguments {
 #[derive(Debug, clap::Subcommand)]
 enum Command {
     /// Start connected development clusters on this machine.
-    Up(cluster_server::UpArgs),
+    Up(cluster_server::UpOptions),
     /// Run one server node from a configuration file.
     ///
     /// If transparent huge pages are set to `always` on this host, set MIMALLOC_ALLOW_THP=0 to keep
@@ -165,11 +165,10 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
     let env = || Env::system().with_release(release());
     match command {
         Command::Up(args) => {
-            let _workload = args
-                .demo
-                .then(|| demo::start(&args.frontends()))
+            let _workload = (args.world.demo)
+                .then(|| demo::start(&args.world.frontends()))
                 .transpose()?;
-            cluster_server::up(args, env()).await
+            cluster_server::up_with(args, env()).await
         }
         Command::Server(args) => cluster_server::server(args, env()).await,
         Command::Schema(command) => cluster_server::schema(command).await,

@@ -232,6 +232,8 @@ by_shard! {
         |c, r| c.of_shard(r.shard_id);
     apply unfreeze_namespace(UnfreezeNamespaceRequest) -> UnfreezeNamespaceResponse,
         |c, r| c.of_shard(r.shard_id);
+    apply await_confirmation(AwaitConfirmationRequest) -> AwaitConfirmationResponse,
+        |c, r| c.of_shard(r.shard_id);
     apply list_shard_runs(ListShardRunsRequest) -> ListShardRunsResponse,
         |c, r| c.of_shard(r.shard_id);
     apply list_changed_runs(ListChangedRunsRequest) -> ListChangedRunsResponse,

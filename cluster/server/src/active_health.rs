@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use cluster_probe::Probe;
 use http::StatusCode;
-use namespaces::Registry;
+use namespaces::{HostView, Registry, WriteRight};
 use proto_failover::meridian::failover::v1::ServiceReport;
 use proto_ids::ClusterName;
 
@@ -52,17 +52,15 @@ impl ActiveHealth {
         let Some((registry, cluster)) = self.cluster.get().filter(|_| is_ready) else {
             return (UNAVAILABLE, NOT_READY);
         };
-        match registry
-            .by_name(&(*name).into())
-            .filter(|namespace| !namespace.is_deleted())
-        {
-            None => (StatusCode::NOT_FOUND, "unknown namespace"),
-            Some(namespace) if !namespace.is_active_in(cluster) => (UNAVAILABLE, "standby"),
-            // Unlike the pause of a switchover, this one can last until an operator acts.
-            Some(namespace) if namespace.is_held_since_restore() => {
-                (UNAVAILABLE, "writes are paused")
-            }
-            Some(_) => (StatusCode::OK, "active"),
+        let namespace = registry.by_name(&(*name).into());
+        let Some(namespace) = namespace.filter(|namespace| !namespace.is_deleted()) else {
+            return (StatusCode::NOT_FOUND, "unknown namespace");
+        };
+        match namespace.write_right(cluster, HostView::default()) {
+            WriteRight::Standby => (UNAVAILABLE, "standby"),
+            // Unlike the other pauses, this one can last until an operator acts.
+            WriteRight::PausedAfterRollback => (UNAVAILABLE, "writes are paused"),
+            _ => (StatusCode::OK, "active"),
         }
     }
 }

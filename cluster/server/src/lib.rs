@@ -32,4 +32,4 @@ pub use dynamic::{check_settings, known_settings};
 pub use legacy_metrics::{LEGACY_METRICS, LegacyMetric};
 pub use node::{Node, NodeStore, is_dead_letters};
 pub use proto_ids::Release;
-pub use up::{DEFAULT_NAMESPACE, UpArgs, up};
+pub use up::{DEFAULT_NAMESPACE, UpArgs, UpOptions, up, up_with};

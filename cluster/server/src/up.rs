@@ -4,6 +4,7 @@
 //! The clusters run in this process, or each in one of its own (`--processes`), so that one can be killed. Either way they
 //! are made known to each other over their own APIs, as an operator would.
 
+mod durability;
 mod join;
 mod processes;
 mod welcome;
@@ -80,6 +81,19 @@ pub struct UpArgs {
     pub log: String,
 }
 
+/// [`UpArgs`], and the options of the default namespace.
+#[derive(Clone, Debug, Args)]
+#[non_exhaustive]
+pub struct UpOptions {
+    /// The clusters.
+    #[command(flatten)]
+    pub world: UpArgs,
+    /// When a write to the default namespace is acknowledged: with sync, only once the standby has
+    /// stored it too. The namespace keeps its durability for later starts.
+    #[arg(long, value_parser = ["async", "sync"], conflicts_with = "only")]
+    pub durability: Option<String>,
+}
+
 impl UpArgs {
     /// The addresses at which clients on this machine reach the clusters.
     pub fn frontends(&self) -> Vec<SocketAddr> {
@@ -91,10 +105,24 @@ impl UpArgs {
 ///
 /// Boxed: the code of an `async fn` is generated where it is awaited, here once more for the binary.
 pub fn up(args: UpArgs, env: Env) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>> {
-    Box::pin(run_up(args, env))
+    let options = UpOptions {
+        world: args,
+        durability: None,
+    };
+    up_with(options, env)
 }
 
-async fn run_up(args: UpArgs, env: Env) -> anyhow::Result<ExitCode> {
+/// [`up`] with more options.
+pub fn up_with(options: UpOptions, env: Env) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>> {
+    Box::pin(run_up(options, env))
+}
+
+async fn run_up(options: UpOptions, env: Env) -> anyhow::Result<ExitCode> {
+    let (args, durability) = (options.world, options.durability.as_deref());
+    anyhow::ensure!(
+        durability != Some("sync") || 1 < args.clusters,
+        "--durability sync needs at least two clusters"
+    );
     init_logs(LogFormat::Pretty, &args.log).context("cannot set up logging")?;
     world::check_data(&args)?;
     let configs = world::configs(&args)?;
@@ -102,13 +130,13 @@ async fn run_up(args: UpArgs, env: Env) -> anyhow::Result<ExitCode> {
         return only(&args, name, configs, env).await;
     }
     if args.processes {
-        return processes::up(&args, &configs).await;
+        return processes::up(&args, &configs, durability).await;
     }
     let mut nodes = Vec::new();
     for config in configs.clone() {
         nodes.push(start(config, env.clone()).await?);
     }
-    let joined = join::join(&args, &configs).await?;
+    let joined = join::join(&args, &configs, durability).await?;
     let mut stop_signal = StopSignal::catch()?;
     println!("{}", welcome::welcome(&args, &configs, &joined));
     let broken = tokio::select! {

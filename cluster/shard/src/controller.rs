@@ -23,6 +23,7 @@ use tokio::time::Instant;
 use crate::{
     checkpoint,
     commit::{Driver, Lane},
+    confirmation::Reveals,
     dispatcher::Dispatcher,
     error::ShardError,
     flush,
@@ -66,7 +67,7 @@ fn start_queues(host: &Arc<Host>, dispatcher: &Arc<Dispatcher<Shard>>) {
 
 /// The shards of this process. Cheap to clone.
 #[derive(Clone)]
-pub struct Shards(Arc<ShardsInner>);
+pub struct Shards(Arc<ShardsInner>, Reveals);
 
 struct ShardsInner {
     host: Arc<Host>,
@@ -118,14 +119,17 @@ impl Shards {
             );
         }
         start_queues(&host, &dispatcher);
-        let shards = Self(Arc::new(ShardsInner {
-            host,
-            dispatcher,
-            lanes,
-            executes: AtomicBool::new(false),
-            slots,
-            draining: CancellationToken::new(),
-        }));
+        let shards = Self(
+            Arc::new(ShardsInner {
+                host,
+                dispatcher,
+                lanes,
+                executes: AtomicBool::new(false),
+                slots,
+                draining: CancellationToken::new(),
+            }),
+            Reveals::Confirmed,
+        );
         let (ring, namespaces) = (shards.clone(), shards.clone());
         tasks.spawn_restarting(TaskKind::Background, "shard-ownership", move || {
             ring.clone().follow_ring()
@@ -168,6 +172,12 @@ impl Shards {
         );
     }
 
+    /// Returns the same shards, each as [`Shard::unconfirmed`].
+    #[must_use]
+    pub fn unconfirmed(&self) -> Self {
+        Self(self.0.clone(), Reveals::Unconfirmed)
+    }
+
     /// Shards of the cluster.
     pub fn count(&self) -> i32 {
         self.0.host.options.shard_count
@@ -189,10 +199,11 @@ impl Shards {
 
     /// A shard, if it belongs here; acquired if it was not yet.
     pub async fn shard(&self, id: ShardId) -> Result<Shard, ShardError> {
-        match self.live(id)? {
-            Some(shard) => Ok(shard),
-            None => self.acquire(id).await,
-        }
+        let shard = match self.live(id)? {
+            Some(shard) => shard,
+            None => self.acquire(id).await?,
+        };
+        Ok(shard.revealing(self.1))
     }
 
     /// Shards owned now.
@@ -202,7 +213,8 @@ impl Shards {
             .slots
             .iter()
             .filter_map(|slot| slot.shard.read().clone());
-        shards.filter(|s| !s.is_lost()).collect()
+        let live = shards.filter(|s| !s.is_lost());
+        live.map(|shard| shard.revealing(self.1)).collect()
     }
 
     /// Hands everything over in good order: no new transactions, state and positions stored, shards given
@@ -463,22 +475,29 @@ impl Shards {
         }
     }
 
-    /// Wakes waiting tasks of namespaces that may have become active or standby here.
+    /// Wakes waiting tasks of namespaces that may have become active or standby here, or asynchronous.
     async fn follow_namespaces(self) {
         let registry = self.0.host.deps.registry.clone();
         let mut changed = registry.watch_paced();
         let mut known: HashMap<NamespaceId, (FailoverVersion, bool)> = HashMap::default();
+        let mut known_standbys = HashMap::default();
         loop {
+            let synchronous = registry.synchronous();
+            let standbys =
+                (synchronous.iter()).map(|(id, n)| (id.clone(), n.confirming_standby().cloned()));
+            let standbys: HashMap<_, _> = standbys.collect();
             let now: HashMap<_, _> = registry
                 .all()
                 .into_iter()
                 .map(|n| (n.id.clone(), (n.failover_version, n.handover)))
                 .collect();
             for shard in self.owned() {
-                shard.wake_namespaces(|id| known.get(id) != now.get(id));
+                shard.wake_namespaces(|id| {
+                    known.get(id) != now.get(id) || known_standbys.get(id) != standbys.get(id)
+                });
             }
             self.time_out_predecessors(&known, &now);
-            known = now;
+            (known, known_standbys) = (now, standbys);
             changed.changed().await;
         }
     }

@@ -25,6 +25,10 @@ pub enum ShardError {
     /// The write did not become durable and all state that built on it was dropped: ask again.
     #[error("the write was dropped: {0}")]
     Dropped(String),
+    /// The standby of a synchronous namespace may not have what was written or read. A write may be
+    /// durable here: ask again.
+    #[error("{0}")]
+    Unconfirmed(String),
     /// The store refuses the write for its content: do not repeat.
     #[error("the store rejected the write: {0}")]
     Rejected(String),

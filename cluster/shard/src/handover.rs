@@ -18,6 +18,9 @@ use crate::{controller::Shards, error::ShardError, shard::Shard};
 /// Pause before state that could not be stored is tried again.
 const AGAIN: Duration = Duration::from_millis(5);
 
+/// How long [`Shards::await_confirmation`] waits for the shard's own commits.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
+
 impl Shards {
     /// Refuses writes of the namespace in this process from now on, and returns when all that the shard has
     /// accepted are durable. No replication task of the namespace on this shard will have a higher id than the
@@ -52,6 +55,31 @@ impl Shards {
         let shard = self.shard(shard).await?;
         self.host().deps.registry.catch_up().await?;
         shard.store_all_of(None, until).await?;
+        shard.still_owned().await
+    }
+
+    /// Waits until the standby of a synchronous namespace has confirmed every write that the shard
+    /// has accepted. Later writes, also of later owners, follow the namespace as it is stored now.
+    pub async fn await_confirmation(
+        &self,
+        namespace_id: &NamespaceId,
+        shard: ShardId,
+    ) -> Result<(), ShardError> {
+        let (shard, registry) = (self.shard(shard).await?, &self.host().deps.registry);
+        registry.catch_up().await?;
+        let namespace = registry.synchronous_by_id(namespace_id);
+        let standby = (namespace.as_ref()).and_then(|n| Some((n, n.synchronous()?.standby?)));
+        let Some((namespace, standby)) = standby else {
+            let text = format!("namespace {namespace_id} has no synchronous standby");
+            return Err(ShardError::Rejected(text));
+        };
+        shard
+            .store_all_of(None, Instant::now() + FLUSH_TIMEOUT)
+            .await?;
+        shard
+            .confirmation_gate()
+            .await_all(namespace, standby)
+            .await?;
         shard.still_owned().await
     }
 

@@ -105,7 +105,8 @@ impl Shard {
             Some(at) => self.branch_of(&cached.runs[at]),
             None => Err(ReadError::NotFound),
         });
-        found.durable().await?
+        self.reveal(found, &key.namespace_id, &key.workflow_id)
+            .await?
     }
 
     /// The run's current branch, its write-behind events, and its end.

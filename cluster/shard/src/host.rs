@@ -127,22 +127,6 @@ impl Host {
             .ok_or_else(|| TxnError::NamespaceNotFound(id.clone()))
     }
 
-    /// Whether the namespace may be written here now.
-    pub(crate) fn admit<E>(&self, namespace: &Namespace) -> Result<(), TxnError<E>> {
-        let current = self.deps.clusters.current_name();
-        if !namespace.is_active_in(&current) {
-            return Err(TxnError::NotActive {
-                namespace: namespace.name.clone(),
-                current,
-                active: namespace.active_cluster.clone(),
-            });
-        }
-        if namespace.handover || self.frozen.read().contains(&namespace.id) {
-            return Err(TxnError::Handover(namespace.name.clone()));
-        }
-        Ok(())
-    }
-
     /// The clusters whose acknowledgement replication tasks wait for: those that are connected, and those that
     /// have a copy of a namespace and are disabled for now or not in the directory yet, which would miss for good
     /// what is trimmed meanwhile.

@@ -12,11 +12,13 @@
 //! 3. After a commit with unknown outcome the lane takes the ranges again before it looks what happened.
 //! 4. State ahead of the durable one leaves the process only where it is not acknowledged to a client ("started").
 //! 5. Whatever a new owner owes can be rebuilt from rows alone.
+//! 6. In a synchronous namespace, reads and transactions return only what the standby has confirmed.
 //!
 //! No workflow rule and no RPC type lives here, and what of the kernel is a rule lives in `cluster-shard-state`.
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
+mod admission;
 mod after_commit;
 mod background;
 mod barriers;
@@ -27,6 +29,7 @@ mod changes;
 mod checkpoint;
 mod checksum;
 mod commit;
+mod confirmation;
 mod controller;
 mod damaged_runs;
 mod dispatcher;
@@ -63,8 +66,9 @@ mod write_stats;
 
 pub use change_log::RunRemoval;
 pub use cluster_shard_state::{
-    AckRefused, ChangedRuns, EndOfRun, ExecutionMode, HistoryBatch, LogPage, LogPosition, LogRead,
-    LoggedNamespaces, Outcome, QueuedTask, Reader, RunCount, RunProgress, reader_name,
+    AckRefused, ChangedRuns, Confirmation, EndOfRun, ExecutionMode, HistoryBatch, LogPage,
+    LogPosition, LogRead, LoggedNamespaces, Outcome, QueuedTask, Reader, RunCount, RunProgress,
+    reader_name,
 };
 pub use controller::Shards;
 pub use dlq::{TaskDlq, dlq_name};

@@ -18,6 +18,8 @@ pub(crate) struct Meters {
     pub(crate) batches: IntCounterVec,
     pub(crate) updates: IntCounter,
     pub(crate) commit_seconds: Histogram,
+    pub(crate) confirmation_seconds: Histogram,
+    pub(crate) unconfirmed_calls: IntCounter,
     pub(crate) batch_size: Histogram,
     pub(crate) lane_waiting: IntGaugeVec,
     pub(crate) shards_owned: IntGauge,
@@ -53,6 +55,14 @@ impl Meters {
                 "Workflow transactions committed.",
             ),
             commit_seconds: m.latency("meridian_commit_seconds", "Duration of a database commit."),
+            confirmation_seconds: m.latency(
+                "meridian_confirmation_seconds",
+                "Time that a response or task of a synchronous namespace waited for the standby.",
+            ),
+            unconfirmed_calls: m.counter(
+                "meridian_unconfirmed_calls_total",
+                "Calls to a synchronous namespace that failed because the standby did not confirm in time.",
+            ),
             batch_size: m
                 .histograms(
                     "meridian_commit_batch_updates",

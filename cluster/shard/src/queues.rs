@@ -17,6 +17,8 @@ pub(crate) struct Queues {
     /// Held while timer rows are read, so that they are read in order and without gaps.
     pub(crate) window: tokio::sync::Mutex<()>,
     watermark: watch::Sender<TaskId>,
+    /// Changes with each confirmation of a standby.
+    pub(crate) confirmed: watch::Sender<()>,
 }
 
 /// The acknowledgement levels, encoded, and the trims that a shard's queues allow to be written.
@@ -31,6 +33,7 @@ impl Queues {
     pub(crate) fn new(state: QueueState) -> Self {
         Self {
             watermark: watch::Sender::new(state.end()),
+            confirmed: watch::Sender::new(()),
             state: Mutex::new(state),
             window: tokio::sync::Mutex::default(),
         }

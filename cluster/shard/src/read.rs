@@ -7,6 +7,7 @@ use schema_store::execution::CurrentRecord;
 use tokio::{sync::watch, time::Instant};
 
 use crate::{
+    commit::Pending,
     error::{ReadError, ShardError},
     record,
     shard::{Shard, key_of},
@@ -24,10 +25,23 @@ impl Shard {
         let mut locked = Locked::lock(self, key_of(&key.namespace_id, &key.workflow_id)).await?;
         let found = locked.find_meant(&key.run_id).await?;
         let value = locked.answer(|cached| found.map(|at| f(&cached.runs[at].mutable_state)));
-        value.durable().await?.ok_or(ReadError::NotFound)
+        let value = self.reveal(value, &key.namespace_id, &key.workflow_id);
+        value.await?.ok_or(ReadError::NotFound)
+    }
+
+    /// Returns what was read from a workflow, once it is durable and confirmed.
+    pub(crate) async fn reveal<T>(
+        &self,
+        read: Pending<T>,
+        namespace_id: &NamespaceId,
+        workflow_id: &WorkflowId,
+    ) -> Result<T, ShardError> {
+        let (value, gate) = (read.durable().await?, self.confirmation_gate());
+        gate.release(value, (namespace_id, workflow_id), None).await
     }
 
     /// [`Self::read`] for scans: a run that is not in memory is read from the store and not kept.
+    /// It does not wait for a standby.
     pub async fn glance<T>(
         &self,
         key: &RunKey,
@@ -39,7 +53,7 @@ impl Shard {
             .cache
             .holds(&key_of(&key.namespace_id, &key.workflow_id))
         {
-            return self.read(key, f).await;
+            return self.unconfirmed().read(key, f).await;
         }
         self.check()?;
         let store = &self.0.host.deps.store.execution;
@@ -58,7 +72,7 @@ impl Shard {
         workflow_id: &WorkflowId,
     ) -> Result<Option<CurrentRecord>, ShardError> {
         if self.0.cache.holds(&key_of(namespace_id, workflow_id)) {
-            return self.current(namespace_id, workflow_id).await;
+            return self.unconfirmed().current(namespace_id, workflow_id).await;
         }
         self.check()?;
         let store = &self.0.host.deps.store.execution;
@@ -75,7 +89,7 @@ impl Shard {
         let mut locked = Locked::lock(self, key_of(namespace_id, workflow_id)).await?;
         locked.load_current().await?;
         let current = locked.answer(|cached| cached.current.clone().flatten());
-        current.durable().await
+        self.reveal(current, namespace_id, workflow_id).await
     }
 
     /// Fires after each commit of the run from now on. Subscribe, then read: the first value says nothing.

@@ -20,6 +20,7 @@ use crate::{
     cache::{Cache, Entry},
     changes::Changes,
     commit::Lane,
+    confirmation::{ConfirmationGate, Reveals},
     damaged_runs::DamagedRuns,
     dispatcher::{self, Dispatcher},
     error::ShardError,
@@ -42,7 +43,7 @@ pub(crate) struct TombstonesRead {
 /// A shard this process owns. Cheap to clone; clones are the same shard. After the shard is lost every
 /// method fails, and a new handle has to be asked for.
 #[derive(Clone)]
-pub struct Shard(pub(crate) Arc<ShardInner>);
+pub struct Shard(pub(crate) Arc<ShardInner>, Reveals);
 
 pub(crate) struct ShardInner {
     pub(crate) id: ShardId,
@@ -100,29 +101,54 @@ impl Shard {
             window,
             host.options.replication_ring,
         ));
-        Self(Arc::new(ShardInner {
-            id,
-            host: host.clone(),
-            dispatcher: Opaque::new(dispatcher.clone()),
-            lane: Opaque::new(lane),
-            ownership: Mutex::new(ownership),
-            cache: Cache::default(),
-            queues,
-            wait_list: Opaque::new(Mutex::default()),
-            watchers: Watchers::default(),
-            changes: Changes::default(),
-            write_stats: WriteStats::default(),
-            tombstones: Default::default(),
-            event_cache: EventCache::default(),
-            damaged_runs: DamagedRuns::new(id, host.deps.store.queue.clone()),
-            regenerations: Mutex::default(),
-            write_behind: Mutex::default(),
-            dirty: AtomicBool::new(false),
-            last_flush: Mutex::new(Instant::now()),
-            epoch,
-            timeline: Mutex::default(),
-            lost: CancellationToken::new(),
-        }))
+        Self(
+            Arc::new(ShardInner {
+                id,
+                host: host.clone(),
+                dispatcher: Opaque::new(dispatcher.clone()),
+                lane: Opaque::new(lane),
+                ownership: Mutex::new(ownership),
+                cache: Cache::default(),
+                queues,
+                wait_list: Opaque::new(Mutex::default()),
+                watchers: Watchers::default(),
+                changes: Changes::default(),
+                write_stats: WriteStats::default(),
+                tombstones: Default::default(),
+                event_cache: EventCache::default(),
+                damaged_runs: DamagedRuns::new(id, host.deps.store.queue.clone()),
+                regenerations: Mutex::default(),
+                write_behind: Mutex::default(),
+                dirty: AtomicBool::new(false),
+                last_flush: Mutex::new(Instant::now()),
+                epoch,
+                timeline: Mutex::default(),
+                lost: CancellationToken::new(),
+            }),
+            Reveals::Confirmed,
+        )
+    }
+
+    /// Returns a handle whose reads and transactions do not wait for the standby of a synchronous
+    /// namespace. Replication needs it, because the standby waits for replication. Nothing that it
+    /// returns may reach a client or a worker.
+    #[must_use]
+    pub fn unconfirmed(&self) -> Self {
+        self.clone().revealing(Reveals::Unconfirmed)
+    }
+
+    pub(crate) fn revealing(self, reveals: Reveals) -> Self {
+        Self(self.0, reveals)
+    }
+
+    pub(crate) fn confirmation_gate(&self) -> ConfirmationGate<'_> {
+        ConfirmationGate {
+            id: self.0.id,
+            reveals: self.1,
+            host: &self.0.host,
+            queues: &self.0.queues,
+            lost: &self.0.lost,
+        }
     }
 
     /// Which shard.
@@ -150,13 +176,6 @@ impl Shard {
             }
         }
         self.check()
-    }
-
-    /// Whether a write to the namespace would be refused now, since that is being handed over or has moved.
-    pub fn is_held(&self, id: &NamespaceId) -> bool {
-        let host = &self.0.host;
-        let namespace = host.deps.registry.by_id(id);
-        namespace.is_some_and(|namespace| host.admit::<()>(&namespace).is_err())
     }
 
     pub(crate) fn is_lost(&self) -> bool {
@@ -259,7 +278,9 @@ impl Executable {
     }
 
     /// Puts it into the queue of its category.
-    pub(crate) fn dispatch(self) {
+    pub(crate) fn dispatch(mut self) {
+        // A task of a replicated write has the handle of that write.
+        self.shard.1 = Reveals::Confirmed;
         let dispatcher = self.shard.0.dispatcher.clone();
         match self.task.task.kind.category() {
             Category::Transfer => dispatcher.transfer.push(self),

@@ -14,6 +14,7 @@ use schema_store::execution::{BranchRecord, CurrentRecord};
 
 use crate::{
     cache::Slot,
+    confirmation::Reveals,
     error::{ShardError, TxnError},
     record,
     shard::Shard,
@@ -107,14 +108,8 @@ impl Txn {
             }
             found => found?,
         };
-        if mode == Mode::Active && host.gate.blocks(&namespace) {
-            Box::pin(host.gate.wait(&namespace)).await?;
-            namespace = host.namespace(&key.namespace_id).await?;
-        }
-        if mode == Mode::Active && host.admit::<E>(&namespace).is_err() {
-            host.deps.registry.look_again().await;
-            namespace = host.namespace(&key.namespace_id).await?;
-            host.admit(&namespace)?;
+        if mode == Mode::Active {
+            namespace = shard.admit(namespace).await?;
         }
         let limits = host.limits.of(&namespace);
         let locked = Locked::lock(shard, key).await?;
@@ -189,7 +184,7 @@ impl Txn {
 
     /// Returns when the store has what earlier transactions on this workflow id wrote.
     pub(crate) async fn earlier_writes(&mut self) -> Result<(), ShardError> {
-        self.locked.pending(()).durable().await
+        self.locked.pending(()).durable().await.map(drop)
     }
 
     /// Invalidates what is in memory of this workflow id: it is dropped when the transaction ends, whatever it
@@ -408,13 +403,21 @@ impl Txn {
             self.locked.invalidate();
         }
         let answer = self.locked.pending(result);
-        let clients = (self.mode == Mode::Active).then(|| self.locked.stopwatch());
+        let (mut shard, began) = self.locked.stopwatch();
+        let (mode, namespace, entry) =
+            (self.mode, self.namespace.clone(), self.locked.entry.clone());
         drop(self);
         submitted?;
         let answer = answer.durable().await?;
-        if let Some((shard, began)) = clients {
-            shard.0.host.background.transaction(began);
+        match mode {
+            Mode::Active => shard.0.host.background.transaction(began),
+            Mode::Replicating => shard = shard.revealing(Reveals::Unconfirmed),
         }
+        let (gate, workflow) = (
+            shard.confirmation_gate(),
+            (&namespace.id, &entry.key.workflow_id),
+        );
+        let answer = gate.release(answer, workflow, Some(&namespace)).await?;
         answer.map_err(TxnError::Decided)
     }
 

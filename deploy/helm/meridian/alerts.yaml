@@ -115,6 +115,22 @@ groups:
           summary: Cluster {{ $labels.cluster }} has no loss window for {{ $labels.namespace }}.
           runbook_url: docs/reference/failover.md#loss-window
 
+      - alert: MeridianStandbyNotConfirming
+        expr: sum by (cluster) (rate(meridian_unconfirmed_calls_total[1m])) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Calls to a synchronous namespace fail in cluster {{ $labels.cluster }}, because its standby does not confirm writes.
+          runbook_url: docs/runbooks/standby-down.md
+
+      - alert: MeridianSyncNotGuaranteed
+        expr: max by (cluster, namespace) (meridian_namespace_sync_phase) < 3
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: The standby of the synchronous namespace {{ $labels.namespace }} has not caught up with {{ $labels.cluster }}.
+          runbook_url: docs/concepts/synchronous-replication.md#phases
+
       - alert: MeridianReplicationBacklog
         expr: max by (cluster) (meridian_replication_kept_ratio) > 0.5
         for: 5m

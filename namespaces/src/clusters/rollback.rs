@@ -19,7 +19,7 @@ pub mod timeline;
 
 pub use epoch::HostEpoch;
 pub use guard::RollbackGuard;
-pub use state::{PeerResponses, Rollback, Stage};
+pub use state::{Effect, PeerResponses, Rollback, Stage};
 
 impl ClusterInfo {
     /// Returns the rollback from which this cluster has not recovered yet.

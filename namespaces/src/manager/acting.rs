@@ -17,7 +17,7 @@ impl Manager {
     /// The same manager, whose changes the audit log tells as done by the server: what it does, and why.
     pub fn acting(&self, what: &'static str, why: impl Into<String>) -> Self {
         let actor = Actor::server(why);
-        Self(self.0.clone(), Some(Arc::new(Acting { what, actor })))
+        Self(self.0.clone(), Some(Arc::new(Acting { what, actor })), None)
     }
 
     /// Begins an entry in the audit log, if this manager acts for the server.

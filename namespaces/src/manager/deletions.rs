@@ -33,7 +33,7 @@ impl Manager {
     pub(super) async fn remember_deletion(&self, gone: &Namespace) -> Result<(), Refusal> {
         if !gone.replicated_deletions.is_empty() {
             // The audit log has the removal; this is not a change to the system namespace.
-            let unaudited = Self(self.0.clone(), None);
+            let unaudited = Self(self.0.clone(), None, None);
             unaudited.write(&Request::RememberDeletion(gone)).await?;
         }
         Ok(())

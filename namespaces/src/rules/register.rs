@@ -85,6 +85,7 @@ pub fn register(
         namespace.failover_version =
             topology.next_version(&namespace.active_cluster, FailoverVersion::new(0))?;
     }
+    super::durability::apply(&topology.current, None, &mut namespace)?;
     Ok(Change::of(None, namespace))
 }
 

@@ -128,6 +128,7 @@ pub fn update(
     if promotes {
         failover::promote(topology, &mut after, stamp)?;
     }
+    super::durability::apply(&topology.current, Some(before), &mut after)?;
     if let Some(hold) = wanted.replication.handover
         && !fails_over
         && hold != after.handover

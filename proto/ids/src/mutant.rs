@@ -86,6 +86,10 @@ mutants! {
     BufferedNotCounted = "buffered-not-counted",
     /// A commit stores no replication task for a buffered event or a request to delete a run.
     UnwrittenNotQueued = "unwritten-not-queued",
+    /// A synchronous namespace responds before its standby has confirmed the write.
+    AnswerBeforeConfirmation = "answer-before-confirmation",
+    /// A standby that has become active continues to confirm the writes of the old failover version.
+    OldVersionConfirmed = "old-version-confirmed",
     /// A switchover changes the active cluster without waiting for replication to drain.
     DrainSkipped = "drain-skipped",
     /// A ledger is complete as soon as the old active cluster responds.

@@ -6,6 +6,7 @@
 //! - [`Switchovers`] is the protocol that the active cluster runs. It pauses writes, waits until the
 //!   target has every run, and makes the target active.
 //! - [`Extension`] is the gRPC service for replication status, comparisons and that protocol.
+//! - A job advances synchronous namespaces to their guarantee, which [`durability_check`] reports.
 //! - [`watermark`] stores how far a standby is, for the time when the active cluster is down.
 //! - [`webhook`] announces failovers.
 //!
@@ -14,6 +15,7 @@
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
 mod context;
+mod durability;
 mod error;
 mod extension;
 mod ledger;
@@ -33,6 +35,7 @@ pub mod watermark;
 pub mod webhook;
 
 pub use context::{ArchivalFailures, FailoverDeps, TargetCheck};
+pub use durability::durability_check;
 pub use extension::{Extension, ExtensionDeps};
 pub use ledger::coverage::CoverageStore;
 pub use operation::log::OperationLog;

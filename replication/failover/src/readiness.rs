@@ -71,17 +71,9 @@ pub(crate) async fn assess(
             all.extend(checks::report(&evidence, false).readiness);
         }
     }
-    let serving = surveyed.iter().filter_map(|cluster| {
-        let any = cluster.namespaces.as_ref().ok()?.values().next()?;
-        Some((
-            cluster.name.to_string(),
-            any.facts.as_ref()?.serving.clone()?,
-        ))
-    });
     GetReadinessResponse {
         cluster: here.to_string(),
         namespaces: all,
-        serving: serving.collect(),
     }
 }
 

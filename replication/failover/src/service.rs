@@ -47,6 +47,7 @@ impl Failovers {
         let deps = Arc::new(deps);
         unrecorded::start(deps.clone(), tasks);
         retention::start(deps.clone(), membership.clone(), tasks);
+        crate::durability::start(deps.clone(), membership.clone(), tasks);
         plan::coordinator::start(deps.clone(), membership, tasks);
         Arc::new(Self(deps))
     }

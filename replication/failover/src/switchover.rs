@@ -174,6 +174,16 @@ impl Switchovers {
                 namespace.name
             )));
         }
+        if let Some(standby) = namespace
+            .confirming_standby()
+            .filter(|standby| *standby != to)
+        {
+            return Err(status::failed_precondition(format!(
+                "namespace {} replicates synchronously to {standby}; make {to} its standby first, \
+                 with `meridian namespace update --durability sync --standby`",
+                namespace.name
+            )));
+        }
         if let Some(recovery) = self.clusters.current().recovery([namespace]) {
             return Err(status::failed_precondition(recovery.description));
         }

@@ -267,7 +267,7 @@ impl Executor for LedgerExecutor {
         let Ok(_permit) = self.running.try_acquire() else {
             return Outcome::Retry(BACKOFF);
         };
-        match Box::pin(self.record(shard, task)).await {
+        match Box::pin(self.record(&shard.unconfirmed(), task)).await {
             Ok(true) => Outcome::Done,
             Ok(false) => Outcome::Retry(BACKOFF),
             Err(error) if matches!(error.code(), Code::DataLoss | Code::InvalidArgument) => {

@@ -142,6 +142,7 @@ impl Executor for ReapplyExecutor {
             event_id: last_event_id,
             version: task.task.version,
         };
+        let shard = &shard.unconfirmed();
         let done = match first_event_id == timers::CHECK_MARKER {
             true => Box::pin(self.applier.check_zombie(shard, &task.run, last)).await,
             false => Box::pin(self.reapply(shard, &task.run, first_event_id, last)).await,

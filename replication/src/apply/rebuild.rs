@@ -2,8 +2,8 @@
 //! records and that belongs to the run on every branch (reapplied events, the request that started it) is carried over.
 
 use cluster_core::{
-    EventBatch, MutableState, NonHistoryState, component::schedule::drop_finished_actions,
-    version::BranchToken,
+    EventBatch, MutableState, NonHistoryState, Task, TaskKind,
+    component::schedule::drop_finished_actions, version::BranchToken,
 };
 use cluster_shard::{ReadError, Shard, ShardError, Txn};
 use proto_ids::{EventId, RunId, RunKey};
@@ -76,6 +76,14 @@ pub(super) async fn switch(
     run.carry_over(before);
     let mut tasks = run.pending_tasks(ctx.limits);
     tasks.extend(run.ask_children());
+    if run.execution_info.zombie && run.is_running() {
+        // It has no pending tasks, but lists may show the end of the losing branch.
+        tasks.push(Task {
+            version: run.last_version(),
+            fire_at: None,
+            kind: TaskKind::Visibility,
+        });
+    }
     keep_tasks(&run, &mut tasks);
     if ctx.limits.replicated {
         tasks.extend(run.resend_activities());

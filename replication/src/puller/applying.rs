@@ -69,7 +69,7 @@ impl<'a> Applying<'a> {
     pub async fn next_done(&mut self) -> Option<Waiting> {
         loop {
             self.start_ready();
-            let (key, waiting, stepped) = tokio::select! {
+            let (key, mut waiting, stepped) = tokio::select! {
                 biased;
                 Some(step) = self.later.next() => step,
                 Some(step) = self.first_attempts.next() => step,
@@ -85,6 +85,7 @@ impl<'a> Applying<'a> {
                     self.failing.remove(&key);
                 }
                 Stepped::SetAside => {
+                    waiting.is_dead_letter = true;
                     if self.failing.len() > QUARANTINED_MAX || !self.is_quarantined(&key) {
                         self.failing.remove(&key);
                     }

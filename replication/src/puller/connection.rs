@@ -33,6 +33,7 @@ use tonic::{Request, Status};
 use super::{
     Lanes,
     applying::Applying,
+    confirmations::{Confirmations, Urgency},
     received,
     settings::{COMPRESSION, LIFETIME, OUTSTANDING_MAX},
     stream::{Ended, PullStream, Waiting},
@@ -53,6 +54,7 @@ pub(super) struct Connection<'a> {
     stream: &'a PullStream,
     lanes: Lanes,
     applying: Applying<'a>,
+    confirmations: Confirmations<'a>,
     acks: mpsc::Sender<StreamWorkflowReplicationMessagesRequest>,
     acked: Option<SyncReplicationState>,
     acked_at: Instant,
@@ -109,6 +111,7 @@ impl<'a> Connection<'a> {
             stream,
             lanes: Lanes::default(),
             applying: Applying::new(stream),
+            confirmations: Confirmations::new(stream),
             acks,
             acked: None,
             acked_at: Instant::now(),
@@ -125,9 +128,13 @@ impl<'a> Connection<'a> {
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let opened = Instant::now();
         let mut heard = opened;
+        let (mut namespaces, acks) = (self.stream.deps.registry.watch(), self.acks.clone());
         loop {
+            self.confirmations.refresh(&self.lanes);
+            let is_urgent = self.confirmations.urgency(&self.lanes) == Urgency::Now;
             let lifetime = settings.get(&LIFETIME);
             if !lifetime.is_zero() && opened.elapsed() >= lifetime {
+                drop(acks);
                 return Err(Box::pin(self.recycle(messages)).await);
             }
             let has_room = self.lanes.has_room(settings.get(&OUTSTANDING_MAX));
@@ -139,6 +146,7 @@ impl<'a> Connection<'a> {
                 _ = tick.tick() => {
                     // Compression is negotiated when a stream opens.
                     if settings.get(&COMPRESSION) != accepts_gzip {
+                        drop(acks);
                         return Err(Box::pin(self.recycle(messages)).await);
                     }
                     self.ack()?;
@@ -154,6 +162,10 @@ impl<'a> Connection<'a> {
                         self.receive(message)?;
                     }
                 }
+                // After the tasks that are done, so that one confirmation covers them all.
+                () = has_capacity(&acks), if is_urgent => self.ack()?,
+                () = self.confirmations.loaded() => {}
+                Ok(()) = namespaces.changed() => {}
                 () = tokio::time::sleep_until(heard + silence), if has_room => {
                     return Err(Ended::Silent);
                 }
@@ -195,6 +207,7 @@ impl<'a> Connection<'a> {
             let task_id = TaskId::new(task.source_task_id);
             self.stream.last_task.lock().receive(task_id);
         }
+        self.confirmations.receive(&message.replication_tasks);
         let tasks = message.replication_tasks.into_iter().zip(undecoded);
         for (task, undecoded) in tasks {
             if mutant::is(Mutant::AckBeforeDurable) {
@@ -204,19 +217,23 @@ impl<'a> Connection<'a> {
                 lane,
                 task,
                 undecoded,
+                is_dead_letter: false,
             });
         }
         Ok(())
     }
 
     fn finish(&mut self, done: &Waiting) {
+        self.confirmations.finish(done);
         self.lanes
             .finish(done.lane, TaskId::new(done.task.source_task_id));
     }
 
     /// When progress that was not acknowledged yet has to be.
     fn prompt_ack_at(&self) -> Option<Instant> {
-        (self.standing() != self.acked).then(|| self.acked_at + PROMPT_ACK_EVERY)
+        let has_progress = self.standing() != self.acked
+            || self.confirmations.urgency(&self.lanes) != Urgency::None;
+        has_progress.then(|| self.acked_at + PROMPT_ACK_EVERY)
     }
 
     fn standing(&self) -> Option<SyncReplicationState> {
@@ -228,12 +245,17 @@ impl<'a> Connection<'a> {
         let Some(state) = self.standing() else {
             return Ok(());
         };
+        self.confirmations.refresh(&self.lanes);
+        let confirmation = self.confirmations.current(&self.lanes);
+        let has_confirmation = confirmation.is_some();
         let request = StreamWorkflowReplicationMessagesRequest {
             attributes: Some(Ack::SyncReplicationState(state)),
+            confirmation,
         };
         match self.acks.try_send(request) {
             Ok(()) => {
                 self.acked = Some(state);
+                self.confirmations.sent(has_confirmation);
             }
             // The connection is slow; the next acknowledgement says the same and more.
             Err(mpsc::error::TrySendError::Full(_)) => {}
@@ -250,6 +272,11 @@ impl<'a> Connection<'a> {
         status.connected = status.high.is_some();
         status.pending = self.applying.len();
     }
+}
+
+/// Also returns if the channel is closed, which the next acknowledgement reports.
+async fn has_capacity<T>(channel: &mpsc::Sender<T>) {
+    drop(channel.reserve().await);
 }
 
 async fn sleep_until(at: Option<Instant>) {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use cluster_membership::Membership;
 use cluster_rpc::ReplicationClient;
 use cluster_runtime::{Metrics, Settings, SharedClock, Tasks};
+use namespaces::Registry;
 use proto_ids::ClusterName;
 use replication_peer::{dlq::ReplicationDlq, remotes::Remotes, route::StreamKey};
 use tokio::sync::watch;
@@ -16,6 +17,8 @@ use crate::watermark::Mark;
 pub struct PullerDeps {
     /// Clients of remote clusters, and the directory.
     pub remotes: Remotes,
+    /// The namespaces of this cluster.
+    pub registry: Registry,
     /// The membership of this cluster.
     pub membership: Membership,
     /// Ids of worker hosts that take no connections, though they are members still. Their streams are the others' meanwhile.

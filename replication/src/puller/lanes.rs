@@ -137,6 +137,15 @@ impl Lanes {
         }
     }
 
+    /// The id below which every task has arrived.
+    pub fn received_below(&self) -> Option<TaskId> {
+        let first = self.first.high()?.id;
+        match self.mode? {
+            Mode::Single => Some(first),
+            Mode::Tiered => Some(first.min(self.low.high()?.id)),
+        }
+    }
+
     /// The higher of the high marks.
     pub fn high_mark(&self) -> Option<Mark> {
         [self.first.high(), self.low.high()]

@@ -77,6 +77,8 @@ pub(super) struct Waiting {
     pub lane: Lane,
     pub task: ReplicationTask,
     pub undecoded: Option<Undecoded>,
+    /// Set once the task is in the dead-letter queue.
+    pub is_dead_letter: bool,
 }
 
 impl PullStream {
@@ -98,7 +100,15 @@ impl PullStream {
                 tracing::debug!(%remote_cluster, task, %run, nth, %status, "cannot apply a replication task");
             }
         }
-        answer.map(|answer| self.count(task, answer.outcome()))
+        let answer = answer?;
+        let registry = &self.deps.registry;
+        let known = registry.by_id(&wire::run_key(task).namespace_id);
+        if known.map_or(0, |n| n.failover_version.get()) < answer.failover_version {
+            // The task must not be confirmed under an older version.
+            registry.catch_up().await.map_err(dlq::unavailable)?;
+        }
+        self.count(task, answer.outcome());
+        Ok(())
     }
 
     async fn apply(&self, task: &ReplicationTask) -> Result<ApplyResponse, Status> {

@@ -2,11 +2,15 @@
 //!
 //! Of two lanes the mark of the slower one is kept. A new stream begins there with both, and a switchover waits for both.
 
+use std::sync::Arc;
+
+use cluster_shard::Confirmation;
 use futures::{StreamExt, stream::BoxStream};
 use proto_ids::{
     TaskId,
     mutant::{self, Mutant},
 };
+use proto_replication::meridian::replication::v1 as wire;
 use proto_replication::temporal::server::api::{
     adminservice::v1::stream_workflow_replication_messages_request::Attributes as Ack,
     replication::v1::SyncReplicationState,
@@ -39,13 +43,14 @@ impl SendStream {
                     }
                 },
             };
-            let state = match next {
-                Some(Ok(request)) => request.attributes,
+            let (state, confirmation) = match next {
+                Some(Ok(request)) => (request.attributes, request.confirmation),
                 Some(Err(_)) | None => return End::Gone,
             };
             if let Some(Ack::SyncReplicationState(state)) = state
                 && let Err(status) = self
                     .take_ack(&state)
+                    .and_then(|()| confirmation.map_or(Ok(()), |c| self.take_confirmation(c)))
                     .and_then(|()| self.check_moving(&state, &mut moved))
             {
                 return End::Failed(status);
@@ -95,6 +100,32 @@ impl SendStream {
         };
         let taken = self.source.ack(&self.reader(), below);
         taken.map_err(|refused| self.refused(refused.to_string()))
+    }
+
+    fn take_confirmation(&self, confirmation: wire::Confirmation) -> Result<(), Status> {
+        let received_below = TaskId::new(confirmation.received_below);
+        let sent = self.lanes.iter().map(Lane::sent).min().unwrap_or_default();
+        if received_below > sent {
+            return Err(self.refused(format!(
+                "task {received_below} was confirmed, but only tasks below {sent} were sent"
+            )));
+        }
+        let mut versions = self.confirmed_versions.lock();
+        if let Some(listed) = confirmation.namespaces {
+            let listed = listed.failover_versions.into_iter();
+            *versions = Arc::new(listed.map(|(id, v)| (id.into(), v.into())).collect());
+        }
+        let unapplied = confirmation.unapplied.into_iter();
+        let confirmation = Confirmation {
+            versions: versions.clone(),
+            received_below,
+            unapplied: unapplied
+                .map(|(id, first)| (id.into(), first.into()))
+                .collect(),
+        };
+        drop(versions);
+        self.source.confirm(&self.reader(), confirmation);
+        Ok(())
     }
 
     /// Ends a stream that stands still while tasks wait. `moved` is where it stands, and since when.

@@ -62,6 +62,8 @@ impl HeldTasks {
     pub(crate) fn must_hold(&self, namespace: &Namespace) -> bool {
         pause::is_paused(namespace, Timestamp::from_nanos(self.clock.now_nanos()))
             && self.clusters.format_level() >= FormatLevel::V4
+            // A confirmation passes held tasks.
+            && namespace.synchronous().is_none()
     }
 
     /// Stores a task durably. Idempotent.

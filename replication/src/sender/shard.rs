@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use cluster_core::TaskKind;
 use cluster_runtime::Settings;
-use cluster_shard::{AckRefused, QueuedTask, Reader, Shard, ShardError};
+use cluster_shard::{AckRefused, Confirmation, QueuedTask, Reader, Shard, ShardError};
 use namespaces::{ClusterInfo, Clusters, Namespace, Registry};
 use proto_ids::{
     ClusterName, FormatLevel, ShardId, TaskId,
@@ -16,7 +16,7 @@ use super::{
     aside::UnsentRows,
     by_state::{self, Progress},
     held::HeldTasks,
-    hydrate,
+    hydrate, latest,
     peer::Peer,
     settings::BY_STATE,
     source::{ReaderId, SourceError, TaskSource},
@@ -155,6 +155,16 @@ impl ShardSource {
         message
     }
 
+    /// Whether callers wait until `cluster` has confirmed the row.
+    fn is_confirmed_by(&self, row: &QueuedTask, cluster: &str) -> bool {
+        let namespace = self.registry.synchronous_by_id(&row.run.namespace_id);
+        namespace.is_some_and(|namespace| {
+            let standby = namespace.confirming_standby();
+            namespace.is_active_in(&self.clusters.current_name())
+                && standby.is_some_and(|standby| standby.as_str() == cluster)
+        })
+    }
+
     /// A Meridian cluster whose level is not known yet gets them: an older one would ignore them.
     fn keeps_unwritten_requests(&self, cluster: &str) -> bool {
         let is_older = |peer: &ClusterInfo| {
@@ -241,7 +251,10 @@ impl TaskSource for ShardSource {
         row: &QueuedTask,
         cluster: &str,
     ) -> Result<Option<ReplicationTask>, SourceError> {
-        let message = self.message(row, cluster).await?;
+        let mut message = self.message(row, cluster).await?;
+        if latest::is_superseded(row, message.as_ref()) && self.is_confirmed_by(row, cluster) {
+            message = Box::pin(latest::message(&self.shard, row)).await?;
+        }
         Ok(message.filter(|task| !is_report(task) || self.keeps_unwritten_requests(cluster)))
     }
 
@@ -270,5 +283,9 @@ impl TaskSource for ShardSource {
     fn ack(&self, reader: &ReaderId, below: TaskId) -> Result<(), AckRefused> {
         self.shard
             .replication_ack(&reader.name, &reader.incarnation, below)
+    }
+
+    fn confirm(&self, reader: &ReaderId, confirmation: Confirmation) {
+        self.shard.replication_confirm(&reader.name, confirmation);
     }
 }

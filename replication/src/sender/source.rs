@@ -2,7 +2,7 @@
 //! message. A row is a pointer; what is sent is made at the moment of sending and may be newer.
 
 use async_trait::async_trait;
-use cluster_shard::{AckRefused, QueuedTask, Reader};
+use cluster_shard::{AckRefused, Confirmation, QueuedTask, Reader};
 use proto_ids::{ShardId, TaskId};
 use proto_replication::temporal::server::api::replication::v1::ReplicationTask;
 
@@ -78,4 +78,7 @@ pub trait TaskSource: Send + Sync + 'static {
     /// Notes that everything below is done at the reader. Kept with the shard, in time for the next trim of
     /// the queue.
     fn ack(&self, reader: &ReaderId, below: TaskId) -> Result<(), AckRefused>;
+
+    /// Takes the confirmation that came with an accepted acknowledgement.
+    fn confirm(&self, reader: &ReaderId, confirmation: Confirmation);
 }

@@ -1,7 +1,7 @@
 //! One stream's loops, one for each lane. Acknowledgements are read while messages are sent: neither may wait for the
 //! other, or a slow receiver would look dead.
 
-use std::{pin::pin, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, pin::pin, sync::Arc, time::Duration};
 
 use cluster_runtime::{Settings, SharedClock, retry};
 use cluster_shard::{QueuedTask, reader_name};
@@ -10,7 +10,8 @@ use futures::{
     stream::BoxStream,
 };
 use namespaces::Clusters;
-use proto_ids::{ShardId, TaskId, Timestamp};
+use parking_lot::Mutex;
+use proto_ids::{FailoverVersion, NamespaceId, ShardId, TaskId, Timestamp};
 use proto_messages::time;
 use proto_replication::temporal::server::api::{
     adminservice::v1::{
@@ -62,6 +63,8 @@ pub(super) struct SendStream {
     pub meters: Sending,
     pub batch_timer: Arc<BatchTimer>,
     pub lanes: Vec<Lane>,
+    /// The synchronous namespaces that the client confirms on this stream.
+    pub confirmed_versions: Mutex<Arc<BTreeMap<NamespaceId, FailoverVersion>>>,
 }
 
 /// How far a lane is.
@@ -223,7 +226,7 @@ impl SendStream {
                     if let Err(error) = grown {
                         return failed(error);
                     }
-                    if !self.peer.is_temporal {
+                    if !self.peer.is_temporal && !self.is_confirmed() {
                         self.batch_timer.wait(self.settings.get(&BATCH_INTERVAL)).await;
                     }
                     if let Err(end) = self.send_range(&mut sent, self.source.end()).await {
@@ -262,6 +265,10 @@ impl SendStream {
             Some(last) if rows.len() == PAGE => last.task_id.next(),
             _ => end,
         };
+        let confirmed = self.confirmed_versions.lock().clone();
+        let last_confirmed =
+            (rows.iter()).rfind(|row| confirmed.contains_key(&row.run.namespace_id));
+        let last_confirmed = last_confirmed.map(|row| row.task_id);
         rows.retain(|row| sent.lane.carries(row) && self.is_for_client(row));
         if self.settings.get(&MULTIPLE_BATCHES) && !self.peer.is_temporal {
             rows = merge(rows);
@@ -294,7 +301,17 @@ impl SendStream {
             self.flush(sent, &mut batch).await?;
         }
         sent.end = next;
+        // A caller may wait for a row that was merged into an earlier one.
+        let last_awaited = last_confirmed.filter(|last| sent.reported <= Some(*last));
+        if last_awaited.is_some() {
+            self.send_mark(sent).await?;
+        }
         Ok(())
+    }
+
+    /// Whether callers may wait for this stream.
+    fn is_confirmed(&self) -> bool {
+        !self.confirmed_versions.lock().is_empty()
     }
 
     async fn flush(&self, sent: &mut Sent<'_>, batch: &mut Batch) -> Result<(), End> {
@@ -330,7 +347,14 @@ impl SendStream {
             Err(SourceError::Stuck(reason)) => {
                 self.unsent_rows(row, &reason).await?;
                 // A Temporal Server would want the state that goes with it.
-                Ok(hydrate::notice(row).filter(|_| !self.peer.is_temporal))
+                let notice = hydrate::notice(row).filter(|_| !self.peer.is_temporal);
+                // A standby must not confirm the row. It dead-letters a task without a type.
+                let is_confirmed = self
+                    .confirmed_versions
+                    .lock()
+                    .contains_key(&row.run.namespace_id);
+                let placeholder = || hydrate::task(row, Default::default(), None);
+                Ok(notice.or_else(|| is_confirmed.then(placeholder)))
             }
             Err(error) => Err(failed(error)),
         }

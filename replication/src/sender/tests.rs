@@ -99,6 +99,8 @@ impl TaskSource for Queue {
             .collect())
     }
 
+    fn confirm(&self, _: &ReaderId, _: cluster_shard::Confirmation) {}
+
     async fn turn(&self, most: usize) -> usize {
         let mut is_busy = self.is_busy.subscribe();
         let _ = is_busy.wait_for(|is_busy| !is_busy).await;
@@ -308,7 +310,10 @@ impl Client {
 
     async fn ack(&self, state: SyncReplicationState) {
         let attributes = Some(Ack::SyncReplicationState(state));
-        let request = StreamWorkflowReplicationMessagesRequest { attributes };
+        let request = StreamWorkflowReplicationMessagesRequest {
+            attributes,
+            confirmation: None,
+        };
         self.acks.send(Ok(request)).await.unwrap();
     }
 }

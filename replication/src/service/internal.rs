@@ -5,17 +5,18 @@ use std::time::Duration;
 use proto_ids::{ClusterName, NamespaceId, RunKey, ShardId, TaskId, maps::HashMap};
 use proto_messages::{temporal::api::common::v1::WorkflowExecution, time};
 use proto_replication::meridian::replication::v1::{
-    ApplyRequest, ApplyResponse, CompareRunsResponse, CompareShardRunsRequest,
-    FlushBufferedEventsRequest, FlushBufferedEventsResponse, FreezeNamespaceRequest,
-    FreezeNamespaceResponse, GetHistoryDigestsResponse, GetShardHistoryDigestsRequest,
-    GetShardReplicationStatusRequest, GetShardReplicationStatusResponse, ListChangedRunsRequest,
-    ListChangedRunsResponse, ListShardRunKeysRequest, ListShardRunKeysResponse,
-    ListShardRunsRequest, ListShardRunsResponse, ListShardUnreplicatedRequest,
-    ListShardUnreplicatedResponse, PollShardChangesRequest, PollShardChangesResponse,
-    RepairRunRequest, RepairRunResponse, RepeatDeletionsRequest, RepeatDeletionsResponse,
-    UnfreezeNamespaceRequest, UnfreezeNamespaceResponse, UnreplicatedRun,
+    ApplyRequest, ApplyResponse, AwaitConfirmationRequest, AwaitConfirmationResponse,
+    CompareRunsResponse, CompareShardRunsRequest, FlushBufferedEventsRequest,
+    FlushBufferedEventsResponse, FreezeNamespaceRequest, FreezeNamespaceResponse,
+    GetHistoryDigestsResponse, GetShardHistoryDigestsRequest, GetShardReplicationStatusRequest,
+    GetShardReplicationStatusResponse, ListChangedRunsRequest, ListChangedRunsResponse,
+    ListShardRunKeysRequest, ListShardRunKeysResponse, ListShardRunsRequest, ListShardRunsResponse,
+    ListShardUnreplicatedRequest, ListShardUnreplicatedResponse, PollShardChangesRequest,
+    PollShardChangesResponse, RepairRunRequest, RepairRunResponse, RepeatDeletionsRequest,
+    RepeatDeletionsResponse, UnfreezeNamespaceRequest, UnfreezeNamespaceResponse, UnreplicatedRun,
 };
 use proto_services::meridian::replication::v1::replication_apply_service_server::ReplicationApplyService;
+use replication_peer::wire;
 use tonic::{Request, Response, Status};
 
 use super::{ReplicationHost, run_key, standing};
@@ -36,10 +37,13 @@ impl ReplicationApplyService for ReplicationHost {
         &self,
         request: Request<ApplyRequest>,
     ) -> Result<Response<ApplyResponse>, Status> {
-        self.applier
-            .apply(request.into_inner())
-            .await
-            .map(Response::new)
+        let request = request.into_inner();
+        let key = request.task.as_ref().map(wire::run_key).unwrap_or_default();
+        let mut response = self.applier.apply(request).await?;
+        // Read afterwards: if this is still the source's version, every later version builds on the task.
+        let namespace = self.deps.registry.by_id(&key.namespace_id);
+        response.failover_version = namespace.map_or(0, |n| n.failover_version.get());
+        Ok(Response::new(response))
     }
 
     async fn get_shard_replication_status(
@@ -188,6 +192,17 @@ impl ReplicationApplyService for ReplicationHost {
         Ok(Response::new(FreezeNamespaceResponse {
             last_task_id: last.get(),
         }))
+    }
+
+    async fn await_confirmation(
+        &self,
+        request: Request<AwaitConfirmationRequest>,
+    ) -> Result<Response<AwaitConfirmationResponse>, Status> {
+        let request = request.into_inner();
+        let (id, shard) = (request.namespace_id.into(), ShardId::new(request.shard_id));
+        let confirmed = self.deps.shards.await_confirmation(&id, shard).await;
+        confirmed.map_err(status::shard)?;
+        Ok(Response::new(AwaitConfirmationResponse {}))
     }
 
     async fn unfreeze_namespace(

@@ -23,7 +23,8 @@ const EXPIRE_EVERY: Duration = Duration::from_secs(600);
 
 impl ReplicationHost {
     /// The services over the shards of this process.
-    pub fn new(deps: HostDeps) -> Arc<Self> {
+    pub fn new(mut deps: HostDeps) -> Arc<Self> {
+        deps.shards = deps.shards.unconfirmed();
         let applier = Applier::new(ApplyDeps {
             shards: deps.shards.clone(),
             registry: deps.registry.clone(),

@@ -215,6 +215,7 @@ async fn world_with(settings: Settings) -> World {
     let pullers = Pullers::start(PullerDeps {
         unreachable: tokio::sync::watch::Sender::default().subscribe(),
         remotes: Remotes::new(clusters, channels),
+        registry: namespaces::Registry::fixed(Vec::new()),
         membership: Membership::alone(me),
         replication: replication.clone(),
         dead_letters: dlq.clone(),

@@ -377,6 +377,7 @@ impl Cluster {
         let pullers = Pullers::start(PullerDeps {
             unreachable: tokio::sync::watch::Sender::default().subscribe(),
             remotes: self.remotes.clone(),
+            registry: self.registry.clone(),
             membership: self.membership.clone(),
             replication: self.client.clone(),
             dead_letters: self.dlq.clone(),

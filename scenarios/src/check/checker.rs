@@ -39,6 +39,8 @@ pub enum Checker {
     NexusOperations,
     /// A query reflects the writes that were acknowledged before it.
     Queries,
+    /// Without loss, no activity completes again after its completion was acknowledged.
+    RepeatedActivities,
     /// Workflow and activity results follow from the surviving history.
     Results,
     /// A schedule starts one workflow for each scheduled time.

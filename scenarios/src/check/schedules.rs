@@ -119,7 +119,19 @@ impl Judged<'_> {
             }
         }
         faults.extend(self.changes.iter().flat_map(|c| self.backfill_faults(c)));
+        // By a wrong clock, a reapplied pause can be later than the unpause that followed it.
+        if self.was_unpaused_twice() && (is_whole || self.case.clocks_differ_ms == 0) {
+            faults.push("it was still paused after an acknowledged unpause".to_owned());
+        }
         faults
+    }
+
+    fn was_unpaused_twice(&self) -> bool {
+        let acknowledged = Vec::from_iter(self.changes.iter().filter(|c| c.acknowledged()));
+        let unpause = Op::Schedule {
+            change: ScheduleOp::Unpause,
+        };
+        (acknowledged.windows(2)).any(|pair| pair.iter().all(|call| call.op == unpause))
     }
 
     /// Checks that a backfill ran, and that it did not run again after it had finished.
@@ -285,6 +297,19 @@ mod tests {
         assert_eq!(
             judged(&life, &[1, 2, 5, 8, 9]),
             ["tick: a run for 1970-01-01T00:00:05Z although the schedule was paused"]
+        );
+    }
+
+    #[test]
+    fn an_unpause_that_had_to_be_repeated_is_found() {
+        let calls = [
+            (ScheduleOp::Pause, 1_000),
+            (ScheduleOp::Unpause, 2_000),
+            (ScheduleOp::Unpause, 30_000),
+        ];
+        assert_eq!(
+            judged(&calls, &[]),
+            ["tick: it was still paused after an acknowledged unpause"]
         );
     }
 

@@ -18,6 +18,9 @@ use crate::oracle::{Op, ScheduleOp};
 const RUNS: Duration = Duration::from_millis(2_300);
 const PAUSES: Duration = Duration::from_millis(1_700);
 
+/// A schedule that stays paused for this long after its last unpause is unpaused again.
+const PAUSED_AGAIN: Duration = Duration::from_secs(20);
+
 /// The moments that are made up for at a time.
 const BACKFILLED: i64 = 3;
 
@@ -84,13 +87,17 @@ impl Ticking<'_> {
         let mut seen = HashMap::default();
         let mut at = self.home;
         while Instant::now() < deadline {
-            let last = self.traffic.sides[at].client.last_scheduled(&self.id).await;
-            match last {
-                Ok(last) => {
+            let client = &self.traffic.sides[at].client;
+            match client.schedule_progress(&self.id).await {
+                Ok((last, is_paused)) => {
                     let now = (last, Instant::now());
                     let (before, since) = *seen.entry(at).or_insert(now);
                     let more = u64::try_from(last - before).unwrap_or(0);
-                    if more > since.elapsed().as_secs() + GOES_ON {
+                    if is_paused && PAUSED_AGAIN <= since.elapsed() {
+                        // The checker accepts this call only if the clusters' clocks differed.
+                        let _ = self.call(ScheduleOp::Unpause, 0).await;
+                        seen.clear();
+                    } else if more > since.elapsed().as_secs() + GOES_ON {
                         // Faster than the clock: it still makes up for a time in which it stood still.
                         seen.insert(at, now);
                     } else if more >= GOES_ON {

@@ -225,6 +225,10 @@ fn forecast(report: &Report) -> Vec<String> {
         lines.extend(lacking.lines().iter().map(|l| format!("            {l}")));
         return lines;
     }
+    if let Some(guarantee) = report.preflight.as_ref().and_then(|p| p.guarantee.as_ref()) {
+        lines.push(format!("  missing   nothing: {guarantee}"));
+        return lines;
+    }
     lines.push(format!("  missing   unknown: {}", lacking.reason));
     let window = report.preflight.iter().flat_map(Preflight::window_lines);
     lines.extend(window.map(|line| format!("            {line}")));

@@ -1,4 +1,4 @@
-//! `meridian namespace update`: in which clusters a namespace lives. It is an ordinary `UpdateNamespace`, so a Temporal
+//! `meridian namespace update`: the clusters of a namespace, and its durability. It is an ordinary `UpdateNamespace`, so a Temporal
 //! Server understands it, too.
 
 use std::process::ExitCode;
@@ -7,12 +7,14 @@ use anyhow::Context;
 use clap::Args;
 use cluster_cli_connection::{DEFAULT_NAMESPACE, Flag};
 use proto_messages::temporal::api::{
-    replication::v1::NamespaceReplicationConfig, workflowservice::v1::UpdateNamespaceRequest,
+    namespace::v1::UpdateNamespaceInfo, replication::v1::NamespaceReplicationConfig,
+    workflowservice::v1::UpdateNamespaceRequest,
 };
 
+use super::durability::DurabilityArgs;
 use crate::GlobalArgs;
 
-/// The clusters of a namespace from now on.
+/// The changes to a namespace.
 #[derive(Clone, Debug, Args)]
 pub struct UpdateArgs {
     /// Namespace name.
@@ -20,8 +22,11 @@ pub struct UpdateArgs {
     pub namespace: Flag,
     /// Complete, comma-separated list of the namespace's clusters. Listing several clusters
     /// promotes a local namespace to a global one, which cannot be undone.
-    #[arg(long, value_delimiter = ',', required = true)]
+    #[arg(long, value_delimiter = ',', required_unless_present = "durability")]
     pub clusters: Vec<String>,
+    /// When its writes are acknowledged.
+    #[command(flatten)]
+    pub durability: DurabilityArgs,
     /// Where and how. Name a frontend of the cluster where it is active.
     #[command(flatten)]
     pub global: GlobalArgs,
@@ -32,6 +37,10 @@ pub(super) async fn run(mut args: UpdateArgs) -> anyhow::Result<ExitCode> {
     let server = args.global.connect.connect().await?;
     let request = UpdateNamespaceRequest {
         namespace: args.namespace.to_string(),
+        update_info: Some(UpdateNamespaceInfo {
+            data: args.durability.data()?,
+            ..Default::default()
+        }),
         promote_namespace: args.clusters.len() > 1,
         replication_config: Some(NamespaceReplicationConfig {
             clusters: super::named(args.clusters),
@@ -40,7 +49,10 @@ pub(super) async fn run(mut args: UpdateArgs) -> anyhow::Result<ExitCode> {
         ..Default::default()
     };
     let updated = server.workflow().update_namespace(request).await;
-    let action = format!("update the clusters of namespace {}", args.namespace);
+    let action = format!("update namespace {}", args.namespace);
     updated.context(server.cannot(&action))?;
+    args.durability
+        .wait_for_guarantee(&server, &args.namespace)
+        .await?;
     super::show(&server, &args.namespace, args.global.output).await
 }

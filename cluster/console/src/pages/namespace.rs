@@ -169,6 +169,7 @@ fn figures(namespace: &Namespace, replica: &Replica) -> Markup {
         ),
         None => format!("Changes that {} has not stored", replica.cluster),
     };
+    let version = namespace.failover_version;
     let verified = replica
         .verification
         .filter(|result| result.verified_time.is_some());
@@ -178,7 +179,10 @@ fn figures(namespace: &Namespace, replica: &Replica) -> Markup {
         (
             "Active cluster",
             html! { (namespace.active) },
-            format!("Failover version {}", namespace.failover_version),
+            match &namespace.sync_phase {
+                Some(phase) => format!("Failover version {version}; synchronous, {phase}"),
+                None => format!("Failover version {version}"),
+            },
         ),
         (
             "Readiness",

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 
 use cluster_rpc::{guard::AuthenticatedPeer, status};
 use namespaces::{
-    Archival, Namespace, REPLICATION_PAUSE_KEY,
+    Archival, DURABILITY_KEY, Namespace, REPLICATION_PAUSE_KEY, SYNC_PHASE_KEY,
     rules::{Registration, ReplicationChange, Update},
 };
 use proto_ids::ClusterName;
@@ -31,9 +31,12 @@ use crate::{archive, edge::ServeHere, frontend::Host, limits, refusal, validate}
 /// Namespaces of a page, and the default.
 const PAGE: i32 = 100;
 
+/// The keys of a namespace's data that only cluster admins may set.
+const ADMIN_KEYS: [&str; 2] = [REPLICATION_PAUSE_KEY, DURABILITY_KEY];
+
 impl ServeHere for RegisterNamespaceRequest {
     fn is_for_cluster_admins(&self, _: &Host) -> bool {
-        self.data.contains_key(REPLICATION_PAUSE_KEY)
+        ADMIN_KEYS.iter().any(|key| self.data.contains_key(*key))
     }
 
     async fn serve(self, host: &Host) -> Result<RegisterNamespaceResponse, Status> {
@@ -50,7 +53,7 @@ impl ServeHere for RegisterNamespaceRequest {
             name: self.namespace.into(),
             description: self.description,
             owner_email: self.owner_email,
-            data: self.data,
+            data: without_server_keys(self.data),
             retention: time::duration_from_proto(retention.as_ref()),
             archival: archive::admit_new(host, archival).await?,
             is_global: self.is_global_namespace,
@@ -167,7 +170,7 @@ impl ServeHere for UpdateNamespaceRequest {
         let limits = host.limits(&self.namespace);
         let info = self.update_info.as_ref();
         fails_over && limits.is_on(&limits::FAILOVER_BY_CLUSTER_ADMIN)
-            || info.is_some_and(|info| changes_pause(host, &self.namespace, &info.data))
+            || info.is_some_and(|info| changes_admin_key(host, &self.namespace, &info.data))
     }
 
     async fn serve(mut self, host: &Host) -> Result<UpdateNamespaceResponse, Status> {
@@ -186,7 +189,7 @@ impl ServeHere for UpdateNamespaceRequest {
                 .map_err(|_| status::invalid_argument("Invalid namespace state update."))?,
             description: info.description,
             owner_email: info.owner_email,
-            data: info.data,
+            data: without_server_keys(info.data),
             config: self.config,
             delete_bad_binary: self.delete_bad_binary,
             replication: replication_change(replication)?,
@@ -226,6 +229,10 @@ pub(crate) fn described(host: &Host, namespace: &Namespace) -> DescribeNamespace
     let limits = host.limits(namespace.name.as_str());
     let of = |key| i64::try_from(limits.get(key)).unwrap_or(i64::MAX);
     let mut info = namespace.info();
+    // The stored phase may be from before a forced failover.
+    info.data.remove(SYNC_PHASE_KEY);
+    let phase = namespace.synchronous().map(|sync| sync.phase.name());
+    (info.data).extend(phase.map(|phase| (SYNC_PHASE_KEY.to_owned(), phase.to_owned())));
     info.supports_schedules = limits.is_on(&limits::SCHEDULES);
     let has_standalone =
         const { capability("standalone_activities") } && limits.is_on(&limits::STANDALONE);
@@ -280,11 +287,18 @@ pub(crate) fn described(host: &Host, namespace: &Namespace) -> DescribeNamespace
 }
 
 /// Tools send a namespace's whole data back, so an unchanged value needs no permission.
-fn changes_pause(host: &Host, name: &str, data: &HashMap<String, String>) -> bool {
-    data.get(REPLICATION_PAUSE_KEY).is_some_and(|wanted| {
+fn changes_admin_key(host: &Host, name: &str, data: &HashMap<String, String>) -> bool {
+    let mut wanted = ADMIN_KEYS.iter().filter_map(|key| data.get_key_value(*key));
+    wanted.any(|(key, value)| {
         let stored = host.registry.by_name(&name.into());
-        stored.is_none_or(|stored| stored.data.get(REPLICATION_PAUSE_KEY) != Some(wanted))
+        stored.is_none_or(|stored| stored.data.get(key) != Some(value))
     })
+}
+
+/// Drops the key that only the server writes, which tools send back too.
+fn without_server_keys(mut data: HashMap<String, String>) -> HashMap<String, String> {
+    data.remove(SYNC_PHASE_KEY);
+    data
 }
 
 fn replication_change(config: NamespaceReplicationConfig) -> Result<ReplicationChange, Status> {

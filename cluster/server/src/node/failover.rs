@@ -152,6 +152,7 @@ impl FailoverState {
             target_checks: vec![
                 context.archive_check(),
                 context.pause_check(),
+                replication_failover::durability_check(context.clusters.clone()),
                 worker_versions_check(self.polled_queues.clone(), context.store.visibility.clone()),
             ],
         }

@@ -325,6 +325,7 @@ fn worker(
         ),
         remotes: context.remotes(),
         membership: membership.clone(),
+        registry: context.registry.clone(),
         replication: clients.replication.clone(),
         dead_letters: ReplicationDlq::new(
             context.store.queue.clone(),

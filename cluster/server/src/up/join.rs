@@ -54,7 +54,11 @@ pub(super) fn address(config: &NodeConfig) -> anyhow::Result<SocketAddr> {
 }
 
 /// Connects the clusters and waits until all have the default namespace.
-pub(super) async fn join(args: &UpArgs, configs: &[NodeConfig]) -> anyhow::Result<Vec<Joined>> {
+pub(super) async fn join(
+    args: &UpArgs,
+    configs: &[NodeConfig],
+    durability: Option<&str>,
+) -> anyhow::Result<Vec<Joined>> {
     let channels = Channels::new(
         SystemNetwork::shared(),
         Security::Plain,
@@ -84,9 +88,16 @@ pub(super) async fn join(args: &UpArgs, configs: &[NodeConfig]) -> anyhow::Resul
     let agreed = clusters.iter().map(|c| c.agreed(&lives_in));
     let agreed = futures::future::try_join_all(agreed);
     let waited = tokio::time::timeout(AGREE_WITHIN, agreed).await;
-    waited.context(
+    let joined = waited.context(
         "the default namespace did not replicate to every cluster in time; run with --log info to see why",
-    )?
+    )??;
+    let active = joined.iter().position(|cluster| cluster.is_active);
+    if let Some((wanted, active)) = durability.zip(active) {
+        let mut standbys = lives_in.iter().filter(|name| **name != joined[active].name);
+        let client = WorkflowServiceClient::new(clusters[active].as_operator().await?);
+        super::durability::set(client, wanted, standbys.next()).await?;
+    }
+    Ok(joined)
 }
 
 /// A default namespace that lives in one cluster stays in that one: what was begun as a single cluster does not become

@@ -33,7 +33,11 @@ struct Process {
 }
 
 /// Starts them and runs until Ctrl-C.
-pub(super) async fn up(args: &UpArgs, configs: &[NodeConfig]) -> anyhow::Result<ExitCode> {
+pub(super) async fn up(
+    args: &UpArgs,
+    configs: &[NodeConfig],
+    durability: Option<&str>,
+) -> anyhow::Result<ExitCode> {
     let mut processes = Vec::new();
     for config in configs {
         processes.push(Process::start(args, &config.cluster.name)?);
@@ -41,7 +45,7 @@ pub(super) async fn up(args: &UpArgs, configs: &[NodeConfig]) -> anyhow::Result<
     for (process, config) in processes.iter_mut().zip(configs) {
         process.serves(config).await?;
     }
-    let joined = join::join(args, configs).await?;
+    let joined = join::join(args, configs, durability).await?;
     let mut stop_signal = StopSignal::catch()?;
     println!("{}", ids(args, &processes));
     println!("{}", welcome::welcome(args, configs, &joined));

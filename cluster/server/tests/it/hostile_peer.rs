@@ -554,6 +554,7 @@ async fn acknowledge(to: &Channel, mark: i64) -> Result<(), Status> {
     };
     let ack = admin::StreamWorkflowReplicationMessagesRequest {
         attributes: Some(Ack::SyncReplicationState(state)),
+        confirmation: None,
     };
     let acks = tokio_stream::StreamExt::chain(tokio_stream::iter([ack]), tokio_stream::pending());
     let mut request = Request::new(acks);

@@ -12,6 +12,7 @@ mod retries;
 mod runs;
 mod settings;
 mod standalone;
+mod synchronous;
 mod time_skipping;
 mod updates;
 mod workers;

@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 use proto_ids::ShardId;
 use tokio::sync::Notify;
 
-use crate::error::ShardError;
+use crate::{confirmation::Unconfirmed, error::ShardError};
 
 /// Proof that a batch is stored.
 #[derive(Debug)]
@@ -57,11 +57,11 @@ impl<T> Pending<T> {
     }
 
     /// The value, when everything it rests on is durable.
-    pub(crate) async fn durable(self) -> Result<T, ShardError> {
+    pub(crate) async fn durable(self) -> Result<Unconfirmed<T>, ShardError> {
         if let Some(last) = self.last {
             last.wait().await?;
         }
-        Ok(self.value)
+        Ok(Unconfirmed::new(self.value))
     }
 }
 

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use cluster_core::task::Category;
-use cluster_shard_state::{AckRefused, EndOfRun, QueuedTask, Reader, Remote, reader_name};
+use cluster_shard_state::{
+    AckRefused, Confirmation, EndOfRun, QueuedTask, Reader, Remote, reader_name,
+};
 use proto_ids::{ClusterName, NamespaceId, ShardId, TaskId, Timestamp};
 use tokio::{sync::watch, time::Instant};
 
@@ -113,6 +115,22 @@ impl Shard {
             self.mark_dirty();
         }
         Ok(())
+    }
+
+    /// Takes a reader's confirmation, after [`Self::replication_ack`] has accepted the acknowledgement
+    /// that came with it. Ignores it while the reader is missing tasks that were dropped.
+    pub fn replication_confirm(&self, reader: &str, confirmation: Confirmation) {
+        let mut state = self.0.queues.state.lock();
+        let known = state.replication.readers().get(reader);
+        if known.is_none_or(|reader| reader.needs_resync) {
+            return;
+        }
+        let resumed = state.confirmations.confirm(reader, confirmation);
+        drop(state);
+        self.0.queues.confirmed.send_replace(());
+        if !resumed.is_empty() {
+            self.wake_namespaces(|id| resumed.contains(id));
+        }
     }
 
     /// A comparison that began at `since` found that a cluster lacks nothing of a namespace. Once that is so of all `needed`, it counts no

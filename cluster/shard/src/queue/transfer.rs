@@ -5,11 +5,15 @@ use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 use cluster_runtime::TaskKind;
 use cluster_shard_state::{Attempts, ExecutionMode, FIRST_PAUSE, Outcome};
 use futures::FutureExt;
+use namespaces::WriteRight;
 use proto_ids::{
     TaskId,
     mutant::{self, Mutant},
 };
-use tokio::{sync::Semaphore, time::Instant};
+use tokio::{
+    sync::{OwnedSemaphorePermit, Semaphore},
+    time::Instant,
+};
 use tracing::Instrument;
 
 use super::{executor::Executor, wait_list::Observed};
@@ -30,6 +34,12 @@ const NAMED_AFTER: u32 = 10;
 /// Tasks that call somebody outside and are under way at once. Executors let fewer wait for an answer, so that a place is free soon.
 const OUTBOUND_MAX: usize = 1_024;
 
+/// Tasks of synchronous namespaces that one queue executes concurrently. Each waits for the standby.
+const SYNCHRONOUS_MAX: usize = 4_096;
+
+/// The backoff of such a task when that many are in flight.
+const SYNCHRONOUS_BACKOFF: Duration = Duration::from_millis(50);
+
 /// One of the dispatcher's queues.
 type Queue = fn(&Dispatcher<Shard>) -> &WorkerQueue<Executable>;
 
@@ -42,20 +52,27 @@ pub(crate) fn start(
     n: usize,
 ) {
     let outbound = Arc::new(Semaphore::new(OUTBOUND_MAX));
+    let synchronous = Arc::new(Semaphore::new(SYNCHRONOUS_MAX));
     for i in 0..n {
         let (host, dispatcher, executor) = (host.clone(), dispatcher.clone(), executor.clone());
-        let outbound = outbound.clone();
+        let (outbound, synchronous) = (outbound.clone(), synchronous.clone());
         // Dropped at shutdown wherever it is: an execution that was cut off is repeated by the next owner.
         let name = format!("{name}-worker-{i}");
         let tasks = host.deps.tasks.clone();
         tasks.spawn_restarting(TaskKind::Background, name, move || {
             let (host, dispatcher, executor) = (host.clone(), dispatcher.clone(), executor.clone());
-            let outbound = outbound.clone();
+            let (outbound, synchronous) = (outbound.clone(), synchronous.clone());
             async move {
                 while let Some(executable) = queue(&dispatcher).pop().await {
-                    match executable.task.task.kind.is_outbound() {
-                        true => process_aside(&host, &executor, executable, &outbound).await,
-                        false => process(&host, executor.as_ref(), executable).await,
+                    if executable.task.task.kind.is_outbound() {
+                        let permit = outbound.clone().acquire_owned().await;
+                        process_aside(&host, &executor, executable, permit.ok());
+                    } else if !waits_for_standby(&host, &executable) {
+                        process(&host, executor.as_ref(), executable).await;
+                    } else if let Ok(permit) = synchronous.clone().try_acquire_owned() {
+                        process_aside(&host, &executor, executable, Some(permit));
+                    } else {
+                        retry_in(SYNCHRONOUS_BACKOFF, &host, executable);
                     }
                 }
             }
@@ -63,14 +80,18 @@ pub(crate) fn start(
     }
 }
 
+fn waits_for_standby(host: &Host, executable: &Executable) -> bool {
+    let namespace = (host.deps.registry).synchronous_by_id(&executable.task.run.namespace_id);
+    namespace.is_some_and(|n| n.is_active_in(&host.deps.clusters.current_name()))
+}
+
 /// Has a task processed that may wait for seconds, without a worker: those are for timers that are due.
-async fn process_aside(
+fn process_aside(
     host: &Arc<Host>,
     executor: &Arc<dyn Executor>,
     executable: Executable,
-    places: &Arc<Semaphore>,
+    place: Option<OwnedSemaphorePermit>,
 ) {
-    let place = places.clone().acquire_owned().await;
     let (tasks, host, executor) = (&host.deps.tasks, host.clone(), executor.clone());
     tasks.spawn(TaskKind::Background, "outbound-task", async move {
         process(&host, executor.as_ref(), executable).await;
@@ -92,14 +113,15 @@ async fn process(host: &Arc<Host>, executor: &dyn Executor, executable: Executab
         Err(TxnError::NamespaceNotFound(_)) => return done(&executable),
         Err(_) => return retry(host, executable, FIRST_PAUSE),
     };
-    let here = host.deps.clusters.current_name();
-    let mode = if !namespace.is_active_in(&here) {
-        ExecutionMode::Standby
-    } else if namespace.is_paused_in(&here) || host.gate.blocks(&namespace) {
+    let mode = match executable.shard.write_right(&namespace) {
+        WriteRight::Standby => ExecutionMode::Standby,
+        WriteRight::Granted | WriteRight::Handover => ExecutionMode::Active,
         // A peer may know that the task is done, and some tasks have effects before they write.
-        return wait(host, observed, executable);
-    } else {
-        ExecutionMode::Active
+        WriteRight::PausedAfterRollback
+        | WriteRight::AwaitingPeers
+        | WriteRight::AwaitingStandby => {
+            return wait(host, observed, executable);
+        }
     };
     if mutant::is(Mutant::TaskDoneBeforeEffect) {
         done(&executable);

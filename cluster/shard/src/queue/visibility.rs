@@ -145,7 +145,9 @@ impl Work {
     async fn build(&mut self) {
         let reads = self.taken.iter().map(|(key, wanted)| async {
             let version = wanted.version().get();
-            let read = wanted.shard.read(key, |run| {
+            // One row must not delay the rows of all namespaces.
+            let shard = wanted.shard.unconfirmed();
+            let read = shard.read(key, |run| {
                 let mut record = record_of(run, version);
                 if let Some(namespace) = self.host.deps.registry.by_id(&key.namespace_id) {
                     let aliases = &namespace.custom_search_attribute_aliases;

@@ -8,6 +8,7 @@ use std::sync::{
 use bytes::Bytes;
 use cluster_core::{Delta, Durability, MutableState, Task, task::Category};
 use cluster_shard_state::{QueuedTask, RunProgress, RunWrite};
+use namespaces::{HostView, WriteRight};
 use proto_ids::{RunKey, TaskId, Timestamp};
 use schema_store::execution::{CurrentExpected, CurrentRecord, CurrentWrite, Expected, RowWrite};
 use tokio::time::Instant;
@@ -43,7 +44,8 @@ impl Txn {
                 // What has to go out at once cannot wait for a later write. (Other clusters can.)
                 && s.tasks.iter().all(|t| t.kind.category() != Category::Transfer)
         };
-        if staged.iter().all(in_memory) {
+        // The standby of a synchronous namespace must know of a task before a worker does.
+        if staged.iter().all(in_memory) && self.namespace.confirming_standby().is_none() {
             // It will be written without asking again, so it is asked now.
             let host = self.locked.shard.0.host.clone();
             let frozen = host.frozen.read();
@@ -275,10 +277,18 @@ impl Txn {
         if self.mode == Mode::Replicating {
             return Ok(());
         }
-        let registry = &self.locked.shard.0.host.deps.registry;
-        let now = registry.by_id(&self.namespace.id);
+        let deps = &self.locked.shard.0.host.deps;
+        let now = deps.registry.by_id(&self.namespace.id);
         let now = now.as_ref().unwrap_or(&self.namespace);
-        if now.handover || frozen.contains(&now.id) {
+        let view = HostView {
+            is_frozen: frozen.contains(&now.id),
+            ..HostView::default()
+        };
+        let right = now.write_right(&deps.clusters.current_name(), view);
+        if matches!(
+            right,
+            WriteRight::Handover | WriteRight::PausedAfterRollback
+        ) {
             return Err(TxnError::Handover(now.name.clone()));
         }
         if now.failover_version != self.namespace.failover_version {

@@ -11,6 +11,7 @@
 mod attempts;
 mod change_log;
 mod changes;
+mod confirmations;
 mod event_cache;
 mod headroom;
 mod merge;
@@ -32,6 +33,7 @@ pub use change_log::{
     RunCount,
 };
 pub use changes::{ChangedRuns, Changes};
+pub use confirmations::{Awaited, Confirmation, Confirmations};
 pub use event_cache::{Budget, EventCache, HistoryBatch};
 pub use headroom::Headroom;
 pub use merge::{MergedRun, merge};

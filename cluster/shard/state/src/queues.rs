@@ -14,6 +14,7 @@ use proto_ids::{
 };
 
 use crate::{
+    confirmations::Confirmations,
     replication::{Reader, Remote, ReplicationQueue},
     task::{Placement, QueuedTask, Rescheduled},
     timer_rows::TimerRows,
@@ -55,6 +56,8 @@ pub struct QueueState {
     pub timer_rows: TimerRows,
     /// The replication queue.
     pub replication: ReplicationQueue,
+    /// What the standbys of synchronous namespaces have confirmed of it.
+    pub confirmations: Confirmations,
     /// Highest id that is durable.
     committed: TaskId,
     /// Everything the owner before left has been registered.
@@ -140,6 +143,7 @@ impl QueueState {
             rescheduled: HashMap::default(),
             timer_rows: TimerRows::new(edge, window),
             replication: ReplicationQueue::new(first, stored.dropped, readers, ring),
+            confirmations: Confirmations::default(),
             committed: TaskId::new(first.get() - 1),
             recovered: false,
             in_dlq: HashSet::default(),
@@ -207,6 +211,12 @@ impl QueueState {
                     later = Some(later.map_or(fire_at, |l| l.min(fire_at)));
                 }
                 _ if task.task.kind.category() == Category::Replication => {
+                    let run = &task.run;
+                    (self.confirmations).note_task(
+                        &run.namespace_id,
+                        &run.workflow_id,
+                        task.task_id,
+                    );
                     self.replication.push(task);
                 }
                 _ => due.push(task),

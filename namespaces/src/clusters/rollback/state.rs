@@ -52,6 +52,20 @@ pub enum Stage {
     Recovered = 5,
 }
 
+/// What the caller does to take a recovery to its next state. Each effect can be repeated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effect {
+    /// Prepare the namespaces for replication to resume.
+    Rejoin,
+    /// Resume the paused namespaces whose clusters have all responded.
+    Resume,
+    /// Store the next state with a compare-and-set. If that fails, skip the remaining effects.
+    Store {
+        /// Whether the cluster gets a new id in the same write.
+        takes_new_id: bool,
+    },
+}
+
 /// For each peer, how many of its counts the database has missed; `None` if it did not respond.
 pub type PeerResponses = BTreeMap<ClusterName, Option<i64>>;
 
@@ -85,9 +99,30 @@ impl Rollback {
         }
     }
 
-    /// Returns the state after the cluster `here` has asked its peers and merged their namespaces.
-    #[must_use]
+    /// Returns the next state and the effects that lead to it, in order, after the cluster `here` has
+    /// asked its peers and merged their namespaces.
     pub fn next(
+        &self,
+        here: &ClusterName,
+        peers: &PeerResponses,
+        namespaces: &[Arc<Namespace>],
+    ) -> (Self, Vec<Effect>) {
+        let to = self.next_state(here, peers, namespaces);
+        let store = Effect::Store {
+            takes_new_id: to.has_new_id && !self.has_new_id,
+        };
+        let mut effects = match (self.stage, to.stage) {
+            // A concurrent merge may pause another namespace before the state is stored.
+            (Stage::Refilling, Stage::Recovered) => vec![Effect::Resume, store, Effect::Resume],
+            (Stage::Refilling, _) => vec![Effect::Resume, store],
+            (_, Stage::Refilling) => vec![Effect::Rejoin, store],
+            _ => vec![store],
+        };
+        effects.retain(|effect| *effect != store || to != *self);
+        (to, effects)
+    }
+
+    fn next_state(
         &self,
         here: &ClusterName,
         peers: &PeerResponses,
@@ -201,7 +236,15 @@ mod tests {
             };
             let peers = ["east".into(), "north".into()].into_iter().zip(missed);
             let namespaces = std::slice::from_ref(namespace);
-            let next = from.next(&"west".into(), &peers.collect(), namespaces);
+            let (next, effects) = from.next(&"west".into(), &peers.collect(), namespaces);
+            let starts_refill = stage != Refilling && to == Refilling;
+            let rejoin = [Effect::Rejoin, Effect::Store { takes_new_id: true }];
+            assert_eq!(effects == rejoin, starts_refill, "row {row}");
+            assert_eq!(
+                effects.contains(&Effect::Resume),
+                stage == Refilling,
+                "row {row}"
+            );
             assert_eq!(
                 (next.stage, next.needs_failover),
                 (to, needs_failover),
@@ -218,7 +261,7 @@ mod tests {
     #[test]
     fn removing_all_peers_ends_every_wait() {
         for stage in [Held, Stale, Refilling] {
-            let next = |from: Rollback| from.next(&"west".into(), &PeerResponses::new(), &[]);
+            let next = |from: Rollback| from.next_state(&"west".into(), &PeerResponses::new(), &[]);
             let from = Rollback::detected(None, "lost").at(stage, String::new());
             assert_eq!(next(next(from)).stage, Recovered);
         }

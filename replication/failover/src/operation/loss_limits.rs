@@ -8,7 +8,7 @@ use super::journal::Conclusion;
 
 /// A loss that no limit forbids.
 pub(super) enum Loss {
-    /// It was measured, or the operator has accepted that it is unknown.
+    /// It was measured, or replication is synchronous, or the operator has accepted that it is unknown.
     Accepted,
     Unbounded,
 }
@@ -30,6 +30,10 @@ pub(super) fn check(
              reaches a cluster that has them, and their workflow IDs can be reused meanwhile. Pass \
              --accept-partial to fail over anyway"
         ));
+    }
+    // A comparison that has a result is the better evidence.
+    if !comparison.unknown.is_empty() && !forecast.guarantee.is_empty() {
+        return Ok(Loss::Accepted);
     }
     check_workflows(request, forecast, comparison)?;
     check_window(request, forecast)?;

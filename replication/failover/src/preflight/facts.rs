@@ -24,7 +24,7 @@ use super::{
     finding::Finding,
     names::{REPLICATION_DLQ, TASK_DLQ, WORKERS},
 };
-use crate::{context::FailoverDeps, records::fingerprint, watermark};
+use crate::{context::FailoverDeps, durability, records::fingerprint, watermark};
 
 /// The dead-letter queues of namespace messages, and of transfer, timer and visibility tasks.
 const TASK_DLQ_PREFIXES: [&str; 4] = [NAMESPACE_DEAD_LETTERS, "1_", "2_", "4_"];
@@ -114,6 +114,7 @@ pub(crate) async fn collect(
             let stored = stored.filter(|_| *is_target && has_no_gap);
             ClusterFacts {
                 is_in_handover: namespace.handover,
+                guarantee: durability::guarantee(clusters, namespace).unwrap_or_default(),
                 recovery,
                 task_queues: queues.get(id).cloned().unwrap_or_default(),
                 replication_dead_letters: dead_letters.unwrap_or(0),

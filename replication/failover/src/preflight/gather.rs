@@ -102,6 +102,7 @@ pub(crate) async fn without_comparison(context: &MoveContext) -> Evidence {
             window: facts.and_then(|facts| facts.window),
             target_recovery: facts.and_then(|facts| facts.recovery.clone()),
             target_is_partial: view.map(|view| view.is_partial),
+            guarantee: facts.map(|f| f.guarantee.clone()).unwrap_or_default(),
             ..Default::default()
         },
         source,

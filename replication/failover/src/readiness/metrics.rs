@@ -22,6 +22,11 @@ pub(crate) async fn export(deps: Arc<FailoverDeps>, membership: Membership, metr
         "The main reason for `meridian_namespace_ready`, from 1 (the active cluster is down) to 15 (ready).",
         &LABELS,
     );
+    let sync_phase = metrics.gauges(
+        "meridian_namespace_sync_phase",
+        "For a synchronous namespace that is active here: 1 while its standby catches up, 2 once responses wait, 3 once the standby has every acknowledged write.",
+        &["namespace"],
+    );
     let mut exported = BTreeSet::<[String; 2]>::new();
     loop {
         tokio::time::sleep(INTERVAL).await;
@@ -29,6 +34,13 @@ pub(crate) async fn export(deps: Arc<FailoverDeps>, membership: Membership, metr
         let is_owner = ring
             .owner("readiness")
             .is_some_and(|owner| membership.is_me(owner));
+        sync_phase.reset();
+        for namespace in deps.services().registry.synchronous().values() {
+            let is_exported = is_owner && deps.is_here(&namespace.active_cluster);
+            if let Some(sync) = namespace.synchronous().filter(|_| is_exported) {
+                (sync_phase.with_label_values(&[namespace.name.as_str()])).set(sync.phase as i64);
+            }
+        }
         let all = match is_owner && !deps.cluster().clusters.remotes().is_empty() {
             true => super::assess(&deps, None).await.namespaces,
             false => Vec::new(),

@@ -118,17 +118,21 @@ impl Client {
         Ok(())
     }
 
-    /// The moment of the last workflow that a schedule started, in seconds since the epoch; 0 for none.
-    pub async fn last_scheduled(&self, id: &str) -> Result<i64, Status> {
+    /// Returns the scheduled time of the last workflow that a schedule started, in seconds since the
+    /// epoch or 0 for none, and whether the schedule is paused.
+    pub async fn schedule_progress(&self, id: &str) -> Result<(i64, bool), Status> {
         let request = DescribeScheduleRequest {
             namespace: self.namespace.clone(),
             schedule_id: id.to_owned(),
         };
         let mut api = self.connections.api();
         let described = api.describe_schedule(timed(request, CALL_TIMEOUT)).await?;
-        let info = described.into_inner().info.unwrap_or_default();
+        let described = described.into_inner();
+        let state = described.schedule.and_then(|schedule| schedule.state);
+        let info = described.info.unwrap_or_default();
         let moments = info.recent_actions.iter().filter_map(|a| a.schedule_time);
-        Ok(moments.map(|time| time.seconds).max().unwrap_or(0))
+        let last = moments.map(|time| time.seconds).max().unwrap_or(0);
+        Ok((last, state.is_some_and(|state| state.paused)))
     }
 
     /// Deletes a schedule. The workflows that it started stay.

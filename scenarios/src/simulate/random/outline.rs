@@ -45,6 +45,8 @@ pub(super) struct Outline {
     episodes: Vec<Episode>,
     /// Applies only to three clusters.
     ending: Option<Ending>,
+    /// Applies only to two clusters without a restore. No failover may then lose a write.
+    is_sync: bool,
 }
 
 /// The active cluster reaches only one standby, and then dies and never returns.
@@ -105,6 +107,7 @@ struct Script {
     active: usize,
     steps: Vec<String>,
     has_failover: bool,
+    is_sync: bool,
 }
 
 impl Outline {
@@ -129,6 +132,7 @@ impl Outline {
                 target: pick(random, &[1, 2]),
                 run_ms: [(); 2].map(|()| pick(random, &RUN_MS)),
             }),
+            is_sync: pick(random, &[true, false]) && !may_restore,
         }
     }
 
@@ -161,6 +165,7 @@ impl Outline {
             add(&|outline| _ = outline.episodes.remove(index));
         }
         add(&|outline| outline.ending = None);
+        add(&|outline| outline.is_sync = false);
         add(&|outline| outline.clusters = 2);
         add(&|outline| outline.shards = 1);
         for (index, (_, values)) in WORKLOAD.iter().enumerate() {
@@ -173,14 +178,16 @@ impl Outline {
         all
     }
 
-    /// Returns the drill file. It allows loss only if it forces a failover.
+    /// Returns the drill file. It allows loss only if it forces an asynchronous failover.
     pub(super) fn text(&self) -> String {
         let mut script = Script {
             clusters: &CLUSTERS[..self.clusters],
             active: 0,
             steps: Vec::new(),
             has_failover: false,
+            is_sync: self.is_sync && self.clusters == 2,
         };
+        script.wait_for_guarantee();
         script.run(RUN_MS[1]);
         for episode in &self.episodes {
             script.add_episode(episode);
@@ -188,7 +195,7 @@ impl Outline {
         let ending = self.ending.filter(|_| self.clusters == CLUSTERS.len());
         let survivors = ending.map(|ending| script.add_ending(ending));
         script.run(RUN_MS[1]);
-        let loss = match script.has_failover {
+        let loss = match script.has_failover && !script.is_sync {
             true => "accounted_for",
             false => "none",
         };
@@ -285,6 +292,19 @@ impl Script {
         }
         let active = self.clusters[self.active];
         self.add("expect_active", &[("cluster", active), ("within", "90s")]);
+        self.wait_for_guarantee();
+    }
+
+    /// Also turns synchronous replication on.
+    fn wait_for_guarantee(&mut self) {
+        if self.is_sync {
+            let line = "namespace update --durability sync --namespace drill";
+            let active = self.clusters[self.active];
+            self.add(
+                "command",
+                &[("cluster", active), ("line", line), ("within", "120s")],
+            );
+        }
     }
 
     /// Returns the survivors.
@@ -428,7 +448,12 @@ mod tests {
                 let drill = Drill::parse(&text).unwrap_or_else(|e| panic!("{e:#}\n{text}"));
                 let mut steps = drill.steps.iter();
                 let is_forced = steps.any(|step| matches!(step.action, Action::Failover { .. }));
-                assert_eq!(drill.limits.loss == Loss::AccountedFor, is_forced);
+                let is_sync = text.contains("--durability sync");
+                assert_eq!(
+                    drill.limits.loss == Loss::AccountedFor,
+                    is_forced && !is_sync
+                );
+                actions.extend((is_forced && is_sync).then(|| "sync".to_owned()));
                 let steps = text.lines().filter_map(|line| line.split_once("do = \""));
                 actions.extend(steps.filter_map(|(_, s)| s.split('"').next().map(str::to_owned)));
             }
@@ -440,6 +465,7 @@ mod tests {
             "switchover",
             "failover",
             "update_namespace",
+            "sync",
         ] {
             assert!(actions.contains(action), "no seed draws {action}");
         }

@@ -2,7 +2,7 @@
 
 use cluster_deployments::{Deployments, Editor, Error, Limits};
 use cluster_rpc::status;
-use namespaces::Namespace;
+use namespaces::{HostView, Namespace, WriteRight};
 use proto_messages::temporal::api::enums::v1::{ResourceExhaustedCause, ResourceExhaustedScope};
 use tonic::Status;
 
@@ -43,19 +43,17 @@ pub(super) async fn edit<T: Send>(
     edited.await.map_err(refusal::of_change)?
 }
 
-/// Only the active cluster writes. A write during a handover would roll the switchover back.
+/// Only the active cluster writes. The target of a switchover could miss a write during the handover.
 pub(super) fn check_writable(host: &Host, namespace: &Namespace) -> Result<(), Status> {
     let (name, here) = (namespace.name.as_str(), host.clusters.current_name());
-    if !namespace.is_active_in(&here) {
-        return Err(status::namespace_not_active(
+    match namespace.write_right(&here, HostView::default()) {
+        WriteRight::Granted => Ok(()),
+        WriteRight::Standby => Err(status::namespace_not_active(
             name,
             here.as_str(),
             namespace.active_cluster.as_str(),
-        ));
-    }
-    match namespace.handover {
-        true => Err(status::namespace_unavailable(name)),
-        false => Ok(()),
+        )),
+        _ => Err(status::namespace_unavailable(name)),
     }
 }
 

@@ -1,0 +1,123 @@
+//! The `--durability` option. It sets a key of the namespace's data, and reads the phase from another.
+
+use std::{collections::HashMap, time::Duration};
+
+use anyhow::bail;
+use clap::{Args, ValueEnum};
+use tokio::time::{Instant, sleep};
+
+use crate::{connect::Server, inside::say_error, output};
+
+const DURABILITY_KEY: &str = "meridian.durability";
+const PHASE_KEY: &str = "meridian.syncPhase";
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+
+/// When a write is acknowledged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Durability {
+    /// Once the active cluster has stored it. A forced failover can lose it.
+    Async,
+    /// Once the standby has stored it too. Writes fail while the standby is down.
+    Sync,
+}
+
+/// The durability of a namespace.
+#[derive(Clone, Debug, Args)]
+pub struct DurabilityArgs {
+    /// When a write is acknowledged. With sync, the command returns once the standby has every
+    /// acknowledged write.
+    #[arg(long, value_enum)]
+    pub durability: Option<Durability>,
+    /// The standby that confirms writes. Needed if the namespace has several.
+    #[arg(long, value_name = "CLUSTER", requires = "durability")]
+    pub standby: Option<String>,
+    /// How long to wait for the standby to catch up. The server continues after that.
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = proto_ids::duration_argument)]
+    pub wait: Duration,
+}
+
+/// The durability that a namespace's data describes.
+#[derive(Debug, Default)]
+pub(super) struct Described {
+    /// `None` for an asynchronous namespace.
+    pub phase: Option<String>,
+    pub standby: Option<String>,
+}
+
+impl Described {
+    pub(super) fn of(data: &HashMap<String, String>, active: &str) -> Self {
+        let pair = data
+            .get(DURABILITY_KEY)
+            .and_then(|v| v.strip_prefix("sync:")?.split_once(','));
+        Self {
+            phase: pair.and(data.get(PHASE_KEY)).cloned(),
+            standby: match pair {
+                Some((one, other)) if one == active => Some(other.to_owned()),
+                Some((one, other)) if other == active => Some(one.to_owned()),
+                _ => None,
+            },
+        }
+    }
+}
+
+impl DurabilityArgs {
+    /// Returns the data that requests this durability.
+    pub(super) fn data(&self) -> anyhow::Result<HashMap<String, String>> {
+        let value = match (self.durability, &self.standby) {
+            (None, _) => return Ok(HashMap::new()),
+            (Some(Durability::Async), None) => "async".to_owned(),
+            (Some(Durability::Async), Some(_)) => bail!("--standby needs --durability sync"),
+            (Some(Durability::Sync), None) => "sync".to_owned(),
+            (Some(Durability::Sync), Some(standby)) => format!("sync:{standby}"),
+        };
+        Ok([(DURABILITY_KEY.to_owned(), value)].into())
+    }
+
+    /// If `sync` was requested, prints progress until the guarantee holds.
+    pub(super) async fn wait_for_guarantee(
+        &self,
+        server: &Server,
+        namespace: &str,
+    ) -> anyhow::Result<()> {
+        if self.durability != Some(Durability::Sync) {
+            return Ok(());
+        }
+        let (began, mut printed) = (Instant::now(), None::<(String, Instant)>);
+        loop {
+            let described = super::described(server, namespace).await?;
+            let active = described
+                .replication_config
+                .unwrap_or_default()
+                .active_cluster_name;
+            let found = Described::of(&described.namespace_info.unwrap_or_default().data, &active);
+            let (Some(phase), Some(standby)) = (found.phase, found.standby) else {
+                bail!(
+                    "namespace {namespace} is not synchronous. Either the server runs Temporal or a \
+                     release before 0.5.0, or the namespace has just been changed again"
+                );
+            };
+            if phase == "guaranteed" {
+                return Ok(());
+            }
+            if self.wait <= began.elapsed() {
+                bail!(
+                    "{standby} has not caught up within {}, so a forced failover can still lose \
+                     writes. Namespace {namespace} becomes synchronous once it has; see `meridian \
+                     replication status`",
+                    output::span(self.wait)
+                );
+            }
+            if printed
+                .as_ref()
+                .is_none_or(|(last, at)| *last != phase || PROGRESS_INTERVAL <= at.elapsed())
+            {
+                say_error(&[format!(
+                    "{phase}: waiting until {standby} has every acknowledged write"
+                )]);
+                printed = Some((phase, Instant::now()));
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+}

@@ -1,0 +1,216 @@
+//! Withholds the state of a synchronous namespace until its standby has confirmed it.
+//!
+//! Whatever leaves a workflow's lock becomes an [`Unconfirmed`] value once it is durable, and only
+//! the [`ConfirmationGate`] opens that. The gate waits after the lock is released and the commit has
+//! ended, so neither waits for the network.
+
+use std::time::Duration;
+
+use cluster_runtime::CancellationToken;
+use cluster_shard_state::{Awaited, reader_name};
+use namespaces::Namespace;
+use proto_ids::{
+    ClusterName, NamespaceId, ShardId, TaskId, WorkflowId,
+    mutant::{self, Mutant},
+};
+use tokio::time::{Instant, sleep_until};
+
+use crate::{error::ShardError, host::Host, queues::Queues};
+
+/// How long a caller waits. The namespace is then stalled on the shard, and later callers fail
+/// immediately, before they write.
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How long a deposed cluster refuses reads. Its frontends may not have learned of the failover yet,
+/// and it may have writes that the new active cluster does not have.
+const DEPOSED_SILENCE: Duration = Duration::from_secs(10);
+
+/// A value that is durable in this cluster, but that a standby may not have.
+#[must_use]
+pub(crate) struct Unconfirmed<T>(T);
+
+/// The state that a handle of a shard returns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reveals {
+    /// In a synchronous namespace, only what the standby has confirmed.
+    Confirmed,
+    /// Whatever is durable in this cluster.
+    Unconfirmed,
+}
+
+/// The parts of a shard that decide whether a value may leave it.
+pub(crate) struct ConfirmationGate<'a> {
+    pub(crate) id: ShardId,
+    pub(crate) reveals: Reveals,
+    pub(crate) host: &'a Host,
+    pub(crate) queues: &'a Queues,
+    pub(crate) lost: &'a CancellationToken,
+}
+
+impl<T> Unconfirmed<T> {
+    pub(crate) fn new(value: T) -> Self {
+        Self(value)
+    }
+}
+
+impl ConfirmationGate<'_> {
+    /// Returns a value that was read from a workflow, or decided on it. `began` is the namespace
+    /// under which a transaction began; it may have failed over or become synchronous since.
+    pub(crate) async fn release<T>(
+        &self,
+        value: Unconfirmed<T>,
+        (namespace_id, workflow_id): (&NamespaceId, &WorkflowId),
+        began: Option<&Namespace>,
+    ) -> Result<T, ShardError> {
+        if self.reveals == Reveals::Confirmed && !mutant::is(Mutant::AnswerBeforeConfirmation) {
+            let now = self.host.deps.registry.synchronous_by_id(namespace_id);
+            let began = began.filter(|began| began.confirming_standby().is_some());
+            if let Some(namespace) = began.or(now.as_deref()) {
+                Box::pin(self.await_workflow(namespace, workflow_id)).await?;
+            }
+        }
+        Ok(value.0)
+    }
+
+    /// Whether a confirmation is overdue. Callers then fail, so that unconfirmed writes do not pile up.
+    pub(crate) fn is_stalled(&self, namespace: &Namespace) -> bool {
+        let standby = namespace.confirming_standby();
+        standby.is_some_and(|standby| {
+            let (id, version) = (&namespace.id, namespace.failover_version);
+            self.reveals == Reveals::Confirmed
+                && (self.queues.state.lock().confirmations).is_stalled(
+                    id,
+                    version,
+                    standby.as_str(),
+                )
+        })
+    }
+
+    /// Waits until `standby` has confirmed all of the namespace's tasks that are durable now.
+    pub(crate) async fn await_all(
+        &self,
+        namespace: &Namespace,
+        standby: &ClusterName,
+    ) -> Result<(), ShardError> {
+        let last = TaskId::new(self.queues.state.lock().end().get() - 1);
+        let counts = (self.host.options.shard_count, self.shard_count_of(standby));
+        for theirs in self.id.mapped(counts.0, counts.1) {
+            let awaited = awaited(namespace, standby, theirs, last);
+            if !self.wait(namespace, awaited, |_| true).await? {
+                let text = format!(
+                    "{standby} has not confirmed the writes of shard {}",
+                    self.id
+                );
+                return Err(ShardError::Unconfirmed(text));
+            }
+        }
+        Ok(())
+    }
+
+    async fn await_workflow(
+        &self,
+        namespace: &Namespace,
+        workflow_id: &WorkflowId,
+    ) -> Result<(), ShardError> {
+        if !namespace.is_active_in(&self.host.deps.clusters.current_name()) {
+            return match self.host.now() < namespace.deposed_at.plus(DEPOSED_SILENCE) {
+                true => Err(failed_over(namespace)),
+                false => Ok(()),
+            };
+        }
+        let Some(standby) = namespace.confirming_standby() else {
+            return Ok(());
+        };
+        let theirs =
+            ShardId::for_workflow(&namespace.id, workflow_id, self.shard_count_of(standby));
+        let awaited = {
+            let mut state = self.queues.state.lock();
+            let end = state.end();
+            let last = (state.confirmations).last_task(&namespace.id, workflow_id, end);
+            let awaited = awaited(namespace, standby, theirs, last);
+            if state.confirmations.has(&awaited) {
+                return Ok(());
+            }
+            awaited
+        };
+        if self.is_stalled(namespace) {
+            return Err(self.overdue(namespace));
+        }
+        let began = Instant::now();
+        let is_needed = |now: &Namespace| now.confirming_standby() == Some(standby);
+        let is_released = self.wait(namespace, awaited.clone(), is_needed).await?;
+        (self.host.meters.confirmation_seconds).observe(began.elapsed().as_secs_f64());
+        if !is_released {
+            self.queues.state.lock().confirmations.stall(awaited);
+            return Err(self.overdue(namespace));
+        }
+        Ok(())
+    }
+
+    /// Returns false after the timeout. Returns true without the confirmation if `is_needed` turns
+    /// false under the same failover version.
+    async fn wait(
+        &self,
+        namespace: &Namespace,
+        awaited: Awaited,
+        is_needed: impl Fn(&Namespace) -> bool,
+    ) -> Result<bool, ShardError> {
+        let (registry, deadline) = (
+            &self.host.deps.registry,
+            Instant::now() + CONFIRMATION_TIMEOUT,
+        );
+        let (mut confirmations, mut namespaces) =
+            (self.queues.confirmed.subscribe(), registry.watch());
+        loop {
+            if self.queues.state.lock().confirmations.has(&awaited) {
+                return Ok(true);
+            }
+            let now = registry.by_id(&namespace.id);
+            match now.filter(|now| now.failover_version == awaited.version) {
+                Some(now) if is_needed(&now) => {}
+                Some(_) => return Ok(true),
+                None => return Err(failed_over(namespace)),
+            }
+            tokio::select! {
+                biased;
+                () = self.lost.cancelled() => return Err(ShardError::Lost(self.id)),
+                () = sleep_until(deadline) => return Ok(false),
+                Ok(()) = confirmations.changed() => {}
+                Ok(()) = namespaces.changed() => {}
+            }
+        }
+    }
+
+    /// Counts a call that fails for a missing confirmation, and returns its error.
+    pub(crate) fn overdue(&self, namespace: &Namespace) -> ShardError {
+        self.host.meters.unconfirmed_calls.inc();
+        let standby = namespace.synchronous().and_then(|sync| sync.standby);
+        let (name, standby) = (&namespace.name, standby.map_or("", ClusterName::as_str));
+        ShardError::Unconfirmed(format!(
+            "standby cluster {standby} has not confirmed the last writes of the synchronous \
+             namespace {name}. The request may have taken effect; retry it. If {standby} is down, an \
+             operator can run `meridian namespace update --durability async`"
+        ))
+    }
+
+    fn shard_count_of(&self, standby: &ClusterName) -> i32 {
+        let known = self.host.deps.clusters.get(standby);
+        known.map_or(self.host.options.shard_count, |known| known.shard_count)
+    }
+}
+
+fn awaited(namespace: &Namespace, standby: &ClusterName, theirs: ShardId, task: TaskId) -> Awaited {
+    Awaited {
+        reader: reader_name(standby.as_str(), theirs),
+        namespace_id: namespace.id.clone(),
+        version: namespace.failover_version,
+        task,
+    }
+}
+
+fn failed_over(namespace: &Namespace) -> ShardError {
+    ShardError::Unconfirmed(format!(
+        "the synchronous namespace {} has failed over. The request may have taken effect; retry it",
+        namespace.name
+    ))
+}

@@ -1,0 +1,99 @@
+//! Makes a client's change of a synchronous namespace wait until the other cluster has merged it, and
+//! keeps synchronous replication away from clusters that would ignore it.
+
+use std::time::Duration;
+
+use proto_ids::{ClusterName, FormatLevel};
+use tokio::time::{sleep, timeout};
+
+use super::{Changed, Manager, Request};
+use crate::{Namespace, error::Refusal, message::Outbox};
+
+/// A peer pulls every 300 ms, and acknowledges with its next pull.
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
+
+impl Manager {
+    /// Returns the same manager for clients' requests. Its changes of a synchronous namespace return
+    /// only when the other cluster has acknowledged them in `outbox`.
+    #[must_use]
+    pub fn confirming(&self, outbox: Outbox) -> Self {
+        Self(self.0.clone(), self.1.clone(), Some(outbox))
+    }
+
+    /// Also waits if nothing was written, because the request may repeat an unconfirmed one.
+    pub(super) async fn await_confirmation(
+        &self,
+        request: &Request<'_>,
+        changed: &Changed,
+    ) -> Result<(), Refusal> {
+        let (Some(outbox), Changed::Written(namespace) | Changed::Unchanged(namespace)) =
+            (&self.2, changed)
+        else {
+            return Ok(());
+        };
+        let Some(standby) = namespace.confirming_standby() else {
+            return Ok(());
+        };
+        let is_exempt = match request {
+            Request::Update(_, wanted) => {
+                let replication = &wanted.replication;
+                !replication.active_cluster.is_empty() || replication.handover.is_some()
+            }
+            Request::Merge(..) | Request::MergeTaskQueue(..) => true,
+            _ => false,
+        };
+        let other = match *standby == self.0.clusters.current_name() {
+            true => &namespace.active_cluster,
+            false => standby,
+        };
+        let acknowledged = timeout(CONFIRMATION_TIMEOUT, self.until_acknowledged(outbox, other));
+        match is_exempt || Box::pin(acknowledged).await == Ok(Some(())) {
+            true => Ok(()),
+            false => Err(Refusal::Unconfirmed {
+                namespace: namespace.name.to_string(),
+                cluster: other.to_string(),
+            }),
+        }
+    }
+
+    async fn until_acknowledged(&self, outbox: &Outbox, cluster: &ClusterName) -> Option<()> {
+        let cluster = self.0.clusters.get(cluster)?;
+        let (last, mut acknowledged) = outbox.position(&cluster, "").await.ok()?;
+        while acknowledged < last {
+            sleep(POLL_INTERVAL).await;
+            (_, acknowledged) = outbox.position(&cluster, "").await.ok()?;
+        }
+        Some(())
+    }
+
+    /// Rejects a new standby unless it and the active cluster support synchronous replication.
+    pub(super) fn check_synchronous(
+        &self,
+        before: Option<&Namespace>,
+        after: &Namespace,
+    ) -> Result<(), Refusal> {
+        let value = |namespace: &Namespace| namespace.data.get(crate::DURABILITY_KEY).cloned();
+        let standby = after.synchronous().and_then(|sync| sync.standby);
+        let Some(standby) = standby.filter(|_| before.and_then(value) != value(after)) else {
+            return Ok(());
+        };
+        let clusters = &self.0.clusters;
+        for name in [&after.active_cluster, standby] {
+            let level = match *name == clusters.current_name() {
+                true => Some(clusters.format_level()),
+                false => (clusters.get(name)).and_then(|c| Some(c.release.as_ref()?.format_level)),
+            };
+            let cause = match level {
+                Some(level) if FormatLevel::V5 <= level => continue,
+                Some(level) => format!("is at format level {level}"),
+                None => "runs Temporal, or has not reported its release yet".to_owned(),
+            };
+            return Err(Refusal::Precondition(format!(
+                "synchronous replication needs Meridian 0.5.0 or later at format level 5, but \
+                 cluster {name} {cause}"
+            )));
+        }
+        Ok(())
+    }
+}

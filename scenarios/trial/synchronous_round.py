@@ -1,0 +1,89 @@
+"""A round in a synchronous namespace, where no acknowledged call may be lost."""
+
+import asyncio
+import time
+from collections import Counter
+
+from checker import History, Violation, check, count_lost_events, recompute
+from ledger_audit import LedgerAudit
+from rounds import RANDOM_CLIENTS, Outcome, Round, in_background
+from workload import CASES, Case, send_random_traffic
+
+from scenarios.upgrade.servers import NAMESPACE
+
+ONE_WAY_SECONDS = 0.02
+
+
+class SynchronousRound(Round):
+    async def run(self) -> Outcome:
+        self._progress("turning synchronous replication on")
+        await self.fault.prepare()
+        self.deployment.delay_links(ONE_WAY_SECONDS)
+        version = (await self.deployment.active.cli(f"namespace describe -n {NAMESPACE}"))["failover_version"]
+        prefixes = [f"{self.name}-random{n}" for n in range(RANDOM_CLIENTS)]
+        traffic = [self._guard(prefix, send_random_traffic(self.client, prefix)) for prefix in prefixes]
+        async with in_background(*traffic, self._send_signals()):
+            self._progress("running the accounts")
+            await self._run_phase("replicated")
+            await self._run_phase("lost")
+            before = await self._read_histories([account.workflow_id for account in self.accounts])
+            executions = self._count_executions()
+            self._progress("injecting the fault")
+            injected = time.monotonic()
+            await self.fault.inject()
+            self._progress("failing over")
+            commanded = time.monotonic()
+            async with in_background(self._measure_recovery(version)) as (recovery,):
+                audit = LedgerAudit(self.deployment, f"{self.name}-", await self.fault.fail_over())
+                failed_over = time.monotonic()
+                recovered = await recovery
+            self._progress("continuing the accounts")
+            await self._run_phase("recovered")
+        self._progress("rejoining")
+        await self.fault.rejoin()
+        self._progress("closing the accounts")
+        histories = await self._close_accounts()
+        self.deployment.require_running()
+        self.violations += check(histories, self.client.calls, failed_over=0)
+        diverged = [name for name, history in before.items() if count_lost_events(history, histories[name])]
+        self.violations += [Violation("lost-write", name, "an event that a client had read is missing") for name in diverged]
+        repeats = self._find_repeats(before, executions)
+        self.violations += repeats
+        if not any(call.sent < commanded < (call.acknowledged or 0) for call in self.client.calls):
+            self.violations.append(Violation("vacuous", self.name, "no call was in flight, so the round proves nothing"))
+        self._save(before, histories, failed_over, audit)
+        return Outcome(
+            fault=self.fault_name,
+            seconds=round(time.monotonic() - self.began, 1),
+            workflows=sum(map(bool, histories.values())),
+            runs_with_lost_events=len(diverged),
+            ledger_entries=0,
+            repeated_activities=len(repeats),
+            failover_command_seconds=round(failed_over - commanded, 2),
+            recovery_from_fault_seconds=round(recovered - injected, 2),
+            recovery_from_command_seconds=round(recovered - commanded, 2),
+            violations=self.violations,
+        )
+
+    def _cases(self) -> dict[str, Case]:
+        """The token cases continue only if their first activity is lost."""
+        return {name: case for name, case in CASES.items() if not name.startswith("token")}
+
+    async def _send_signals(self) -> None:
+        """Keeps a write in flight most of the time."""
+        workflow_id = f"{self.name}-steady"
+        await self.client.start(workflow_id, self.accounts[0].case.task_queue, [])
+        while True:
+            await self.client.signal(workflow_id, f"note:{len(self.client.calls)}")
+            await asyncio.sleep(0.1)
+
+    def _count_executions(self) -> Counter[str]:
+        """Counts the starts of each activity and local activity, by its name."""
+        lines = (self.deployment.folder / "gates/executions").read_text().splitlines()
+        return Counter(line.split()[0] for line in lines)
+
+    def _find_repeats(self, before: dict[str, History], executions: Counter[str]) -> list[Violation]:
+        """Finds the activities that had a result before the fault, and started again after it."""
+        later = self._count_executions() - executions
+        finished = [(workflow_id, result.rsplit(":", 1)[0]) for workflow_id, history in before.items() for result in recompute(history).state["results"]]
+        return [Violation("repeated-activity", workflow_id, f"{name} ran again") for workflow_id, name in finished if later[name]]
