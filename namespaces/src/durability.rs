@@ -11,7 +11,8 @@ use crate::namespace::Namespace;
 /// The key whose value is `async`, or `sync:` and the two clusters. Only cluster admins may set it.
 pub const DURABILITY_KEY: &str = "meridian.durability";
 
-/// The key whose stored value is a [`SyncPhase`], a colon and a failover version.
+/// The key whose stored value is a [`SyncPhase`] and a failover version, and then the ids of the two
+/// databases that were compared. Colons separate them.
 pub const SYNC_PHASE_KEY: &str = "meridian.syncPhase";
 
 /// How far a synchronous namespace is from its guarantee.
@@ -78,7 +79,8 @@ impl Namespace {
     }
 
     fn stored_phase(&self) -> Option<SyncPhase> {
-        let (name, version) = self.data.get(SYNC_PHASE_KEY)?.split_once(':')?;
+        let mut parts = self.data.get(SYNC_PHASE_KEY)?.split(':');
+        let (name, version) = (parts.next()?, parts.next()?);
         let is_current = self.rewind_version.get() <= version.parse().ok()?;
         let mut phases = [SyncPhase::Enforced, SyncPhase::Guaranteed].into_iter();
         phases.find(|phase| is_current && phase.name() == name)
@@ -92,7 +94,7 @@ mod tests {
     fn guaranteed() -> Namespace {
         let data = [
             (DURABILITY_KEY, "sync:west,east"),
-            (SYNC_PHASE_KEY, "guaranteed:1"),
+            (SYNC_PHASE_KEY, "guaranteed:1:one:other"),
         ];
         Namespace {
             data: data.map(|(key, value)| (key.into(), value.into())).into(),

@@ -55,6 +55,9 @@ pub(crate) use verification::{no_false_alarm, nothing_replaced};
 
 use crate::{definition::Loss, oracle::Call};
 
+/// The reason of a termination by conflict resolution.
+const CONFLICT_REASON: &str = "Terminate Workflow Due To Version Conflict.";
+
 /// A run's name: workflow id, then run id.
 pub type RunKey = (String, String);
 
@@ -222,6 +225,17 @@ fn closes(event: &HistoryEvent) -> bool {
 /// Whether a run with these events is still open.
 pub(crate) fn is_open(events: &[HistoryEvent]) -> bool {
     !events.iter().any(closes)
+}
+
+/// Whether a conflict terminated the run before it had completed a workflow task. An unconfirmed start
+/// in a synchronous namespace leaves such a run.
+fn lost_before_it_ran(events: &[HistoryEvent]) -> bool {
+    let is_conflict = |event: &HistoryEvent| {
+        matches!(&event.attributes, Some(Attributes::WorkflowExecutionTerminatedEventAttributes(a))
+            if a.reason == CONFLICT_REASON)
+    };
+    let is_task = |event: &HistoryEvent| event.event_type() == EventType::WorkflowTaskCompleted;
+    events.last().is_some_and(is_conflict) && !events.iter().any(is_task)
 }
 
 /// The activity id of each scheduled event, for matching completions.

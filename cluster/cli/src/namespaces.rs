@@ -252,7 +252,10 @@ fn rows(all: &[Shown]) -> Vec<String> {
                 s.failover_version.to_string(),
                 match &s.sync_phase {
                     _ if !s.global => "local".into(),
-                    Some(phase) => format!("{}, sync ({phase})", s.replication_state),
+                    Some(phase) => {
+                        let standby = s.sync_standby.as_deref().unwrap_or("no standby");
+                        format!("{}, sync to {standby} ({phase})", s.replication_state)
+                    }
                     None => s.replication_state.into(),
                 },
                 format!("{} d", s.retention_days),

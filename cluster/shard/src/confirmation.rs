@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use cluster_runtime::CancellationToken;
+use cluster_runtime::{CancellationToken, terminal::shell_option};
 use cluster_shard_state::{Awaited, reader_name};
 use namespaces::Namespace;
 use proto_ids::{
@@ -189,7 +189,8 @@ impl ConfirmationGate<'_> {
         ShardError::Unconfirmed(format!(
             "standby cluster {standby} has not confirmed the last writes of the synchronous \
              namespace {name}. The request may have taken effect; retry it. If {standby} is down, an \
-             operator can run `meridian namespace update --durability async`"
+             operator can run `meridian namespace update {} --durability async`",
+            shell_option("--namespace", name.as_str())
         ))
     }
 

@@ -152,7 +152,12 @@ impl Txn {
         let becomes = |s: &&Staged| s.current == CurrentChange::Become;
         match self.staged.iter().rfind(becomes) {
             Some(staged) => Ok(Some(staged.run_id.clone())),
-            None => Ok(self.current().await?.map(|record| record.run_id)),
+            None => {
+                let stored = self.current().await?.map(|record| record.run_id);
+                let mut vacating =
+                    (self.staged.iter()).filter(|s| s.current == CurrentChange::Vacate);
+                Ok(stored.filter(|run_id| !vacating.any(|s| s.run_id == *run_id)))
+            }
         }
     }
 
@@ -322,6 +327,13 @@ impl Txn {
         let staged = self.stage(run_id);
         staged.current = CurrentChange::Become;
         staged.durability = Durability::Durable;
+        Ok(())
+    }
+
+    /// Stages that a loaded run is not the current one. No other run takes its place.
+    pub fn vacate_current(&mut self, run_id: &RunId) -> Result<(), ShardError> {
+        self.set_current(run_id)?;
+        self.stage(run_id).current = CurrentChange::Vacate;
         Ok(())
     }
 

@@ -1,5 +1,6 @@
 //! Validates a change of a namespace's durability, and the changes that would end its guarantee.
 
+use cluster_runtime::terminal::shell_option;
 use proto_ids::ClusterName;
 
 use crate::{
@@ -8,8 +9,6 @@ use crate::{
     error::Refusal,
     namespace::Namespace,
 };
-
-const TURN_OFF: &str = "Run `meridian namespace update --durability async` first";
 
 /// Completes the requested durability in `after`, which may be `sync` or `sync:STANDBY`.
 pub(super) fn apply(
@@ -41,6 +40,8 @@ pub(super) fn apply(
     let Some(before) = before.filter(|_| after.synchronous().is_some()) else {
         return Ok(());
     };
+    let namespace = shell_option("--namespace", after.name.as_str());
+    let turn_off = format!("Run `meridian namespace update {namespace} --durability async` first");
     // The standby may not learn that the cluster has resumed, and still claim to have every write.
     if before.is_held_since_restore()
         && before.confirming_standby().is_some()
@@ -52,13 +53,13 @@ pub(super) fn apply(
     }
     if value(before, REPLICATION_PAUSE_KEY) != value(after, REPLICATION_PAUSE_KEY) {
         return Err(Refusal::Precondition(format!(
-            "cannot pause the replication of the synchronous namespace {}. {TURN_OFF}",
+            "cannot pause the replication of the synchronous namespace {}. {turn_off}",
             after.name
         )));
     }
     match before.confirming_standby() {
         Some(standby) if !after.lives_in(standby) => Err(Refusal::Precondition(format!(
-            "cannot remove {standby}, which confirms the writes of namespace {}. {TURN_OFF}",
+            "cannot remove {standby}, which confirms the writes of namespace {}. {turn_off}",
             after.name
         ))),
         _ => Ok(()),
@@ -95,7 +96,7 @@ fn standby_for(
         _ => {
             let standbys = namespace.clusters.iter().filter(|c| *c != active);
             Err(Refusal::Invalid(format!(
-                "name the standby that confirms the writes of namespace {name} with --standby; its \
+                "--standby must name the standby that confirms the writes of namespace {name}; its \
                  standbys are {}",
                 Vec::from_iter(standbys.map(ClusterName::as_str)).join(", ")
             )))

@@ -1,5 +1,6 @@
 //! Advances the synchronous namespaces that are active in this cluster to their guarantee, after an
-//! operator has turned synchronous replication on, and after each forced failover.
+//! operator has turned synchronous replication on, after each forced failover, and when either
+//! cluster's database has been replaced.
 //!
 //! Responses begin to wait only once the standby has caught up and confirms, so a standby that is
 //! down causes no outage. Every step can be repeated, and its result is stored in the namespace.
@@ -36,19 +37,21 @@ pub(crate) fn start(deps: Arc<FailoverDeps>, membership: Membership, tasks: &Tas
 
 async fn run(deps: Arc<FailoverDeps>, membership: Membership) {
     let registry = &deps.services().registry;
-    let mut changes = registry.watch();
+    let clusters = &deps.cluster().clusters;
+    let (mut changes, mut directory) = (registry.watch(), clusters.watch());
     loop {
         let synchronous = registry.synchronous();
         let mut unfinished = Vec::from_iter(synchronous.values().cloned());
         unfinished.retain(|namespace| {
-            let sync = namespace.synchronous();
-            deps.is_here(&namespace.active_cluster)
-                && sync.is_some_and(|sync| sync.phase != SyncPhase::Guaranteed)
+            deps.is_here(&namespace.active_cluster) && !is_verified(clusters, namespace)
         });
         if unfinished.is_empty() {
-            // The registry outlives this task.
-            let _ = changes.changed().await;
-            continue;
+            tokio::select! {
+                biased;
+                Ok(()) = changes.changed() => continue,
+                Ok(()) = directory.changed() => continue,
+                else => return,
+            }
         }
         let ring = membership.ring(Role::Frontend);
         unfinished.retain(|namespace| {
@@ -62,38 +65,63 @@ async fn run(deps: Arc<FailoverDeps>, membership: Membership) {
     }
 }
 
+/// Whether the guarantee was reached with the databases that both clusters have now.
+fn is_verified(clusters: &Clusters, namespace: &Namespace) -> bool {
+    let phase = namespace.synchronous().map(|sync| sync.phase);
+    let stored = namespace.data.get(SYNC_PHASE_KEY);
+    phase == Some(SyncPhase::Guaranteed)
+        && stored.is_some_and(|stored| stored.ends_with(&database_ids(clusters, namespace)))
+}
+
+/// The suffix of the stored phase. It is the same after a switchover.
+fn database_ids(clusters: &Clusters, namespace: &Namespace) -> String {
+    let standby = namespace.synchronous().and_then(|sync| sync.standby);
+    let standby = standby.and_then(|name| clusters.get(name));
+    let mut ids = [
+        clusters.current().cluster_id.clone(),
+        standby.map(|s| s.cluster_id.clone()).unwrap_or_default(),
+    ];
+    ids.sort();
+    format!(":{}", ids.join(":"))
+}
+
 async fn attempt(cluster: &Switchovers, namespace: Arc<Namespace>) {
-    let Some(standby) = namespace.synchronous().and_then(|sync| sync.standby) else {
-        return;
-    };
-    let (shards, remotes) = (cluster.shards.clone(), cluster.remotes.clone());
-    let random = &cluster.env.random;
-    // First, because it is cheap, and fails while the standby is down.
-    let mut result = await_confirmation(cluster, &namespace).await;
-    if result.is_ok() {
-        let mut check = Check::new(shards, remotes, &namespace, standby.clone(), random);
-        result = advance(cluster, &namespace, &mut check).await;
-        check.end().await;
-    }
-    if let Err(cause) = result {
-        tracing::debug!(namespace = %namespace.name, %standby, cause,
+    if let Err(cause) = try_advance(cluster, namespace.clone()).await {
+        tracing::debug!(namespace = %namespace.name, cause,
             "the standby of a synchronous namespace has not caught up");
     }
+}
+
+async fn try_advance(cluster: &Switchovers, mut namespace: Arc<Namespace>) -> Result<(), String> {
+    let sync = namespace.synchronous().ok_or("it is asynchronous")?;
+    let standby = sync.standby.ok_or("it has no standby")?.clone();
+    let databases = database_ids(&cluster.clusters, &namespace);
+    if sync.phase == SyncPhase::Guaranteed {
+        namespace = store_phase(cluster, &namespace, SyncPhase::Enforced, "").await?;
+    }
+    // Before the comparison, because it is cheap, and fails while the standby is down.
+    await_confirmation(cluster, &namespace).await?;
+    let (shards, remotes) = (cluster.shards.clone(), cluster.remotes.clone());
+    let mut check = Check::new(shards, remotes, &namespace, standby, &cluster.env.random);
+    let result = advance(cluster, &namespace, &databases, &mut check).await;
+    check.end().await;
+    result
 }
 
 async fn advance(
     cluster: &Switchovers,
     namespace: &Arc<Namespace>,
+    databases: &str,
     check: &mut Check,
 ) -> Result<(), String> {
     let (store, settings) = (&cluster.verifications, &cluster.settings);
     let compared = check.since_verified(store, settings, Purpose::Switchover, |_| ());
     compared.await.map_err(|error| error.to_string())?;
     check_complete(check).await?;
-    let enforced = store_phase(cluster, namespace, SyncPhase::Enforced).await?;
+    let enforced = store_phase(cluster, namespace, SyncPhase::Enforced, "").await?;
     await_confirmation(cluster, &enforced).await?;
     check_complete(check).await?;
-    let guaranteed = store_phase(cluster, &enforced, SyncPhase::Guaranteed).await;
+    let guaranteed = store_phase(cluster, &enforced, SyncPhase::Guaranteed, databases).await;
     guaranteed.map(drop)
 }
 
@@ -131,6 +159,7 @@ async fn store_phase(
     cluster: &Switchovers,
     known: &Namespace,
     phase: SyncPhase,
+    databases: &str,
 ) -> Result<Arc<Namespace>, String> {
     let stored = cluster.manager.get_by_id(&known.id).await;
     let stored = stored.map_err(|refusal| refusal.to_string())?;
@@ -144,7 +173,7 @@ async fn store_phase(
     let wanted = Update {
         data: [(
             SYNC_PHASE_KEY.to_owned(),
-            phase.stored(stored.failover_version),
+            phase.stored(stored.failover_version) + databases,
         )]
         .into(),
         replication: ReplicationChange {
@@ -199,7 +228,10 @@ fn finding(clusters: &Clusters, namespace: &Namespace) -> Option<Finding> {
             name_standby,
         ),
         Some(standby) if *standby != here => Finding::fail(
-            format!("{standby} confirms writes, not {here}"),
+            format!(
+                "{standby} confirms writes, so a switchover to {here} is refused, \
+                 and a forced failover can lose writes"
+            ),
             name_standby,
         ),
         Some(_) => Finding::fail(

@@ -168,6 +168,7 @@ fn evidence(
         forecast: LossForecast {
             window: facts.and_then(|facts| facts.window),
             target_is_partial: standby.of(namespace).ok().map(|survey| survey.is_partial),
+            guarantee: facts.map(|f| f.guarantee.clone()).unwrap_or_default(),
             ..Default::default()
         },
         stored: Some(StoredResults {

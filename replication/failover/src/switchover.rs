@@ -14,7 +14,7 @@ use std::{sync::Arc, time::Duration};
 
 use cluster_audit::Actor;
 use cluster_rpc::{ReplicationClient, status};
-use cluster_runtime::{Env, Settings};
+use cluster_runtime::{Env, Settings, terminal::shell_option};
 use namespaces::{
     Clusters, Manager, Namespace,
     rules::{HANDOVER_MAX, ReplicationChange, Update},
@@ -180,8 +180,10 @@ impl Switchovers {
         {
             return Err(status::failed_precondition(format!(
                 "namespace {} replicates synchronously to {standby}; make {to} its standby first, \
-                 with `meridian namespace update --durability sync --standby`",
-                namespace.name
+                 with `meridian namespace update {} --durability sync {}`",
+                namespace.name,
+                shell_option("--namespace", namespace.name.as_str()),
+                shell_option("--standby", to.as_str())
             )));
         }
         if let Some(recovery) = self.clusters.current().recovery([namespace]) {

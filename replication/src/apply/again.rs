@@ -21,6 +21,7 @@ use proto_messages::{
     Wire,
     temporal::api::{
         common::v1::WorkflowExecution,
+        enums::v1::EventType,
         history::v1::{HistoryEvent, history_event::Attributes},
     },
 };
@@ -313,6 +314,10 @@ async fn give(
     picked: &Reappliable,
     staged: Option<&[EventBatch]>,
 ) -> Result<bool, ApplyError> {
+    let picked = &without_retried_signals(txn, target, picked).await?;
+    if picked.is_empty() {
+        return Ok(true);
+    }
     let ids: Vec<i64> = picked.events.iter().map(|event| event.event_id).collect();
     let request = Reapply {
         run_id: picked.run_id.clone(),
@@ -354,6 +359,32 @@ async fn give(
     }
 }
 
+/// Marks the signals that a closed `target` has received as retries, and returns the other events.
+/// Such a signal must not reopen the run. An open run deduplicates by itself.
+async fn without_retried_signals(
+    txn: &mut Txn,
+    target: &RunId,
+    picked: &Reappliable,
+) -> Result<Reappliable, ApplyError> {
+    let run = loaded(txn, target).await?;
+    let (mut retried, mut others) = (picked.clone(), picked.clone());
+    let is_retried = |event: &HistoryEvent| {
+        !run.is_running()
+            && event.event_type() == EventType::WorkflowExecutionSignaled
+            && run.has_request(event)
+    };
+    retried.events.retain(is_retried);
+    others.events.retain(|event| !is_retried(event));
+    if !retried.is_empty() {
+        let marks = NonHistoryState {
+            reapplied: retried.keys().collect(),
+            ..NonHistoryState::default()
+        };
+        store_marks(txn, target, marks).await?;
+    }
+    Ok(others)
+}
+
 /// Marks events as delivered in the runs that lost them, as far as those are here.
 pub(super) async fn mark(
     txn: &mut Txn,
@@ -365,18 +396,24 @@ pub(super) async fn mark(
         non_history.reapplied.insert(key);
     }
     for (run_id, non_history) in by_run {
-        let Some(run) = txn.run(&run_id).await? else {
-            continue;
-        };
-        let Some(delta) = run.sync_non_history(non_history) else {
-            continue;
-        };
+        store_marks(txn, &run_id, non_history).await?;
+    }
+    Ok(())
+}
+
+async fn store_marks(
+    txn: &mut Txn,
+    run_id: &RunId,
+    marks: NonHistoryState,
+) -> Result<(), ApplyError> {
+    let run = txn.run(run_id).await?;
+    if let Some(delta) = run.and_then(|run| run.sync_non_history(marks)) {
         let transition = Transition {
             delta,
             durability: Durability::Durable,
             ..Transition::default()
         };
-        txn.put(&run_id, transition)?;
+        txn.put(run_id, transition)?;
     }
     Ok(())
 }

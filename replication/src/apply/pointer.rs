@@ -51,6 +51,11 @@ pub(super) async fn update_current_run(
         (Arbitration::Takes(Suppress::Terminate), Some(loser)) => {
             lost = Some(Box::pin(terminate(txn, loser, &target)).await?);
         }
+        // Its winner has been deleted or is still to come, so no cluster has this run as current.
+        (Arbitration::Current, _) if target.ended_by_conflict => {
+            txn.vacate_current(run_id)?;
+            return Ok(None);
+        }
         (Arbitration::Takes(_) | Arbitration::Current, _) => {}
     }
     take_place(txn, run_id).await?;

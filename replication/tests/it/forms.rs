@@ -512,6 +512,29 @@ async fn a_successor_on_the_losing_side_stands_beside_a_winner_that_stays_paused
 }
 
 #[tokio::test]
+async fn a_run_that_lost_its_id_does_not_replace_a_deleted_winner() {
+    const WINNER: &str = "7b0c1f52-5d0e-4c55-9c0a-2f3f6f1a9e77";
+    let world = World::new(1, 1).await;
+    let (west, east) = (&world.west, &world.east);
+    west.start("wf", RUN).await;
+    world.fail_over("east", 2);
+    east.start("wf", WINNER).await;
+    let _west_pulls = west.pull().await;
+    until("west has the winner", || async {
+        west.current("wf").await.as_deref() == Some(WINNER)
+    })
+    .await;
+    east.delete("wf", WINNER).await;
+
+    let _east_pulls = east.pull().await;
+    until("east has the end of the loser", || async {
+        east.read("wf", RUN, MutableState::is_running).await == Some(false)
+    })
+    .await;
+    assert_eq!(east.current("wf").await, None);
+}
+
+#[tokio::test]
 async fn rows_of_a_namespace_that_the_reader_does_not_have_are_left_out() {
     let world = World::new(1, 1).await;
     let with_another = Namespace {

@@ -9,7 +9,7 @@ use proto_messages::temporal::api::{
     },
 };
 
-use super::{Case, Checker, Judgement, run_name};
+use super::{Case, Checker, Judgement, lost_before_it_ran, run_name};
 use crate::definition::Loss;
 
 /// Judges the surviving histories; `None` if no run comes from another.
@@ -61,7 +61,7 @@ pub(super) fn judge(case: &Case) -> Option<Judgement> {
         // After a forced failover a child may have been started by a branch that lost.
         let parent = begun(events)
             .and_then(parent)
-            .filter(|_| case.loss == Loss::None);
+            .filter(|_| case.loss == Loss::None && !lost_before_it_ran(events));
         if let Some(parent) = parent {
             let knows = runs.get(parent.run_id.as_str()).is_some_and(|parent| {
                 let mut named = parent.iter().filter_map(successor);

@@ -127,11 +127,11 @@ impl Judged<'_> {
     }
 
     fn was_unpaused_twice(&self) -> bool {
-        let acknowledged = Vec::from_iter(self.changes.iter().filter(|c| c.acknowledged()));
         let unpause = Op::Schedule {
             change: ScheduleOp::Unpause,
         };
-        (acknowledged.windows(2)).any(|pair| pair.iter().all(|call| call.op == unpause))
+        let mut pairs = self.changes.windows(2);
+        pairs.any(|pair| pair[0].acknowledged() && pair.iter().all(|call| call.op == unpause))
     }
 
     /// Checks that a backfill ran, and that it did not run again after it had finished.

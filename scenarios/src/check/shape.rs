@@ -10,7 +10,7 @@ use proto_messages::temporal::api::{
     history::v1::{HistoryEvent, history_event::Attributes},
 };
 
-use super::{Case, Checker, Histories, Judgement, closes, run_name};
+use super::{Case, Checker, Histories, Judgement, closes, lost_before_it_ran, run_name};
 use crate::{definition::Loss, oracle::Op, workload::FROM_MESSENGER};
 
 /// Judges every history on every cluster.
@@ -55,7 +55,7 @@ fn in_several_runs(
     };
     let mut runs_of: BTreeMap<_, BTreeSet<&str>> = BTreeMap::new();
     for ((workflow, run), events) in &cluster.runs {
-        if events.iter().any(is_reset) {
+        if events.iter().any(is_reset) || (loss == Loss::None && lost_before_it_ran(events)) {
             continue;
         }
         for event in events {

@@ -41,6 +41,8 @@ pub(super) struct Coverage {
     state: String,
     accepted_by: Option<String>,
     pub loss_window: Option<Window>,
+    /// For a synchronous namespace, the target's claim of no loss at the failover.
+    pub guarantee: Option<String>,
     #[serde(skip)]
     wire_state: CoverageState,
 }
@@ -206,6 +208,7 @@ impl From<LedgerCoverage> for Coverage {
             from: coverage.source_cluster,
             failover_time: output::moment(coverage.failover_time.as_ref()),
             accepted_by: Some(coverage.accepted_by).filter(|who| !who.is_empty()),
+            guarantee: Some(coverage.guarantee).filter(|claim| !claim.is_empty()),
             loss_window: coverage.window.map(Window::from),
         }
     }

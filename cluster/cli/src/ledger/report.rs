@@ -210,6 +210,13 @@ impl LedgerReport {
         }
         for coverage in &self.failovers {
             lines.push(coverage.headline());
+            if let Some(guarantee) = coverage
+                .guarantee
+                .as_ref()
+                .filter(|_| !coverage.is_complete())
+            {
+                lines.push(format!("  at the failover: {guarantee}. Otherwise:"));
+            }
             match &coverage.loss_window {
                 _ if coverage.is_complete() => {}
                 Some(window) => {

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 
 use cluster_rpc::{guard::AuthenticatedPeer, status};
 use namespaces::{
-    Archival, DURABILITY_KEY, Namespace, REPLICATION_PAUSE_KEY, SYNC_PHASE_KEY,
+    Archival, DURABILITY_KEY, Namespace, REPLICATION_PAUSE_KEY, SYNC_PHASE_KEY, SyncPhase,
     rules::{Registration, ReplicationChange, Update},
 };
 use proto_ids::ClusterName;
@@ -231,7 +231,12 @@ pub(crate) fn described(host: &Host, namespace: &Namespace) -> DescribeNamespace
     let mut info = namespace.info();
     // The stored phase may be from before a forced failover.
     info.data.remove(SYNC_PHASE_KEY);
-    let phase = namespace.synchronous().map(|sync| sync.phase.name());
+    let phase = namespace
+        .synchronous()
+        .map(|sync| match namespace.is_partial() {
+            true => sync.phase.min(SyncPhase::Enforced).name(),
+            false => sync.phase.name(),
+        });
     (info.data).extend(phase.map(|phase| (SYNC_PHASE_KEY.to_owned(), phase.to_owned())));
     info.supports_schedules = limits.is_on(&limits::SCHEDULES);
     let has_standalone =

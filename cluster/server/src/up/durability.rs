@@ -36,6 +36,13 @@ pub(super) async fn set(
         let data = described.namespace_info.unwrap_or_default().data;
         let phase = data.get(SYNC_PHASE_KEY).map(String::as_str);
         if phase == guaranteed {
+            if let Some(clusters) = data
+                .get(DURABILITY_KEY)
+                .and_then(|v| v.strip_prefix("sync:"))
+            {
+                let clusters = clusters.replace(',', " and ");
+                eprintln!("note: namespace {DEFAULT_NAMESPACE} is synchronous between {clusters}");
+            }
             return Ok(());
         }
         // The clusters may not have exchanged their releases yet, so a refusal is retried too.

@@ -14,6 +14,8 @@ pub enum CurrentChange {
     Keep,
     /// It names this run now, whatever it named before.
     Become,
+    /// It is removed, if it names this run.
+    Vacate,
 }
 
 /// The staged write of one run.

@@ -119,7 +119,7 @@ impl Txn {
         // Most updates leave an open run open and need not know the pointer.
         let may_change = |s: &Staged| {
             s.delete
-                || s.current == CurrentChange::Become
+                || s.current != CurrentChange::Keep
                 || self
                     .locked
                     .loaded(&s.run_id)
@@ -136,7 +136,7 @@ impl Txn {
             };
             let slot = &self.locked.cached.runs[at];
             let is_current = after.as_ref().is_some_and(|c| c.run_id == s.run_id);
-            if s.delete {
+            if s.delete || s.current == CurrentChange::Vacate {
                 if is_current {
                     after = None;
                 }

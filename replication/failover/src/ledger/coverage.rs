@@ -112,6 +112,7 @@ impl CoverageStore {
                 false => CoverageState::Waiting.into(),
             },
             accepted_by: String::new(),
+            guarantee: forecast.map(|f| f.guarantee.clone()).unwrap_or_default(),
         };
         self.open
             .get_or_insert(&key(&coverage), coverage)
@@ -267,6 +268,10 @@ impl CoverageStore {
 fn warning(namespace: &Namespace, coverage: &LedgerCoverage) -> String {
     let (name, source) = (&namespace.name, &coverage.source_cluster);
     let problem = match coverage.state() {
+        CoverageState::SourceLost if !coverage.guarantee.is_empty() => format!(
+            "no acknowledged write was lost with {source}'s database, if synchronous replication \
+             was still on there"
+        ),
         CoverageState::SourceLost => {
             format!("acknowledged writes may be lost with {source}'s database")
         }

@@ -19,7 +19,11 @@ use super::{
 type Reason = (String, String);
 
 pub(super) fn of(evidence: &Evidence, checks: &[CheckResult], is_strict: bool) -> Readiness {
-    let (state, (cause, remedy)) = main_reason(evidence, checks);
+    let (state, (mut cause, remedy)) = main_reason(evidence, checks);
+    let guarantee = &evidence.forecast.guarantee;
+    if state == ReadinessState::ActiveDown && !guarantee.is_empty() {
+        cause = format!("{cause}; {guarantee}");
+    }
     Readiness {
         namespace: evidence.namespace.to_string(),
         namespace_id: evidence.namespace_id.to_string(),

@@ -50,7 +50,9 @@ pub(super) fn mismatches(local: &Namespace, remote: DescribeNamespaceResponse) -
 }
 
 fn values(namespace: DescribeNamespaceResponse) -> [(&'static str, String); 8] {
-    let info = namespace.namespace_info.unwrap_or_default();
+    let mut info = namespace.namespace_info.unwrap_or_default();
+    // A description has the effective phase instead of the stored one.
+    info.data.remove(namespaces::SYNC_PHASE_KEY);
     let config = namespace.config.unwrap_or_default();
     let replication = namespace.replication_config.unwrap_or_default();
     let retention = time::duration_from_proto(config.workflow_execution_retention_ttl.as_ref());

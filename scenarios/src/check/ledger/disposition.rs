@@ -6,10 +6,7 @@ use proto_messages::temporal::api::{
     history::v1::{HistoryEvent, history_event::Attributes as A},
 };
 
-use crate::check::Histories;
-
-/// The reason with which a server terminates a run that lost its workflow id.
-const CONFLICT_REASON: &str = "Terminate Workflow Due To Version Conflict.";
+use crate::check::{CONFLICT_REASON, Histories};
 
 /// The surviving runs of one workflow id.
 struct Workflow<'a>(Vec<Run<'a>>);

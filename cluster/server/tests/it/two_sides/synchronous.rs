@@ -187,6 +187,55 @@ async fn a_forced_failover_fences_the_old_cluster_and_the_guarantee_returns() {
 }
 
 #[tokio::test]
+async fn an_unconfirmed_signal_does_not_reopen_the_run_that_completed_its_retry() {
+    let (west, east) = synchronous().await;
+    let request = api::SignalWithStartWorkflowExecutionRequest {
+        namespace: "orders".into(),
+        workflow_id: "order".into(),
+        workflow_type: starting("order").workflow_type,
+        task_queue: queue("order"),
+        signal_name: "pay".into(),
+        request_id: "pay".into(),
+        ..Default::default()
+    };
+    let send = async |cluster: &Cluster| {
+        let mut client = cluster.workflows();
+        client
+            .signal_with_start_workflow_execution(request.clone())
+            .await
+    };
+    cut(&west, &east).await;
+    assert_unconfirmed(send(&west).await.map(drop), "east");
+    east.fail_over_to("east").await;
+    let run_id = send(&east).await.unwrap().into_inner().run_id;
+    east.work("order", completing()).await;
+    heal(&west, &east).await;
+    east.reaches_guarantee().await;
+    let current = east.describe("order").await.workflow_execution_info;
+    assert_eq!(current.unwrap().execution, run("order", &run_id));
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn a_replaced_standby_ends_the_guarantee_until_it_has_caught_up() {
+    let (west, east) = synchronous().await;
+    west.begin(starting("order")).await;
+    stop([east]).await;
+    let east = start_with_worker("east", |_| ()).await;
+    west.connect(&east).await;
+    until("the guarantee has ended", async || {
+        west.phase().await.unwrap() == "enforced"
+    })
+    .await;
+
+    east.connect(&west).await;
+    west.reaches_guarantee().await;
+    assert_eq!(east.events("order", "").await.len(), 2);
+    west.try_signal("order", "first").await.unwrap();
+    stop([west, east]).await;
+}
+
+#[tokio::test]
 async fn a_standby_at_an_older_format_level_is_refused() {
     let west = start_with_worker("west", |_| ()).await;
     let folder = tempfile::tempdir().unwrap();

@@ -8,6 +8,7 @@ import asyncio
 import json
 import os
 import statistics
+import subprocess
 import sys
 import tempfile
 from contextlib import AsyncExitStack
@@ -91,8 +92,9 @@ async def compare(arguments: argparse.Namespace, binary: Path, folder: Path) -> 
         pair.east.kill()
         # These calls fail, and their retries keep the synchronous namespace stalled.
         blocked = f"bench --address {pair.west.address} -n sync --rate 20 --duration 1h"
-        process = await asyncio.create_subprocess_exec(binary, *blocked.split(), stdout=asyncio.subprocess.DEVNULL, stderr=asyncio.subprocess.DEVNULL)
-        stack.callback(lambda: process.returncode is None and process.kill())
+        process = await asyncio.to_thread(subprocess.Popen[bytes], [binary, *blocked.split()], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        stack.callback(process.wait)
+        stack.callback(process.kill)
         for load, figures in LOADS:
             await sample("async, standby down", "async", load, figures)
     return {name: {column: round(statistics.mean(values), 1) for column, values in row.items()} for name, row in samples.items()}
