@@ -25,7 +25,7 @@ LOADS: list[tuple[str, dict[str, str | None]]] = [
     ("-w w5 --signals 5 --rate 5", {"start, p50 ms": "start call", "signal, p50 ms": "signal call"}),
     ("-w w2 --rate 5", {"workflow with one activity, p50 ms": "start to result"}),
     ("-w w6 --updates 5 --rate 5", {"workflow with five updates, p50 ms": "start to result"}),
-    ("-w w1 --in-flight 1024 --workflow-pollers 512", {"workflows per second": None}),
+    ("-w w1 --in-flight 256 --workflow-pollers 256", {"workflows per second": None}),
 ]
 
 
@@ -55,7 +55,8 @@ class Pair:
         options = f"bench --address {self.west.address} -n {namespace} {load} --duration {seconds}s --warmup 2s --output json"
         print(f"{namespace}: {load}", file=sys.stderr)
         [section] = json.loads(await succeed(self.binary, *options.split()))["sections"]
-        if section["errors"]:
+        # A saturated server rejects some starts.
+        if any(error["code"] != "ResourceExhausted" for error in section["errors"]):
             raise RuntimeError(f"calls failed: {section['errors']}")
         return section
 

@@ -22,29 +22,37 @@ const WRITE_BEHIND_WAIT: Duration = Duration::from_secs(1);
 
 /// Whether `message` may be missing the write for which `row` was queued.
 pub(super) fn is_superseded(row: &QueuedTask, message: Option<&ReplicationTask>) -> bool {
-    match row.task.kind {
-        TaskKind::SyncActivity { .. } => message.is_none(),
-        TaskKind::SyncUnwrittenRequests { last_event_id } => {
-            let last = VersionItem {
-                event_id: last_event_id,
-                version: row.task.version,
-            };
-            !message.is_some_and(|message| ends_branch(message, last))
-        }
-        _ => false,
+    match last_event(row) {
+        Some(last) => !message.is_some_and(|message| ends_branch(message, last)),
+        None => matches!(row.task.kind, TaskKind::SyncActivity { .. }) && message.is_none(),
     }
 }
 
-/// Returns the run's last batch with its buffered events. The receiver fetches what precedes it.
+/// Returns the event after which the row's requests were buffered.
+fn last_event(row: &QueuedTask) -> Option<VersionItem> {
+    let TaskKind::SyncUnwrittenRequests { last_event_id } = row.task.kind else {
+        return None;
+    };
+    Some(VersionItem {
+        event_id: last_event_id,
+        version: row.task.version,
+    })
+}
+
+/// Returns the run's last events with its buffered ones. The receiver fetches any that it is missing
+/// before them, which costs a round trip.
 pub(super) async fn message(
     shard: &Shard,
     row: &QueuedTask,
 ) -> Result<Option<ReplicationTask>, SourceError> {
     let keeps_changing = || SourceError::Unavailable("the run keeps changing".to_owned());
     let mut failure = keeps_changing();
+    // The events since the row may not fit one message, so only the first attempt has them all.
+    let mut since = last_event(row);
     for _ in 0..ATTEMPTS {
-        let Some(Some((task, last))) = hydrate::present(shard.read(&row.run, last_batch).await)?
-        else {
+        let since = since.take();
+        let read = shard.read(&row.run, |run| last_events(run, since));
+        let Some(Some((task, last))) = hydrate::present(read.await)? else {
             return Ok(None);
         };
         let row = QueuedTask {
@@ -65,13 +73,24 @@ pub(super) async fn message(
     Err(failure)
 }
 
-fn last_batch(run: &MutableState) -> Option<(Task, VersionItem)> {
-    let mut task = resend_last_batch(run)?;
-    if let TaskKind::ReplicateHistory { new_run_id, .. } = &mut task.kind {
+/// Returns the task for the events after `since` if they are few, and otherwise for the last batch.
+fn last_events(run: &MutableState, since: Option<VersionItem>) -> Option<(Task, VersionItem)> {
+    let (mut task, last) = (resend_last_batch(run)?, run.versions.current().last()?);
+    if let TaskKind::ReplicateHistory {
+        first_event_id,
+        new_run_id,
+        ..
+    } = &mut task.kind
+    {
         // A run must not close without its successor.
         *new_run_id = Some(run.execution_info.new_run_id.clone()).filter(|id| !id.is_empty());
+        let since = since.filter(|since| {
+            let count = last.event_id.get() - since.event_id.get();
+            since.version == last.version && (1..hydrate::BATCHES_MAX as i64).contains(&count)
+        });
+        *first_event_id = since.map_or(*first_event_id, |since| since.event_id.next());
     }
-    Some((task, run.versions.current().last()?))
+    Some((task, last))
 }
 
 /// Whether the run had no event after `last` when the message was made. Only then does the message
