@@ -171,7 +171,7 @@ async fn an_operator_lets_the_active_cluster_continue_alone() {
 async fn a_forced_failover_fences_the_old_cluster_and_the_guarantee_returns() {
     let (west, east) = synchronous().await;
     west.begin(starting("order")).await;
-    // West can no longer learn of the failover, but its writes still reach east.
+    // West can no longer learn of the failover.
     west.allow(&east, false, false).await;
     east.fail_over_to("east").await;
     assert_unconfirmed(west.try_signal("order", "late").await, "east");
