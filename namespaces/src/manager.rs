@@ -407,17 +407,6 @@ impl Manager {
         }
     }
 
-    /// The name of a namespace once it is deleted.
-    async fn free_name(&self, namespace: &Namespace) -> Result<NamespaceName, Refusal> {
-        for name in rules::deleted_names(namespace) {
-            let holder = self.0.store.namespace_get_by_name(&name).await?;
-            if holder.is_none_or(|holder| holder.id == namespace.id) {
-                return Ok(name);
-            }
-        }
-        Err(Refusal::NamespaceExists)
-    }
-
     async fn written(&self, namespace: Namespace, version: i64) -> Changed {
         tracing::info!(namespace = %namespace.name, active_cluster = %namespace.active_cluster,
             failover_version = %namespace.failover_version, config_version = namespace.config_version,

@@ -10,7 +10,7 @@ use cluster_core::{
 use cluster_shard_state::{QueuedTask, Rescheduled, WorkflowKey};
 use namespaces::Namespace;
 use proto_ids::{FailoverVersion, RunId, Timestamp};
-use schema_store::execution::{BranchRecord, CurrentRecord};
+use schema_store::execution::BranchRecord;
 
 use crate::{
     cache::Slot,
@@ -20,6 +20,7 @@ use crate::{
     shard::Shard,
 };
 
+mod current;
 mod handed_out;
 mod locked;
 mod overwrite;
@@ -145,25 +146,6 @@ impl Txn {
             limits: self.limits.clone(),
             seed: IdSeed(self.locked.shard.0.host.deps.env.random.bytes()),
         }
-    }
-
-    /// The run that is current with what is staged so far.
-    pub async fn current_run(&mut self) -> Result<Option<RunId>, ShardError> {
-        let becomes = |s: &&Staged| s.current == CurrentChange::Become;
-        match self.staged.iter().rfind(becomes) {
-            Some(staged) => Ok(Some(staged.run_id.clone())),
-            None => {
-                let stored = self.current().await?.map(|record| record.run_id);
-                let mut vacating =
-                    (self.staged.iter()).filter(|s| s.current == CurrentChange::Vacate);
-                Ok(stored.filter(|run_id| !vacating.any(|s| s.run_id == *run_id)))
-            }
-        }
-    }
-
-    /// The workflow id's current pointer, as it was when the transaction began.
-    pub async fn current(&mut self) -> Result<Option<CurrentRecord>, ShardError> {
-        self.locked.current().await.cloned()
     }
 
     /// A run, to look at.
@@ -319,22 +301,6 @@ impl Txn {
     pub fn drop_tasks_of_open(&mut self, run_id: &RunId) {
         let own = self.staged.iter_mut().filter(|s| s.run_id == *run_id);
         own.for_each(Staged::drop_tasks_of_open);
-    }
-
-    /// Makes a loaded run the workflow id's current one.
-    pub fn set_current(&mut self, run_id: &RunId) -> Result<(), ShardError> {
-        self.slot(run_id)?;
-        let staged = self.stage(run_id);
-        staged.current = CurrentChange::Become;
-        staged.durability = Durability::Durable;
-        Ok(())
-    }
-
-    /// Stages that a loaded run is not the current one. No other run takes its place.
-    pub fn vacate_current(&mut self, run_id: &RunId) -> Result<(), ShardError> {
-        self.set_current(run_id)?;
-        self.stage(run_id).current = CurrentChange::Vacate;
-        Ok(())
     }
 
     /// Stages the removal of a loaded run; the current pointer goes with it when it names this run, and its

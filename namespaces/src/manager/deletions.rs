@@ -1,6 +1,6 @@
 //! Applies other clusters' deletions, and keeps tombstones of deleted global namespaces.
 
-use proto_ids::ClusterName;
+use proto_ids::{ClusterName, NamespaceName};
 use proto_replication::temporal::server::api::replication::v1::NamespaceTaskAttributes;
 
 use super::{Changed, Manager, Request, Write, read};
@@ -11,6 +11,17 @@ use crate::{
 };
 
 impl Manager {
+    /// The name of a namespace once it is deleted.
+    pub(super) async fn free_name(&self, namespace: &Namespace) -> Result<NamespaceName, Refusal> {
+        for name in rules::deleted_names(namespace) {
+            let holder = self.0.store.namespace_get_by_name(&name).await?;
+            if holder.is_none_or(|holder| holder.id == namespace.id) {
+                return Ok(name);
+            }
+        }
+        Err(Refusal::NamespaceExists)
+    }
+
     pub(super) async fn decide_deletion(
         &self,
         source: Option<&ClusterName>,

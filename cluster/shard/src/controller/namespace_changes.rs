@@ -1,0 +1,79 @@
+//! Reacts to a namespace's failover, handover or change of durability on all owned shards.
+
+use proto_ids::{FailoverVersion, NamespaceId, maps::HashMap};
+
+use super::Shards;
+use crate::shard::TimerAction;
+
+impl Shards {
+    /// Workflow tasks that were made under an earlier version belong to workers of the side that was active
+    /// before. Their timeouts are made due at once, so that the new side times them out now instead of after
+    /// the rest of the timeout.
+    fn time_out_predecessors(
+        &self,
+        before: &HashMap<NamespaceId, (FailoverVersion, bool)>,
+        now: &HashMap<NamespaceId, (FailoverVersion, bool)>,
+    ) {
+        let deps = &self.0.host.deps;
+        let here = deps.clusters.current_name();
+        let taken: HashMap<NamespaceId, FailoverVersion> = now
+            .iter()
+            .filter(|(id, (version, _))| before.get(*id).is_some_and(|(old, _)| old < version))
+            .filter(|(id, _)| {
+                deps.registry
+                    .by_id(id)
+                    .is_some_and(|n| n.is_active_in(&here))
+            })
+            .map(|(id, (version, _))| (id.clone(), *version))
+            .collect();
+        if taken.is_empty() {
+            return;
+        }
+        let is_theirs = |action: &TimerAction| {
+            let TimerAction::Fire(executable) = action else {
+                return false;
+            };
+            let queued = &executable.task;
+            let version = taken.get(&queued.run.namespace_id);
+            matches!(
+                queued.task.kind,
+                cluster_core::TaskKind::WorkflowTaskTimeout { .. }
+            ) && version.is_some_and(|v| queued.task.version < *v)
+        };
+        let now = self.0.host.now();
+        let fired = self.0.dispatcher.timers.fire_now(now, is_theirs);
+        if fired > 0 {
+            tracing::info!(
+                workflow_tasks = fired,
+                "timing out workflow tasks started in the previously active cluster"
+            );
+        }
+    }
+
+    /// Wakes waiting tasks of namespaces that may have become active or standby here, or asynchronous.
+    pub(super) async fn follow_namespaces(self) {
+        let registry = self.0.host.deps.registry.clone();
+        let mut changed = registry.watch_paced();
+        let mut known: HashMap<NamespaceId, (FailoverVersion, bool)> = HashMap::default();
+        let mut known_standbys = HashMap::default();
+        loop {
+            let synchronous = registry.synchronous();
+            let standbys =
+                (synchronous.iter()).map(|(id, n)| (id.clone(), n.confirming_standby().cloned()));
+            let standbys: HashMap<_, _> = standbys.collect();
+            let now: HashMap<_, _> = registry
+                .all()
+                .into_iter()
+                .map(|n| (n.id.clone(), (n.failover_version, n.handover)))
+                .collect();
+            for shard in self.owned() {
+                shard.wake_namespaces(|id| {
+                    known.get(id) != now.get(id) || known_standbys.get(id) != standbys.get(id)
+                });
+            }
+            self.time_out_predecessors(&known, &now);
+            (known, known_standbys) = (now, standbys);
+            changed.changed().await;
+        }
+    }
+}
