@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use cluster_rpc::{INTERNAL_MESSAGE_BYTES_MAX, Traffic};
+use prost::Message;
 use proto_ids::{
     TaskId,
     mutant::{self, Mutant},
@@ -250,7 +251,9 @@ impl<'a> Connection<'a> {
         let has_confirmation = confirmation.is_some();
         let request = StreamWorkflowReplicationMessagesRequest {
             attributes: Some(Ack::SyncReplicationState(state)),
-            confirmation,
+            confirmation: confirmation
+                .map(|c| c.encode_to_vec().into())
+                .unwrap_or_default(),
         };
         match self.acks.try_send(request) {
             Ok(()) => {

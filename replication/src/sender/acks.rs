@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use cluster_shard::Confirmation;
 use futures::{StreamExt, stream::BoxStream};
+use prost::Message;
 use proto_ids::{
     TaskId,
     mutant::{self, Mutant},
@@ -25,6 +26,9 @@ use super::{
     settings::{ACK_EVERY, STUCK_AFTER, TIERED},
     stream::{End, SendStream},
 };
+
+/// Enough for 10,000 synchronous namespaces.
+const CONFIRMATION_BYTES_MAX: usize = 1 << 20;
 
 impl SendStream {
     /// Takes acknowledgements until the stream has to end.
@@ -50,7 +54,7 @@ impl SendStream {
             if let Some(Ack::SyncReplicationState(state)) = state
                 && let Err(status) = self
                     .take_ack(&state)
-                    .and_then(|()| confirmation.map_or(Ok(()), |c| self.take_confirmation(c)))
+                    .and_then(|()| self.take_confirmation(&confirmation))
                     .and_then(|()| self.check_moving(&state, &mut moved))
             {
                 return End::Failed(status);
@@ -102,7 +106,15 @@ impl SendStream {
         taken.map_err(|refused| self.refused(refused.to_string()))
     }
 
-    fn take_confirmation(&self, confirmation: wire::Confirmation) -> Result<(), Status> {
+    fn take_confirmation(&self, encoded: &[u8]) -> Result<(), Status> {
+        if encoded.is_empty() {
+            return Ok(());
+        }
+        if CONFIRMATION_BYTES_MAX < encoded.len() {
+            return Err(self.refused(format!("a confirmation has {} bytes", encoded.len())));
+        }
+        let confirmation = wire::Confirmation::decode(encoded)
+            .map_err(|error| self.refused(format!("a confirmation is malformed: {error}")))?;
         let received_below = TaskId::new(confirmation.received_below);
         let sent = self.lanes.iter().map(Lane::sent).min().unwrap_or_default();
         if received_below > sent {
