@@ -93,7 +93,7 @@ async def compare(arguments: argparse.Namespace, binary: Path, folder: Path) -> 
         pair.east.kill()
         # These calls fail, and their retries keep the synchronous namespace stalled.
         blocked = f"bench --address {pair.west.address} -n sync --rate 20 --duration 1h"
-        process = await asyncio.to_thread(subprocess.Popen[bytes], [binary, *blocked.split()], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        process = await asyncio.to_thread(subprocess.Popen[bytes], [str(binary), *blocked.split()], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         stack.callback(process.wait)
         stack.callback(process.kill)
         for load, figures in LOADS:
