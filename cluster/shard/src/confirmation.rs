@@ -13,7 +13,10 @@ use proto_ids::{
     ClusterName, NamespaceId, ShardId, TaskId, WorkflowId,
     mutant::{self, Mutant},
 };
-use tokio::time::{Instant, sleep_until};
+use tokio::{
+    sync::oneshot,
+    time::{Instant, sleep_until},
+};
 
 use crate::{error::ShardError, host::Host, queues::Queues};
 
@@ -159,14 +162,23 @@ impl ConfirmationGate<'_> {
             &self.host.deps.registry,
             Instant::now() + CONFIRMATION_TIMEOUT,
         );
-        let (mut confirmations, mut namespaces) =
-            (self.queues.confirmed.subscribe(), registry.watch());
-        loop {
-            if self.queues.state.lock().confirmations.has(&awaited) {
+        let (release, mut released) = oneshot::channel();
+        {
+            let state = self.queues.state.lock();
+            if state.confirmations.has(&awaited) {
                 return Ok(true);
             }
+            let mut waiters = self.queues.waiters.lock();
+            // While no confirmation arrives, nothing else removes the callers that gave up.
+            if waiters.len() == waiters.capacity() {
+                waiters.retain(|(_, caller)| !caller.is_closed());
+            }
+            waiters.push((awaited, release));
+        }
+        let mut namespaces = registry.watch();
+        loop {
             let now = registry.by_id(&namespace.id);
-            match now.filter(|now| now.failover_version == awaited.version) {
+            match now.filter(|now| now.failover_version == namespace.failover_version) {
                 Some(now) if is_needed(&now) => {}
                 Some(_) => return Ok(true),
                 None => return Err(failed_over(namespace)),
@@ -174,8 +186,8 @@ impl ConfirmationGate<'_> {
             tokio::select! {
                 biased;
                 () = self.lost.cancelled() => return Err(ShardError::Lost(self.id)),
+                released = &mut released => return Ok(released.is_ok()),
                 () = sleep_until(deadline) => return Ok(false),
-                Ok(()) = confirmations.changed() => {}
                 Ok(()) = namespaces.changed() => {}
             }
         }

@@ -4,10 +4,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cluster_shard_state::{Placement, QueueState, QueuedTask, Remote, Rescheduled};
+use cluster_shard_state::{Awaited, Placement, QueueState, QueuedTask, Remote, Rescheduled};
 use parking_lot::Mutex;
 use proto_ids::{ShardId, TaskId, Timestamp};
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 
 use crate::record;
 
@@ -17,8 +17,8 @@ pub(crate) struct Queues {
     /// Held while timer rows are read, so that they are read in order and without gaps.
     pub(crate) window: tokio::sync::Mutex<()>,
     watermark: watch::Sender<TaskId>,
-    /// Changes with each confirmation of a standby.
-    pub(crate) confirmed: watch::Sender<()>,
+    /// The callers that wait for a standby. Lock it after `state`.
+    pub(crate) waiters: Mutex<Vec<(Awaited, oneshot::Sender<()>)>>,
 }
 
 /// The acknowledgement levels, encoded, and the trims that a shard's queues allow to be written.
@@ -33,7 +33,7 @@ impl Queues {
     pub(crate) fn new(state: QueueState) -> Self {
         Self {
             watermark: watch::Sender::new(state.end()),
-            confirmed: watch::Sender::new(()),
+            waiters: Mutex::default(),
             state: Mutex::new(state),
             window: tokio::sync::Mutex::default(),
         }

@@ -43,6 +43,9 @@ const HYDRATE_AHEAD: usize = 64;
 /// How often marks without tasks are sent while the queue grows.
 const MARK_EVERY: Duration = Duration::from_millis(20);
 
+/// A stream is busy while this many workflows write between two of its reads.
+const BUSY_WORKFLOWS: usize = 4;
+
 const HYDRATE_RETRY: retry::Policy = retry::Policy {
     initial: Duration::from_millis(100),
     max: Duration::from_secs(3),
@@ -77,6 +80,8 @@ struct Sent<'a> {
     /// When that was.
     at: Instant,
     behind: Behind,
+    /// Whether the last page had rows of at least [`BUSY_WORKFLOWS`] workflows.
+    is_busy: bool,
 }
 
 impl Sent<'_> {
@@ -207,6 +212,7 @@ impl SendStream {
             reported: None,
             at: Instant::now(),
             behind: Behind::default(),
+            is_busy: false,
         };
         if let Err(end) = self.send_range(&mut sent, end).await {
             return end;
@@ -226,8 +232,8 @@ impl SendStream {
                     if let Err(error) = grown {
                         return failed(error);
                     }
-                    if !self.peer.is_temporal && !self.is_confirmed() {
-                        self.batch_timer.wait(self.settings.get(&BATCH_INTERVAL)).await;
+                    if let Some(interval) = self.batch_interval(&sent) {
+                        self.batch_timer.wait(interval).await;
                     }
                     if let Err(end) = self.send_range(&mut sent, self.source.end()).await {
                         return end;
@@ -265,6 +271,8 @@ impl SendStream {
             Some(last) if rows.len() == PAGE => last.task_id.next(),
             _ => end,
         };
+        let workflows = rows.chunk_by(|a, b| a.run.workflow_id == b.run.workflow_id);
+        sent.is_busy = workflows.take(BUSY_WORKFLOWS).count() == BUSY_WORKFLOWS;
         let confirmed = self.confirmed_versions.lock().clone();
         let last_confirmed =
             (rows.iter()).rfind(|row| confirmed.contains_key(&row.run.namespace_id));
@@ -309,9 +317,13 @@ impl SendStream {
         Ok(())
     }
 
-    /// Whether callers may wait for this stream.
-    fn is_confirmed(&self) -> bool {
-        !self.confirmed_versions.lock().is_empty()
+    /// Callers wait for a stream that carries confirmations, so it is batched only under load.
+    fn batch_interval(&self, sent: &Sent<'_>) -> Option<Duration> {
+        let interval = self.settings.get(&BATCH_INTERVAL);
+        match self.confirmed_versions.lock().is_empty() {
+            true => (!self.peer.is_temporal).then_some(interval),
+            false => sent.is_busy.then_some(interval),
+        }
     }
 
     async fn flush(&self, sent: &mut Sent<'_>, batch: &mut Batch) -> Result<(), End> {

@@ -7,7 +7,10 @@ use cluster_shard_state::{
     AckRefused, Confirmation, EndOfRun, QueuedTask, Reader, Remote, reader_name,
 };
 use proto_ids::{ClusterName, NamespaceId, ShardId, TaskId, Timestamp};
-use tokio::{sync::watch, time::Instant};
+use tokio::{
+    sync::{oneshot, watch},
+    time::Instant,
+};
 
 use crate::{error::ShardError, limits, shard::Shard};
 
@@ -126,8 +129,14 @@ impl Shard {
             return;
         }
         let resumed = state.confirmations.confirm(reader, confirmation);
+        let is_over = |(awaited, caller): &mut (_, oneshot::Sender<()>)| {
+            caller.is_closed() || state.confirmations.has(awaited)
+        };
+        let released = Vec::from_iter(self.0.queues.waiters.lock().extract_if(.., is_over));
         drop(state);
-        self.0.queues.confirmed.send_replace(());
+        for (_, caller) in released {
+            let _ = caller.send(());
+        }
         if !resumed.is_empty() {
             self.wake_namespaces(|id| resumed.contains(id));
         }
