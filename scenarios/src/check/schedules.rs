@@ -107,7 +107,9 @@ impl Judged<'_> {
         let is_pause = |call: &&Call| matches!(&call.op, Op::Schedule { change } if *change == ScheduleOp::Pause);
         let is_steady = is_whole || !self.changes.iter().any(is_pause);
         for pair in of_now.windows(2).filter(|_| is_steady) {
-            let missing = (pair[0] + 1..pair[1]).filter(|moment| !self.may_be_paused(*moment));
+            let missing = (pair[0] + 1..pair[1]).filter(|moment| {
+                !self.may_be_paused(*moment) && !self.was_overdue_at_pause(*moment)
+            });
             faults.extend(missing.map(|moment| format!("no run for {}", shown(moment))));
         }
         if let Some(deleted) = self.acknowledged(&ScheduleOp::Delete) {
@@ -221,6 +223,23 @@ impl Judged<'_> {
         pauses.any(|(from, until)| at + near >= from && at <= until.saturating_add(near))
     }
 
+    /// Whether an outage delayed the time until a pause. As on Temporal, that pause drops it.
+    fn was_overdue_at_pause(&self, moment: i64) -> bool {
+        let (at, near) = (self.run_ms(moment), self.near_ms());
+        let starts = self.pauses(false).into_iter().map(|(from, _)| from);
+        starts.filter(|from| at < *from).min().is_some_and(|from| {
+            let calls = self.case.calls.iter();
+            let between = calls.filter(|call| (at..from).contains(&call.at_ms));
+            let (served, failed): (Vec<_>, Vec<_>) = between.partition(|c| c.acknowledged());
+            failed.iter().any(|failure| {
+                let times = served.iter().map(|call| call.at_ms);
+                let began = times.clone().filter(|t| *t <= failure.at_ms).max();
+                let ended = times.filter(|t| failure.at_ms < *t).min();
+                (began.unwrap_or(at) - at) + (from - ended.unwrap_or(from)) <= near
+            })
+        })
+    }
+
     /// Within this time of a change it may count or not.
     fn near_ms(&self) -> u64 {
         NEAR_MS + self.case.clocks_differ_ms
@@ -298,6 +317,25 @@ mod tests {
             judged(&life, &[1, 2, 5, 8, 9]),
             ["tick: a run for 1970-01-01T00:00:05Z although the schedule was paused"]
         );
+    }
+
+    #[test]
+    fn a_pause_drops_the_times_that_an_outage_delayed() {
+        let missing_times = |error: Option<&str>| {
+            let calls = [(ScheduleOp::Create, 3_000), (ScheduleOp::Pause, 6_000)];
+            let mut case = case(good());
+            let calls = calls.map(|(change, at)| acknowledged(Op::Schedule { change }, at));
+            case.calls = calls.into();
+            case.calls[0].error = error.map(str::to_owned);
+            let judged = Judged {
+                case: &case,
+                changes: case.calls.iter().collect(),
+                started: [(1, Vec::new()), (8, Vec::new())].into(),
+            };
+            judged.faults().len()
+        };
+        assert_eq!(missing_times(None), 3);
+        assert_eq!(missing_times(Some("Unavailable: down")), 1);
     }
 
     #[test]
