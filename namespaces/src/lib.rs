@@ -27,7 +27,7 @@ pub use callback_keys::CallbackKeys;
 pub use clusters::{ClusterInfo, Clusters};
 pub use durability::{DURABILITY_KEY, SYNC_PHASE_KEY, SyncPhase, Synchronous};
 pub use error::Refusal;
-pub use manager::{Changed, Manager, ManagerOptions};
+pub use manager::{Changed, Manager, ManagerOptions, PeerVersions};
 pub use message::{MessageError, Outbox, QUEUE};
 pub use namespace::{Archival, Deletion, Namespace, TaskQueueConfigs};
 pub use record::RecordError;

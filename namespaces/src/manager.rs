@@ -42,6 +42,7 @@ mod merging;
 mod turns;
 
 use acting::Acting;
+pub use durability::PeerVersions;
 use turns::Turns;
 
 /// Tries of a write that other processes keep overtaking. There is no backoff: the winner has just
@@ -63,7 +64,7 @@ pub struct ManagerOptions {
 pub struct Manager(
     Arc<ManagerInner>,
     Option<Arc<Acting>>,
-    Option<message::Outbox>,
+    Option<durability::Confirming>,
 );
 
 struct ManagerInner {

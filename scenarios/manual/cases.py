@@ -188,7 +188,6 @@ def standby_down(page: Page, pair: Pair) -> None:
     west.start_order("alone")
     pair.restart(east)
     page.run("Restore the guarantee")
-    wait_for("east knows of the guarantee", lambda: east.namespace()["sync_phase"] == "guaranteed")
     west.start_order("confirmed")
     pair.kill(west)
     east.cli("namespace", "failover", "--to", "east", "--accept-loss", "0")

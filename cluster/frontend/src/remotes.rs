@@ -1,10 +1,11 @@
 //! The frontends of the other clusters, at the address the directory has now.
 
 use cluster_rpc::{Channels, ClusterToken, Traffic, nexus::Remote, status};
-use namespaces::Clusters;
-use proto_ids::ClusterName;
+use namespaces::{Clusters, PeerVersions};
+use proto_ids::{ClusterName, FailoverVersion, NamespaceId};
 use proto_replication::temporal::server::api::adminservice::v1::{
-    DescribeClusterRequest, DescribeClusterResponse,
+    DescribeClusterRequest, DescribeClusterResponse, GetNamespaceRequest,
+    get_namespace_request::Attributes,
 };
 use proto_services::temporal::server::api::adminservice::v1::admin_service_client::AdminServiceClient;
 use tonic::{Request, Status};
@@ -65,5 +66,25 @@ impl RemoteFrontends {
             Ok(Err(error)) => Err(failed(&error.message())),
             Err(_) => Err(failed(&"no response within 10 s")),
         }
+    }
+}
+
+#[tonic::async_trait]
+impl PeerVersions for RemoteFrontends {
+    async fn failover_version(
+        &self,
+        cluster: &ClusterName,
+        id: &NamespaceId,
+    ) -> Option<FailoverVersion> {
+        let channel = self
+            .channels
+            .get(self.clusters.get(cluster)?.address.as_str());
+        let client = AdminServiceClient::new(channel.ok()?);
+        let mut client = client.metadata(self.token.headers().ok()?);
+        let request = GetNamespaceRequest {
+            attributes: Some(Attributes::Id(id.to_string())),
+        };
+        let stored = client.get_namespace(request).await.ok()?;
+        Some(stored.into_inner().failover_version.into())
     }
 }

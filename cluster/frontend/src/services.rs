@@ -103,7 +103,9 @@ impl Frontend {
         let host = Host {
             audit_copies: Copies::new(deps.queue, deps.settings.clone()),
             registry: deps.registry,
-            manager: deps.manager.confirming(outbox.clone()),
+            manager: deps
+                .manager
+                .confirming(outbox.clone(), Arc::new(deps.remotes.clone())),
             outbox,
             clusters: deps.clusters,
             audit: deps.audit,

@@ -1,9 +1,10 @@
 //! Makes a client's change of a synchronous namespace wait until the other cluster has merged it, and
 //! keeps synchronous replication away from clusters that would ignore it.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
-use proto_ids::{ClusterName, FormatLevel};
+use async_trait::async_trait;
+use proto_ids::{ClusterName, FailoverVersion, FormatLevel, NamespaceId};
 use tokio::time::{sleep, timeout};
 
 use super::{Changed, Manager, Request};
@@ -13,12 +14,34 @@ use crate::{Namespace, error::Refusal, message::Outbox};
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
+/// Reads from other clusters.
+#[async_trait]
+pub trait PeerVersions: Send + Sync {
+    /// Returns the failover version that `cluster` has stored now, or `None` if the call fails.
+    async fn failover_version(
+        &self,
+        cluster: &ClusterName,
+        id: &NamespaceId,
+    ) -> Option<FailoverVersion>;
+}
+
+/// What a manager needs to wait for the other cluster.
+#[derive(Clone)]
+pub(super) struct Confirming {
+    outbox: Outbox,
+    peers: Arc<dyn PeerVersions>,
+}
+
 impl Manager {
     /// Returns the same manager for clients' requests. Its changes of a synchronous namespace return
-    /// only when the other cluster has acknowledged them in `outbox`.
+    /// only when the other cluster has merged them under the same failover version.
     #[must_use]
-    pub fn confirming(&self, outbox: Outbox) -> Self {
-        Self(self.0.clone(), self.1.clone(), Some(outbox))
+    pub fn confirming(&self, outbox: Outbox, peers: Arc<dyn PeerVersions>) -> Self {
+        Self(
+            self.0.clone(),
+            self.1.clone(),
+            Some(Confirming { outbox, peers }),
+        )
     }
 
     /// Also waits if nothing was written, because the request may repeat an unconfirmed one.
@@ -27,7 +50,7 @@ impl Manager {
         request: &Request<'_>,
         changed: &Changed,
     ) -> Result<(), Refusal> {
-        let (Some(outbox), Changed::Written(namespace) | Changed::Unchanged(namespace)) =
+        let (Some(confirming), Changed::Written(namespace) | Changed::Unchanged(namespace)) =
             (&self.2, changed)
         else {
             return Ok(());
@@ -47,8 +70,15 @@ impl Manager {
             true => &namespace.active_cluster,
             false => standby,
         };
-        let acknowledged = timeout(CONFIRMATION_TIMEOUT, self.until_acknowledged(outbox, other));
-        match is_exempt || Box::pin(acknowledged).await == Ok(Some(())) {
+        // A cluster that has taken over still acknowledges, although its own changes win the merge.
+        let merged_under = timeout(CONFIRMATION_TIMEOUT, async {
+            self.until_acknowledged(&confirming.outbox, other).await?;
+            confirming
+                .peers
+                .failover_version(other, &namespace.id)
+                .await
+        });
+        match is_exempt || Box::pin(merged_under).await == Ok(Some(namespace.failover_version)) {
             true => Ok(()),
             false => Err(Refusal::Unconfirmed {
                 namespace: namespace.name.to_string(),

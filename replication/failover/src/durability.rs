@@ -207,7 +207,12 @@ pub(crate) fn guarantee(clusters: &Clusters, namespace: &Namespace) -> Option<St
 pub fn durability_check(clusters: Clusters) -> TargetCheck {
     Box::new(move |namespace, _| {
         let found = finding(&clusters, &namespace);
-        let result = found.map(|f| f.into_result("durability", Severity::Warning));
+        // Only a forced failover reaches a third cluster.
+        let severity = match namespace.confirming_standby() {
+            Some(standby) if *standby != clusters.current_name() => Severity::Loss,
+            _ => Severity::Warning,
+        };
+        let result = found.map(|f| f.into_result("durability", severity));
         Box::pin(std::future::ready(result))
     })
 }

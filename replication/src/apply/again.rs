@@ -42,6 +42,9 @@ use super::{
 /// Bytes of events in one call, below what a peer of Temporal Server takes in one message.
 const CALL_BYTES_MAX: usize = 2 << 20;
 
+/// How many runs of a chain are searched for the retry of a lost signal.
+const PREDECESSORS_MAX: usize = 100;
+
 impl Applier {
     /// Delivers events of a run to the current run of the workflow id, here or at their source.
     pub(super) async fn reapply_event(
@@ -359,22 +362,36 @@ async fn give(
     }
 }
 
-/// Marks the signals that a closed `target` has received as retries, and returns the other events.
-/// Such a signal must not reopen the run. An open run deduplicates by itself.
+/// Marks the signals whose retries have reached a closed `target`, or a run that it continues, and
+/// returns the other events. An open run deduplicates by itself.
 async fn without_retried_signals(
     txn: &mut Txn,
     target: &RunId,
     picked: &Reappliable,
 ) -> Result<Reappliable, ApplyError> {
-    let run = loaded(txn, target).await?;
     let (mut retried, mut others) = (picked.clone(), picked.clone());
-    let is_retried = |event: &HistoryEvent| {
-        !run.is_running()
-            && event.event_type() == EventType::WorkflowExecutionSignaled
-            && run.has_request(event)
-    };
-    retried.events.retain(is_retried);
-    others.events.retain(|event| !is_retried(event));
+    retried.events.clear();
+    let is_signal =
+        |event: &HistoryEvent| event.event_type() == EventType::WorkflowExecutionSignaled;
+    let mut run_id = target.clone();
+    for _ in 0..PREDECESSORS_MAX {
+        let signals = others.events.iter().filter(|event| is_signal(event));
+        let Some(lost_under) = signals.map(|event| event.version).min() else {
+            break;
+        };
+        let Some(run) = txn.peek(&run_id).await? else {
+            break;
+        };
+        let is_retried = |event: &mut HistoryEvent| {
+            !run.is_running() && is_signal(event) && run.has_request(event)
+        };
+        (retried.events).extend(others.events.extract_if(.., is_retried));
+        // A retry is newer than the failover. The source's own requests were checked by `pick`.
+        run_id = run.start.continued_run_id.clone();
+        if run_id.is_empty() || run_id == picked.run_id || began_under(run).get() <= lost_under {
+            break;
+        }
+    }
     if !retried.is_empty() {
         let marks = NonHistoryState {
             reapplied: retried.keys().collect(),

@@ -4,6 +4,7 @@ use std::{collections::HashMap, time::Duration};
 
 use anyhow::bail;
 use clap::{Args, ValueEnum};
+use proto_messages::temporal::api::workflowservice::v1::UpdateNamespaceRequest;
 use tokio::time::{Instant, sleep};
 
 use crate::{connect::Server, inside::say_error, output};
@@ -97,7 +98,7 @@ impl DurabilityArgs {
                      release before 0.5.0, or the namespace has just been changed again"
                 );
             };
-            if phase == "guaranteed" {
+            if phase == "guaranteed" && standby_knows(server, namespace).await {
                 return Ok(());
             }
             if self.wait <= began.elapsed() {
@@ -120,4 +121,13 @@ impl DurabilityArgs {
             sleep(POLL_INTERVAL).await;
         }
     }
+}
+
+/// An empty update returns only when the standby has merged all earlier changes.
+async fn standby_knows(server: &Server, namespace: &str) -> bool {
+    let request = UpdateNamespaceRequest {
+        namespace: namespace.to_owned(),
+        ..Default::default()
+    };
+    server.workflow().update_namespace(request).await.is_ok()
 }

@@ -292,7 +292,7 @@ async fn a_third_cluster_gets_a_kept_run_back_although_the_deletion_reaches_it_l
     stop([west, east, north]).await;
 }
 
-fn continuing() -> Vec<Command> {
+pub fn continuing() -> Vec<Command> {
     let attributes =
         Attributes::ContinueAsNewWorkflowExecutionCommandAttributes(Default::default());
     command(CommandType::ContinueAsNewWorkflowExecution, attributes)

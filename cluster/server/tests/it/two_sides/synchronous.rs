@@ -9,7 +9,7 @@ use proto_messages::temporal::api::{
 use tonic::{Code, Status};
 
 use super::{
-    losing_side::{cut, heal},
+    losing_side::{continuing, cut, heal},
     pair::*,
 };
 use crate::cluster::{Cluster, register, settings, start_with_worker, stop, until, within};
@@ -184,6 +184,42 @@ async fn a_forced_failover_fences_the_old_cluster_and_the_guarantee_returns() {
     stop([west]).await;
     assert_unconfirmed(east.try_signal("order", "unconfirmed").await, "west");
     stop([east]).await;
+}
+
+#[tokio::test]
+async fn a_cluster_that_has_taken_over_confirms_no_namespace_change() {
+    let (west, east) = synchronous().await;
+    // East still pulls and acknowledges, but west does not learn of the failover.
+    west.allow(&east, false, true).await;
+    east.fail_over_to("east").await;
+    let request = api::CreateWorkerDeploymentRequest {
+        namespace: "orders".into(),
+        deployment_name: "shop".into(),
+        identity: "operator".into(),
+        request_id: "create".into(),
+        ..Default::default()
+    };
+    let created = west.workflows().create_worker_deployment(request).await;
+    assert_unconfirmed(created.map(drop), "east");
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn an_unconfirmed_signal_is_not_repeated_after_the_run_that_got_its_retry() {
+    let (west, east) = synchronous().await;
+    west.begin(starting("order")).await;
+    west.work("order", Vec::new()).await;
+    cut(&west, &east).await;
+    assert_unconfirmed(west.try_signal("order", "pay").await, "east");
+    east.fail_over_to("east").await;
+    east.try_signal("order", "other").await.unwrap();
+    east.work("order", continuing()).await;
+    east.try_signal("order", "pay").await.unwrap();
+    east.work("order", continuing()).await;
+    heal(&west, &east).await;
+    east.reaches_guarantee().await;
+    assert_eq!(east.signal_count("order").await, 0);
+    stop([west, east]).await;
 }
 
 #[tokio::test]
