@@ -12,7 +12,7 @@ use crate::namespace::Namespace;
 pub const DURABILITY_KEY: &str = "meridian.durability";
 
 /// The key whose stored value is a [`SyncPhase`] and a failover version, and then the ids of the two
-/// databases that were compared. Colons separate them.
+/// databases that were compared, and the epoch of automatic failover. Colons separate them.
 pub const SYNC_PHASE_KEY: &str = "meridian.syncPhase";
 
 /// How far a synchronous namespace is from its guarantee.
@@ -76,6 +76,12 @@ impl Namespace {
     pub fn confirming_standby(&self) -> Option<&ClusterName> {
         let sync = self.synchronous()?;
         sync.standby.filter(|_| SyncPhase::Enforced <= sync.phase)
+    }
+
+    /// Returns the epoch for which the witness's register was or is being armed. Empty if none.
+    pub fn sync_epoch(&self) -> &str {
+        let stored = self.data.get(SYNC_PHASE_KEY);
+        stored.and_then(|text| text.split(':').nth(4)).unwrap_or("")
     }
 
     fn stored_phase(&self) -> Option<SyncPhase> {

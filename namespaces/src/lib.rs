@@ -8,6 +8,7 @@
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
 mod again;
+mod automatic;
 mod brief;
 mod callback_keys;
 pub mod clusters;
@@ -23,6 +24,7 @@ pub mod rules;
 mod suspect_versions;
 mod write_right;
 
+pub use automatic::Revoker;
 pub use callback_keys::CallbackKeys;
 pub use clusters::{ClusterInfo, Clusters};
 pub use durability::{DURABILITY_KEY, SYNC_PHASE_KEY, SyncPhase, Synchronous};
@@ -32,6 +34,7 @@ pub use message::{MessageError, Outbox, QUEUE};
 pub use namespace::{Archival, Deletion, Namespace, TaskQueueConfigs};
 pub use record::RecordError;
 pub use registry::{PacedWatch, REFRESH_INTERVAL, Registry};
+pub use replication_witness_rules::POLICY_KEY as AUTOMATIC_FAILOVER_KEY;
 pub use suspect_versions::SuspectVersions;
 pub use write_right::{HostView, WriteRight};
 

@@ -5,7 +5,11 @@
 //! Changes that operators ask for are in the audit log by the calls that bring them. Those that the server makes by itself,
 //! and those that it takes over from other clusters, are put there by [`Manager::acting`].
 
-use std::{fmt, sync::Arc, time::Duration};
+use std::{
+    fmt,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use cluster_audit::{AuditLog, Begun};
 use cluster_runtime::Env;
@@ -40,6 +44,7 @@ mod endpoints;
 mod master;
 mod merging;
 mod turns;
+mod update;
 
 use acting::Acting;
 pub use durability::PeerVersions;
@@ -75,6 +80,7 @@ struct ManagerInner {
     audit: AuditLog,
     env: Env,
     turns: Turns,
+    witness: OnceLock<Arc<dyn crate::Revoker>>,
 }
 
 /// How an accepted change ended.
@@ -133,6 +139,7 @@ impl Manager {
             audit,
             env,
             turns: Turns::default(),
+            witness: OnceLock::new(),
         };
         Self(Arc::new(inner), None, None)
     }
@@ -355,15 +362,7 @@ impl Manager {
                 self.check_synchronous(None, &change.namespace)?;
                 Ok(Write::Create(self.with_callback_key(change)))
             }
-            Request::Update(name, wanted) => {
-                let before = self.stored(name).await?;
-                let change = rules::update(&topology, &before, wanted.clone(), stamp)?;
-                self.check_new_clusters(&before, change.as_ref())?;
-                if let Some(change) = &change {
-                    self.check_synchronous(Some(&before), &change.namespace)?;
-                }
-                Ok(Write::update(before, change))
-            }
+            Request::Update(name, wanted) => self.decide_update(name, wanted, stamp).await,
             Request::Deprecate(name) => {
                 let before = self.stored(name).await?;
                 let change = rules::deprecate(&before, self.is_master(), stamp);

@@ -18,7 +18,7 @@ use serde::Deserialize;
 pub use span::Span;
 pub use step::{
     Action, Certificates, Damage, Ends, Flow, Line, Replacement, Share, SharedStart, Step,
-    StoreCalls, StoredRow, SwitchoverStep, Untrusted, Way,
+    StoreCalls, StoredRow, SwitchoverStep, Untrusted, Way, WitnessFault,
 };
 pub use store::Store;
 
@@ -124,6 +124,8 @@ pub struct World {
     /// Processes of each cluster. Each entry is `all`, or service names joined with `+`. More than
     /// one process requires a store other than SQLite.
     pub processes: Vec<String>,
+    /// Whether the clusters have a witness for automatic failover. Simulation only.
+    pub witness: bool,
     /// Live settings for all clusters, by name.
     pub settings: BTreeMap<String, toml::Value>,
 }
@@ -140,6 +142,7 @@ impl Default for World {
             other_stores: BTreeMap::new(),
             tls: true,
             tokens: false,
+            witness: false,
             processes: vec!["all".to_owned()],
             settings: BTreeMap::new(),
         }
@@ -381,7 +384,7 @@ impl Drill {
     /// Whether it can only run simulated.
     pub fn is_simulated_only(&self) -> bool {
         let mut steps = self.steps.iter();
-        steps.any(|step| step.action.is_simulated_only())
+        self.world.witness || steps.any(|step| step.action.is_simulated_only())
     }
 
     fn check(&self) -> anyhow::Result<()> {

@@ -211,6 +211,11 @@ impl Hands<'_> {
                 torn_per_mille: *torn_per_mille,
             }),
             Action::Heal {} => self.world.links(Mode::Pass),
+            Action::Witness { fault, cluster } => {
+                let witness = self.world.witness.as_mut();
+                let witness = witness.context("this step requires world.witness")?;
+                witness.hurt(*fault, cluster.as_deref()).await?;
+            }
             Action::Reconnect {
                 times,
                 every,

@@ -16,6 +16,7 @@ mod proxy;
 mod setup;
 mod tables;
 mod tokens;
+mod witness;
 
 use std::path::Path;
 
@@ -40,6 +41,7 @@ use cassandra::Cassandra;
 use mysql::Mysql;
 use postgres::Postgres;
 use tokens::Tokens;
+use witness::Witness;
 
 /// The namespace of every drill that starts its own clusters.
 pub(crate) const NAMESPACE: &str = "drill";
@@ -63,6 +65,7 @@ pub(crate) struct World {
     /// The user's clusters, in a live drill. `clusters` and `links` are then empty.
     pub(crate) live: Vec<Side>,
     pub(crate) links: Vec<Link>,
+    pub(crate) witness: Option<Witness>,
     pub(crate) certificates: Option<Certificates>,
     pub(crate) tokens: Option<Tokens>,
     /// The damage that a step did, for the one that mends it.
@@ -111,6 +114,10 @@ impl World {
         let tokens = (drill.world.tokens && is_real)
             .then(|| Tokens::new(&dir.join("tokens"), &drill.world.clusters));
         let tokens = tokens.transpose()?;
+        let witness = match drill.world.witness {
+            true => Some(Witness::start(&machine, &drill.world.clusters).await?),
+            false => None,
+        };
         let mut ports = ports::Ports::new(&machine);
         let mut clusters = Vec::new();
         for (index, name) in drill.world.clusters.iter().enumerate() {
@@ -134,6 +141,7 @@ impl World {
                 tls: certificates.as_ref().map(|c| c.files(name)),
                 authorization: tokens.as_ref().map(|t| t.configuration(name)),
                 client_tls: certificates.as_ref().map(Certificates::client),
+                witness: witness.as_ref().and_then(|w| w.address_for(name)),
                 ports: &mut ports,
             })?);
         }
@@ -148,6 +156,7 @@ impl World {
             clusters,
             live: Vec::new(),
             links,
+            witness,
             certificates,
             tokens,
             poisoned: None,
@@ -174,6 +183,7 @@ impl World {
             clusters: Vec::new(),
             live: sides,
             links: Vec::new(),
+            witness: None,
             certificates: None,
             tokens: None,
             poisoned: None,
@@ -262,9 +272,15 @@ impl World {
         }
     }
 
+    /// The links between clusters, and then those to the witness.
+    pub(crate) fn all_links(&self) -> impl Iterator<Item = &Link> {
+        let to_witness = self.witness.iter().flat_map(|witness| &witness.links);
+        self.links.iter().chain(to_witness)
+    }
+
     /// Sets all links.
     pub(crate) fn links(&self, mode: Mode) {
-        self.links.iter().for_each(|link| link.set(mode));
+        self.all_links().for_each(|link| link.set(mode));
     }
 
     /// Ends all processes in order, giving them time to drain.

@@ -22,13 +22,13 @@ EXIT_UNKNOWN = 3
 # Offsets from a host's first port, from a cluster's first port, and from the trial's first port.
 METRICS_OFFSET = 8
 LINK_OFFSET = 50
-BALANCER_OFFSET, POSTGRES_OFFSET = 200, 201
+BALANCER_OFFSET, POSTGRES_OFFSET, ETCD_OFFSET = 200, 201, 202
 
 
 class Cluster:
     """Four processes. `link` carries the peer's connections to this cluster."""
 
-    def __init__(self, name: str, binary: Path, folder: Path, port: int, postgres: Postgres) -> None:
+    def __init__(self, name: str, binary: Path, folder: Path, port: int, postgres: Postgres, witness_port: int) -> None:
         self.name = name
         self.binary = binary
         self.certificates = folder / "certs"
@@ -37,6 +37,9 @@ class Cluster:
         self.health_port = port + METRICS_OFFSET
         self.link = Link(port)
         self.link_port = port + LINK_OFFSET
+        self.witness_link = Link(witness_port)
+        self.settings = folder / f"{name}-settings.yaml"
+        self.settings.write_text(json.dumps({"system.witnessAddress": [{"value": f"127.0.0.1:{self.link_port + 1}"}]}))
         datastore = {**postgres.create(name), "maxConns": 8}
         self.hosts = [Host(folder, name, port + 10 * n, datastore, [service]) for n, service in enumerate(SERVICES)]
         for host in self.hosts:
@@ -49,6 +52,7 @@ class Cluster:
         client = {"client": {**own, "rootCaFiles": ca}}
         config = json.loads(host.config.read_text())
         config["persistence"]["numHistoryShards"] = SHARDS
+        config["dynamicConfigClient"] = {"filepath": str(self.settings)}
         config["global"] = {
             "metrics": {"prometheus": {"listenAddress": f"127.0.0.1:{host.port + METRICS_OFFSET}"}},
             "tls": {"frontend": server, "internode": server | client, "remoteClusters": {"*": client}},
@@ -121,17 +125,19 @@ class Deployment:
         self.address = f"127.0.0.1:{port + BALANCER_OFFSET}"
         self.closed_address = f"127.0.0.1:{port + PORT_COUNT - 1}"
         self.postgres = stack.enter_context(postgres_server(folder, port + POSTGRES_OFFSET))
-        self.active = Cluster("west", binary, folder, port, self.postgres)
-        self.standby = Cluster("east", binary, folder, port + 100, self.postgres)
+        self.etcd_port = port + ETCD_OFFSET
+        self.active = Cluster("west", binary, folder, port, self.postgres, self.etcd_port)
+        self.standby = Cluster("east", binary, folder, port + 100, self.postgres, self.etcd_port)
         self.clusters = (self.active, self.standby)
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
 
     async def start(self) -> None:
-        await succeed(self.binary, "certs", "issue", "--dir", self.folder / "certs", "--clusters", "west,east")
+        await succeed(self.binary, "certs", "issue", "--dir", self.folder / "certs", "--clusters", "west,east,witness")
         for cluster in self.clusters:
             self.stack.callback(cluster.kill)
-            relay = await asyncio.start_server(cluster.link.serve, "127.0.0.1", cluster.link_port)
-            self.stack.callback(relay.close)
+            for offset, link in enumerate((cluster.link, cluster.witness_link)):
+                relay = await asyncio.start_server(link.serve, "127.0.0.1", cluster.link_port + offset)
+                self.stack.callback(relay.close)
             await cluster.schema("setup")
         await asyncio.gather(*(cluster.start() for cluster in self.clusters))
         for cluster, peer in (self.clusters, self.clusters[::-1]):
@@ -139,6 +145,19 @@ class Deployment:
         await self.active.retry_cli(f"namespace register -n {NAMESPACE} --clusters west,east --active-cluster west")
         self._start_balancer()
         await self.active.retry_cli("replication status")
+
+    async def start_witness(self) -> None:
+        """Starts etcd with mutual TLS."""
+        clients, peers = f"https://127.0.0.1:{self.etcd_port}", f"http://127.0.0.1:{self.etcd_port + 1}"
+        urls = f"--listen-client-urls={clients} --advertise-client-urls={clients} --listen-peer-urls={peers}"
+        members = f"--initial-advertise-peer-urls={peers} --initial-cluster=default={peers}"
+        tls = "--client-cert-auth --trusted-ca-file=certs/ca.pem --cert-file=certs/witness.pem --key-file=certs/witness.key"
+        self.spawn("etcd", f"etcd --data-dir=etcd {urls} {members} {tls}".split())
+
+        async def serves() -> bool:
+            return "ready to serve client requests" in (self.folder / "etcd.log").read_text()
+
+        await until("etcd serves", serves)
 
     def _start_balancer(self) -> None:
         # The socket's path is relative because its length is limited.
@@ -203,8 +222,11 @@ class Deployment:
         """Drops the data in flight with its connections, and lets new connections through."""
         self.cut_links()
         for cluster in self.clusters:
-            cluster.link.delay = 0
-            cluster.link.heal()
+            if cluster.witness_link.delay:
+                cluster.witness_link.cut()
+            for link in (cluster.link, cluster.witness_link):
+                link.delay = 0
+                link.heal()
 
 
 @asynccontextmanager

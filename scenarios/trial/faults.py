@@ -6,7 +6,7 @@ import signal
 from deployment import Deployment
 from temporalio.api.workflowservice.v1 import GetClusterInfoRequest
 
-from scenarios.upgrade.servers import NAMESPACE, succeed, until
+from scenarios.upgrade.servers import NAMESPACE, succeed
 
 
 class Fault:
@@ -15,6 +15,8 @@ class Fault:
     # Whether the failed cluster forgets acknowledged writes.
     destroys_writes = False
     is_synchronous = False
+    is_automatic = False
+    moves_namespace = True
 
     def __init__(self, deployment: Deployment) -> None:
         self.deployment = deployment
@@ -137,11 +139,6 @@ class Destroy(Fault):
     async def prepare(self) -> None:
         await self.failed.cli(f"namespace update -n {NAMESPACE} --durability sync")
 
-        async def has_guarantee() -> bool:
-            return bool((await self.peer.cli(f"namespace describe -n {NAMESPACE}"))["sync_phase"] == "guaranteed")
-
-        await until("the standby knows that it has every write", has_guarantee)
-
     async def inject(self) -> None:
         # The active cluster commits writes that the standby never receives.
         self.deployment.stall_links()
@@ -154,14 +151,17 @@ class Destroy(Fault):
         return await self._force("--accept-loss 0")
 
     async def rejoin(self) -> None:
+        await self._replace()
+        # The first command returns when the guarantee holds again. Later rounds are asynchronous.
+        for durability in ("sync", "async"):
+            await self.peer.cli(f"namespace update -n {NAMESPACE} --durability {durability}")
+
+    async def _replace(self) -> None:
         await asyncio.to_thread(self.deployment.postgres.create, self.failed.name)
         await self.failed.schema("setup")
         await self.failed.start()
         for cluster, peer in ((self.failed, self.peer), (self.peer, self.failed)):
             await cluster.retry_cli(f"cluster upsert --frontend-address 127.0.0.1:{peer.link_port}")
-        # The first command returns when the guarantee holds again. Later rounds are asynchronous.
-        for durability in ("sync", "async"):
-            await self.peer.cli(f"namespace update -n {NAMESPACE} --durability {durability}")
 
 
 FAULTS: dict[str, type[Fault]] = {

@@ -19,7 +19,7 @@ from clients import (
     read_history,
 )
 from deployment import Deployment
-from faults import FAULTS
+from faults import Fault
 from google.protobuf.json_format import MessageToDict
 from ledger_audit import LedgerAudit
 from temporalio.api.enums.v1 import EventType, PendingActivityState
@@ -49,6 +49,8 @@ class Outcome:
     recovery_from_fault_seconds: float
     recovery_from_command_seconds: float
     violations: list[Violation]
+    # The longest wait of a signal, in synchronous rounds.
+    write_pause_seconds: float | None = None
 
 
 @contextlib.asynccontextmanager
@@ -67,11 +69,11 @@ async def in_background(*coroutines: Coroutine[Any, Any, Any]) -> AsyncIterator[
 
 
 class Round:
-    def __init__(self, deployment: Deployment, client: Client, number: int, fault: str, hang_seconds: float) -> None:
+    def __init__(self, deployment: Deployment, client: Client, number: int, fault: str, kind: type[Fault], hang_seconds: float) -> None:
         self.deployment = deployment
         self.client = RecordingClient(client)
         self.fault_name = fault
-        self.fault = FAULTS[fault](deployment)
+        self.fault = kind(deployment)
         self.name = f"{number}-{fault}"
         self.hang_seconds = hang_seconds
         gates = deployment.folder / "gates"

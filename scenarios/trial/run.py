@@ -19,9 +19,10 @@ from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[2]))
 
+from automatic_faults import AUTOMATIC_FAULTS
 from checker import Violation
 from deployment import PORT_COUNT, ROOT, deploy
-from faults import FAULTS
+from faults import FAULTS, Fault
 from rounds import Outcome, Round
 from synchronous_round import SynchronousRound
 from temporalio.runtime import Runtime, TelemetryConfig
@@ -32,7 +33,10 @@ from scenarios.manual.processes import is_listening
 from scenarios.python.program import run_and_exit
 
 SHORT_FAULTS = ["kill", "restore-alone"]
+ALL_FAULTS = FAULTS | AUTOMATIC_FAULTS
 RECOVERY_TARGET_SECONDS = 5
+AUTOMATIC_TARGET_SECONDS = 10
+WRITE_PAUSE_TARGET_SECONDS = 5
 
 
 @dataclass
@@ -51,13 +55,14 @@ def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--sdk", choices=BUILDERS, default="python", help="the workers' SDK (default: python)")
     faults = parser.add_mutually_exclusive_group()
-    faults.add_argument("--fault", choices=FAULTS, nargs="+", action="extend", help="the faults, in order (default: all)")
+    faults.add_argument("--fault", choices=ALL_FAULTS, nargs="+", action="extend", help="the faults, in order (default: all manual ones)")
+    faults.add_argument("--automatic", action="store_true", help="the faults with automatic failover; needs etcd")
     faults.add_argument("--short", action="store_true", help=f"only the faults {' and '.join(SHORT_FAULTS)}")
     parser.add_argument("--repeat", type=int, default=1, metavar="N", help="run N trials, and stop at the first failure")
     parser.add_argument(
         "--enforce-recovery",
         action="store_true",
-        help=f"fail if no workflow completes within {RECOVERY_TARGET_SECONDS} s of a failover command",
+        help=f"fail if no workflow completes within {RECOVERY_TARGET_SECONDS} s of a failover command, or {AUTOMATIC_TARGET_SECONDS} s of an automatic fault",
     )
     parser.add_argument("--hang-after", type=float, default=45, metavar="SECONDS", help="the limit for each phase of a workflow (default: 45)")
     parser.add_argument("--port", type=int, default=23000, help=f"the first of {PORT_COUNT} ports; a multiple of 100 (default: 23000)")
@@ -68,18 +73,30 @@ def parse_arguments() -> argparse.Namespace:
         parser.error("--repeat and --hang-after must be positive")
     if arguments.port % 100 != 0 or not 1024 < arguments.port < 65536 - PORT_COUNT:
         parser.error("--port must be a multiple of 100 from 1100 to 65200")
-    arguments.fault = arguments.fault or (SHORT_FAULTS if arguments.short else list(FAULTS))
+    arguments.fault = arguments.fault or (SHORT_FAULTS if arguments.short else list(AUTOMATIC_FAULTS if arguments.automatic else FAULTS))
+    arguments.automatic = not AUTOMATIC_FAULTS.keys().isdisjoint(arguments.fault)
+    if arguments.automatic and not FAULTS.keys().isdisjoint(arguments.fault):
+        parser.error("automatic and manual faults need separate trials")
     return arguments
 
 
 def require_environment(arguments: argparse.Namespace, binary: Path) -> None:
     if not binary.is_file():
         sys.exit(f"{binary} does not exist; run `cargo build`, or set MERIDIAN_BIN")
-    for program in ["haproxy", *PROGRAMS[arguments.sdk]]:
+    for program in ["haproxy", *PROGRAMS[arguments.sdk], *(["etcd"] if arguments.automatic else [])]:
         if not shutil.which(program):
             sys.exit(f"{program} is not on the PATH; install it")
     for port in filter(is_listening, range(arguments.port, arguments.port + PORT_COUNT)):
         sys.exit(f"port {port} is in use; choose another range with --port")
+
+
+def recovery(kind: type[Fault], outcome: Outcome) -> tuple[float, int]:
+    """Returns the time that counts for this fault, and its target."""
+    if not kind.moves_namespace:
+        return outcome.write_pause_seconds or 0, WRITE_PAUSE_TARGET_SECONDS
+    if kind.is_automatic:
+        return outcome.recovery_from_fault_seconds, AUTOMATIC_TARGET_SECONDS
+    return outcome.recovery_from_command_seconds, RECOVERY_TARGET_SECONDS
 
 
 async def run_rounds(trial: Trial, arguments: argparse.Namespace, binary: Path, worker: list[str], folder: Path) -> None:
@@ -87,15 +104,19 @@ async def run_rounds(trial: Trial, arguments: argparse.Namespace, binary: Path, 
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, signal.raise_signal, signal.SIGINT)
     async with deploy(binary, folder, arguments.port) as deployment:
         await deployment.wait_for_balancer(deployment.active)
+        if arguments.automatic:
+            await deployment.start_witness()
         (folder / "gates").mkdir()
         for task_queue, cache_size in CACHE_SIZES.items():
             deployment.spawn(f"worker-{task_queue}", [*worker, deployment.address, "certs", "gates", task_queue, str(cache_size)])
         client = await deployment.connect(deployment.address)
         for number, fault in enumerate(arguments.fault, 1):
-            kind = SynchronousRound if FAULTS[fault].is_synchronous else Round
-            outcome = await kind(deployment, client, number, fault, arguments.hang_after).run()
-            if arguments.enforce_recovery and outcome.recovery_from_command_seconds > RECOVERY_TARGET_SECONDS:
-                outcome.violations.append(Violation("slow-recovery", f"{number}-{fault}", f"the target is {RECOVERY_TARGET_SECONDS} s"))
+            kind = ALL_FAULTS[fault]
+            round_type = SynchronousRound if kind.is_synchronous else Round
+            outcome = await round_type(deployment, client, number, fault, kind, arguments.hang_after).run()
+            seconds, target = recovery(kind, outcome)
+            if arguments.enforce_recovery and seconds > target:
+                outcome.violations.append(Violation("slow-recovery", f"{number}-{fault}", f"the target is {target} s"))
             trial.rounds.append(outcome)
 
 
@@ -120,12 +141,17 @@ def run_trial(arguments: argparse.Namespace, binary: Path, worker: list[str]) ->
 
 def print_trial(trial: Trial) -> None:
     for outcome in trial.rounds:
+        response = (
+            f"without an operator; a signal waited {outcome.write_pause_seconds} s"
+            if ALL_FAULTS[outcome.fault].is_automatic
+            else f"and {outcome.recovery_from_command_seconds:.1f} s after the failover command (target: {RECOVERY_TARGET_SECONDS} s),"
+            f" which took {outcome.failover_command_seconds:.1f} s"
+        )
         print(
             f"{outcome.fault}: {'FAILED' if outcome.violations else 'passed'}; {outcome.workflows} workflows,"
             f" {outcome.runs_with_lost_events} with lost events; checked {outcome.ledger_entries} ledger entries"
             f" and {outcome.repeated_activities} repeated activities; recovered {outcome.recovery_from_fault_seconds:.1f} s after the fault"
-            f" and {outcome.recovery_from_command_seconds:.1f} s after the failover command (target: {RECOVERY_TARGET_SECONDS} s),"
-            f" which took {outcome.failover_command_seconds:.1f} s"
+            f" {response}"
         )
         for violation in outcome.violations:
             print(f"  {violation.kind} {violation.workflow_id}: {violation.detail}")

@@ -33,7 +33,7 @@ class SynchronousRound(Round):
             await self.fault.inject()
             self._progress("failing over")
             commanded = time.monotonic()
-            async with in_background(self._measure_recovery(version)) as (recovery,):
+            async with in_background(self._measure_recovery(version if self.fault.moves_namespace else 0)) as (recovery,):
                 audit = LedgerAudit(self.deployment, f"{self.name}-", await self.fault.fail_over())
                 failed_over = time.monotonic()
                 recovered = await recovery
@@ -49,8 +49,10 @@ class SynchronousRound(Round):
         self.violations += [Violation("lost-write", name, "an event that a client had read is missing") for name in diverged]
         repeats = self._find_repeats(before, executions)
         self.violations += repeats
-        if not any(call.sent < commanded < (call.acknowledged or 0) for call in self.client.calls):
+        if not any(call.sent < commanded < (call.acknowledged or 0) for call in self.client.calls) and not self.fault.is_automatic:
             self.violations.append(Violation("vacuous", self.name, "no call was in flight, so the round proves nothing"))
+        steady = [call for call in self.client.calls if call.workflow_id == f"{self.name}-steady" and call.sent < failed_over]
+        pauses = [call.acknowledged - call.sent for call in steady if call.acknowledged]
         self._save(before, histories, failed_over, audit)
         return Outcome(
             fault=self.fault_name,
@@ -63,6 +65,7 @@ class SynchronousRound(Round):
             recovery_from_fault_seconds=round(recovered - injected, 2),
             recovery_from_command_seconds=round(recovered - commanded, 2),
             violations=self.violations,
+            write_pause_seconds=round(max(pauses), 2),
         )
 
     def _cases(self) -> dict[str, Case]:

@@ -83,6 +83,7 @@ const READ_ONLY: [(&str, &[&str]); 2] = [
     (
         FAILOVER_SERVICE,
         &[
+            "GetAutomaticFailover",
             "GetClusterFacts",
             "GetLedger",
             "GetOperation",

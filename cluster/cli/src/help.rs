@@ -26,6 +26,20 @@ Exit codes:
 
 Reference: docs/reference/failover.md";
 
+pub(crate) const AUTO: &str = "\
+Examples:
+  meridian auto enable --namespace orders
+
+  # Do not fail over during the next two hours
+  meridian auto disable --namespace orders --until 2h
+
+Exit codes:
+  0  The change was made; for enable and status, every namespace shown is armed
+  1  One is not armed, none has automatic failover, or the request failed
+  4  The server at --address is unreachable
+
+Guide: docs/guides/automatic-failover.md";
+
 pub(crate) const SWITCHOVER: &str = "\
 Examples:
   # Run the checks without changing anything

@@ -16,6 +16,7 @@ macro_rules! tell {
 }
 
 mod audit;
+mod automatic;
 mod certificates;
 mod clusters;
 mod completeness;
@@ -86,6 +87,9 @@ pub enum Command {
     /// To start one, use `meridian namespace switchover` or `meridian namespace failover`.
     #[command(subcommand)]
     Failover(operations::FailoverCommand),
+    /// Fail synchronous namespaces over automatically, with a witness.
+    #[command(subcommand, after_help = help::AUTO)]
+    Auto(automatic::AutoCommand),
     /// Move many namespaces in waves, with a plan that the target cluster stores and runs.
     #[command(subcommand, after_help = help::PLAN)]
     Plan(plans::PlanCommand),
@@ -145,6 +149,7 @@ async fn run_command(command: Command) -> anyhow::Result<ExitCode> {
         Command::Preflight(args) => preflight::run(args).await,
         Command::Readiness(args) => readiness::run(args).await,
         Command::Failover(command) => operations::run(command).await,
+        Command::Auto(command) => automatic::run(command).await,
         Command::Plan(command) => plans::run(command).await,
         Command::Ledger(command) => ledger::run(command).await,
         Command::Cluster(command) => clusters::run(command).await,

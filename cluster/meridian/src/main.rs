@@ -31,6 +31,10 @@ enum Command {
     /// If transparent huge pages are set to `always` on this host, set MIMALLOC_ALLOW_THP=0 to keep
     /// idle memory low. Only a binary from `cargo install` needs this.
     Server(cluster_server::ServerArgs),
+    /// Run a witness for automatic failover, in a third location.
+    ///
+    /// It keeps its state in one SQLite file. For a replicated witness, use etcd.
+    Witness(cluster_server::WitnessArgs),
     /// Set up, upgrade and maintain a cluster's database.
     #[command(subcommand)]
     Schema(cluster_server::SchemaCommand),
@@ -171,6 +175,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
             cluster_server::up_with(args, env()).await
         }
         Command::Server(args) => cluster_server::server(args, env()).await,
+        Command::Witness(args) => cluster_server::witness(args, env()).await,
         Command::Schema(command) => cluster_server::schema(command).await,
         Command::Backup(args) => cluster_server::backup(args).await,
         Command::Drill(args) => scenarios::run(args).await,

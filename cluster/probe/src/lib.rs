@@ -88,6 +88,12 @@ impl Probe {
         self.report_since(None)
     }
 
+    /// Returns for how long history hosts have reported that a namespace's writes wait for its standby.
+    pub fn unconfirmed_for(&self, namespace_id: &str) -> Option<Duration> {
+        let [history, ..] = &*self.0.services.lock();
+        history.unconfirmed.get(namespace_id).map(Instant::elapsed)
+    }
+
     /// Probes again unless every service is working or down, so that a fault that has just ended is
     /// not reported. Takes at most a second.
     pub async fn confirmed_report(&self) -> ServingReport {

@@ -3,7 +3,10 @@
 //! One failure ends SERVING, because "ready" must rest on observed work. DOWN takes several seconds
 //! and several attempts, because a failover may follow from it.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use proto_failover::meridian::failover::v1::{ServiceReport, ServingReport, ServingState};
 use tokio::time::Instant;
@@ -58,6 +61,8 @@ pub struct HostResponse {
     pub caveat: Option<&'static str>,
     /// Why it cannot write visibility rows.
     pub visibility_fault: Option<String>,
+    /// The ids of the synchronous namespaces whose writes have waited seconds for their standby.
+    pub unconfirmed: BTreeSet<String>,
 }
 
 /// What is known about one service.
@@ -66,6 +71,8 @@ pub(crate) struct Service {
     /// The latest work of any host, including those that have left.
     any: Work,
     hosts: BTreeMap<String, Host>,
+    /// Since when some host has reported each namespace as unconfirmed.
+    pub(crate) unconfirmed: BTreeMap<String, Instant>,
 }
 
 #[derive(Clone, Copy)]
@@ -107,6 +114,7 @@ impl Service {
             name,
             any: Work { at: now, rounds: 0 },
             hosts: BTreeMap::new(),
+            unconfirmed: BTreeMap::new(),
         }
     }
 
@@ -148,6 +156,13 @@ impl Service {
             self.any.observe(at);
         }
         host.last = Some((now, response));
+        let responses = self
+            .hosts
+            .values()
+            .filter_map(|host| host.last.as_ref()?.1.as_ref().ok());
+        let ids = responses.flat_map(|response| &response.unconfirmed);
+        let since = |id: &String| (id.clone(), *self.unconfirmed.get(id).unwrap_or(&now));
+        self.unconfirmed = ids.map(since).collect();
     }
 
     /// With `since`, a host that has not worked since then is degraded.

@@ -1,14 +1,19 @@
 //! `/health/active?namespace=NAME`, with which a load balancer finds a namespace's active cluster.
 
-use std::sync::{Arc, OnceLock};
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use cluster_probe::Probe;
 use http::StatusCode;
-use namespaces::{HostView, Registry, WriteRight};
+use namespaces::{HostView, Namespace, Registry, WriteRight};
 use proto_failover::meridian::failover::v1::ServiceReport;
 use proto_ids::ClusterName;
 
 const UNAVAILABLE: StatusCode = StatusCode::SERVICE_UNAVAILABLE;
+/// A cluster that can continue alone has done so by then.
+const CUT_OFF_AFTER: Duration = Duration::from_secs(2);
 const NOT_READY: &str = "not ready; see /health/ready";
 
 /// Serves the route from the namespace cache. Clones share their state.
@@ -32,6 +37,16 @@ impl ActiveHealth {
     /// Returns the first service that makes the cluster count as down.
     fn outage(&self) -> Option<ServiceReport> {
         cluster_probe::outage(&self.probe.get()?.report()).cloned()
+    }
+
+    /// Whether writes have been unconfirmed for so long that the standby may have taken over.
+    fn is_cut_off(&self, namespace: &Namespace) -> bool {
+        let probe = self
+            .probe
+            .get()
+            .filter(|_| namespace.confirming_standby().is_some());
+        let unconfirmed = probe.and_then(|probe| probe.unconfirmed_for(namespace.id.as_str()));
+        unconfirmed.is_some_and(|time| CUT_OFF_AFTER <= time)
     }
 
     pub(crate) fn respond(&self, query: &str, is_ready: bool) -> (StatusCode, String) {
@@ -60,6 +75,9 @@ impl ActiveHealth {
             WriteRight::Standby => (UNAVAILABLE, "standby"),
             // Unlike the other pauses, this one can last until an operator acts.
             WriteRight::PausedAfterRollback => (UNAVAILABLE, "writes are paused"),
+            _ if namespace.automatic_policy().is_some() && self.is_cut_off(&namespace) => {
+                (UNAVAILABLE, "the standby does not confirm writes")
+            }
             _ => (StatusCode::OK, "active"),
         }
     }

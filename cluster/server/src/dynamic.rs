@@ -52,6 +52,7 @@ pub fn known_settings() -> Vec<&'static dyn AnyKey> {
         replication_failover::SETTINGS,
         replication_peer::SETTINGS,
         replication_verify::SETTINGS,
+        replication_witness::SETTINGS,
         crate::node::SETTINGS,
         crate::throttle::SETTINGS,
     ];

@@ -22,6 +22,7 @@ mod tls;
     reason = "starts real processes and waits for them"
 )]
 mod up;
+mod witness;
 
 pub use backup::{BackupArgs, backup};
 pub use cluster_config as config;
@@ -33,3 +34,4 @@ pub use legacy_metrics::{LEGACY_METRICS, LegacyMetric};
 pub use node::{Node, NodeStore, is_dead_letters};
 pub use proto_ids::Release;
 pub use up::{DEFAULT_NAMESPACE, UpArgs, UpOptions, up, up_with};
+pub use witness::{WitnessArgs, witness};

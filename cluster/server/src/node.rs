@@ -88,12 +88,23 @@ impl Node {
         config: NodeConfig,
         roles: &BTreeSet<Role>,
     ) -> anyhow::Result<Self> {
+        Self::start_with_witness(env, store, config, roles, None).await
+    }
+
+    /// `witness` applies unless a live setting names one.
+    pub(crate) async fn start_with_witness(
+        env: Env,
+        store: NodeStore,
+        config: NodeConfig,
+        roles: &BTreeSet<Role>,
+        witness: Option<SocketAddr>,
+    ) -> anyhow::Result<Self> {
         anyhow::ensure!(
             !roles.is_empty(),
             "no service to run; specify at least one of frontend, history, matching, worker"
         );
         let tasks = Tasks::new(config.cluster.name.clone());
-        match Self::start_in(env, store, &config, roles, &tasks).await {
+        match Self::start_in(env, store, &config, roles, witness, &tasks).await {
             Ok(node) => {
                 tracing::info!(
                     cluster = %node.name,
@@ -116,6 +127,7 @@ impl Node {
         store: NodeStore,
         config: &NodeConfig,
         roles: &BTreeSet<Role>,
+        witness: Option<SocketAddr>,
         tasks: &Tasks,
     ) -> anyhow::Result<Self> {
         let ground = Ground::lay(&env, config, tasks).await?;
@@ -134,7 +146,7 @@ impl Node {
             NodeStore::Given(_) => Vec::new(),
         };
         let mut context =
-            context::NodeContext::build(env, store, config, roles, ground, tasks).await?;
+            context::NodeContext::build(env, store, config, roles, ground, witness, tasks).await?;
         (context.rollback_guard().start(&metrics, tasks).await)
             .context("cannot check the database for a rollback")?;
         active.attach(context.registry.clone(), context.clusters.current_name());

@@ -8,6 +8,7 @@ mod durability;
 mod join;
 mod processes;
 mod welcome;
+mod witness;
 mod world;
 
 use std::{
@@ -92,6 +93,10 @@ pub struct UpOptions {
     /// stored it too. The namespace keeps its durability for later starts.
     #[arg(long, value_parser = ["async", "sync"], conflicts_with = "only")]
     pub durability: Option<String>,
+    /// Also run a witness, make the default namespace synchronous, and fail it over automatically.
+    /// Pass it at every start.
+    #[arg(long)]
+    pub witness: bool,
 }
 
 impl UpArgs {
@@ -108,6 +113,7 @@ pub fn up(args: UpArgs, env: Env) -> LocalBoxFuture<'static, anyhow::Result<Exit
     let options = UpOptions {
         world: args,
         durability: None,
+        witness: false,
     };
     up_with(options, env)
 }
@@ -117,28 +123,36 @@ pub fn up_with(options: UpOptions, env: Env) -> LocalBoxFuture<'static, anyhow::
     Box::pin(run_up(options, env))
 }
 
-async fn run_up(options: UpOptions, env: Env) -> anyhow::Result<ExitCode> {
-    let (args, durability) = (options.world, options.durability.as_deref());
+async fn run_up(mut options: UpOptions, env: Env) -> anyhow::Result<ExitCode> {
+    if options.witness {
+        let durability = options.durability.get_or_insert_with(|| "sync".to_owned());
+        anyhow::ensure!(durability == "sync", "--witness needs --durability sync");
+    }
+    let args = &options.world;
     anyhow::ensure!(
-        durability != Some("sync") || 1 < args.clusters,
-        "--durability sync needs at least two clusters"
+        options.durability.as_deref() != Some("sync") || 1 < args.clusters,
+        "--durability sync and --witness need at least two clusters"
     );
     init_logs(LogFormat::Pretty, &args.log).context("cannot set up logging")?;
-    world::check_data(&args)?;
-    let configs = world::configs(&args)?;
+    world::check_data(args)?;
+    let configs = world::configs(args)?;
     if let Some(name) = &args.only {
-        return only(&args, name, configs, env).await;
+        return only(&options, name, configs, env).await;
     }
+    let _witness = match options.witness {
+        true => Some(witness::start(args, &env).await?),
+        false => None,
+    };
     if args.processes {
-        return processes::up(&args, &configs, durability).await;
+        return processes::up(&options, &configs).await;
     }
     let mut nodes = Vec::new();
     for config in configs.clone() {
-        nodes.push(start(config, env.clone()).await?);
+        nodes.push(start(&options, config, env.clone()).await?);
     }
-    let joined = join::join(&args, &configs, durability).await?;
+    let joined = join::join(&options, &configs).await?;
     let mut stop_signal = StopSignal::catch()?;
-    println!("{}", welcome::welcome(&args, &configs, &joined));
+    println!("{}", welcome::welcome(args, &configs, &joined));
     let broken = tokio::select! {
         biased;
         () = stop_signal.came() => None,
@@ -149,11 +163,12 @@ async fn run_up(options: UpOptions, env: Env) -> anyhow::Result<ExitCode> {
 
 /// One of the clusters; that they know each other is settled already, or by the parent.
 async fn only(
-    args: &UpArgs,
+    options: &UpOptions,
     name: &str,
     configs: Vec<NodeConfig>,
     env: Env,
 ) -> anyhow::Result<ExitCode> {
+    let args = &options.world;
     let config = configs.into_iter().find(|c| c.cluster.name == name);
     let config = config.with_context(|| {
         format!(
@@ -162,7 +177,7 @@ async fn only(
             args.clusters
         )
     })?;
-    let node = start(config, env).await?;
+    let node = start(options, config, env).await?;
     let mut stop_signal = StopSignal::catch()?;
     if !args.until_input_ends {
         let address = node.address(Role::Frontend).map(|a| a.to_string());
@@ -180,10 +195,11 @@ async fn only(
     stop(vec![node], broken).await
 }
 
-async fn start(config: NodeConfig, env: Env) -> anyhow::Result<Node> {
+async fn start(options: &UpOptions, config: NodeConfig, env: Env) -> anyhow::Result<Node> {
     let name = config.cluster.name.clone();
     let roles: BTreeSet<Role> = Role::ALL.into_iter().collect();
-    let node = Node::start(env, NodeStore::Configured, config, &roles).await;
+    let witness = options.witness.then(|| witness::address(&options.world));
+    let node = Node::start_with_witness(env, NodeStore::Configured, config, &roles, witness).await;
     node.with_context(|| format!("cannot start cluster {name}"))
 }
 

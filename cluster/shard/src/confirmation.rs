@@ -18,11 +18,18 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
-use crate::{error::ShardError, host::Host, queues::Queues};
+use crate::{
+    error::ShardError,
+    host::Host,
+    queues::{Queues, Waiter},
+};
 
 /// How long a caller waits. The namespace is then stalled on the shard, and later callers fail
 /// immediately, before they write.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// A longer wait is reported to the probe, so that automatic failover can release the caller in time.
+const OVERDUE_AFTER: Duration = Duration::from_secs(2);
 
 /// How long a deposed cluster refuses reads. Its frontends may not have learned of the failover yet,
 /// and it may have writes that the new active cluster does not have.
@@ -87,6 +94,19 @@ impl ConfirmationGate<'_> {
                     standby.as_str(),
                 )
         })
+    }
+
+    /// Returns the namespaces whose callers wait too long for the standby, perhaps repeatedly.
+    pub(crate) fn overdue_namespaces(&self) -> Vec<NamespaceId> {
+        let mut ids = Vec::from_iter(self.queues.state.lock().confirmations.overdue().cloned());
+        let registry = &self.host.deps.registry;
+        ids.retain(|id| (registry.by_id(id)).is_some_and(|namespace| self.is_stalled(&namespace)));
+        let waiters = self.queues.waiters.lock();
+        let overdue = (waiters.iter()).filter(|waiter| {
+            !waiter.release.is_closed() && OVERDUE_AFTER <= waiter.since.elapsed()
+        });
+        ids.extend(overdue.map(|waiter| waiter.awaited.namespace_id.clone()));
+        ids
     }
 
     /// Waits until `standby` has confirmed all of the namespace's tasks that are durable now.
@@ -171,9 +191,13 @@ impl ConfirmationGate<'_> {
             let mut waiters = self.queues.waiters.lock();
             // While no confirmation arrives, nothing else removes the callers that gave up.
             if waiters.len() == waiters.capacity() {
-                waiters.retain(|(_, caller)| !caller.is_closed());
+                waiters.retain(|waiter| !waiter.release.is_closed());
             }
-            waiters.push((awaited, release));
+            waiters.push(Waiter {
+                awaited,
+                since: Instant::now(),
+                release,
+            });
         }
         let mut namespaces = registry.watch();
         loop {

@@ -3,11 +3,11 @@
 //! Real commits count, so a busy host does no extra work. An idle host commits an empty batch under
 //! one shard's fence. That batch has a lane name of its own, so losing it in a restore is no rollback.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use cluster_runtime::TaskKind;
 use parking_lot::Mutex;
-use proto_ids::{RangeId, ShardId};
+use proto_ids::{NamespaceId, RangeId, ShardId};
 use schema_store::{
     CommitError,
     execution::{CommitBatch, Fence, PROBE_LANE_SUFFIX},
@@ -41,6 +41,8 @@ pub struct CommitHealth {
     pub visibility_wait: Duration,
     /// That store's last error during the wait.
     pub visibility_error: Option<String>,
+    /// The synchronous namespaces whose writes have waited seconds for their standby.
+    pub unconfirmed: BTreeSet<NamespaceId>,
 }
 
 /// The state of the empty commits. At most one is in flight, however many callers ask.
@@ -97,7 +99,15 @@ impl CommitProbe {
             .filter_map(|lane| lane.waiting_since());
         let failure = self.last.lock().failure.clone();
         let unwritten = self.shards.host().unwritten_rows.lock().clone();
+        let has_synchronous = !self.shards.host().deps.registry.synchronous().is_empty();
+        let shards = has_synchronous
+            .then(|| self.shards.owned())
+            .into_iter()
+            .flatten();
         CommitHealth {
+            unconfirmed: shards
+                .flat_map(|shard| shard.confirmation_gate().overdue_namespaces())
+                .collect(),
             visibility_wait: (unwritten.as_ref())
                 .map_or(Duration::ZERO, |rows| rows.since.elapsed()),
             visibility_error: unwritten.and_then(|rows| rows.error),

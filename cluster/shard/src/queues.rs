@@ -7,7 +7,10 @@ use bytes::Bytes;
 use cluster_shard_state::{Awaited, Placement, QueueState, QueuedTask, Remote, Rescheduled};
 use parking_lot::Mutex;
 use proto_ids::{ShardId, TaskId, Timestamp};
-use tokio::sync::{oneshot, watch};
+use tokio::{
+    sync::{oneshot, watch},
+    time::Instant,
+};
 
 use crate::record;
 
@@ -18,7 +21,14 @@ pub(crate) struct Queues {
     pub(crate) window: tokio::sync::Mutex<()>,
     watermark: watch::Sender<TaskId>,
     /// The callers that wait for a standby. Lock it after `state`.
-    pub(crate) waiters: Mutex<Vec<(Awaited, oneshot::Sender<()>)>>,
+    pub(crate) waiters: Mutex<Vec<Waiter>>,
+}
+
+/// A caller that waits for a confirmation.
+pub(crate) struct Waiter {
+    pub(crate) awaited: Awaited,
+    pub(crate) since: Instant,
+    pub(crate) release: oneshot::Sender<()>,
 }
 
 /// The acknowledgement levels, encoded, and the trims that a shard's queues allow to be written.

@@ -61,7 +61,11 @@ impl Manager {
         let is_exempt = match request {
             Request::Update(_, wanted) => {
                 let replication = &wanted.replication;
-                !replication.active_cluster.is_empty() || replication.handover.is_some()
+                // A change of policy takes effect through the witness, also without the other cluster.
+                let is_policy = wanted.data.keys().eq([crate::AUTOMATIC_FAILOVER_KEY]);
+                !replication.active_cluster.is_empty()
+                    || replication.handover.is_some()
+                    || is_policy
             }
             Request::Merge(..) | Request::MergeTaskQueue(..) => true,
             _ => false,

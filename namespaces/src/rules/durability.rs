@@ -37,6 +37,7 @@ pub(super) fn apply(
         }
         after.data.insert(DURABILITY_KEY.to_owned(), complete);
     }
+    crate::automatic::check(here, before, after)?;
     let Some(before) = before.filter(|_| after.synchronous().is_some()) else {
         return Ok(());
     };

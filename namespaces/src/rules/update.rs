@@ -68,6 +68,8 @@ pub struct ReplicationChange {
     pub expected_handover: Option<Timestamp>,
     /// The new active cluster comes from another cluster's switchover, which has lost nothing.
     pub is_announced: bool,
+    /// The witness's register already allows this change.
+    pub has_witness_consent: bool,
 }
 
 /// Why a field gets no second name.

@@ -90,6 +90,10 @@ mutants! {
     AnswerBeforeConfirmation = "answer-before-confirmation",
     /// A standby that has become active continues to confirm the writes of the old failover version.
     OldVersionConfirmed = "old-version-confirmed",
+    /// A standby takes over although the register does not say that it is in sync.
+    TakeoverOutOfSync = "takeover-out-of-sync",
+    /// The active cluster continues alone without changing the register.
+    AloneWithoutRegister = "alone-without-register",
     /// A switchover changes the active cluster without waiting for replication to drain.
     DrainSkipped = "drain-skipped",
     /// A ledger is complete as soon as the old active cluster responds.

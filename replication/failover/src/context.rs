@@ -10,7 +10,8 @@ use namespaces::Namespace;
 use proto_failover::meridian::failover::v1::{CertificateFacts, CheckResult};
 use proto_ids::{ClusterName, NamespaceId, Timestamp};
 use replication_peer::{ledger::LedgerStore, remotes::Remotes};
-use schema_store::queue::QueueStore;
+use replication_witness::Witness;
+use schema_store::{queue::QueueStore, record::RecordStore};
 use tokio::sync::watch;
 use tonic::{Extensions, Request, Status, metadata::MetadataMap};
 
@@ -48,6 +49,10 @@ pub struct FailoverDeps {
     pub polled_queues: PolledQueues,
     /// Observes whether this cluster can run workflows.
     pub probe: Probe,
+    /// Decides between the clusters in an automatic failover.
+    pub witness: Witness,
+    /// Stores this cluster's heartbeat.
+    pub records: Arc<dyn RecordStore>,
     /// The state of the archival backlog.
     pub archival_failures: ArchivalFailures,
     /// Lists the certificates that this process uses.

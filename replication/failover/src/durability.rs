@@ -17,6 +17,7 @@ use namespaces::{
 use proto_failover::meridian::failover::v1::Severity;
 use proto_replication::meridian::replication::v1::AwaitConfirmationRequest;
 use replication_verify::completeness::{self, Check, Purpose};
+use replication_witness_rules::{POLICY_KEY, Setting};
 
 use crate::{
     context::{FailoverDeps, TargetCheck},
@@ -66,14 +67,14 @@ async fn run(deps: Arc<FailoverDeps>, membership: Membership) {
 }
 
 /// Whether the guarantee was reached with the databases that both clusters have now.
-fn is_verified(clusters: &Clusters, namespace: &Namespace) -> bool {
+pub(crate) fn is_verified(clusters: &Clusters, namespace: &Namespace) -> bool {
     let phase = namespace.synchronous().map(|sync| sync.phase);
     let stored = namespace.data.get(SYNC_PHASE_KEY);
     phase == Some(SyncPhase::Guaranteed)
-        && stored.is_some_and(|stored| stored.ends_with(&database_ids(clusters, namespace)))
+        && stored.is_some_and(|stored| stored.contains(&database_ids(clusters, namespace)))
 }
 
-/// The suffix of the stored phase. It is the same after a switchover.
+/// The part of the stored phase that names the databases. It is the same after a switchover.
 fn database_ids(clusters: &Clusters, namespace: &Namespace) -> String {
     let standby = namespace.synchronous().and_then(|sync| sync.standby);
     let standby = standby.and_then(|name| clusters.get(name));
@@ -114,15 +115,42 @@ async fn advance(
     databases: &str,
     check: &mut Check,
 ) -> Result<(), String> {
-    let (store, settings) = (&cluster.verifications, &cluster.settings);
-    let compared = check.since_verified(store, settings, Purpose::Switchover, |_| ());
-    compared.await.map_err(|error| error.to_string())?;
-    check_complete(check).await?;
+    compare(cluster, check).await?;
     let enforced = store_phase(cluster, namespace, SyncPhase::Enforced, "").await?;
     await_confirmation(cluster, &enforced).await?;
     check_complete(check).await?;
     let guaranteed = store_phase(cluster, &enforced, SyncPhase::Guaranteed, databases).await;
     guaranteed.map(drop)
+}
+
+/// Compares the runs of a guaranteed namespace again, and stores a new epoch with its phase.
+pub(crate) async fn begin_epoch(
+    cluster: &Switchovers,
+    namespace: &Arc<Namespace>,
+    epoch: &str,
+) -> Result<Arc<Namespace>, String> {
+    let standby = namespace.confirming_standby().ok_or("it has no standby")?;
+    let suffix = format!("{}:{epoch}", database_ids(&cluster.clusters, namespace));
+    await_confirmation(cluster, namespace).await?;
+    let (shards, remotes) = (cluster.shards.clone(), cluster.remotes.clone());
+    let mut check = Check::new(
+        shards,
+        remotes,
+        namespace,
+        standby.clone(),
+        &cluster.env.random,
+    );
+    let compared = compare(cluster, &mut check).await;
+    check.end().await;
+    compared?;
+    store_phase(cluster, namespace, SyncPhase::Guaranteed, &suffix).await
+}
+
+async fn compare(cluster: &Switchovers, check: &mut Check) -> Result<(), String> {
+    let (store, settings) = (&cluster.verifications, &cluster.settings);
+    let compared = check.since_verified(store, settings, Purpose::Switchover, |_| ());
+    compared.await.map_err(|error| error.to_string())?;
+    check_complete(check).await
 }
 
 /// Compares the runs that have changed, and fails if the standby is missing any run.
@@ -154,26 +182,33 @@ async fn await_confirmation(cluster: &Switchovers, namespace: &Namespace) -> Res
     confirmed.await.map_err(|error| error.message().to_owned())
 }
 
-/// Stores the phase, unless the durability or the failover version differs from those of `known`.
+/// Returns the stored namespace, unless its failover version, durability, phase or policy differs
+/// from that of `known`.
+pub(crate) async fn unchanged(
+    cluster: &Switchovers,
+    known: &Namespace,
+) -> Result<Arc<Namespace>, String> {
+    let stored = cluster.manager.get_by_id(&known.id).await;
+    let stored = stored.map_err(|refusal| refusal.to_string())?;
+    let keys = [DURABILITY_KEY, SYNC_PHASE_KEY, POLICY_KEY];
+    let is_same = stored.failover_version == known.failover_version
+        && keys
+            .iter()
+            .all(|key| stored.data.get(*key) == known.data.get(*key));
+    (is_same.then_some(stored)).ok_or_else(|| "the namespace has changed".to_owned())
+}
+
 async fn store_phase(
     cluster: &Switchovers,
     known: &Namespace,
     phase: SyncPhase,
-    databases: &str,
+    suffix: &str,
 ) -> Result<Arc<Namespace>, String> {
-    let stored = cluster.manager.get_by_id(&known.id).await;
-    let stored = stored.map_err(|refusal| refusal.to_string())?;
-    let is_same = |key| stored.data.get(key) == known.data.get(key);
-    if stored.failover_version != known.failover_version
-        || !is_same(DURABILITY_KEY)
-        || !is_same(SYNC_PHASE_KEY)
-    {
-        return Err("the namespace has changed".to_owned());
-    }
+    let stored = unchanged(cluster, known).await?;
     let wanted = Update {
         data: [(
             SYNC_PHASE_KEY.to_owned(),
-            phase.stored(stored.failover_version) + databases,
+            phase.stored(stored.failover_version) + suffix,
         )]
         .into(),
         replication: ReplicationChange {
@@ -190,11 +225,25 @@ async fn store_phase(
     Ok(updated)
 }
 
-/// Returns this cluster's claim that it has every acknowledged write, if it may make one.
+/// Whether this cluster's copy is neither partial nor restored.
+pub(crate) fn is_intact(clusters: &Clusters, namespace: &Namespace) -> bool {
+    !namespace.is_partial() && clusters.current().recovery([namespace]).is_none()
+}
+
+fn is_guaranteed_here(clusters: &Clusters, namespace: &Namespace) -> bool {
+    namespace.synchronous().is_some_and(|sync| {
+        sync.standby == Some(&clusters.current_name()) && sync.phase == SyncPhase::Guaranteed
+    }) && is_intact(clusters, namespace)
+}
+
+/// Returns this cluster's claim that it has every acknowledged write, if it may make one. With
+/// automatic failover, only the witness knows whether the active cluster has continued alone.
 pub(crate) fn guarantee(clusters: &Clusters, namespace: &Namespace) -> Option<String> {
-    let (sync, here) = (namespace.synchronous()?, clusters.current());
-    let is_intact = !namespace.is_partial() && here.recovery([namespace]).is_none();
-    (sync.standby == Some(&here.name) && sync.phase == SyncPhase::Guaranteed && is_intact).then(|| {
+    let (here, is_manual) = (
+        clusters.current(),
+        namespace.automatic_setting() == Setting::Off,
+    );
+    (is_manual && is_guaranteed_here(clusters, namespace)).then(|| {
         format!(
             "{} has every acknowledged write, unless an operator has turned synchronous replication \
              off, or forced a failover, since it last heard from {}",
@@ -221,6 +270,12 @@ fn finding(clusters: &Clusters, namespace: &Namespace) -> Option<Finding> {
     let (sync, here) = (namespace.synchronous()?, clusters.current_name());
     if let Some(guarantee) = guarantee(clusters, namespace) {
         return Some(Finding::pass(guarantee));
+    }
+    if is_guaranteed_here(clusters, namespace) {
+        return Some(Finding::pass(format!(
+            "{here} confirms every write, unless the active cluster has continued alone; see \
+             `meridian auto status`"
+        )));
     }
     let name_standby = format!(
         "Run `meridian namespace update {} --durability sync {}`",

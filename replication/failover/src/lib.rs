@@ -7,6 +7,7 @@
 //!   target has every run, and makes the target active.
 //! - [`Extension`] is the gRPC service for replication status, comparisons and that protocol.
 //! - A job advances synchronous namespaces to their guarantee, which [`durability_check`] reports.
+//! - Another job fails such namespaces over automatically, with a witness.
 //! - [`watermark`] stores how far a standby is, for the time when the active cluster is down.
 //! - [`webhook`] announces failovers.
 //!
@@ -14,6 +15,7 @@
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
+mod automatic;
 mod context;
 mod durability;
 mod error;

@@ -18,6 +18,7 @@ use replication_peer::{dlq::unavailable, ledger, remotes};
 use tonic::{Request, Response, Status, async_trait, codegen::BoxStream};
 
 use crate::{
+    automatic,
     context::{FailoverDeps, MoveContext},
     error::FailoverError,
     extension::switchover::SOURCE_VERSION_HEADER,
@@ -43,11 +44,17 @@ pub struct Failovers(Arc<FailoverDeps>);
 
 impl Failovers {
     /// Creates the service, and runs its plans and its other jobs until `tasks` stops.
-    pub fn start(deps: FailoverDeps, membership: Membership, tasks: &Tasks) -> Arc<Self> {
+    pub fn start(
+        deps: FailoverDeps,
+        membership: Membership,
+        metrics: Metrics,
+        tasks: &Tasks,
+    ) -> Arc<Self> {
         let deps = Arc::new(deps);
         unrecorded::start(deps.clone(), tasks);
         retention::start(deps.clone(), membership.clone(), tasks);
         crate::durability::start(deps.clone(), membership.clone(), tasks);
+        automatic::controller::start(deps.clone(), membership.clone(), metrics, tasks);
         plan::coordinator::start(deps.clone(), membership, tasks);
         Arc::new(Self(deps))
     }
@@ -162,6 +169,19 @@ impl FailoverService for Failovers {
             name => Some(self.namespace(&request, name).await?),
         };
         Ok(Response::new(readiness::assess(&self.0, only).await))
+    }
+
+    async fn get_automatic_failover(
+        &self,
+        request: Request<GetAutomaticFailoverRequest>,
+    ) -> Result<Response<GetAutomaticFailoverResponse>, Status> {
+        let only = match request.get_ref().namespace.as_str() {
+            "" => None,
+            name => Some(self.namespace(&request, name).await?),
+        };
+        Ok(Response::new(
+            automatic::status::report(&self.0, only).await,
+        ))
     }
 
     async fn survey_cluster(

@@ -11,6 +11,13 @@ pub(crate) static PROBE_TIMEOUT: Key<Duration> = Key::new(
 )
 .default_if_zero();
 
+pub(crate) static FAILURE_TIMEOUT: Key<Duration> = Key::new(
+    "frontend.automaticFailoverTimeout",
+    Duration::from_secs(4),
+    "How long the other cluster must be silent, both in the witness and to direct calls, before automatic failover considers it down. 0 means the default.",
+)
+.default_if_zero();
+
 pub(crate) static RECORD_RETENTION: Key<Duration> = Key::new(
     "system.failoverRecordRetention",
     Duration::ZERO,
@@ -32,6 +39,7 @@ pub(crate) static WEBHOOK_SECRET_FILE: Key<String> = Key::new(
 /// The live settings of this crate.
 pub static SETTINGS: &[&dyn AnyKey] = &[
     &PROBE_TIMEOUT,
+    &FAILURE_TIMEOUT,
     &RECORD_RETENTION,
     &WEBHOOK_URL,
     &WEBHOOK_SECRET_FILE,

@@ -17,6 +17,7 @@ mod server;
 mod store;
 mod trace;
 mod watchdog;
+mod witness;
 
 use std::{net::SocketAddr, path::Path, sync::Arc};
 
@@ -39,6 +40,7 @@ pub use server::{Server, ServerPlan};
 pub use store::{Disk, StoreCall, StoreFaults};
 pub use trace::TraceDigest;
 pub use watchdog::{BusyLoop, cpu_time, watched};
+pub use witness::Witness;
 
 use network::Hub;
 use trace::Trace;

@@ -13,7 +13,7 @@ mod words;
 pub use entry::{Line, Step};
 pub use words::{
     Certificates, Damage, Ends, Flow, Replacement, Share, SharedStart, StoreCalls, StoredRow,
-    SwitchoverStep, Untrusted, Way,
+    SwitchoverStep, Untrusted, Way, WitnessFault,
 };
 
 /// The action of a step. Each is finished before the next begins, while the load goes on.
@@ -236,12 +236,19 @@ pub enum Action {
         #[serde(default)]
         torn_per_mille: u16,
     },
-    /// Restores all links between clusters.
+    /// Restores all links between clusters, and to the witness.
     Heal {},
+    /// Disturbs the witness of `world.witness`.
+    Witness {
+        /// What happens.
+        fault: WitnessFault,
+        /// The cluster whose link is affected. If unset, all.
+        cluster: Option<String>,
+    },
     /// Breaks the connections between clusters, which forces new handshakes.
     Reconnect {
         /// Number of repetitions.
-        #[serde(default = "once")]
+        #[serde(default = "words::once")]
         times: u32,
         /// Interval between repetitions.
         every: Option<Span>,
@@ -255,8 +262,7 @@ pub enum Action {
         /// Name of the attribute.
         name: String,
     },
-    /// Checks that every cluster lists and counts the workflows of `add_attribute` by the
-    /// attribute.
+    /// Checks that every cluster lists and counts the workflows of `add_attribute` by that attribute.
     ExpectAttribute {
         /// Name of the attribute.
         name: String,
@@ -491,8 +497,4 @@ pub enum Action {
         /// How long to wait for the write.
         within: Span,
     },
-}
-
-fn once() -> u32 {
-    1
 }

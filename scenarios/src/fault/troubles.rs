@@ -296,8 +296,8 @@ impl Hands<'_> {
     }
 
     fn change_link(&self, trouble: &Trouble, begins: bool) {
-        let links = &self.world.links;
-        let link = links.get(trouble.which % links.len().max(1));
+        let links = Vec::from_iter(self.world.all_links());
+        let link = links.get(trouble.which % links.len().max(1)).copied();
         let Some(link) = link.and_then(Link::simulated_if_whole) else {
             return;
         };

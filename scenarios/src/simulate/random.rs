@@ -2,6 +2,7 @@
 //!
 //! Every run parses the text that a failure prints, so the printed file reproduces the failure.
 
+mod automatic;
 mod outline;
 
 use std::{ops::RangeInclusive, path::PathBuf, process::ExitCode};

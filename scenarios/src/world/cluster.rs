@@ -77,6 +77,7 @@ pub(super) struct Plan<'a> {
     pub(super) authorization: Option<Value>,
     /// The certificate of the drill's own clients.
     pub(super) client_tls: Option<Tls>,
+    pub(super) witness: Option<SocketAddr>,
     pub(super) ports: &'a mut Ports,
 }
 
@@ -88,9 +89,12 @@ impl Cluster {
         let store = plan.database.clone().unwrap_or_else(
             || json!({ "pluginName": "sqlite", "databaseName": plan.dir.join(DATABASE) }),
         );
-        let live_settings = (!plan.world.settings.is_empty()).then(|| plan.dir.join(LIVE_SETTINGS));
+        let mut settings = plan.world.settings.clone();
+        let witness = plan.witness.map(|at| at.to_string().into());
+        settings.extend(witness.map(|at| ("system.witnessAddress".to_owned(), at)));
+        let live_settings = (!settings.is_empty()).then(|| plan.dir.join(LIVE_SETTINGS));
         if let Some(path) = &live_settings {
-            std::fs::write(path, config::live_settings(&plan.world.settings))?;
+            std::fs::write(path, config::live_settings(&settings))?;
         }
         let layouts: Vec<Vec<String>> = plan.world.processes.iter().map(|p| services(p)).collect();
         let mut ports_of = Vec::new();

@@ -26,7 +26,10 @@ pub(crate) async fn page(visit: &Visit) -> Result<Page, Status> {
     };
     let operation = visit.call(request).await?.operation.unwrap_or_default();
     let request = operation.request.clone().unwrap_or_default();
-    let title = format!("{} to {}", kind(&request), request.target_cluster);
+    let title = match request.kind() {
+        OperationKind::ContinueAlone => kind(&request).to_owned(),
+        _ => format!("{} to {}", kind(&request), request.target_cluster),
+    };
     let is_forced = operation.failover_version != 0 && operation.switchover.is_none();
     let actions = html! {
         @if is_forced {
@@ -47,7 +50,7 @@ pub(crate) async fn page(visit: &Visit) -> Result<Page, Status> {
             }
             (widgets::card("Record", html! {}, record(&operation, &request)))
         }
-        @if request.kind() != OperationKind::NamespaceUpdate { (command(visit, &request)) }
+        @if matches!(request.kind(), OperationKind::Switchover | OperationKind::Forced) { (command(visit, &request)) }
     };
     let refresh = (operation.outcome() == Outcome::Running).then_some(REFRESH_FAST);
     Ok(Page::new(title, Section::Overview, body).refreshed(refresh))
@@ -148,6 +151,10 @@ fn kind(request: &StartOperationRequest) -> &'static str {
     match request.kind() {
         OperationKind::Switchover => "Switchover",
         OperationKind::Forced => "Forced failover",
+        OperationKind::Automatic if request.dry_run => "Observed failover",
+        OperationKind::Automatic => "Automatic failover",
+        OperationKind::ContinueAlone if request.dry_run => "Observed loss of the standby",
+        OperationKind::ContinueAlone => "Loss of the standby",
         OperationKind::NamespaceUpdate | OperationKind::Unspecified => "Namespace update",
     }
 }
@@ -169,6 +176,9 @@ fn conclusion(operation: &Operation, request: &StartOperationRequest) -> Markup 
     let (from, to) = (&operation.source_cluster, &request.target_cluster);
     let (tone, title) = match operation.outcome() {
         Outcome::Running | Outcome::Ready | Outcome::Unspecified => return html! {},
+        Outcome::Done if request.kind() == OperationKind::ContinueAlone => {
+            (Tone::Warn, format!("{to} continued without its standby"))
+        }
         Outcome::Done => (Tone::Good, format!("{to} became active")),
         Outcome::Open => (
             Tone::Warn,

@@ -32,7 +32,11 @@ use crate::{archive, edge::ServeHere, frontend::Host, limits, refusal, validate}
 const PAGE: i32 = 100;
 
 /// The keys of a namespace's data that only cluster admins may set.
-const ADMIN_KEYS: [&str; 2] = [REPLICATION_PAUSE_KEY, DURABILITY_KEY];
+const ADMIN_KEYS: [&str; 3] = [
+    REPLICATION_PAUSE_KEY,
+    DURABILITY_KEY,
+    namespaces::AUTOMATIC_FAILOVER_KEY,
+];
 
 impl ServeHere for RegisterNamespaceRequest {
     fn is_for_cluster_admins(&self, _: &Host) -> bool {

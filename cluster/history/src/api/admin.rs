@@ -44,6 +44,7 @@ pub async fn probe_host(engine: &Engine) -> ProbeHostResponse {
     };
     ProbeHostResponse {
         visibility_fault,
+        unconfirmed_namespace_ids: health.unconfirmed.iter().map(ToString::to_string).collect(),
         work_age: Some(proto_messages::time::duration_to_proto(health.age)),
         fault,
         is_overloaded: health.is_overloaded,

@@ -18,6 +18,7 @@ use namespaces::{
     rules::OwnCluster,
 };
 use replication_peer::remotes::Remotes;
+use replication_witness::Witness;
 use schema_store::{
     Store,
     observed::{Observer, observed},
@@ -44,6 +45,7 @@ pub(super) struct NodeContext {
     pub(super) registry: Registry,
     pub(super) clusters: Clusters,
     pub(super) manager: Manager,
+    pub(super) witness: Witness,
     /// The member rows; `None` for a cluster of one process.
     pub(super) contacts: Option<Arc<StoreContacts>>,
     /// Who changed what.
@@ -67,6 +69,7 @@ impl NodeContext {
         config: &NodeConfig,
         roles: &BTreeSet<Role>,
         ground: Ground,
+        default_witness: Option<SocketAddr>,
         tasks: &Tasks,
     ) -> anyhow::Result<Self> {
         let Ground {
@@ -179,7 +182,12 @@ impl NodeContext {
             true => web.clone(),
             false => WebClient::new(env.network.clone()),
         };
+        let remote_channels = certificates.remote_channels(&env, to_remotes);
+        let default_witness = default_witness.map(|at| at.to_string()).unwrap_or_default();
+        let witness = Witness::new(settings.clone(), remote_channels.clone(), default_witness);
+        manager.set_witness(Arc::new(witness.clone()));
         Ok(Self {
+            witness,
             archives: super::archival::open(config, &env),
             memory,
             web,
@@ -194,7 +202,7 @@ impl NodeContext {
             clusters,
             manager,
             audit,
-            remote_channels: certificates.remote_channels(&env, to_remotes),
+            remote_channels,
             cluster_token,
             env,
             certificates,

@@ -122,7 +122,12 @@ impl FailoverState {
             )
         }));
         let deps = self.deps(context, extension, archival_failures);
-        let service = Failovers::start(deps, membership.clone(), &tasks.child("plans"));
+        let service = Failovers::start(
+            deps,
+            membership.clone(),
+            context.metrics.clone(),
+            &tasks.child("plans"),
+        );
         // Nothing scrapes a simulated cluster.
         if !context.env.is_simulated {
             service.export_metrics(membership.clone(), context.metrics.clone(), tasks);
@@ -148,6 +153,8 @@ impl FailoverState {
             watermarks: WatermarkStore::new(context.store.record.clone()),
             polled_queues: self.polled_queues.clone(),
             probe: self.probe.clone(),
+            witness: context.witness.clone(),
+            records: context.store.record.clone(),
             certificates: Box::new(move || certificates.expiries()),
             target_checks: vec![
                 context.archive_check(),

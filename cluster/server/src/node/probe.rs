@@ -56,6 +56,7 @@ impl Hosts {
                 fault: Some(response.fault).filter(|fault| !fault.is_empty()),
                 caveat: response.is_overloaded.then_some("is shedding load"),
                 visibility_fault: Some(response.visibility_fault).filter(|fault| !fault.is_empty()),
+                unconfirmed: response.unconfirmed_namespace_ids.into_iter().collect(),
             }),
             Err(status) if status.code() == Code::Unimplemented => Ok(HostResponse {
                 caveat: Some("runs an older release, and only shows that it responds"),

@@ -19,7 +19,7 @@ use proto_services::temporal::api::{
 };
 use tonic::{Code, transport::Channel};
 
-use super::{DEFAULT_NAMESPACE, UpArgs, world::reached};
+use super::{DEFAULT_NAMESPACE, UpArgs, UpOptions, world::reached};
 use crate::{config::NodeConfig, tls::dialling};
 
 /// How long the clusters may take to agree on the namespace.
@@ -55,10 +55,10 @@ pub(super) fn address(config: &NodeConfig) -> anyhow::Result<SocketAddr> {
 
 /// Connects the clusters and waits until all have the default namespace.
 pub(super) async fn join(
-    args: &UpArgs,
+    options: &UpOptions,
     configs: &[NodeConfig],
-    durability: Option<&str>,
 ) -> anyhow::Result<Vec<Joined>> {
+    let (args, durability) = (&options.world, options.durability.as_deref());
     let channels = Channels::new(
         SystemNetwork::shared(),
         Security::Plain,
@@ -96,6 +96,9 @@ pub(super) async fn join(
         let mut standbys = lives_in.iter().filter(|name| **name != joined[active].name);
         let client = WorkflowServiceClient::new(clusters[active].as_operator().await?);
         super::durability::set(client, wanted, standbys.next()).await?;
+        if options.witness {
+            super::witness::enable(clusters[active].as_operator().await?).await?;
+        }
     }
     Ok(joined)
 }

@@ -13,7 +13,7 @@ use anyhow::Context;
 use cluster_runtime::network::{Network, SystemNetwork};
 use tokio::sync::oneshot;
 
-use super::{UpArgs, join, welcome};
+use super::{UpOptions, join, welcome};
 use crate::{commands::StopSignal, config::NodeConfig};
 
 /// How long a cluster may take to serve.
@@ -33,11 +33,7 @@ struct Process {
 }
 
 /// Starts them and runs until Ctrl-C.
-pub(super) async fn up(
-    args: &UpArgs,
-    configs: &[NodeConfig],
-    durability: Option<&str>,
-) -> anyhow::Result<ExitCode> {
+pub(super) async fn up(args: &UpOptions, configs: &[NodeConfig]) -> anyhow::Result<ExitCode> {
     let mut processes = Vec::new();
     for config in configs {
         processes.push(Process::start(args, &config.cluster.name)?);
@@ -45,10 +41,10 @@ pub(super) async fn up(
     for (process, config) in processes.iter_mut().zip(configs) {
         process.serves(config).await?;
     }
-    let joined = join::join(args, configs, durability).await?;
+    let joined = join::join(args, configs).await?;
     let mut stop_signal = StopSignal::catch()?;
     println!("{}", ids(args, &processes));
-    println!("{}", welcome::welcome(args, configs, &joined));
+    println!("{}", welcome::welcome(&args.world, configs, &joined));
     tokio::select! {
         biased;
         () = stop_signal.came() => {}
@@ -60,7 +56,7 @@ pub(super) async fn up(
 }
 
 /// A line for each cluster: its process, how to kill it, how to start it again.
-fn ids(args: &UpArgs, processes: &[Process]) -> String {
+fn ids(args: &UpOptions, processes: &[Process]) -> String {
     let mut lines = String::new();
     for Process { name, id, .. } in processes {
         let again = again(args, name);
@@ -72,7 +68,7 @@ fn ids(args: &UpArgs, processes: &[Process]) -> String {
 }
 
 /// Tells of every cluster that ends; returns when none is left.
-async fn follow(args: &UpArgs, processes: &mut Vec<Process>) {
+async fn follow(args: &UpOptions, processes: &mut Vec<Process>) {
     while !processes.is_empty() {
         let ends = processes.iter_mut().map(|p| &mut p.ended);
         let (ended, at, _) = futures::future::select_all(ends).await;
@@ -116,7 +112,7 @@ fn how(ended: Result<io::Result<ExitStatus>, oneshot::error::RecvError>) -> Stri
 }
 
 /// The command that starts one cluster again.
-fn again(args: &UpArgs, name: &str) -> String {
+fn again(args: &UpOptions, name: &str) -> String {
     let mut words = vec!["meridian".to_owned()];
     for word in arguments(args, name) {
         words.push(cluster_runtime::terminal::shell_word(
@@ -127,7 +123,8 @@ fn again(args: &UpArgs, name: &str) -> String {
 }
 
 /// The arguments of one cluster's process. Those at their defaults are left out, so that the command stays short.
-fn arguments(args: &UpArgs, name: &str) -> Vec<OsString> {
+fn arguments(options: &UpOptions, name: &str) -> Vec<OsString> {
+    let args = &options.world;
     let mut all: Vec<OsString> = vec!["up".into(), "--only".into(), name.into()];
     let mut option = |flag: &str, value: OsString, default: &str| {
         if value != default {
@@ -147,6 +144,9 @@ fn arguments(args: &UpArgs, name: &str) -> Vec<OsString> {
     if let Some(file) = &args.settings {
         option("--settings", file.into(), "");
     }
+    if options.witness {
+        all.push("--witness".into());
+    }
     if args.no_tls {
         all.push("--no-tls".into());
     }
@@ -157,7 +157,7 @@ fn arguments(args: &UpArgs, name: &str) -> Vec<OsString> {
 }
 
 impl Process {
-    fn start(args: &UpArgs, name: &str) -> anyhow::Result<Self> {
+    fn start(args: &UpOptions, name: &str) -> anyhow::Result<Self> {
         let program = std::env::current_exe().context("cannot locate the meridian executable")?;
         let mut child = Command::new(program)
             .args(arguments(args, name))

@@ -4,7 +4,6 @@
 use std::{
     collections::BTreeMap,
     net::{Ipv4Addr, SocketAddr},
-    path::Path,
     time::Duration,
 };
 
@@ -144,11 +143,7 @@ fn tls(args: &UpArgs, name: &str, several: bool) -> anyhow::Result<TlsConfig> {
     if args.no_tls || !several {
         return Ok(TlsConfig::default());
     }
-    let dir = match args.ephemeral {
-        true => std::env::temp_dir().join(format!("meridian-up-{}", args.port_base)),
-        false => args.data.join("certs"),
-    };
-    let issued = issue(&dir, name)?;
+    let issued = issue(args, name)?;
     let group = TlsGroup {
         server: TlsServer {
             cert_file: issued.certificate.clone(),
@@ -175,8 +170,12 @@ fn tls(args: &UpArgs, name: &str, several: bool) -> anyhow::Result<TlsConfig> {
     })
 }
 
-fn issue(dir: &Path, name: &str) -> anyhow::Result<Issued> {
-    certs::issue::issue(dir, &Leaf::new(name))
+pub(super) fn issue(args: &UpArgs, name: &str) -> anyhow::Result<Issued> {
+    let dir = match args.ephemeral {
+        true => std::env::temp_dir().join(format!("meridian-up-{}", args.port_base)),
+        false => args.data.join("certs"),
+    };
+    certs::issue::issue(&dir, &Leaf::new(name))
         .with_context(|| format!("cannot write development certificates to {}", dir.display()))
 }
 

@@ -7,12 +7,9 @@ use cluster_shard_state::{
     AckRefused, Confirmation, EndOfRun, QueuedTask, Reader, Remote, reader_name,
 };
 use proto_ids::{ClusterName, NamespaceId, ShardId, TaskId, Timestamp};
-use tokio::{
-    sync::{oneshot, watch},
-    time::Instant,
-};
+use tokio::{sync::watch, time::Instant};
 
-use crate::{error::ShardError, limits, shard::Shard};
+use crate::{error::ShardError, limits, queues::Waiter, shard::Shard};
 
 /// Outbox rows read at once when a stream is behind the ring.
 const PAGE: usize = 256;
@@ -129,13 +126,13 @@ impl Shard {
             return;
         }
         let resumed = state.confirmations.confirm(reader, confirmation);
-        let is_over = |(awaited, caller): &mut (_, oneshot::Sender<()>)| {
-            caller.is_closed() || state.confirmations.has(awaited)
+        let is_over = |waiter: &mut Waiter| {
+            waiter.release.is_closed() || state.confirmations.has(&waiter.awaited)
         };
         let released = Vec::from_iter(self.0.queues.waiters.lock().extract_if(.., is_over));
         drop(state);
-        for (_, caller) in released {
-            let _ = caller.send(());
+        for waiter in released {
+            let _ = waiter.release.send(());
         }
         if !resumed.is_empty() {
             self.wake_namespaces(|id| resumed.contains(id));

@@ -99,6 +99,11 @@ impl Confirmations {
         }
     }
 
+    /// Returns the namespaces that are or were stalled.
+    pub fn overdue(&self) -> impl Iterator<Item = &NamespaceId> {
+        self.overdue.keys()
+    }
+
     /// Whether a confirmation of `standby` for this version of the namespace is overdue.
     pub fn is_stalled(&self, id: &NamespaceId, version: FailoverVersion, standby: &str) -> bool {
         self.overdue.get(id).is_some_and(|awaited| {

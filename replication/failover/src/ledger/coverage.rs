@@ -112,7 +112,12 @@ impl CoverageStore {
                 false => CoverageState::Waiting.into(),
             },
             accepted_by: String::new(),
-            guarantee: forecast.map(|f| f.guarantee.clone()).unwrap_or_default(),
+            guarantee: match request.kind() {
+                OperationKind::Automatic => {
+                    format!("the witness showed that {here} had every acknowledged write")
+                }
+                _ => forecast.map(|f| f.guarantee.clone()).unwrap_or_default(),
+            },
         };
         self.open
             .get_or_insert(&key(&coverage), coverage)

@@ -73,7 +73,10 @@ fn validate(request: &StartOperationRequest) -> Result<(), FailoverError> {
         &request.expected_active_cluster,
     ];
     let problem = match request.kind() {
-        OperationKind::Unspecified | OperationKind::NamespaceUpdate => {
+        OperationKind::Unspecified
+        | OperationKind::NamespaceUpdate
+        | OperationKind::Automatic
+        | OperationKind::ContinueAlone => {
             "kind must be OPERATION_KIND_SWITCHOVER or OPERATION_KIND_FORCED"
         }
         OperationKind::Switchover if has_loss_option => {
@@ -107,11 +110,16 @@ async fn repeat(
 /// An operation is done only when the new active cluster has done work.
 async fn run(context: MoveContext, request: StartOperationRequest, journal: Journal) -> Conclusion {
     let conclusion = Box::pin(change_active(&context, &request, &journal)).await;
-    if conclusion.0 != Outcome::Done {
-        return conclusion;
+    match conclusion.0 {
+        Outcome::Done => conclude_with_work(&context).await,
+        _ => conclusion,
     }
-    let Err(cause) = serving::wait_for_work(&context).await else {
-        return conclusion;
+}
+
+/// Concludes an operation whose target has become active.
+pub(crate) async fn conclude_with_work(context: &MoveContext) -> Conclusion {
+    let Err(cause) = serving::wait_for_work(context).await else {
+        return Conclusion(Outcome::Done, String::new());
     };
     let detail = format!(
         "{} is active, but has not shown that it can run workflows: {cause}. Restore that service, \

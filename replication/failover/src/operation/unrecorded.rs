@@ -146,8 +146,10 @@ async fn record(
     let is_cause = |operation: &Operation| {
         matches!(operation.outcome(), Outcome::Running | Outcome::Interrupted)
             && operation.source_version == ended.get()
-            && (operation.request.iter())
-                .any(|r| r.kind() == OperationKind::Forced && r.target_cluster == here.as_str())
+            && (operation.request.iter()).any(|r| {
+                matches!(r.kind(), OperationKind::Forced | OperationKind::Automatic)
+                    && r.target_cluster == here.as_str()
+            })
     };
     let started = recent.into_iter().find(is_cause);
     let operation = Operation {

@@ -20,7 +20,9 @@ impl Action {
             Self::BufferedSignals { to, kill, .. } | Self::InterruptSwitchover { to, kill, .. } => {
                 vec![kill, to]
             }
-            Self::ExpectActive { cluster, .. } => cluster.iter().map(String::as_str).collect(),
+            Self::ExpectActive { cluster, .. } | Self::Witness { cluster, .. } => {
+                cluster.iter().map(String::as_str).collect()
+            }
             Self::Partition { from, to, .. } => from.iter().chain(to).map(String::as_str).collect(),
             Self::UpdateNamespace {
                 cluster, clusters, ..
@@ -84,6 +86,7 @@ impl Action {
     pub fn is_simulated_only(&self) -> bool {
         match self {
             Self::SetClock { .. }
+            | Self::Witness { .. }
             | Self::Backup {
                 within: Some(_), ..
             }
@@ -339,6 +342,7 @@ impl Action {
                 format!("start workflows on {cluster} at {times} times its peak rate")
             }
             Self::StartTimers { count, .. } => format!("start {count} timers"),
+            Self::Witness { fault, .. } => format!("the witness: {fault:?}"),
             Self::StopStore {} => "the database server crashes".to_owned(),
             Self::StartStore {} => "the database server restarts".to_owned(),
             Self::WaitConverged { .. } => "wait until the clusters converge".to_owned(),

@@ -201,3 +201,25 @@ pub enum SharedStart {
     /// A signal-with-start.
     WithSignal,
 }
+
+/// What happens to the witness.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum WitnessFault {
+    /// Nothing passes the link.
+    Cut,
+    /// Requests pass the link, but responses do not.
+    LoseResponses,
+    /// The link works again.
+    Reconnect,
+    /// The witness restarts without its state.
+    Empty,
+    /// Its state is copied for `restore`.
+    Backup,
+    /// It restarts from that copy.
+    Restore,
+}
+
+pub(super) fn once() -> u32 {
+    1
+}

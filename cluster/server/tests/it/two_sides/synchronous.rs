@@ -197,7 +197,6 @@ async fn a_cluster_that_has_taken_over_confirms_no_namespace_change() {
         deployment_name: "shop".into(),
         identity: "operator".into(),
         request_id: "create".into(),
-        ..Default::default()
     };
     let created = west.workflows().create_worker_deployment(request).await;
     assert_unconfirmed(created.map(drop), "east");

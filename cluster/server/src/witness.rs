@@ -1,0 +1,83 @@
+//! `meridian witness`: a witness for automatic failover, on SQLite.
+
+use std::{net::SocketAddr, path::PathBuf, process::ExitCode, time::Duration};
+
+use anyhow::Context;
+use certs::Source;
+use clap::Args;
+use cluster_rpc::serve::{Listener, ServeOptions};
+use cluster_runtime::{
+    Env, TaskKind, Tasks,
+    telemetry::{LogFormat, init_logs},
+};
+use futures::future::LocalBoxFuture;
+use schema_sql::Options;
+
+use crate::commands::StopSignal;
+
+const STOP_WITHIN: Duration = Duration::from_secs(2);
+
+/// A witness on this machine.
+#[derive(Clone, Debug, Args)]
+#[non_exhaustive]
+pub struct WitnessArgs {
+    /// Address to listen on.
+    #[arg(long, default_value = "127.0.0.1:7230")]
+    pub listen: SocketAddr,
+    /// SQLite file. Created if it does not exist.
+    #[arg(long, value_name = "FILE", default_value = "witness.db")]
+    pub data: PathBuf,
+    /// The witness's certificate, in PEM.
+    #[arg(long, value_name = "FILE", required_unless_present = "no_tls", requires_all = ["tls_key", "tls_client_ca"])]
+    pub tls_cert: Option<PathBuf>,
+    /// Its private key.
+    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    pub tls_key: Option<PathBuf>,
+    /// The CA of the clusters' certificates. Any client that it has signed can write.
+    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    pub tls_client_ca: Option<PathBuf>,
+    /// Accept any client, in plaintext.
+    #[arg(long, conflicts_with = "tls_cert")]
+    pub no_tls: bool,
+    /// Log filter, such as `info` or `debug`.
+    #[arg(long, env = "RUST_LOG", default_value = "info")]
+    pub log: String,
+}
+
+/// Serves until SIGINT or SIGTERM.
+pub fn witness(args: WitnessArgs, env: Env) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>> {
+    Box::pin(async move {
+        init_logs(LogFormat::Pretty, &args.log).context("cannot set up logging")?;
+        let files = args.tls_client_ca.zip(args.tls_cert).zip(args.tls_key);
+        let tls = files.map(|((ca, certificate), key)| Source::mutual(ca, certificate, key));
+        let mut stop_signal = StopSignal::catch()?;
+        let tasks = start(&env, args.listen, Options::sqlite(&args.data), tls).await?;
+        stop_signal.came().await;
+        tasks.shutdown(STOP_WITHIN).await;
+        Ok(ExitCode::SUCCESS)
+    })
+}
+
+/// Returns the tasks that serve.
+pub(crate) async fn start(
+    env: &Env,
+    at: SocketAddr,
+    database: Options,
+    tls: Option<Source>,
+) -> anyhow::Result<Tasks> {
+    let tasks = Tasks::new("witness");
+    let mut server_tls = None;
+    if let Some(source) = tls {
+        let store = certs::Store::open(source).await?;
+        server_tls = Some(store.server());
+        tasks.spawn(TaskKind::Background, "certificates", async move {
+            store.watch(certs::Store::LOOK_EVERY).await;
+        });
+    }
+    let listener = Listener::bind(&env.network, at, server_tls, ServeOptions::public()).await;
+    let listener = listener.with_context(|| format!("the witness cannot listen on {at}"))?;
+    let opened = schema_sql::open_with_counters(database).await;
+    let (store, _) = opened.context("cannot open the witness's database")?;
+    listener.serve(&tasks, "witness", replication_witness::routes(store.record));
+    Ok(tasks)
+}

@@ -1,0 +1,127 @@
+//! A namespace's policy of automatic failover, and the changes that its witness must learn first.
+//!
+//! The policy is a key of the namespace's data, so it replicates and merges like any other setting.
+
+use async_trait::async_trait;
+use proto_ids::ClusterName;
+use replication_witness_rules::{POLICY_KEY, Policy, Setting};
+
+use crate::{durability::DURABILITY_KEY, error::Refusal, namespace::Namespace};
+
+/// The witness, as far as changes of namespaces need it.
+#[async_trait]
+pub trait Revoker: Send + Sync {
+    /// Ends "in sync" in the namespace's register, before `after` is stored.
+    async fn revoke(&self, before: &Namespace, after: &Namespace) -> Result<(), Refusal>;
+}
+
+impl Namespace {
+    /// Returns the stored setting. One that this release cannot read counts as overridden.
+    pub fn automatic_setting(&self) -> Setting {
+        let stored = self.data.get(POLICY_KEY);
+        stored.map_or(Setting::Off, |text| {
+            text.parse().unwrap_or(Setting::Overridden)
+        })
+    }
+
+    /// Returns the policy, if it is on and the namespace has a synchronous standby.
+    pub fn automatic_policy(&self) -> Option<Policy> {
+        self.synchronous()?.standby?;
+        match self.automatic_setting() {
+            Setting::On(policy) => Some(policy),
+            Setting::Off | Setting::Overridden => None,
+        }
+    }
+
+    /// Returns the other cluster of the synchronous pair, if `here` is one of the two.
+    pub fn synchronous_peer(&self, here: &ClusterName) -> Option<&ClusterName> {
+        match self.synchronous()?.standby? {
+            standby if standby == here => Some(&self.active_cluster),
+            standby => self.is_active_in(here).then_some(standby),
+        }
+    }
+
+    /// Whether a change to `after` could end the guarantee behind the register's back. A switchover
+    /// cannot: both clusters still have every write.
+    pub(crate) fn needs_revocation(&self, after: &Self) -> bool {
+        let is_changed = |key: &str| self.data.get(key) != after.data.get(key);
+        self.automatic_policy().is_some()
+            && after.automatic_setting() != Setting::Overridden
+            && (self.rewind_version != after.rewind_version
+                || is_changed(DURABILITY_KEY)
+                || is_changed(POLICY_KEY))
+    }
+}
+
+/// Validates a change of the policy.
+pub(crate) fn check(
+    here: &ClusterName,
+    before: Option<&Namespace>,
+    after: &Namespace,
+) -> Result<(), Refusal> {
+    let stored = before.and_then(|before| before.data.get(POLICY_KEY));
+    let Some(wanted) = after.data.get(POLICY_KEY).filter(|v| Some(*v) != stored) else {
+        return Ok(());
+    };
+    let name = &after.name;
+    let problem = match wanted.parse().map_err(Refusal::Invalid)? {
+        Setting::Overridden => return Ok(()),
+        _ if before.is_some() && !after.is_active_in(here) => format!(
+            "automatic failover of namespace {name} can be changed only in its active cluster {}",
+            after.active_cluster
+        ),
+        Setting::On(_) if after.automatic_policy().is_none() => format!(
+            "namespace {name} has no synchronous standby, so an automatic failover would lose \
+             acknowledged writes. Run `meridian namespace update --durability sync` for it first"
+        ),
+        _ => return Ok(()),
+    };
+    Err(Refusal::Precondition(problem))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn with(pairs: &[(&str, &str)]) -> Namespace {
+        let all = [(DURABILITY_KEY, "sync:west,east"), (POLICY_KEY, "on")];
+        let all = all.iter().chain(pairs);
+        Namespace {
+            data: all
+                .map(|&(key, value)| (key.into(), value.into()))
+                .collect(),
+            is_global: true,
+            clusters: vec!["west".into(), "east".into()],
+            active_cluster: "west".into(),
+            ..Default::default()
+        }
+    }
+
+    #[test]
+    fn only_an_override_and_a_switchover_bypass_the_witness() {
+        let before = with(&[]);
+        let mut moved = with(&[]);
+        (moved.active_cluster, moved.failover_version) = ("east".into(), 2.into());
+        assert!(!before.needs_revocation(&moved));
+        moved.rewind_version = 2.into();
+        assert!(before.needs_revocation(&moved));
+        assert!(before.needs_revocation(&with(&[(DURABILITY_KEY, "async")])));
+        assert!(before.needs_revocation(&with(&[(POLICY_KEY, "off")])));
+        assert!(!before.needs_revocation(&with(&[(POLICY_KEY, "override")])));
+        assert!(!before.needs_revocation(&with(&[("team", "payments")])));
+    }
+
+    #[test]
+    fn a_standby_accepts_only_an_override() {
+        let set = |here: &str, value| {
+            check(
+                &here.into(),
+                Some(&with(&[])),
+                &with(&[(POLICY_KEY, value)]),
+            )
+            .is_ok()
+        };
+        assert!(set("east", "override") && set("west", "off"));
+        assert!(!set("east", "off") && !set("west", "always"));
+    }
+}

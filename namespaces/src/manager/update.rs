@@ -1,0 +1,39 @@
+//! Decides an update, and informs the witness of one that could end the guarantee.
+
+use std::sync::Arc;
+
+use proto_ids::NamespaceName;
+
+use super::{Manager, Write};
+use crate::{
+    Revoker,
+    error::Refusal,
+    rules::{self, Stamp, Update},
+};
+
+impl Manager {
+    /// Sets the witness of all clones. Only the first call has an effect.
+    pub fn set_witness(&self, witness: Arc<dyn Revoker>) {
+        self.0.witness.get_or_init(|| witness);
+    }
+
+    pub(super) async fn decide_update(
+        &self,
+        name: &NamespaceName,
+        wanted: &Update,
+        stamp: Stamp,
+    ) -> Result<Write, Refusal> {
+        let before = self.stored(name).await?;
+        let change = rules::update(&self.0.clusters.topology(), &before, wanted.clone(), stamp)?;
+        self.check_new_clusters(&before, change.as_ref())?;
+        if let Some(after) = change.as_ref().map(|change| &change.namespace) {
+            self.check_synchronous(Some(&before), after)?;
+            if before.needs_revocation(after) && !wanted.replication.has_witness_consent {
+                let witness = self.0.witness.get();
+                let missing = || Refusal::Precondition("this process has no witness".to_owned());
+                witness.ok_or_else(missing)?.revoke(&before, after).await?;
+            }
+        }
+        Ok(Write::update(before, change))
+    }
+}

@@ -1,0 +1,3 @@
+//! Tests of the rules of automatic failover.
+
+mod model;

@@ -1,0 +1,136 @@
+//! Registers and heartbeats in the witness. The values are JSON, so `etcdctl` can show them.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use cluster_rpc::Channels;
+use cluster_runtime::{Settings, terminal::shell_option};
+use namespaces::{Namespace, Refusal, Revoker};
+use replication_witness_rules::{Heartbeat, Register};
+use serde::{Serialize, de::DeserializeOwned};
+
+use crate::{
+    client::{Client, KEY_PREFIX},
+    wire::{self, Put, RangeRequest, RangeResponse, TxnRequest, TxnResponse},
+};
+
+/// A revocation is repeated after a conflict, and at another member after a failure.
+const REVOKE_ATTEMPTS: usize = 3;
+
+/// The witness of this cluster. Cheap to clone.
+#[derive(Clone)]
+pub struct Witness(Arc<Client>);
+
+/// Keys of the witness at one moment.
+#[derive(Debug)]
+pub struct Snapshot {
+    prefix: String,
+    values: BTreeMap<String, Bytes>,
+}
+
+/// One key as it was read.
+#[derive(Clone, Debug)]
+pub struct Read<T> {
+    /// `None` if the key is missing, or if its value cannot be decoded.
+    pub value: Option<T>,
+    key: String,
+    bytes: Option<Bytes>,
+}
+
+impl Snapshot {
+    /// Returns the register of a namespace.
+    pub fn register(&self, namespace_id: &str) -> Read<Register> {
+        self.read(register_key(&self.prefix, namespace_id))
+    }
+
+    /// Returns the heartbeat of a cluster.
+    pub fn heartbeat(&self, cluster: &str) -> Read<Heartbeat> {
+        self.read(format!("{}clusters/{cluster}", self.prefix))
+    }
+
+    fn read<T: DeserializeOwned>(&self, key: String) -> Read<T> {
+        let bytes = self.values.get(&key).cloned();
+        let value = bytes.as_ref().and_then(|b| serde_json::from_slice(b).ok());
+        Read { value, key, bytes }
+    }
+}
+
+impl Witness {
+    /// `default_address` applies unless a live setting names the witness.
+    pub fn new(settings: Settings, channels: Channels, default_address: String) -> Self {
+        Self(Arc::new(Client::new(settings, channels, default_address)))
+    }
+
+    /// Returns the configured address, which is empty without a witness.
+    pub fn address(&self) -> String {
+        self.0.address()
+    }
+
+    /// Reads all registers and heartbeats.
+    pub async fn snapshot(&self) -> Result<Snapshot, String> {
+        self.range(|prefix| RangeRequest::prefix(prefix.as_bytes()))
+            .await
+    }
+
+    /// Writes `value` if the key is still as it was read, and returns whether it was.
+    pub async fn replace<T: Serialize>(&self, read: &Read<T>, value: &T) -> Result<bool, String> {
+        let put = Put {
+            key: read.key.clone(),
+            value: (serde_json::to_vec(value).map_err(|error| error.to_string())?).into(),
+        };
+        let request = TxnRequest::compare_and_set(read.bytes.clone(), put);
+        let response: TxnResponse = self.0.call(wire::TXN, request).await?;
+        Ok(response.succeeded)
+    }
+
+    async fn range(&self, request: impl FnOnce(&str) -> RangeRequest) -> Result<Snapshot, String> {
+        let prefix = match self.0.settings.get(&KEY_PREFIX).trim_end_matches('/') {
+            "" => "meridian/".to_owned(),
+            prefix => format!("{prefix}/"),
+        };
+        let response: RangeResponse = self.0.call(wire::RANGE, request(&prefix)).await?;
+        let values = BTreeMap::from_iter(response.kvs.into_iter().map(|kv| (kv.key, kv.value)));
+        Ok(Snapshot { prefix, values })
+    }
+
+    async fn try_revoke(&self, before: &Namespace, after: &Namespace) -> Result<(), String> {
+        let id = before.id.as_str();
+        let snapshot = self.range(|prefix| RangeRequest {
+            key: register_key(prefix, id).into(),
+            range_end: Vec::new(),
+        });
+        let read = snapshot.await?.register(id);
+        let wanted = (after.failover_version.get(), after.active_cluster.as_str());
+        let revoked = Register::revoked(read.value.as_ref(), before.failover_version.get(), wanted);
+        let revoked = revoked.ok_or("the witness shows that the standby has taken over")?;
+        match self.replace(&read, &revoked).await? {
+            true => Ok(()),
+            false => Err("its register in the witness keeps changing".to_owned()),
+        }
+    }
+}
+
+#[async_trait]
+impl Revoker for Witness {
+    async fn revoke(&self, before: &Namespace, after: &Namespace) -> Result<(), Refusal> {
+        let mut cause = String::new();
+        for _ in 0..REVOKE_ATTEMPTS {
+            match self.try_revoke(before, after).await {
+                Ok(()) => return Ok(()),
+                Err(error) => cause = error,
+            }
+        }
+        Err(Refusal::Precondition(format!(
+            "namespace {} has automatic failover, and {cause}. To act without the witness, make \
+             sure that the other cluster is stopped, and run `meridian auto disable {} \
+             --override-witness`",
+            before.name,
+            shell_option("--namespace", before.name.as_str())
+        )))
+    }
+}
+
+fn register_key(prefix: &str, namespace_id: &str) -> String {
+    format!("{prefix}namespaces/{namespace_id}")
+}

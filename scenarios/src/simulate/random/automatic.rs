@@ -1,0 +1,106 @@
+//! The episodes of a random drill with automatic failover.
+//!
+//! No operator acts, so no sequence of faults may lose a write. Each episode ends with everything
+//! repaired and armed again, whichever cluster is then active.
+
+use cluster_runtime::Random;
+
+const CLUSTERS: [&str; 2] = ["west", "east"];
+/// Below and above the times after which a cluster continues alone or takes over.
+const RUN_MS: [u64; 5] = [500, 2_000, 3_500, 5_000, 8_000];
+
+/// The first steps of the drill.
+pub(super) const ENABLE: &str = r#"do = "command", cluster = "west", line = "auto enable --namespace drill --min-interval 0s", within = "120s""#;
+const REARM: [&str; 2] = [
+    r#"do = "expect_active", within = "90s""#,
+    r#"do = "command", cluster = "west", line = "auto status --namespace drill", within = "120s""#,
+];
+
+/// Up to three faults that pile up, each with its cluster and the time until the next.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Episode(Vec<(Fault, &'static str, u64)>);
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Fault {
+    Kill,
+    Freeze,
+    Partition,
+    OneWayPartition,
+    /// From the other cluster and from the witness.
+    Isolation,
+    /// A value of the step `witness`.
+    Witness(&'static str),
+    FlappingWitness,
+}
+
+impl Episode {
+    pub(super) fn draw(random: &Random) -> Self {
+        use Fault::*;
+        let faults = [
+            Kill,
+            Kill,
+            Freeze,
+            Partition,
+            OneWayPartition,
+            Isolation,
+            Witness("cut"),
+            Witness("lose_responses"),
+            Witness("reconnect"),
+            Witness("empty"),
+            Witness("restore"),
+            FlappingWitness,
+        ];
+        let draw = |_| {
+            (
+                pick(random, &faults),
+                pick(random, &CLUSTERS),
+                pick(random, &RUN_MS),
+            )
+        };
+        Self((0..=random.number() % 3).map(draw).collect())
+    }
+
+    pub(super) fn steps(&self) -> Vec<String> {
+        let run = |ms: u64| format!(r#"do = "run", for = "{ms}ms""#);
+        let (mut steps, mut repairs) = (Vec::new(), vec![r#"do = "heal""#.to_owned()]);
+        if self
+            .0
+            .iter()
+            .any(|(fault, ..)| *fault == Fault::Witness("restore"))
+        {
+            // Heartbeats reveal only a backup that is older than the last two of them.
+            steps.push(r#"do = "witness", fault = "backup""#.to_owned());
+            steps.push(run(2_000) + ", calm = true");
+        }
+        let mut stopped = Vec::new();
+        for &(fault, cluster, run_ms) in &self.0 {
+            let on_cluster = |action: &str| format!(r#"do = "{action}", cluster = "{cluster}""#);
+            let witness = |fault: &str| format!(r#"{}, fault = "{fault}""#, on_cluster("witness"));
+            let partition = r#"do = "partition""#.to_owned();
+            match fault {
+                Fault::Kill | Fault::Freeze if stopped.contains(&cluster) => {}
+                Fault::Kill | Fault::Freeze => {
+                    let is_kill = fault == Fault::Kill;
+                    steps.push(on_cluster(if is_kill { "kill" } else { "freeze" }));
+                    repairs.push(on_cluster(if is_kill { "start" } else { "thaw" }));
+                    stopped.push(cluster);
+                }
+                Fault::Partition => steps.push(partition),
+                Fault::OneWayPartition => steps.push(format!(r#"{partition}, from = "{cluster}""#)),
+                Fault::Isolation => steps.extend([partition, witness("cut")]),
+                Fault::Witness(fault) => steps.push(witness(fault)),
+                Fault::FlappingWitness => {
+                    for _ in 0..2 {
+                        steps.extend([witness("cut"), run(1_000), witness("reconnect"), run(500)]);
+                    }
+                }
+            }
+            steps.push(run(run_ms));
+        }
+        [steps, repairs, REARM.map(str::to_owned).into()].concat()
+    }
+}
+
+pub(super) fn pick<T: Copy>(random: &Random, values: &[T]) -> T {
+    values[(random.number() % values.len() as u64) as usize]
+}

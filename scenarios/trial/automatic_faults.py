@@ -1,0 +1,128 @@
+"""The faults of a namespace with automatic failover. No operator responds to them."""
+
+import asyncio
+import signal
+import subprocess
+from typing import Any
+
+from faults import Destroy, Fault, Freeze
+
+from scenarios.upgrade.servers import NAMESPACE, succeed, until
+
+# Any deadlock with the server's transactions must end theirs.
+LOCK_ALL_TABLES = """
+SET deadlock_timeout = '1h';
+DO $$ BEGIN
+  EXECUTE (SELECT 'LOCK ' || string_agg(quote_ident(tablename), ', ') FROM pg_tables WHERE schemaname = current_schema);
+  PERFORM pg_sleep(3600);
+END $$"""
+
+
+class Automatic(Fault):
+    is_synchronous = True
+    is_automatic = True
+    # The kind of the operation that the surviving cluster must record.
+    decision = "automatic"
+
+    async def prepare(self) -> None:
+        await self.deployment.active.cli(f"namespace update -n {NAMESPACE} --durability sync")
+        await self.deployment.active.cli(f"auto enable -n {NAMESPACE} --min-interval 0s")
+        await self.deployment.standby.retry_cli(f"auto status -n {NAMESPACE}")
+        self.earlier = {operation["id"] for operation in await self._operations()}
+
+    async def fail_over(self) -> str:
+        decisions: list[str] = []
+
+        async def has_decided() -> bool:
+            await asyncio.sleep(1)
+            operations = await self._operations()
+            decisions.extend(o["id"] for o in operations if o["kind"] == self.decision and o["id"] not in self.earlier)
+            return bool(decisions)
+
+        await until(f"{self.peer.name} has recorded its decision", has_decided)
+        self.deployment.active, self.deployment.standby = self.peer, self.failed
+        return decisions[0]
+
+    async def rejoin(self) -> None:
+        await self.repair()
+        for cluster in self.deployment.clusters:
+            await cluster.retry_cli(f"auto status -n {NAMESPACE}")
+
+    async def repair(self) -> None:
+        raise NotImplementedError
+
+    async def _operations(self) -> Any:
+        return await self.peer.cli(f"failover list -n {NAMESPACE}")
+
+
+class Destroyed(Automatic, Destroy):
+    async def repair(self) -> None:
+        await self._replace()
+
+
+class Frozen(Automatic, Freeze):
+    async def repair(self) -> None:
+        self.failed.send_signal(signal.SIGCONT)
+
+
+class HungDatabase(Automatic):
+    """The processes run, but each of their queries waits for a lock."""
+
+    async def inject(self) -> None:
+        line = [self.deployment.postgres.programs / "psql", self._url("hang"), "--command", LOCK_ALL_TABLES]
+        self.locker = await asyncio.to_thread(subprocess.Popen[bytes], line, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        self.deployment.stack.callback(self.locker.kill)
+
+    async def repair(self) -> None:
+        end = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'hang'"
+        await succeed(self.deployment.postgres.programs / "psql", self._url("repair"), "--command", end)
+        await asyncio.to_thread(self.locker.wait)
+
+    def _url(self, name: str) -> str:
+        return f"postgresql://meridian@127.0.0.1:{self.deployment.postgres.port}/{self.failed.name}?application_name={name}"
+
+
+class DeadMatching(Automatic):
+    async def inject(self) -> None:
+        [self.host] = [host for host in self.failed.hosts if host.services == ["matching"]]
+        self.host.kill()
+
+    async def repair(self) -> None:
+        await self.host.start(self.failed.binary)
+
+
+class Isolated(Automatic):
+    """The active cluster loses its peer and the witness, but HAProxy still reaches it."""
+
+    async def inject(self) -> None:
+        self.deployment.stall_links()
+        self.failed.witness_link.delay = 3600
+
+    async def repair(self) -> None:
+        self.deployment.reset_links()
+
+
+class LostStandby(Automatic):
+    decision = "continue_alone"
+    moves_namespace = False
+
+    async def prepare(self) -> None:
+        self.failed, self.peer = self.peer, self.failed
+        await super().prepare()
+
+    async def inject(self) -> None:
+        self.failed.kill()
+        self.deployment.reset_links()
+
+    async def repair(self) -> None:
+        await self.failed.start()
+
+
+AUTOMATIC_FAULTS: dict[str, type[Fault]] = {
+    "auto-destroy": Destroyed,
+    "auto-freeze": Frozen,
+    "auto-hung-database": HungDatabase,
+    "auto-dead-matching": DeadMatching,
+    "auto-isolate": Isolated,
+    "auto-lose-standby": LostStandby,
+}
