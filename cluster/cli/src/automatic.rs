@@ -228,7 +228,9 @@ fn end_time(text: &str) -> Result<i64, String> {
         (Ok(time), _) => u64::try_from(time.as_second()).unwrap_or(0),
         (_, Ok(duration)) => now.saturating_add(duration).as_secs().saturating_add(1),
         _ => {
-            return Err("give a duration such as 2h, or a time such as 2027-01-31T22:00:00Z".into());
+            return Err(
+                "give a duration such as 2h, or a time such as 2027-01-31T22:00:00Z".into(),
+            );
         }
     };
     match u32::try_from(end) {

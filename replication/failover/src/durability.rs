@@ -131,6 +131,7 @@ pub(crate) async fn begin_epoch(
 ) -> Result<Arc<Namespace>, String> {
     let standby = namespace.confirming_standby().ok_or("it has no standby")?;
     let suffix = format!("{}:{epoch}", database_ids(&cluster.clusters, namespace));
+    unchanged(cluster, namespace).await?;
     await_confirmation(cluster, namespace).await?;
     let (shards, remotes) = (cluster.shards.clone(), cluster.remotes.clone());
     let mut check = Check::new(

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use cluster_membership::{Membership, Role};
 use cluster_rpc::web::{WebClient, WebError};
 use cluster_runtime::{Settings, SharedClock, TaskKind, Tasks};
-use futures::{StreamExt, stream};
+use futures::{StreamExt, future::join_all, stream};
 use namespaces::{Clusters, Namespace, Registry};
 use proto_ids::{FailoverVersion, NamespaceId, Timestamp};
 use proto_messages::time;
@@ -22,6 +22,8 @@ use crate::{
     records::{Records, hex},
     settings::{WEBHOOK_SECRET_FILE, WEBHOOK_URL},
 };
+
+pub(crate) mod decisions;
 
 /// Older failovers are not announced. This ends the retries, and limits what a new URL receives.
 const AGE_MAX: Duration = Duration::from_secs(3_600);
@@ -72,6 +74,17 @@ struct Delivery {
     retry_at: Option<Instant>,
 }
 
+impl Delivery {
+    fn is_due(&self) -> bool {
+        self.retry_at.is_none_or(|at| at <= Instant::now())
+    }
+
+    fn back_off(&mut self) {
+        self.backoff = (self.backoff * 2).clamp(BACKOFF_MIN, BACKOFF_MAX);
+        self.retry_at = Some(Instant::now() + self.backoff);
+    }
+}
+
 impl Webhook {
     /// Runs the job until `tasks` stops.
     pub fn start(self, tasks: &Tasks) {
@@ -84,6 +97,7 @@ impl Webhook {
     async fn run(self: Arc<Self>) {
         let mut changes = self.registry.watch();
         let mut deliveries: BTreeMap<NamespaceId, Delivery> = BTreeMap::new();
+        let mut decisions = Delivery::default();
         loop {
             let mut rounds = Vec::new();
             for namespace in self.namespaces() {
@@ -94,15 +108,54 @@ impl Webhook {
                 .buffer_unordered(CONCURRENCY)
                 .collect()
                 .await;
+            if decisions.is_due() {
+                match self.deliver_decisions().await {
+                    Ok(()) => decisions = Delivery::default(),
+                    Err(error) => {
+                        tracing::warn!(%error, "cannot deliver the failover webhook; retrying");
+                        decisions.back_off();
+                    }
+                }
+            }
             // Without a change, the next round performs the retries.
             let _ = timeout(BACKOFF_MIN, changes.changed()).await;
         }
     }
 
-    fn namespaces(&self) -> Vec<Arc<Namespace>> {
+    fn is_owner(&self) -> bool {
         let ring = self.membership.ring(Role::Worker);
         let owner = ring.owner("failover-webhook");
-        if !owner.is_some_and(|owner| self.membership.is_me(owner)) {
+        owner.is_some_and(|owner| self.membership.is_me(owner))
+    }
+
+    /// Delivers one page of the outbox, and returns the first error.
+    async fn deliver_decisions(&self) -> Result<(), DeliveryError> {
+        let synchronous = self.registry.synchronous();
+        if !self.is_owner() || synchronous.values().all(|n| self.url(n).is_empty()) {
+            return Ok(());
+        }
+        let outbox = &decisions::outbox(self.records.clone());
+        let now = Timestamp::from_nanos(self.clock.now_nanos());
+        let page = outbox.list("", None, CONCURRENCY).await?;
+        let deliveries = page.into_iter().map(|(key, operation)| async move {
+            let at = time::from_proto(&operation.start_time.unwrap_or_default());
+            let namespace = self.registry.by_id(&operation.namespace_id.as_str().into());
+            if let Some(namespace) =
+                namespace.filter(|n| now.since(at) < AGE_MAX && !self.url(n).is_empty())
+            {
+                let body = decisions::body(&operation, namespace.failover_version.get());
+                self.post(&namespace, body).await?;
+            }
+            Ok(outbox.delete(&key).await?)
+        });
+        join_all(Vec::from_iter(deliveries))
+            .await
+            .into_iter()
+            .collect()
+    }
+
+    fn namespaces(&self) -> Vec<Arc<Namespace>> {
+        if !self.is_owner() {
             return Vec::new();
         }
         let mut all = self.registry.all();
@@ -134,7 +187,7 @@ impl Webhook {
                     && self.clusters.cluster_of(*version) == self.clusters.current_name()
             });
         if let Some((at, version)) = pending
-            && delivery.retry_at.is_none_or(|at| at <= Instant::now())
+            && delivery.is_due()
         {
             match self.deliver(&namespace, at, version).await {
                 Ok(()) => {
@@ -145,8 +198,7 @@ impl Webhook {
                 }
                 Err(error) => {
                     tracing::warn!(namespace = %namespace.name, %error, "cannot deliver the failover webhook; retrying");
-                    delivery.backoff = (delivery.backoff * 2).clamp(BACKOFF_MIN, BACKOFF_MAX);
-                    delivery.retry_at = Some(Instant::now() + delivery.backoff);
+                    delivery.back_off();
                 }
             }
         }
@@ -165,20 +217,27 @@ impl Webhook {
         }
         let body = serde_json::json!({
             "id": format!("{}/{version}", namespace.id),
+            "event": "failover",
             "namespace": namespace.name.as_str(),
             "active_cluster": self.clusters.current_name().as_str(),
             "failover_version": version.get(),
             "time": time::to_proto(at).to_string(),
             "superseded": version < namespace.failover_version,
         });
+        self.post(namespace, body).await?;
+        Ok(delivered.put(namespace.id.as_str(), &version.get()).await?)
+    }
+
+    async fn post(
+        &self,
+        namespace: &Namespace,
+        body: serde_json::Value,
+    ) -> Result<(), DeliveryError> {
         let request = self.signed_request(namespace, body.to_string()).await?;
         let response = timeout(CALL_TIMEOUT, self.web.call(request)).await;
         let response = response.unwrap_or_else(|_| Err("the request timed out".into()));
         let status = response.map_err(DeliveryError::Call)?.status();
-        if !status.is_success() {
-            return Err(DeliveryError::Rejected(status));
-        }
-        Ok(delivered.put(namespace.id.as_str(), &version.get()).await?)
+        (status.is_success().then_some(())).ok_or(DeliveryError::Rejected(status))
     }
 
     async fn signed_request(

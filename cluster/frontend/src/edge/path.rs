@@ -6,7 +6,7 @@ use std::{sync::Arc, time::Duration};
 
 use cluster_membership::Role;
 use cluster_rpc::status;
-use namespaces::Namespace;
+use namespaces::{HostView, Namespace, WriteRight};
 use proto_ids::{ClusterName, FormatLevel};
 use proto_messages::temporal::api::{
     enums::v1::NamespaceState,
@@ -79,11 +79,14 @@ fn stopping() -> Ended {
 
 /// Whether a call waits for the end of a handover. The pause after a database rollback can last
 /// until an operator acts, so stored data stays readable. Calls that need a worker still wait.
-fn must_wait(row: &Rpc, namespace: &Namespace) -> bool {
+fn must_wait(row: &Rpc, namespace: &Namespace, here: &ClusterName) -> bool {
     let reads_store = row.access == Access::ReadOnly && !matches!(row.quota, QuotaClass::Long);
     row.waits_for_handover
-        && namespace.handover
-        && !(reads_store && namespace.is_held_since_restore())
+        && match namespace.write_right(here, HostView::default()) {
+            WriteRight::Handover => true,
+            WriteRight::PausedAfterRollback => !reads_store,
+            _ => false,
+        }
 }
 
 impl Host {
@@ -117,7 +120,7 @@ impl Host {
         let _poll = self.register_poll(incoming, rpc, &namespace);
         let mut named_active: Option<ClusterName> = None;
         loop {
-            if must_wait(row, &namespace) {
+            if must_wait(row, &namespace, &current) {
                 self.wait_for_handover(&namespace, retry_until).await?;
             }
             namespace = self.newest(namespace);

@@ -1,5 +1,6 @@
 //! The failover service, through the operator's commands on two replicating clusters.
 
+mod automatic;
 mod clients;
 mod many;
 mod operations;
@@ -24,7 +25,9 @@ use crate::cluster::{Cluster, register, settings, start_request, start_with_work
 /// Runs a command on `orders`. Returns its exit code, and its JSON output or its error text.
 async fn cli(cluster: &Cluster, line: &str) -> (u8, Value) {
     let (code, mut pieces) = printed(cluster, &format!("{line} -n orders")).await;
-    let text = pieces.remove(0);
+    // Progress comes before the result.
+    let result = pieces.iter().position(|text| text.starts_with(['{', '[']));
+    let text = pieces.remove(result.unwrap_or(0));
     (code, serde_json::from_str(&text).unwrap_or(text.into()))
 }
 

@@ -9,12 +9,19 @@ use std::{
 
 use cluster_membership::{Membership, Role};
 use cluster_runtime::{Metrics, TaskKind, Tasks};
-use futures::{StreamExt, future::join_all, stream};
+use futures::{
+    StreamExt,
+    future::{BoxFuture, join_all},
+    stream,
+};
 use parking_lot::Mutex;
 use proto_ids::{ClusterName, NamespaceId};
 use replication_witness::Read;
 use replication_witness_rules::{Evidence, Register, State, Step, decide, is_armed};
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::{
+    sync::Semaphore,
+    time::{Instant, sleep, sleep_until, timeout},
+};
 
 use super::{detector::Detector, heartbeat::Reading, member::Member, steps};
 use crate::{
@@ -29,23 +36,26 @@ const PEER_TIMEOUT: Duration = Duration::from_secs(1);
 const PART_TIMEOUT: Duration = Duration::from_secs(2);
 const ARM_BACKOFF: Duration = Duration::from_secs(1);
 const CONCURRENT_WRITES: usize = 32;
-const CONCURRENT_STORES: usize = 64;
+const CONCURRENT_STORES: usize = 16;
 const CONCURRENT_ARMS: usize = 16;
 
-/// The namespaces with a step in flight. Dropping a [`Place`] frees it.
-#[derive(Clone, Default)]
-struct InFlight(Arc<Mutex<BTreeSet<NamespaceId>>>);
+/// Runs at most one step for each namespace, and a limited number at a time.
+struct Runner {
+    tasks: Tasks,
+    namespaces: Arc<Mutex<BTreeSet<NamespaceId>>>,
+    turns: Arc<Semaphore>,
+}
 
-struct Place(InFlight, NamespaceId);
+/// Frees a namespace of a [`Runner`] when it is dropped.
+struct Place(Arc<Mutex<BTreeSet<NamespaceId>>>, NamespaceId);
 
 struct Controller {
     deps: Arc<FailoverDeps>,
-    tasks: Tasks,
     metrics: Metrics,
     detectors: BTreeMap<ClusterName, Detector>,
     /// Separate, so that a comparison that hangs does not delay a decision.
-    arming: InFlight,
-    storing: InFlight,
+    arming: Runner,
+    storing: Runner,
     /// The namespaces whose current failure has been recorded in observe mode.
     observed: BTreeSet<NamespaceId>,
     has_failed: bool,
@@ -57,11 +67,10 @@ pub(crate) fn start(deps: Arc<FailoverDeps>, ring: Membership, metrics: Metrics,
     tasks.spawn_restarting(TaskKind::Background, "automatic-failover", move || {
         let controller = Controller {
             deps: deps.clone(),
-            tasks: group.clone(),
             metrics: metrics.clone(),
             detectors: BTreeMap::new(),
-            arming: InFlight::default(),
-            storing: InFlight::default(),
+            arming: Runner::new(&group, CONCURRENT_ARMS),
+            storing: Runner::new(&group, CONCURRENT_STORES),
             observed: BTreeSet::new(),
             has_failed: false,
         };
@@ -69,16 +78,33 @@ pub(crate) fn start(deps: Arc<FailoverDeps>, ring: Membership, metrics: Metrics,
     });
 }
 
-impl InFlight {
-    fn enter(&self, id: &NamespaceId, limit: usize) -> Option<Place> {
-        let mut ids = self.0.lock();
-        (ids.len() < limit && ids.insert(id.clone())).then(|| Place(self.clone(), id.clone()))
+impl Runner {
+    fn new(tasks: &Tasks, limit: usize) -> Self {
+        Self {
+            tasks: tasks.clone(),
+            namespaces: Arc::default(),
+            turns: Arc::new(Semaphore::new(limit)),
+        }
+    }
+
+    fn start(&self, id: &NamespaceId, step: BoxFuture<'static, ()>) {
+        if !self.namespaces.lock().insert(id.clone()) {
+            return;
+        }
+        let (place, turns) = (
+            Place(self.namespaces.clone(), id.clone()),
+            self.turns.clone(),
+        );
+        (self.tasks).spawn(TaskKind::Background, "automatic-step", async move {
+            let _held = (place, turns.acquire().await);
+            step.await;
+        });
     }
 }
 
 impl Drop for Place {
     fn drop(&mut self) {
-        (self.0).0.lock().remove(&self.1);
+        self.0.lock().remove(&self.1);
     }
 }
 
@@ -88,7 +114,7 @@ impl Controller {
             self.deps.services().registry.clone(),
             self.deps.cluster().clusters.clone(),
         );
-        let mut changes = registry.watch();
+        let (mut changes, mut has_written) = (registry.watch(), false);
         loop {
             let due = Instant::now() + ROUND_INTERVAL;
             let synchronous = registry.synchronous();
@@ -104,25 +130,33 @@ impl Controller {
                 if members.is_empty() && changes.changed().await.is_err() {
                     return;
                 }
-            } else if Box::pin(self.round(members)).await {
-                continue;
+            } else {
+                has_written = Box::pin(self.round(members, has_written)).await;
+                if has_written {
+                    continue;
+                }
             }
             sleep_until(due).await;
         }
     }
 
-    /// Returns whether a step has made progress, so that the next round should begin immediately.
-    async fn round(&mut self, members: Vec<Member>) -> bool {
+    /// Returns whether it has written a register. The next round then follows immediately, and does
+    /// not wait for a peer that is down.
+    async fn round(&mut self, members: Vec<Member>, follows_write: bool) -> bool {
         let deps = self.deps.clone();
         let peers = BTreeMap::from_iter(members.iter().map(|member| (&member.peer, member)));
         self.detectors.retain(|name, _| peers.contains_key(name));
-        let calls = join_all(Vec::from_iter(peers.values().map(|m| call_peer(&deps, m))));
+        let called = peers.values().filter(|_| !follows_write);
+        let calls = join_all(Vec::from_iter(called.map(|m| call_peer(&deps, m))));
         let (outages, reading) = tokio::join!(calls, read_and_beat(&deps));
         let now = Instant::now();
-        for (peer, outage) in peers.into_keys().zip(outages) {
+        let mut outages = outages.into_iter();
+        for peer in peers.into_keys() {
             let detector = self.detectors.entry(peer.clone());
             let detector = detector.or_insert_with(|| Detector::new(now));
-            detector.observe_call(outage, now);
+            if let Some(outage) = outages.next() {
+                detector.observe_call(outage, now);
+            }
             if let Ok(reading) = &reading {
                 detector.observe_heartbeat(reading.snapshot.heartbeat(peer.as_str()).value, now);
             }
@@ -185,10 +219,8 @@ impl Controller {
                 Step::Rest | Step::Wait(_) => {}
                 Step::Arm(_) if member.namespace.handover => {}
                 Step::Arm(register) => self.arm(member, read, register),
-                Step::Write(register)
-                    if register.state == State::InSync || !member.policy.observes =>
-                {
-                    writes.push((read, register));
+                Step::Write(register) if register.state == State::InSync => {
+                    writes.push((read, register))
                 }
                 _ if member.policy.observes => {
                     if !was_observed.contains(id) {
@@ -196,9 +228,8 @@ impl Controller {
                     }
                     self.observed.insert(id.clone());
                 }
-                Step::Write(_) | Step::StoreAlone | Step::StoreTakeover => {
-                    self.store(member, failure)
-                }
+                Step::Write(register) => writes.push((read, register)),
+                Step::StoreAlone | Step::StoreTakeover => self.store(member, failure),
             }
         }
         self.export(false, unarmed);
@@ -206,30 +237,24 @@ impl Controller {
     }
 
     fn arm(&self, member: &Member, read: Read<Register>, register: Register) {
-        let Some(place) = self.arming.enter(&member.namespace.id, CONCURRENT_ARMS) else {
-            return;
-        };
-        let (deps, member) = (self.deps.clone(), member.clone());
-        self.tasks.spawn(TaskKind::Background, "arm-failover", async move {
-            if let Err(cause) = Box::pin(steps::arm(&deps, &member, &read, register)).await {
+        let (deps, id, member) = (self.deps.clone(), &member.namespace.id, member.clone());
+        let step = async move {
+            if let Err(cause) = steps::arm(&deps, &member, &read, register).await {
                 tracing::debug!(namespace = %member.namespace.name, cause, "cannot arm automatic failover");
                 sleep(ARM_BACKOFF).await;
             }
-            drop(place);
-        });
+        };
+        self.arming.start(id, Box::pin(step));
     }
 
     fn store(&self, member: &Member, evidence: String) {
-        let Some(place) = self.storing.enter(&member.namespace.id, CONCURRENT_STORES) else {
-            return;
-        };
-        let (deps, member) = (self.deps.clone(), member.clone());
-        self.tasks.spawn(TaskKind::Background, "automatic-step", async move {
-            if let Err(cause) = Box::pin(steps::store(&deps, &member, evidence)).await {
+        let (deps, id, member) = (self.deps.clone(), &member.namespace.id, member.clone());
+        let step = async move {
+            if let Err(cause) = steps::store(&deps, &member, evidence).await {
                 tracing::info!(namespace = %member.namespace.name, cause, "cannot store an automatic decision; retrying");
             }
-            drop(place);
-        });
+        };
+        self.storing.start(id, Box::pin(step));
     }
 
     fn export(&self, is_unavailable: bool, unarmed: usize) {

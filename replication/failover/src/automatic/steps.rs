@@ -24,6 +24,8 @@ use crate::{
         coordinator,
         journal::{Conclusion, Journal},
     },
+    settings::WEBHOOK_URL,
+    webhook::decisions,
 };
 
 /// The standby pulls namespace changes every 300 ms.
@@ -95,17 +97,19 @@ pub(super) async fn store(
     let changed = manager.update(&known.name, update).await;
     let changed = changed.map_err(|refusal| refusal.to_string())?;
     tracing::warn!(namespace = %known.name, evidence, "{}", decision(member));
-    let (log, clusters) = (&deps.services().operations, known.clusters.clone());
     if member.is_active() {
         journal.step("alone", decision(member));
-        log.spawn(journal, clusters, async {
-            Conclusion(Outcome::Done, String::new())
-        });
+        record(
+            deps,
+            member,
+            journal,
+            Conclusion(Outcome::Done, String::new()),
+        );
         return Ok(());
     }
     journal.changed_active(member.here.as_str(), changed.failover_version.get());
     let context = MoveContext::for_plan(deps.clone(), changed, member.here.as_str(), &actor);
-    log.spawn(journal, clusters, async move {
+    (deps.services().operations).spawn(journal, known.clusters.clone(), async move {
         match context {
             Ok(context) => coordinator::conclude_with_work(&context).await,
             Err(error) => Conclusion(Outcome::Open, error.to_string()),
@@ -119,9 +123,23 @@ pub(super) fn observe(deps: &FailoverDeps, member: &Member, evidence: &str) {
     let (_, journal) = begin(deps, member, evidence);
     let detail = format!("only observing; otherwise {}", decision(member));
     tracing::warn!(namespace = %member.namespace.name, evidence, "{detail}");
-    let clusters = member.namespace.clusters.clone();
-    let conclusion = async { Conclusion(Outcome::Ready, detail) };
-    (deps.services().operations).spawn(journal, clusters, conclusion);
+    record(deps, member, journal, Conclusion(Outcome::Ready, detail));
+}
+
+/// Stores a decision that changes no active cluster, and queues it for the webhook.
+fn record(deps: &FailoverDeps, member: &Member, journal: Journal, conclusion: Conclusion) {
+    let (namespace, operation) = (&member.namespace, journal.snapshot());
+    let url = (deps.cluster().settings).get_for_namespace(&WEBHOOK_URL, namespace.name.as_str());
+    let outbox = decisions::outbox(deps.records.clone());
+    let log = &deps.services().operations;
+    log.spawn(journal, namespace.clusters.clone(), async move {
+        if !url.is_empty()
+            && let Err(error) = outbox.put(&operation.id, &operation).await
+        {
+            tracing::warn!(operation = operation.id, %error, "cannot queue the failover webhook");
+        }
+        conclusion
+    });
 }
 
 fn decision(member: &Member) -> String {

@@ -55,7 +55,7 @@ async fn only_the_active_cluster_is_healthy_for_a_namespace() {
 }
 
 /// Accepts one request, verifies its signature, and returns its body.
-async fn receive(listener: &TcpListener, status: u16) -> Value {
+pub(super) async fn receive(listener: &TcpListener, status: u16) -> Value {
     let accepted = tokio::time::timeout(Duration::from_secs(30), listener.accept()).await;
     let mut lines = BufReader::new(accepted.unwrap().unwrap().0).lines();
     let mut headers = BTreeMap::new();

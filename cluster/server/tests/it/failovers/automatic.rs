@@ -1,0 +1,185 @@
+//! Automatic failover as operators control it. The drills and the model cover its safety.
+
+use cluster_rpc::serve::{Listener, ServeOptions};
+use cluster_runtime::{Env, Tasks};
+use schema_store::memory::MemoryStore;
+use tokio::net::TcpListener;
+
+use super::{clients::receive, *};
+use crate::cluster::stop;
+
+struct Sites {
+    west: Cluster,
+    east: Cluster,
+    witness: Tasks,
+    webhook: TcpListener,
+    _folder: tempfile::TempDir,
+}
+
+/// `orders` is synchronous, and `auto enable` has run with these options.
+async fn armed(options: &str) -> Sites {
+    let (witness, any) = (Tasks::new("witness"), ([127, 0, 0, 1], 0).into());
+    let network = Env::system().network;
+    let listener = Listener::bind(&network, any, None, ServeOptions::public());
+    let listener = listener.await.unwrap();
+    // The client must skip the first member.
+    let address = format!("'no-port,{}'", listener.address());
+    let routes = replication_witness::routes(MemoryStore::new().store().record);
+    listener.serve(&witness, "witness", routes);
+    let (folder, webhook) = (
+        tempfile::tempdir().unwrap(),
+        TcpListener::bind(any).await.unwrap(),
+    );
+    let secret = folder.path().join("secret");
+    std::fs::write(&secret, "sesame\n").unwrap();
+    let url = format!("'http://{}/failover'", webhook.local_addr().unwrap());
+    let values = [
+        ("system.witnessAddress", address.as_str()),
+        ("worker.failoverWebhookUrl", url.as_str()),
+        ("worker.failoverWebhookSecretFile", secret.to_str().unwrap()),
+    ];
+    let dynamic = settings(folder.path(), &values);
+    let west = start_with_worker("west", |c| c.dynamic = dynamic.clone()).await;
+    let east = start_with_worker("east", |c| c.dynamic = dynamic.clone()).await;
+    west.connect(&east).await;
+    east.connect(&west).await;
+    register(&west, "orders", &["west", "east"]).await;
+    east.hears_of(&west).await;
+    assert!(
+        refusal(&west, "auto enable")
+            .await
+            .contains("no synchronous standby")
+    );
+    expect(&west, 0, "namespace update --durability sync").await;
+    expect(&west, 0, format!("auto enable {options}").trim_end()).await;
+    Sites {
+        west,
+        east,
+        witness,
+        webhook,
+        _folder: folder,
+    }
+}
+
+async fn refusal(cluster: &Cluster, line: &str) -> String {
+    let (code, pieces) = printed(cluster, &format!("{line} -n orders")).await;
+    assert_eq!(code, 1, "{pieces:?}");
+    pieces.concat()
+}
+
+async fn state(cluster: &Cluster) -> String {
+    let (_, report) = cli(cluster, "auto status").await;
+    report["namespaces"][0]["state"]
+        .as_str()
+        .unwrap()
+        .to_owned()
+}
+
+/// A start that was refused for a missing confirmation has been stored.
+async fn can_start(cluster: &Cluster) -> bool {
+    let mut client = cluster.workflows();
+    let started = client.start_workflow_execution(start_request("a")).await;
+    started
+        .err()
+        .is_none_or(|error| error.code() == tonic::Code::AlreadyExists)
+}
+
+#[tokio::test]
+async fn the_standby_takes_over_and_records_its_evidence() {
+    let sites = armed("").await;
+    stop([sites.west]).await;
+    let announced = receive(&sites.webhook, 200).await;
+    assert_eq!(
+        [&announced["event"], &announced["active_cluster"]],
+        ["failover", "east"]
+    );
+    assert!(can_start(&sites.east).await);
+    until("the operation is stored", async || {
+        expect(&sites.east, 0, "failover list").await[0]["kind"] == "automatic"
+    })
+    .await;
+    let reason = expect(&sites.east, 0, "failover list").await[0]["reason"].to_string();
+    assert!(reason.contains("west is down: no heartbeat"), "{reason}");
+    stop([sites.east]).await;
+}
+
+#[tokio::test]
+async fn the_active_cluster_continues_alone_and_says_so() {
+    let sites = armed("").await;
+    stop([sites.east]).await;
+    let announced = receive(&sites.webhook, 200).await;
+    assert_eq!(
+        [&announced["event"], &announced["active_cluster"]],
+        ["continue_alone", "west"]
+    );
+    assert!(can_start(&sites.west).await);
+    assert_eq!(state(&sites.west).await, "alone");
+    stop([sites.west]).await;
+}
+
+#[tokio::test]
+async fn an_observer_changes_nothing() {
+    let sites = armed("--observe").await;
+    stop([sites.west]).await;
+    assert_eq!(
+        receive(&sites.webhook, 200).await["event"],
+        "observed_failover"
+    );
+    assert_eq!(
+        expect(&sites.east, 0, "namespace describe").await["active_cluster"],
+        "west"
+    );
+    assert_eq!(state(&sites.east).await, "observing");
+    stop([sites.east]).await;
+}
+
+#[tokio::test]
+async fn writes_can_wait_for_the_standby_until_an_operator_acts() {
+    let sites = armed("--without-standby wait").await;
+    stop([sites.east]).await;
+    assert!(!can_start(&sites.west).await);
+    assert_eq!(state(&sites.west).await, "armed");
+    expect(&sites.west, 0, "namespace update --durability async").await;
+    assert!(can_start(&sites.west).await);
+    stop([sites.west]).await;
+}
+
+#[tokio::test]
+async fn a_switchover_stays_armed_and_a_suspension_ends_by_itself() {
+    let Sites {
+        west,
+        east,
+        witness: _witness,
+        ..
+    } = armed("").await;
+    expect(&west, 0, "namespace switchover --to east").await;
+    assert_eq!(state(&east).await, "armed");
+    assert!(
+        refusal(&west, "auto disable")
+            .await
+            .contains("active cluster east")
+    );
+    let suspended = expect(&east, 0, "auto disable --until 5s").await;
+    assert_eq!(suspended["namespaces"][0]["state"], "suspended");
+    until("it is armed again", async || state(&west).await == "armed").await;
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn without_the_witness_a_forced_failover_needs_an_override() {
+    let Sites {
+        west,
+        east,
+        witness,
+        ..
+    } = armed("").await;
+    witness.kill().await;
+    assert!(can_start(&west).await);
+    assert_eq!(state(&west).await, "not_armed");
+    stop([west]).await;
+    let force = "namespace failover --to east";
+    assert!(refusal(&east, force).await.contains("--override-witness"));
+    expect(&east, 0, "auto disable --override-witness").await;
+    expect(&east, 0, force).await;
+    stop([east]).await;
+}
