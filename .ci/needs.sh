@@ -213,8 +213,11 @@ cost kubernetes 0 1
 need_kubernetes() {
   conda_install kubernetes-helm 3.19.0 helm
   conda_install kubernetes-server 1.34.3 kube-apiserver
-  conda_install etcd 3.4.16 etcd
+  need_etcd
 }
+
+cost etcd 0 1
+need_etcd() { conda_install etcd 3.4.16 etcd; }
 
 # The package is only unpacked, because installing it starts a service.
 cost prometheus 0 0

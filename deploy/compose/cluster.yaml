@@ -50,3 +50,6 @@ clusterMetadata:
     ${CLUSTER}:
       initialFailoverVersion: ${INITIAL_FAILOVER_VERSION}
       rpcAddress: ${CLUSTER}:7237
+{{ if env "LIVE_SETTINGS" }}
+dynamicConfigClient: { filepath: "${LIVE_SETTINGS}" }
+{{ end }}

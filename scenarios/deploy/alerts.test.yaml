@@ -53,6 +53,20 @@ tests:
           - { labels: '{alertname="MeridianNamespaceNotReady",cluster="east"}', value: 1 }
           - { labels: '{alertname="MeridianCallsFailing",cluster="east"}', value: 1 }
 
+  - name: the witness is lost
+    interval: 15s
+    input_series:
+      - { series: 'up{job="meridian"}', values: 1x120 }
+      - { series: 'meridian_witness_unavailable{cluster="east"}', values: 0x40 1x80 }
+      - { series: 'meridian_automatic_failover_unarmed_namespaces{cluster="east"}', values: 0x40 3x80 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 5m, exp_samples: [] }
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="MeridianWitnessUnavailable",cluster="east"}', value: 1 }
+          - { labels: '{alertname="MeridianAutomaticFailoverNotArmed",cluster="east"}', value: 1 }
+
   - name: the standby of one synchronous namespace stops confirming, and another does not catch up
     interval: 15s
     input_series:

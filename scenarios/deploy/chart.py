@@ -35,6 +35,7 @@ class Release:
         self.pods: list[subprocess.Popen[bytes]] = []
         self.hosts = f"{subnet}.1 meridian.{name}.example.com {name}-meridian-peer\n127.0.0.1 db.{name}.example.com\n"
         run("helm", "lint", "--strict", CHART, *self.values)
+        assert "system.witnessAddress" in run("helm", "template", CHART, *self.values, "-f", CHART / "examples/automatic-failover.yaml")
         kube.call("api/v1/namespaces", "POST", {"metadata": {"name": name}})
         kube.create_secret(name, "meridian-database", {"password": "a: \"#'${"})
 

@@ -46,7 +46,7 @@ class Image:
         assert self.config["User"] == "1000:1000"
         self.root = Path(buildah("mount", buildah("from", "--pull-never", "meridian").strip()).strip())
         hosts = "".join(f"{address} {name}\n127.0.0.1 {name}-db\n" for name, address in ADDRESSES.items())
-        (self.root / "etc/hosts").write_text(hosts)
+        (self.root / "etc/hosts").write_text(f"{hosts}127.0.0.1 witness\n")
         shutil.copytree(DEPLOY / "compose", self.root / "etc/meridian")
         run("cp", "-a", self.root / "var/lib/meridian", box.folder / "volume")
         box.mount(self.root, self.root)
@@ -70,13 +70,15 @@ def check_variables(box: Sandbox, image: Image, variables: dict[str, str]) -> No
 
 
 def check_compose(box: Sandbox, image: Image) -> None:
-    compose = ["docker-compose", "-f", DEPLOY / "compose/compose.yaml", "--profile=operator"]
+    compose = ["docker-compose", "-f", DEPLOY / "compose/compose.yaml", "-f", DEPLOY / "compose/automatic-failover.yaml", "--profile=operator"]
     services = json.loads(run(*compose, "config", "--format=json"))["services"]
 
     def run_service(name: str, arguments: str = "") -> str:
         return run(*image.command(services[name].get("environment", {}), arguments.split() or services[name]["command"]))
 
     run_service("certs")
+    # Here the certificates and the witness's database share one volume.
+    box.start("witness", *image.command({}, [word.replace("/certs/", "/var/lib/meridian/") for word in services["witness"]["command"]]))
     for name, address in ADDRESSES.items():
         # Both containers share one network here.
         network = {"BIND_ON_IP": address, "INTERNAL_IP": address}
@@ -87,6 +89,8 @@ def check_compose(box: Sandbox, image: Image) -> None:
         run_service(f"{name}-pairing")
     run_service("operator", "namespace register --namespace orders --clusters west,east")
     switch_over(partial(run_service, "operator"), "orders")
+    run_service("operator", "namespace update --namespace orders --durability sync --address east:7237")
+    run_service("operator", "auto enable --namespace orders --wait 1m --address east:7237")
     for address in ADDRESSES.values():
         check_console(address, "orders", *(box.folder / "volume" / file for file in ("ca.pem", "operator.pem", "operator.key")))
 

@@ -41,6 +41,8 @@ def tutorial(page: Page, pair: Pair) -> None:
     east.require_active("west")
     require(east.namespace()["failover_version"] == 101, "the failover version is not 101")
     west.require_replicated(runs=2)
+    require("order-3 shipped" in page.run("Fail over automatically"), "order-3 has no result")
+    east.require_active("east")
     page.run("Clean up")
     processes.require_free([west.port, east.port])
 

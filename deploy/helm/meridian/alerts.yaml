@@ -131,6 +131,22 @@ groups:
           summary: The standby of the synchronous namespace {{ $labels.namespace }} has not caught up with {{ $labels.cluster }}.
           runbook_url: docs/concepts/synchronous-replication.md#phases
 
+      - alert: MeridianWitnessUnavailable
+        expr: max by (cluster) (meridian_witness_unavailable) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: Cluster {{ $labels.cluster }} cannot use the witness, so it can neither take over nor continue alone.
+          runbook_url: docs/guides/automatic-failover.md#without-the-witness
+
+      - alert: MeridianAutomaticFailoverNotArmed
+        expr: max by (cluster) (meridian_automatic_failover_unarmed_namespaces) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Cluster {{ $labels.cluster }} has namespaces whose standby would not take over automatically.
+          runbook_url: docs/guides/automatic-failover.md#watch-it
+
       - alert: MeridianReplicationBacklog
         expr: max by (cluster) (meridian_replication_kept_ratio) > 0.5
         for: 5m

@@ -75,8 +75,7 @@ pub enum Action {
         /// Texts that the output must contain.
         #[serde(default)]
         says: Vec<String>,
-        /// How long the command is retried until its outcome and output match. If unset, it runs
-        /// once.
+        /// How long it is retried until its outcome and output match. If unset, it runs once.
         within: Option<Span>,
     },
     /// Runs one of several steps, chosen at random (from the seed in a simulation).
@@ -110,8 +109,7 @@ pub enum Action {
         /// Workflows signalled per second.
         per_second: f32,
     },
-    /// Waits for the batch operation to finish and checks that each workflow received its signal
-    /// once.
+    /// Waits for the batch operation, and checks that each workflow received its signal once.
     ExpectBatch {
         /// The cluster whose histories are read.
         cluster: String,
@@ -248,7 +246,7 @@ pub enum Action {
     /// Breaks the connections between clusters, which forces new handshakes.
     Reconnect {
         /// Number of repetitions.
-        #[serde(default = "words::once")]
+        #[serde(default = "once")]
         times: u32,
         /// Interval between repetitions.
         every: Option<Span>,
@@ -359,8 +357,7 @@ pub enum Action {
         /// The cluster.
         cluster: String,
     },
-    /// Stops a cluster, checks that it refuses to start under another name, and starts it under its
-    /// own.
+    /// Stops a cluster, checks that it refuses to start under another name, and restarts it.
     Rename {
         /// The cluster.
         cluster: String,
@@ -420,8 +417,7 @@ pub enum Action {
         /// The certificate that the client presents.
         certificate: Untrusted,
     },
-    /// Starts workflows at a multiple of the cluster's capacity and checks that it keeps completing
-    /// work.
+    /// Starts workflows at a multiple of the cluster's capacity, and checks that work completes.
     Overload {
         /// Cluster to call.
         cluster: String,
@@ -497,4 +493,8 @@ pub enum Action {
         /// How long to wait for the write.
         within: Span,
     },
+}
+
+fn once() -> u32 {
+    1
 }

@@ -219,7 +219,3 @@ pub enum WitnessFault {
     /// It restarts from that copy.
     Restore,
 }
-
-pub(super) fn once() -> u32 {
-    1
-}

@@ -1,0 +1,3 @@
+# The live settings that automatic-failover.yaml mounts.
+system.witnessAddress:
+  - value: witness:7230
