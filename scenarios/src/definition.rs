@@ -124,7 +124,7 @@ pub struct World {
     /// Processes of each cluster. Each entry is `all`, or service names joined with `+`. More than
     /// one process requires a store other than SQLite.
     pub processes: Vec<String>,
-    /// Whether the clusters have a witness for automatic failover. Simulation only.
+    /// Whether the clusters have a witness for automatic failover. With `tls`, simulation only.
     pub witness: bool,
     /// Live settings for all clusters, by name.
     pub settings: BTreeMap<String, toml::Value>,
@@ -384,7 +384,7 @@ impl Drill {
     /// Whether it can only run simulated.
     pub fn is_simulated_only(&self) -> bool {
         let mut steps = self.steps.iter();
-        self.world.witness || steps.any(|step| step.action.is_simulated_only())
+        (self.world.witness && self.world.tls) || steps.any(|step| step.action.is_simulated_only())
     }
 
     fn check(&self) -> anyhow::Result<()> {

@@ -114,11 +114,11 @@ impl World {
         let tokens = (drill.world.tokens && is_real)
             .then(|| Tokens::new(&dir.join("tokens"), &drill.world.clusters));
         let tokens = tokens.transpose()?;
+        let mut ports = ports::Ports::new(&machine);
         let witness = match drill.world.witness {
-            true => Some(Witness::start(&machine, &drill.world.clusters).await?),
+            true => Some(Witness::start(&machine, &drill.world.clusters, dir, &mut ports).await?),
             false => None,
         };
-        let mut ports = ports::Ports::new(&machine);
         let mut clusters = Vec::new();
         for (index, name) in drill.world.clusters.iter().enumerate() {
             let store = drill.world.store_of(name);

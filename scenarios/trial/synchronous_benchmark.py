@@ -25,7 +25,8 @@ LOADS: list[tuple[str, dict[str, str | None]]] = [
     ("-w w5 --signals 5 --rate 5", {"start, p50 ms": "start call", "signal, p50 ms": "signal call"}),
     ("-w w2 --rate 5", {"workflow with one activity, p50 ms": "start to result"}),
     ("-w w6 --updates 5 --rate 5", {"workflow with five updates, p50 ms": "start to result"}),
-    ("-w w1 --in-flight 256 --workflow-pollers 256", {"workflows per second": None}),
+    # W1 has no second task, so sticky pollers would be idle.
+    ("-w w1 --in-flight 768 --workflow-pollers 768 --no-sticky", {"workflows per second": None}),
 ]
 
 

@@ -41,7 +41,7 @@ pub enum AutoCommand {
 pub enum WithoutStandby {
     /// Acknowledge writes alone. No failover happens until the standby has caught up.
     Continue,
-    /// Refuse writes until the standby returns.
+    /// Refuse writes until the standby returns. A standby that has taken over still serves alone.
     Wait,
 }
 

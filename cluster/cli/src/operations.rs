@@ -159,7 +159,12 @@ impl From<Operation> for OperationRecord {
             .and_then(|report| report.forecast.as_ref());
         Self {
             id: operation.id,
-            kind: enum_name(request.kind().as_str_name(), "OPERATION_KIND_"),
+            // The only dry runs that are stored are those of `auto enable --observe`.
+            kind: [
+                if request.dry_run { "observed_" } else { "" },
+                &enum_name(request.kind().as_str_name(), "OPERATION_KIND_"),
+            ]
+            .concat(),
             namespace: request.namespace,
             from: operation.source_cluster,
             to: request.target_cluster,

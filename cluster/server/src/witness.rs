@@ -78,6 +78,10 @@ pub(crate) async fn start(
     let listener = listener.with_context(|| format!("the witness cannot listen on {at}"))?;
     let opened = schema_sql::open_with_counters(database).await;
     let (store, _) = opened.context("cannot open the witness's database")?;
-    listener.serve(&tasks, "witness", replication_witness::routes(store.record));
+    listener.serve(
+        &tasks,
+        "witness",
+        replication_witness::routes(store.record, env.random.number()),
+    );
     Ok(tasks)
 }

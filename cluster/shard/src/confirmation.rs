@@ -103,7 +103,8 @@ impl ConfirmationGate<'_> {
         ids.retain(|id| (registry.by_id(id)).is_some_and(|namespace| self.is_stalled(&namespace)));
         let waiters = self.queues.waiters.lock();
         let overdue = (waiters.iter()).filter(|waiter| {
-            !waiter.release.is_closed() && OVERDUE_AFTER <= waiter.since.elapsed()
+            !waiter.release.is_closed()
+                && waiter.since.is_some_and(|at| OVERDUE_AFTER <= at.elapsed())
         });
         ids.extend(overdue.map(|waiter| waiter.awaited.namespace_id.clone()));
         ids
@@ -119,7 +120,7 @@ impl ConfirmationGate<'_> {
         let counts = (self.host.options.shard_count, self.shard_count_of(standby));
         for theirs in self.id.mapped(counts.0, counts.1) {
             let awaited = awaited(namespace, standby, theirs, last);
-            if !self.wait(namespace, awaited, |_| true).await? {
+            if !self.wait(namespace, awaited, None, |_| true).await? {
                 let text = format!(
                     "{standby} has not confirmed the writes of shard {}",
                     self.id
@@ -161,7 +162,9 @@ impl ConfirmationGate<'_> {
         }
         let began = Instant::now();
         let is_needed = |now: &Namespace| now.confirming_standby() == Some(standby);
-        let is_released = self.wait(namespace, awaited.clone(), is_needed).await?;
+        let is_released = self
+            .wait(namespace, awaited.clone(), Some(began), is_needed)
+            .await?;
         (self.host.meters.confirmation_seconds).observe(began.elapsed().as_secs_f64());
         if !is_released {
             self.queues.state.lock().confirmations.stall(awaited);
@@ -176,6 +179,7 @@ impl ConfirmationGate<'_> {
         &self,
         namespace: &Namespace,
         awaited: Awaited,
+        since: Option<Instant>,
         is_needed: impl Fn(&Namespace) -> bool,
     ) -> Result<bool, ShardError> {
         let (registry, deadline) = (
@@ -195,7 +199,7 @@ impl ConfirmationGate<'_> {
             }
             waiters.push(Waiter {
                 awaited,
-                since: Instant::now(),
+                since,
                 release,
             });
         }

@@ -27,7 +27,8 @@ pub(crate) struct Queues {
 /// A caller that waits for a confirmation.
 pub(crate) struct Waiter {
     pub(crate) awaited: Awaited,
-    pub(crate) since: Instant,
+    /// When a client began to wait. `None` for the job that advances the phase.
+    pub(crate) since: Option<Instant>,
     pub(crate) release: oneshot::Sender<()>,
 }
 

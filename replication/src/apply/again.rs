@@ -109,12 +109,8 @@ impl Applier {
         let lost = lost
             .iter()
             .filter(|event| !(is_temporal && (event.version == 0 || is_own(event))));
-        let delivered = shard
-            .read(key, |run| run.execution_info.reapplied.clone())
-            .await;
-        let mut picked = Reappliable::pick(&key.run_id, lost, |mark| {
-            delivered.as_ref().is_ok_and(|marks| marks.contains(mark))
-        });
+        let picked = without_marked(shard, key, lost.cloned().collect()).await;
+        let mut picked = Reappliable::pick(&key.run_id, &picked, |_| false);
         // The stream brings them to a Meridian that has yet to get the run, too. It could not mark them in that, and would take
         // them a second time if its current run is another one by then.
         if picked.events.iter().any(is_own) && self.lacks(active, key).await? {
@@ -176,6 +172,24 @@ impl Applier {
     }
 }
 
+/// Removes the events of a run that are marked as reapplied in it. Keeps all if it cannot be read.
+pub(super) async fn without_marked(
+    shard: &Shard,
+    key: &RunKey,
+    mut events: Vec<HistoryEvent>,
+) -> Vec<HistoryEvent> {
+    let marks = |run: &MutableState| {
+        Vec::from_iter(
+            events
+                .iter()
+                .map(|event| run.has_reapplied(&key.run_id, event)),
+        )
+    };
+    let mut marks = shard.read(key, marks).await.unwrap_or_default().into_iter();
+    events.retain(|_| marks.next() != Some(true) || mutant::is(Mutant::ReappliedTwice));
+    events
+}
+
 /// Delivers those of the events that are lost, and were not delivered before. `staged` is the
 /// history of `source` if this transaction replaces it, so that the store does not have it yet.
 pub(super) async fn deliver(
@@ -221,10 +235,10 @@ pub(super) async fn pick(
         &target.start.original_run_id,
     ]
     .contains(&source);
-    let (facts, marks) = (
-        pointer::facts(target),
-        target.execution_info.reapplied.clone(),
-    );
+    let facts = pointer::facts(target);
+    let events = Vec::from_iter(events.iter().filter(|event| {
+        !target.has_reapplied(source, event) || mutant::is(Mutant::ReappliedTwice)
+    }));
     let mut followed_under = began_under(target);
     let replaced_by = txn
         .peek(source)
@@ -251,18 +265,18 @@ pub(super) async fn pick(
             };
             // An open run deduplicates by itself. Its successors do not know its requests.
             let has_ended = !run.is_running() && !run.is_displaced();
-            let lost = events.iter().filter(|event| from.lost(event, &facts));
+            let lost = events.into_iter().filter(|event| from.lost(event, &facts));
             let lost = lost.filter(|event| !(has_ended && run.has_request(event)));
             Reappliable::pick(source, lost, |key| {
-                marks.contains(key) || run.execution_info.reapplied.contains(key)
+                source != current && run.execution_info.reapplied.contains(key)
             })
         }
         // A run that this cluster wrote and deleted since had them in its history.
         None => {
             let lost = events
-                .iter()
+                .into_iter()
                 .filter(|event| !here.wrote(event.version.into()));
-            Reappliable::pick(source, lost, |key| marks.contains(key))
+            Reappliable::pick(source, lost, |_| false)
         }
     };
     picked.events.retain(|event| {

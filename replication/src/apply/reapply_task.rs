@@ -17,6 +17,7 @@ use tonic::{Code, Status};
 
 use super::{
     absorb::Absorbed,
+    again,
     context::{Applier, ApplyTarget, LocalCluster},
     error::ApplyError,
     rebuild, status, timers,
@@ -81,9 +82,9 @@ impl ReapplyExecutor {
         let find_branch = |run: &MutableState| {
             let mut branches = run.versions.histories.iter();
             let holder = branches.find(|history| branch::contains(&history.items, last))?;
-            Some((holder.branch.clone(), run.execution_info.reapplied.clone()))
+            Some(holder.branch.clone())
         };
-        let (token, marks) = match shard.read(key, find_branch).await {
+        let token = match shard.read(key, find_branch).await {
             Ok(Some(found)) => found,
             // The run was deleted, or a repair reapplied the branch and then dropped it.
             Ok(None) | Err(ReadError::NotFound) => return Ok(()),
@@ -92,7 +93,8 @@ impl ReapplyExecutor {
         let batches = rebuild::read_from(shard, key, &token, first, last.event_id.next()).await;
         let batches = batches.map_err(status::shard)?;
         let events = batches.iter().flat_map(|batch| &batch.events);
-        let lost = Reappliable::pick(&key.run_id, events, |mark| marks.contains(mark));
+        let mut lost = Reappliable::pick(&key.run_id, events, |_| false);
+        lost.events = again::without_marked(shard, key, lost.events).await;
         let active_cluster = || {
             let namespace = self.applier.deps().registry.by_id(&key.namespace_id);
             let namespace = namespace.filter(|namespace| !namespace.is_deleted())?;

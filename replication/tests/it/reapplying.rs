@@ -163,6 +163,40 @@ async fn an_operators_termination_on_the_losing_side_holds() {
 }
 
 #[tokio::test]
+async fn a_marked_signal_is_reapplied_if_its_copy_has_lost_too() {
+    let (world, run) = (apart().await, key("wf", RUN));
+    let signal = Signal {
+        request_id: "pay".to_owned(),
+        ..Default::default()
+    };
+    world.west.ask(&run, signal).await;
+    let lost = world.west.history("wf", RUN).await.pop().unwrap();
+    let marks = NonHistoryState {
+        reapplied: [(run.run_id.clone(), lost.event_id, lost.version)].into(),
+        ..NonHistoryState::default()
+    };
+    let shard = world.east.shard("wf").await;
+    let marked = shard.update(&run, |run, _| {
+        let transition = cluster_core::Transition {
+            delta: run.sync_non_history(marks.clone()).unwrap(),
+            durability: cluster_core::Durability::Durable,
+            ..Default::default()
+        };
+        Ok((transition, ()))
+    });
+    marked.await.unwrap();
+    let _pulling = meet(&world).await;
+    until("east has the signal", || async {
+        world
+            .east
+            .read("wf", RUN, |run| run.has_request(&lost))
+            .await
+            == Some(true)
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn a_termination_that_the_server_decided_on_does_not_outlive_its_branch() {
     for identity in ["history-service", "history-resetter"] {
         let world = apart().await;

@@ -92,7 +92,7 @@ impl Client {
                 if matches!(error.code(), Code::Unauthenticated | Code::InvalidArgument) {
                     self.token.lock().take();
                 }
-                status::summary(&error)
+                explain(&error)
             }
             Err(_) => {
                 // Pings take longer to detect a dead connection than a failover may.
@@ -124,9 +124,12 @@ impl Client {
         if name.is_empty() || cached.is_some() {
             return Ok(cached.filter(|_| !name.is_empty()));
         }
-        let password = tokio::fs::read_to_string(self.settings.get(&PASSWORD_FILE)).await;
-        let password = password.map_err(|error| {
-            Status::failed_precondition(format!("cannot read {}: {error}", PASSWORD_FILE.name()))
+        let file = self.settings.get(&PASSWORD_FILE);
+        let password = tokio::fs::read_to_string(&file).await.map_err(|error| {
+            Status::failed_precondition(format!(
+                "cannot read {file:?} ({}): {error}",
+                PASSWORD_FILE.name()
+            ))
         })?;
         let password = password.trim_end_matches(['\r', '\n']).to_owned();
         let request = Request::new(AuthenticateRequest { name, password });
@@ -135,6 +138,33 @@ impl Client {
         let token = response.token.parse().ok();
         self.token.lock().clone_from(&token);
         Ok(token)
+    }
+}
+
+/// Adds the remedy to the errors of a wrong configuration.
+fn explain(error: &Status) -> String {
+    let summary = status::summary(error);
+    let remedies = [
+        (
+            "Unimplemented",
+            "it is no witness, or it is `meridian witness` and system.witnessUser is set",
+        ),
+        (
+            "user name is empty",
+            "set system.witnessUser, or use a client certificate",
+        ),
+        (
+            "InvalidContentType",
+            "it may not use TLS, which global.tls.remoteClusters requires",
+        ),
+        (
+            "received fatal alert",
+            "it rejects this cluster's certificate",
+        ),
+    ];
+    match remedies.iter().find(|(sign, _)| summary.contains(sign)) {
+        Some((_, remedy)) => format!("{}; {remedy}", summary.trim_end_matches([':', ' '])),
+        None => summary,
     }
 }
 

@@ -17,7 +17,7 @@ use tonic::{
 use tonic_prost::ProstCodec;
 use tower::service_fn;
 
-use crate::wire::{self, KeyValue, RangeRequest, RangeResponse, TxnRequest, TxnResponse};
+use crate::wire::{self, Header, KeyValue, RangeRequest, RangeResponse, TxnRequest, TxnResponse};
 
 const COLLECTION: &str = "witness";
 /// A read is one query, so that it sees one state of the store.
@@ -26,11 +26,15 @@ const KEYS_MAX: usize = 100_000;
 const REQUEST_BYTES_MAX: usize = 16 << 10;
 
 #[derive(Clone)]
-struct KeyValues(Arc<dyn RecordStore>);
+struct KeyValues {
+    store: Arc<dyn RecordStore>,
+    id: u64,
+}
 
-/// Returns the service of a witness that keeps its state in `store`.
-pub fn routes(store: Arc<dyn RecordStore>) -> Routes {
-    Routes::new(KeyValues(store))
+/// Returns the service of a witness that keeps its state in `store`. Each start needs a new `id`,
+/// because the store may have been restored.
+pub fn routes(store: Arc<dyn RecordStore>, id: u64) -> Routes {
+    Routes::new(KeyValues { store, id })
 }
 
 impl KeyValues {
@@ -40,10 +44,13 @@ impl KeyValues {
         let key = key.filter(|_| is_prefix || request.range_end.is_empty());
         let key = key.ok_or_else(|| unsupported("a key or a prefix"))?;
         let limit = if is_prefix { KEYS_MAX } else { 1 };
-        let found = self.0.record_list(COLLECTION, key, None, limit).await;
+        let found = self.store.record_list(COLLECTION, key, None, limit).await;
         let found = found.map_err(unavailable)?.into_iter();
         let kvs = found.filter(|record| is_prefix || record.key == key);
         Ok(RangeResponse {
+            header: Some(Header {
+                cluster_id: self.id,
+            }),
             kvs: Vec::from_iter(kvs.map(|record| KeyValue {
                 key: record.key,
                 value: record.value,
@@ -54,7 +61,7 @@ impl KeyValues {
     async fn txn(self, request: TxnRequest) -> Result<TxnResponse, Status> {
         let parts = request.as_compare_and_set();
         let (expected, put) = parts.ok_or_else(|| unsupported("a compare-and-set of one key"))?;
-        let set = (self.0).record_set(COLLECTION, &put.key, expected.as_deref(), put.value);
+        let set = (self.store).record_set(COLLECTION, &put.key, expected.as_deref(), put.value);
         match set.await {
             Ok(()) => Ok(TxnResponse { succeeded: true }),
             Err(StoreError::Conflict(_)) => Ok(TxnResponse { succeeded: false }),

@@ -20,7 +20,15 @@ pub(crate) struct RangeRequest {
 }
 
 #[derive(Clone, Message)]
+pub(crate) struct Header {
+    #[prost(uint64, tag = "1")]
+    pub cluster_id: u64,
+}
+
+#[derive(Clone, Message)]
 pub(crate) struct RangeResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: Option<Header>,
     #[prost(message, repeated, tag = "2")]
     pub kvs: Vec<KeyValue>,
 }

@@ -25,6 +25,8 @@ pub struct Witness(Arc<Client>);
 /// Keys of the witness at one moment.
 #[derive(Debug)]
 pub struct Snapshot {
+    /// etcd's cluster id, or the id of one start of `meridian witness`.
+    pub witness_id: u64,
     prefix: String,
     values: BTreeMap<String, Bytes>,
 }
@@ -91,7 +93,11 @@ impl Witness {
         };
         let response: RangeResponse = self.0.call(wire::RANGE, request(&prefix)).await?;
         let values = BTreeMap::from_iter(response.kvs.into_iter().map(|kv| (kv.key, kv.value)));
-        Ok(Snapshot { prefix, values })
+        Ok(Snapshot {
+            witness_id: response.header.unwrap_or_default().cluster_id,
+            prefix,
+            values,
+        })
     }
 
     async fn try_revoke(&self, before: &Namespace, after: &Namespace) -> Result<(), String> {

@@ -60,7 +60,8 @@ impl Witness {
         let network = host.network();
         let listener =
             Listener::bind(&network, self.address, None, ServeOptions::internal()).await?;
-        let routes = replication_witness::routes(self.store.store().record);
+        // Like etcd, it keeps its id, so only the heartbeats reveal a restore.
+        let routes = replication_witness::routes(self.store.store().record, 0);
         listener.serve(&tasks, "witness", routes);
         self.running = Some((host, tasks));
         Ok(())

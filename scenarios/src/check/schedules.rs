@@ -89,7 +89,10 @@ impl Judged<'_> {
         for (moment, runs) in self.started.range(begun..) {
             // After a forced failover, the losing side may have started it too, even while the
             // winning side had paused the schedule.
-            let runs = runs.iter().filter(|events| {
+            let runs = runs
+                .iter()
+                .filter(|events| !super::lost_before_it_ran(events));
+            let runs = runs.filter(|events| {
                 is_whole || events.first().map(|e| e.version) == Some(self.case.final_version)
             });
             let runs = runs.count();

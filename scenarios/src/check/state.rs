@@ -67,6 +67,11 @@ impl ClusterState {
                 info.versioning_info
                     .take_if(|versioning| *versioning == Default::default());
             }
+            // As in Temporal, the retries of a failed workflow task write no event until one succeeds.
+            let task = workflow.pending_workflow_task.as_mut();
+            if let Some(transient) = task.filter(|task| 1 < task.attempt) {
+                *transient = Default::default();
+            }
             // Replication has no field for the worker of an attempt that is still running.
             let activities = workflow.pending_activities.iter_mut();
             for started in activities.filter(|activity| activity.last_started_time.is_some()) {

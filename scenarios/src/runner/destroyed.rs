@@ -77,8 +77,11 @@ impl Course<'_> {
             let of_side = measure::missing(side, &calls, from_ms, u64::MAX).await;
             missing.retain(|call| of_side.contains(call));
         }
+        // A write that lost an earlier failover is reapplied after later ones.
+        let since = self.faults.earlier_failover_ms();
+        let own = Vec::from_iter(missing.iter().filter(|call| since <= call.at_ms).cloned());
         self.judgements
-            .push(check::lost_only_tail(&calls, &missing, from_ms));
+            .push(check::lost_only_tail(&calls, &own, from_ms.max(since)));
         self.oracle.mark_lost(&missing);
         self.faults.lost_disk = true;
         if is_gone {

@@ -60,6 +60,12 @@ impl Faults {
         self.struck.last().copied()
     }
 
+    /// Returns when the clusters were last repaired after an earlier forced failover, or else 0.
+    pub(super) fn earlier_failover_ms(&self) -> u64 {
+        let mended = self.mended.last().filter(|_| 1 < self.forced.len());
+        mended.copied().unwrap_or(0)
+    }
+
     /// Returns whether exactly one failover was forced so far.
     pub(super) fn is_first_failover(&self) -> bool {
         self.forced.len() == 1

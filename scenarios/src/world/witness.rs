@@ -1,26 +1,57 @@
-//! The witness of a simulated drill, and each cluster's link to it.
+//! The witness of a drill, and each cluster's link to it.
 
-use std::net::SocketAddr;
+use std::{fs::File, net::SocketAddr, path::Path};
+
+use anyhow::Context;
+use tokio::process::{Child, Command};
 
 use super::{
     machine::{Machine, only_simulated},
+    ports::Ports,
     proxy::{Link, Mode},
 };
 use crate::definition::WitnessFault;
 
 pub(crate) struct Witness {
-    server: scenarios_sim::Witness,
+    server: Server,
     pub(crate) links: Vec<Link>,
 }
 
+enum Server {
+    /// `meridian witness` without TLS. It is killed when this is dropped.
+    Real {
+        _process: Child,
+    },
+    Simulated(scenarios_sim::Witness),
+}
+
 impl Witness {
-    pub(super) async fn start(machine: &Machine, clusters: &[String]) -> anyhow::Result<Self> {
-        let simulation = machine
-            .simulation()
-            .ok_or_else(|| only_simulated("a witness"))?;
-        let (server, mut links) = (simulation.witness().await?, Vec::new());
+    pub(super) async fn start(
+        machine: &Machine,
+        clusters: &[String],
+        dir: &Path,
+        ports: &mut Ports,
+    ) -> anyhow::Result<Self> {
+        let (address, server) = match machine.simulation() {
+            Some(simulation) => {
+                let witness = simulation.witness().await?;
+                (witness.address, Server::Simulated(witness))
+            }
+            None => {
+                let address = SocketAddr::from(([127, 0, 0, 1], ports.take()?));
+                let process = Command::new(machine.binary()?)
+                    .args(["witness", "--no-tls", "--listen", &address.to_string()])
+                    .current_dir(dir)
+                    .stderr(File::create(dir.join("witness.log"))?)
+                    .kill_on_drop(true)
+                    .spawn();
+                let _process = process.context("cannot start the witness")?;
+                (address, Server::Real { _process })
+            }
+        };
+        let mut links = Vec::new();
         for cluster in clusters {
-            links.push(Link::open(machine, cluster, "witness", server.address).await?);
+            links.push(Link::open(machine, cluster, "witness", address).await?);
         }
         Ok(Self { server, links })
     }
@@ -36,6 +67,9 @@ impl Witness {
         fault: WitnessFault,
         cluster: Option<&str>,
     ) -> anyhow::Result<()> {
+        let Server::Simulated(server) = &mut self.server else {
+            return Err(only_simulated("a fault of the witness"));
+        };
         let links = (self.links.iter()).filter(|link| cluster.is_none_or(|name| link.from == name));
         match fault {
             WitnessFault::Cut => links.for_each(|link| link.set(Mode::Cut)),
@@ -43,9 +77,9 @@ impl Witness {
                 links.for_each(|link| link.set_ways([Mode::Pass, Mode::Cut]))
             }
             WitnessFault::Reconnect => links.for_each(|link| link.set(Mode::Pass)),
-            WitnessFault::Empty => self.server.empty().await?,
-            WitnessFault::Backup => self.server.back_up(),
-            WitnessFault::Restore => self.server.restore().await?,
+            WitnessFault::Empty => server.empty().await?,
+            WitnessFault::Backup => server.back_up(),
+            WitnessFault::Restore => server.restore().await?,
         }
         Ok(())
     }

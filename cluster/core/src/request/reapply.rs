@@ -46,6 +46,21 @@ pub struct Reapply {
     pub events: Vec<HistoryEvent>,
 }
 
+impl crate::MutableState {
+    /// Whether an event of the run `from` is marked as reapplied in this run.
+    ///
+    /// A signal and its copy can each be marked because of the other, and then both lose. So the
+    /// request ids of an open run overrule the marks of its own signals.
+    pub fn has_reapplied(&self, from: &RunId, event: &HistoryEvent) -> bool {
+        let is_missing = matches!(&event.attributes, Some(Attributes::WorkflowExecutionSignaledEventAttributes(a))
+            if !a.request_id.is_empty() && !self.signal_request_ids.contains(&a.request_id));
+        let is_open_source =
+            *from == self.key.run_id && self.is_running() && self.schedule.is_none();
+        let key = (from.clone(), event.event_id, event.version);
+        !(is_missing && is_open_source) && self.execution_info.reapplied.contains(&key)
+    }
+}
+
 impl Decide for Reapply {
     fn decide(self, decision: &mut Decision<'_>) -> Result<(), Refusal> {
         if self
@@ -63,7 +78,7 @@ impl Decide for Reapply {
                 break;
             }
             let key = (self.run_id.clone(), event.event_id, event.version);
-            let is_known = decision.ms.execution_info.reapplied.contains(&key)
+            let is_known = decision.ms.has_reapplied(&self.run_id, &event)
                 && !mutant::is(Mutant::ReappliedTwice);
             if !is_reappliable(&event) || is_known {
                 continue;

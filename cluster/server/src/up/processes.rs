@@ -80,6 +80,10 @@ async fn follow(args: &UpOptions, processes: &mut Vec<Process>) {
             again(args, &process.name)
         );
     }
+    // Clusters that the user has started again still need this process's witness.
+    if args.witness {
+        std::future::pending().await
+    }
 }
 
 /// Closes what the processes wait on, and waits for them. Ctrl-C on a terminal reached them already.

@@ -213,7 +213,7 @@ impl Controller {
                 is_healthy: is_healthy && !member.namespace.is_held_since_restore(),
                 has_peer_failed: failure.is_some(),
             };
-            unarmed += usize::from(!is_armed(&member.row(), &evidence));
+            unarmed += usize::from(failure.is_some() || !is_armed(&member.row(), &evidence));
             let failure = failure.unwrap_or_else(|| format!("{peer} was down"));
             match decide(&member.row(), &evidence) {
                 Step::Rest | Step::Wait(_) => {}
@@ -284,7 +284,7 @@ async fn read_and_beat(deps: &FailoverDeps) -> Result<Reading, String> {
 }
 
 /// Returns the peer's outage, which is empty if it works, or `None` if the call fails.
-async fn call_peer(deps: &FailoverDeps, member: &Member) -> Option<String> {
+pub(super) async fn call_peer(deps: &FailoverDeps, member: &Member) -> Option<String> {
     let remotes = &deps.cluster().remotes;
     let call = peer_serving::report(remotes, &member.peer, &member.namespace, Work::Recent);
     let report = timeout(PEER_TIMEOUT, call).await.ok()?.ok()?;

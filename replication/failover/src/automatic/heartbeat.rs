@@ -28,7 +28,12 @@ impl Reading {
         let own = stored.as_ref().and_then(|b| serde_json::from_slice(b).ok());
         let own = own.filter(|own: &Heartbeat| own.session.starts_with(&here.cluster_id));
         let witnessed = snapshot.heartbeat(here.name.as_str()).value;
-        let next = beat(own.as_ref(), witnessed.as_ref());
+        let next = beat(
+            own.as_ref(),
+            witnessed.as_ref(),
+            snapshot.witness_id,
+            seconds(deps),
+        );
         let own = own.filter(|_| next != Beat::Restart);
         Ok(Self {
             snapshot,
@@ -52,6 +57,7 @@ impl Reading {
         next.outage = outage;
         if self.next != Beat::Publish {
             next.count += 1;
+            (next.time, next.witness) = (seconds(deps), self.snapshot.witness_id);
             let value = serde_json::to_vec(&next).map_err(|error| error.to_string())?;
             let set =
                 (deps.records).record_set(COLLECTION, KEY, self.stored.as_deref(), value.into());
@@ -59,12 +65,16 @@ impl Reading {
         }
         if self.next == Beat::Restart && self.stored.is_some() {
             tracing::warn!(
-                "the witness and the database disagree about this cluster's heartbeat; automatic failover must be armed again"
+                "this cluster's heartbeat was interrupted, or the witness or the database has changed; automatic failover must be armed again"
             );
         }
         let read = self.snapshot.heartbeat(here.name.as_str());
         deps.witness.replace(&read, &next).await.map(drop)
     }
+}
+
+fn seconds(deps: &FailoverDeps) -> i64 {
+    deps.now().millis() / 1_000
 }
 
 fn store_error(error: StoreError) -> String {

@@ -44,6 +44,14 @@ impl Member {
         self.namespace.is_active_in(&self.here)
     }
 
+    pub fn standby(&self) -> &ClusterName {
+        if self.is_active() {
+            &self.peer
+        } else {
+            &self.here
+        }
+    }
+
     pub fn row(&self) -> Row<'_> {
         Row {
             here: self.here.as_str(),

@@ -1,16 +1,18 @@
 //! The state of automatic failover, from a new read of the witness. Any frontend can report it.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use futures::future::join_all;
 use namespaces::Namespace;
 use proto_failover::meridian::failover::v1::{
     AutomaticFailover, AutomaticState, GetAutomaticFailoverResponse,
 };
+use proto_ids::ClusterName;
 use proto_messages::time;
 use replication_witness_rules::{Evidence, Phase, Setting, is_armed};
 use tokio::time::timeout;
 
-use super::{heartbeat::Reading, member::Member};
+use super::{controller::call_peer, heartbeat::Reading, member::Member};
 use crate::context::FailoverDeps;
 
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
@@ -28,9 +30,16 @@ pub(crate) async fn report(
         namespaces.retain(|n| !n.is_deleted() && n.automatic_setting() != Setting::Off);
         namespaces.sort_by(|a, b| a.name.cmp(&b.name));
     }
-    let reading = read(deps).await;
+    let clusters = &deps.cluster().clusters;
+    let members = Vec::from_iter(namespaces.iter().filter_map(|n| Member::of(clusters, n)));
+    let standbys = BTreeMap::from_iter(members.iter().map(|member| (member.standby(), member)));
+    let checks = standbys.into_iter().map(|(name, member)| async move {
+        Some((name.clone(), standby_failure(deps, member).await?))
+    });
+    let (reading, failures) = tokio::join!(read(deps), join_all(Vec::from_iter(checks)));
+    let failures = BTreeMap::from_iter(failures.into_iter().flatten());
     let describe = |namespace: &Arc<Namespace>| {
-        let (state, detail) = state(deps, namespace, reading.as_ref());
+        let (state, detail) = state(deps, namespace, reading.as_ref(), &failures);
         let standby = namespace.synchronous().and_then(|sync| sync.standby);
         AutomaticFailover {
             namespace: namespace.name.to_string(),
@@ -46,6 +55,22 @@ pub(crate) async fn report(
         witness_address: deps.witness.address(),
         namespaces: namespaces.iter().map(describe).collect(),
         witness_error: reading.err().unwrap_or_default(),
+    }
+}
+
+/// Returns why the standby could not take over now.
+async fn standby_failure(deps: &FailoverDeps, member: &Member) -> Option<String> {
+    let outage = match member.is_active() {
+        true => call_peer(deps, member).await,
+        false => Some(
+            cluster_probe::failure(&deps.probe.report())
+                .map_or_else(String::new, |s| s.cause.clone()),
+        ),
+    };
+    match outage {
+        None => Some(format!("{} does not respond", member.standby())),
+        Some(outage) if outage.is_empty() => None,
+        Some(outage) => Some(format!("in {}, {outage}", member.standby())),
     }
 }
 
@@ -65,10 +90,14 @@ fn state(
     deps: &FailoverDeps,
     namespace: &Arc<Namespace>,
     reading: Result<&Reading, &String>,
+    failures: &BTreeMap<ClusterName, String>,
 ) -> (AutomaticState, String) {
     use AutomaticState::*;
     let Some(member) = Member::of(&deps.cluster().clusters, namespace) else {
         let (state, detail) = match (namespace.automatic_setting(), namespace.automatic_policy()) {
+            (Setting::Off, _) if namespace.synchronous().is_none() => {
+                (Off, "the namespace is not synchronous")
+            }
             (Setting::Off, _) => (Off, "run `meridian auto enable`"),
             (Setting::Overridden, _) => (Off, "an operator has overridden the witness"),
             (_, None) => (NotArmed, "the namespace has no synchronous standby"),
@@ -77,7 +106,7 @@ fn state(
         return (state, detail.to_owned());
     };
     let (row, now, peer) = (member.row(), deps.now(), &member.peer);
-    let standby = if row.is_active { peer } else { &member.here };
+    let standby = member.standby();
     if let Some(until) = member.suspended_until(now) {
         return (Suspended, format!("until {}", time::to_proto(until)));
     }
@@ -89,6 +118,9 @@ fn state(
         Ok(reading) => reading,
         Err(cause) => return (NotArmed, cause.clone()),
     };
+    if let Some(failure) = failures.get(standby) {
+        return (NotArmed, failure.clone());
+    }
     let register = reading.snapshot.register(namespace.id.as_str()).value;
     let theirs = reading.snapshot.heartbeat(peer.as_str()).value;
     let evidence = Evidence {
@@ -98,6 +130,10 @@ fn state(
         is_healthy: true,
         has_peer_failed: false,
     };
+    let is_interrupted = (register.iter()).any(|register| {
+        let known = register.sessions.get(row.here).map(String::as_str);
+        known.is_some() && known != evidence.session
+    });
     let detail = match (is_armed(&row, &evidence), member.cooldown(now)) {
         (true, None) if member.policy.observes => return (Observing, String::new()),
         (true, None) => return (Armed, String::new()),
@@ -106,10 +142,11 @@ fn state(
             left.as_secs() + 1
         ),
         _ if theirs.is_none() => {
-            format!("{peer} has no heartbeat in this witness; run `meridian auto status` there")
+            format!("waiting for {peer}'s first heartbeat; it must use the same witness")
         }
         _ => match register.filter(|register| row.version < register.version) {
             Some(register) => format!("the witness shows {} as active", register.active),
+            None if is_interrupted => "a heartbeat was interrupted, or the witness or a database was replaced; both clusters must run to arm it again".to_owned(),
             None => format!("waiting until {standby} has been compared and is in sync"),
         },
     };

@@ -24,7 +24,7 @@ async fn armed(options: &str) -> Sites {
     let listener = listener.await.unwrap();
     // The client must skip the first member.
     let address = format!("'no-port,{}'", listener.address());
-    let routes = replication_witness::routes(MemoryStore::new().store().record);
+    let routes = replication_witness::routes(MemoryStore::new().store().record, 1);
     listener.serve(&witness, "witness", routes);
     let (folder, webhook) = (
         tempfile::tempdir().unwrap(),
@@ -138,7 +138,7 @@ async fn writes_can_wait_for_the_standby_until_an_operator_acts() {
     let sites = armed("--without-standby wait").await;
     stop([sites.east]).await;
     assert!(!can_start(&sites.west).await);
-    assert_eq!(state(&sites.west).await, "armed");
+    assert_eq!(state(&sites.west).await, "not_armed");
     expect(&sites.west, 0, "namespace update --durability async").await;
     assert!(can_start(&sites.west).await);
     stop([sites.west]).await;
