@@ -4,13 +4,15 @@
 //! zombies, so nothing else would do either. Every other cluster that has the zombie therefore
 //! checks it until it closes. The check relays the run's last events, and terminates the run once
 //! an operator has removed its writer from the namespace. Until then, the writer may return with
-//! the run's real end.
+//! the run's real end. If the winner is deleted first, the writer never learns that its run has lost,
+//! so the active cluster terminates it.
 
 use std::time::Duration;
 
 use cluster_core::VersionItem;
 use cluster_shard::{Shard, Txn};
 use proto_ids::{FailoverVersion, RunId, RunKey};
+use replication_ndc::RunFacts;
 use tonic::Status;
 
 use super::{
@@ -59,26 +61,34 @@ async fn check(
     if last != relayed && peers.any(|peer| *peer != writer && here.is_meridian_peer(peer)) {
         txn.add_tasks(run_id, resends)?;
     }
-    if !is_open || (is_writer_removed && terminate(txn, run_id, last.version, here).await?) {
+    if !is_open {
+        return Ok(());
+    }
+    let winner = match txn.current_run().await? {
+        Some(current) if is_writer_removed => txn.peek(&current).await?.map(pointer::facts),
+        Some(_) => None,
+        None => Some(RunFacts {
+            last_version: txn.namespace().failover_version,
+            ..RunFacts::default()
+        }),
+    };
+    if let Some(winner) = winner
+        && terminate(txn, run_id, last.version, &winner, here).await?
+    {
         return Ok(());
     }
     timers::stage_check(txn, run_id, last, CHECK_EVERY)
 }
 
-/// Terminates the zombie if this cluster wrote the current run's last event, and returns whether it
+/// Terminates the zombie if this cluster wrote the winner's last event, and returns whether it
 /// did. It writes under that event's version, because a higher one would make the zombie win.
 async fn terminate(
     txn: &mut Txn,
     run_id: &RunId,
     last_version: FailoverVersion,
+    winner: &RunFacts,
     here: &LocalCluster,
 ) -> Result<bool, ApplyError> {
-    let Some(current) = txn.current_run().await? else {
-        return Ok(false);
-    };
-    let Some(winner) = txn.peek(&current).await?.map(pointer::facts) else {
-        return Ok(false);
-    };
     let (version, namespace) = (winner.last_version, txn.namespace());
     // A database that went back in time may have written other events under that version.
     let may_write = here.wrote(version)
@@ -87,7 +97,7 @@ async fn terminate(
     if !may_write || version <= last_version {
         return Ok(false);
     }
-    let mut lost = Box::pin(pointer::terminate_under(txn, run_id, &winner, version)).await?;
+    let mut lost = Box::pin(pointer::terminate_under(txn, run_id, winner, version)).await?;
     // Only events that were buffered are new. The others have their task.
     lost.events.retain(|event| event.version == version.get());
     timers::stage_reapplication(txn, run_id, &lost.events, here).await?;

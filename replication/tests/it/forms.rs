@@ -535,6 +535,34 @@ async fn a_run_that_lost_its_id_does_not_replace_a_deleted_winner() {
 }
 
 #[tokio::test]
+async fn a_zombie_whose_winner_was_deleted_is_terminated() {
+    const WINNER: &str = "7b0c1f52-5d0e-4c55-9c0a-2f3f6f1a9e77";
+    let world = World::new(1, 1).await;
+    let (west, east) = (&world.west, &world.east);
+    west.start("wf", RUN).await;
+    world.fail_over("east", 2);
+    east.start("wf", WINNER).await;
+    let _east_pulls = east.pull().await;
+    until("east has the zombie", || async {
+        east.read("wf", RUN, |_| ()).await.is_some()
+    })
+    .await;
+    let shard = east.shard("wf").await;
+    shard.delete_run_for_good(&key("wf", WINNER)).await.unwrap();
+    crate::reapply_task::reload_and_run_tasks(east).await;
+
+    let _west_pulls = west.pull().await;
+    until("west has the end of its run", || async {
+        west.read("wf", RUN, MutableState::is_running).await == Some(false)
+    })
+    .await;
+    assert_eq!(
+        [west.current("wf").await, east.current("wf").await],
+        [None, None]
+    );
+}
+
+#[tokio::test]
 async fn rows_of_a_namespace_that_the_reader_does_not_have_are_left_out() {
     let world = World::new(1, 1).await;
     let with_another = Namespace {

@@ -202,6 +202,11 @@ impl<'a> Stored<'a> {
                     );
                 }
                 (true, Some(winner)) if winner != *run_id => {}
+                // The zombie's check terminates it.
+                (true, None)
+                    if part
+                        .tasks_of(run)
+                        .any(|t| matches!(t.task.kind, TaskKind::Reapply { .. })) => {}
                 (true, _) => {
                     faults.push("the run is a zombie, but no other run is current".to_owned())
                 }
