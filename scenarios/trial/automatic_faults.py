@@ -69,7 +69,7 @@ class HungDatabase(Automatic):
     """The processes run, but each of their queries waits for a lock."""
 
     async def inject(self) -> None:
-        line = [self.deployment.postgres.programs / "psql", self._url("hang"), "--command", LOCK_ALL_TABLES]
+        line = [str(self.deployment.postgres.programs / "psql"), self._url("hang"), "--command", LOCK_ALL_TABLES]
         self.locker = await asyncio.to_thread(subprocess.Popen[bytes], line, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         self.deployment.stack.callback(self.locker.kill)
 
