@@ -141,8 +141,9 @@ pub async fn call(to: &Channel, path: &str, token: Option<&str>, message: &[u8])
 }
 
 /// The RPCs of Meridian's own services that a system reader may call.
-pub const FOR_READERS: [&str; 13] = [
+pub const FOR_READERS: [&str; 14] = [
     "CheckCompleteness",
+    "GetAutomaticFailover",
     "GetClusterFacts",
     "GetLedger",
     "GetNamespaceView",
