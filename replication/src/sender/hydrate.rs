@@ -240,8 +240,10 @@ async fn history(
         && page.batches.first().is_some_and(|b| b.first <= first)
         && page.batches.last().is_some_and(|b| b.next >= next);
     if !is_whole {
-        // A deletion may have begun after the run was looked at.
-        if present(shard.read(&row.run, |_| ()).await)?.is_none() {
+        // A deletion removes the history first. It may have begun after the run was looked at, or a
+        // crash may have interrupted it.
+        let is_deleted = shard.read(&row.run, MutableState::is_deletion_requested);
+        if present(is_deleted.await)?.unwrap_or(true) {
             return Ok(None);
         }
         // The receiver notices what it lacks at the next batch, and asks.

@@ -218,3 +218,28 @@ async fn a_deposed_cluster_repeats_its_own_deletions_for_a_peer_that_missed_task
     let types: Vec<_> = tasks.iter().map(ReplicationTask::task_type).collect();
     assert_eq!(types, [ReplicationTaskType::DeleteExecutionTask]);
 }
+
+#[tokio::test]
+async fn an_interrupted_deletion_is_sent_as_a_deletion() {
+    let world = World::new(1, 1).await;
+    let run = key("wf", RUN);
+    world.west.start("wf", RUN).await;
+    world.west.ask(&run, Terminate::default()).await;
+    let shard = world.west.shard("wf").await;
+    let requested = shard.update(&run, |run, ctx| {
+        let transition = Transition {
+            tasks: run.request_deletion(ctx),
+            durability: Durability::Durable,
+            ..Transition::default()
+        };
+        Ok((transition, ()))
+    });
+    requested.await.unwrap();
+    *world.west.faults.deletions_fail.lock() = true;
+    shard.delete_run_for_good(&run).await.unwrap_err();
+
+    let tasks = Stream::all(&world.west, &world.east).await;
+    let mut types: Vec<_> = tasks.iter().map(ReplicationTask::task_type).collect();
+    types.dedup();
+    assert_eq!(types, [ReplicationTaskType::DeleteExecutionTask]);
+}
