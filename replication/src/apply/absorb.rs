@@ -23,10 +23,10 @@ use replication_ndc::{
 use replication_peer::wire::{self, EventCheck, NewRun};
 
 use super::{
-    again, check,
+    again, base, check,
     context::LocalCluster,
     error::ApplyError,
-    pointer, rebuild, resets,
+    pointer, rebuild, resets, timers,
     transaction::{filter_tasks, keep_tasks, loaded},
     unwritten,
 };
@@ -85,7 +85,8 @@ pub(super) async fn absorb(
         let incoming = work.incoming(first);
         check::check(txn, &work.key, incoming, &work.batches, checkpoints).await?;
     }
-    let is_new = txn.peek(&work.key.run_id).await?.is_none();
+    let before = txn.peek(&work.key.run_id).await?;
+    let (is_new, was_copy_of_base) = (before.is_none(), before.is_some_and(base::is_bare_copy));
     let mut absorbed = Absorbed::default();
     for batch in &work.batches {
         // Events that this cluster wrote and lost are all applied before anything is reapplied.
@@ -126,6 +127,10 @@ pub(super) async fn absorb(
         .await?
         .is_some_and(|run| run.execution_info.zombie)
     {
+        // It was created as a zombie, so the loss of its place has staged no check.
+        if was_copy_of_base && absorbed.events > 0 {
+            timers::stage_first_check(txn, run_id, here)?;
+        }
         let events = work.batches[..absorbed.batches]
             .iter()
             .flat_map(|b| &b.events);

@@ -26,6 +26,12 @@ pub(super) async fn share(
         .map_err(|error| status::txn(error, key))
 }
 
+/// Whether [`share`] has created the run, and none of its own events have arrived.
+pub(super) fn is_bare_copy(run: &MutableState) -> bool {
+    let shared = run.versions.current().branch.ancestors.last();
+    run.execution_info.zombie && shared.is_some_and(|s| s.end == run.execution_info.next_event_id)
+}
+
 async fn fork(
     txn: &mut Txn,
     key: &RunKey,

@@ -268,3 +268,26 @@ async fn a_run_that_arrives_after_its_reset_names_it() {
     let reset = |run: &MutableState| run.execution_info.reset_run_id.to_string();
     assert_eq!(east.read("wf", RUN, reset).await.unwrap(), OTHER);
 }
+
+#[tokio::test]
+async fn a_reset_run_that_arrives_as_a_zombie_is_checked() {
+    const WINNER: &str = "7b0c1f52-5d0e-4c55-9c0a-2f3f6f1a9e77";
+    let world = World::new(1, 1).await;
+    let settings = Settings::of([(MULTIPLE_BATCHES.name(), false)]);
+    world.west.settings.publish(settings.published());
+    let (base, new) = after_a_reset(&world).await;
+    apply_all(&world, &base).await;
+    world.fail_over("east", 2);
+    let east = &world.east;
+    east.start("wf", WINNER).await;
+    apply_all(&world, &new).await;
+    assert_eq!(own_from(&world).await, 4);
+
+    let shard = east.shard("wf").await;
+    shard.delete_run_for_good(&key("wf", WINNER)).await.unwrap();
+    crate::reapply_task::reload_and_run_tasks(east).await;
+    crate::world::until("the check has terminated the zombie", || async {
+        east.read("wf", OTHER, MutableState::is_running).await == Some(false)
+    })
+    .await;
+}
