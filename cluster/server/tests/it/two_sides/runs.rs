@@ -60,7 +60,7 @@ fn first_event(task: &WorkflowTask) -> &WorkflowExecutionStartedEventAttributes 
 }
 
 /// A query is answered by a worker of this cluster.
-async fn query(cluster: &Cluster, id: &str) {
+pub(super) async fn query(cluster: &Cluster, id: &str) {
     let request = api::QueryWorkflowRequest {
         namespace: "orders".into(),
         execution: run(id, ""),

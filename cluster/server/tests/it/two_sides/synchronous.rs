@@ -4,7 +4,8 @@ use namespaces::{DURABILITY_KEY, SYNC_PHASE_KEY};
 use proto_failover::meridian::failover::v1::PreflightRequest;
 use proto_failover_service::meridian::failover::v1::failover_service_client::FailoverServiceClient;
 use proto_messages::temporal::api::{
-    enums::v1::EventType, namespace::v1::UpdateNamespaceInfo, workflowservice::v1 as api,
+    enums::v1::EventType, namespace::v1::UpdateNamespaceInfo, query::v1::WorkflowQuery,
+    workflowservice::v1 as api,
 };
 use tonic::{Code, Status};
 
@@ -184,6 +185,32 @@ async fn a_forced_failover_fences_the_old_cluster_and_the_guarantee_returns() {
     stop([west]).await;
     assert_unconfirmed(east.try_signal("order", "unconfirmed").await, "west");
     stop([east]).await;
+}
+
+#[tokio::test]
+async fn a_deposed_cluster_answers_no_query() {
+    let (west, east) = synchronous().await;
+    west.begin(starting("order")).await;
+    west.work("order", Vec::new()).await;
+    super::runs::query(&west, "order").await;
+    // West can no longer learn of the failover.
+    west.allow(&east, false, true).await;
+    east.fail_over_to("east").await;
+    let request = api::QueryWorkflowRequest {
+        namespace: "orders".into(),
+        execution: run("order", ""),
+        query: Some(WorkflowQuery {
+            query_type: "state".into(),
+            ..Default::default()
+        }),
+        ..Default::default()
+    };
+    let queried = west
+        .workflows()
+        .query_workflow(within(request, 10_000))
+        .await;
+    assert_unconfirmed(queried.map(drop), "east");
+    stop([west, east]).await;
 }
 
 #[tokio::test]
