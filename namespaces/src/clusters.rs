@@ -206,6 +206,14 @@ impl Clusters {
         self.by_id(initial_failover_version)
     }
 
+    /// Reads the rows again unless all `names` are connected, because another host may have added one.
+    pub(crate) async fn resolve_all(&self, names: &[ClusterName]) {
+        let is_connected = |name| self.get(name).is_some_and(|c| c.connection_enabled);
+        if !names.iter().all(is_connected) {
+            self.0.again.look(self.refresh()).await;
+        }
+    }
+
     /// All, this one included, by name.
     pub fn all(&self) -> Vec<Arc<ClusterInfo>> {
         self.0.topology.load().clusters.values().cloned().collect()

@@ -344,6 +344,12 @@ impl Manager {
     }
 
     async fn decide(&self, request: &Request<'_>, stamp: Stamp) -> Result<Write, Refusal> {
+        let named = match request {
+            Request::Create(wanted, _) => wanted.clusters.as_slice(),
+            Request::Update(_, wanted) => &wanted.replication.clusters,
+            _ => &[],
+        };
+        self.0.clusters.resolve_all(named).await;
         let topology = self.0.clusters.topology();
         match request {
             Request::Create(wanted, id) => {

@@ -506,3 +506,11 @@ async fn a_directory_with_a_wrong_name_of_this_cluster_is_mended() {
     let mended = start_on(store, "west", 1).await;
     assert_eq!(mended.clusters.all().len(), 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_namespace_can_name_a_cluster_that_another_host_has_just_added() {
+    let (west, east) = (start("west", 1).await, start("east", 2).await);
+    let other_host = start_on(west.store.clone(), "west", 1).await;
+    west.clusters.upsert(described(&east)).await.unwrap();
+    other_host.manager.register(orders()).await.unwrap();
+}
