@@ -146,7 +146,7 @@ impl Cluster {
             });
             std::fs::write(&path, text)
                 .with_context(|| format!("cannot write {}", path.display()))?;
-            let services = if whole {
+            let services = if whole && ports_of.len() == 1 {
                 Vec::new()
             } else {
                 ports.iter().map(|p| p.service.clone()).collect()
