@@ -28,7 +28,7 @@ use crate::{
     flush,
     host::{Host, ShardsDeps},
     options::ShardsOptions,
-    queue::{Executors, timer, transfer, visibility},
+    queue::{Executors, timer, visibility, workers},
     record, regenerate, rollback,
     shard::{Shard, ring_key},
 };
@@ -109,7 +109,7 @@ impl Shards {
             .map(|_| Slot::default())
             .collect();
         let host = Arc::new(Host::new(options, deps));
-        let dispatcher = Arc::new(Dispatcher::new(regenerate::run));
+        let dispatcher = Arc::new(Dispatcher::new(&host.options, regenerate::run));
         for lane in &lanes {
             let driver = Driver::new(lane.clone(), host.clone());
             let stop = tasks.token(TaskKind::Lane);
@@ -156,21 +156,7 @@ impl Shards {
             tracing::warn!("task queues are already running");
             return;
         }
-        let (host, dispatcher) = (&self.0.host, &self.0.dispatcher);
-        transfer::start(
-            host,
-            dispatcher,
-            ("transfer", |d| &d.transfer),
-            &executors.transfer,
-            host.options.transfer_workers,
-        );
-        transfer::start(
-            host,
-            dispatcher,
-            ("timer", |d| &d.timer),
-            &executors.timer,
-            host.options.timer_workers,
-        );
+        workers::start(&self.0.host, &self.0.dispatcher, executors);
     }
 
     /// Returns the same shards, each as [`Shard::unconfirmed`].

@@ -3,7 +3,6 @@
 //! and know nothing of them.
 
 use std::{
-    collections::VecDeque,
     collections::hash_map::Entry,
     sync::{
         Arc,
@@ -11,19 +10,17 @@ use std::{
     },
 };
 
-use cluster_shard_state::{Attempts, DueItem, QueuedTask, TimerHeap};
+use cluster_shard_state::{Attempts, DueItem, QueuedTask, Scheduler, Share, TaskClass, TimerHeap};
 use parking_lot::Mutex;
 use proto_ids::{RunKey, TaskId, Timestamp, maps::HashMap};
 use tokio::sync::{Notify, Semaphore};
 
-use crate::commit::Committed;
+use crate::{commit::Committed, options::ShardsOptions};
 
 /// The queues.
 pub(crate) struct Dispatcher<S> {
-    /// Transfer tasks.
-    pub(crate) transfer: WorkerQueue<Executable<S>>,
-    /// Timer tasks that are due.
-    pub(crate) timer: WorkerQueue<Executable<S>>,
+    /// Transfer tasks, and timer tasks that are due.
+    pub(crate) due: WorkerQueue<Executable<S>>,
     pub(crate) timers: TimerQueue<TimerAction<S>>,
     pub(crate) visibility: VisibilityQueue<S>,
     /// Shards with something to write in the background.
@@ -61,8 +58,15 @@ pub(crate) enum TimerAction<S> {
 
 /// A queue of items that wait for a worker.
 pub(crate) struct WorkerQueue<T> {
-    waiting: Mutex<VecDeque<T>>,
+    scheduler: Mutex<Scheduler<T>>,
+    /// One permit for each task that the scheduler has admitted.
     ready: Semaphore,
+}
+
+/// Occupies a slot of a namespace's share until it is dropped.
+pub(crate) struct Running<'a, T> {
+    queue: &'a WorkerQueue<T>,
+    share: Share,
 }
 
 /// The timers: one heap for the whole process. No rounding.
@@ -93,10 +97,15 @@ pub(crate) struct DirtyShards<S> {
 }
 
 impl<S> Dispatcher<S> {
-    pub(crate) fn new(regenerate: fn(&S)) -> Self {
+    pub(crate) fn new(options: &ShardsOptions, regenerate: fn(&S)) -> Self {
         Self {
-            transfer: WorkerQueue::new(),
-            timer: WorkerQueue::new(),
+            due: WorkerQueue {
+                scheduler: Mutex::new(Scheduler::new(
+                    options.transfer_workers,
+                    options.timer_workers,
+                )),
+                ready: Semaphore::new(0),
+            },
             timers: TimerQueue {
                 heap: Mutex::default(),
                 first: AtomicI64::new(i64::MAX),
@@ -156,25 +165,26 @@ impl<S> Executable<S> {
 }
 
 impl<T> WorkerQueue<T> {
-    fn new() -> Self {
-        Self {
-            waiting: Mutex::default(),
-            ready: Semaphore::new(0),
-        }
+    pub(crate) fn push(&self, share: Share, item: T) {
+        let admitted = self.scheduler.lock().push(share, item);
+        self.ready.add_permits(admitted);
     }
 
-    pub(crate) fn push(&self, item: T) {
-        self.waiting.lock().push_back(item);
-        self.ready.add_permits(1);
+    pub(crate) fn len(&self, classes: &[TaskClass]) -> usize {
+        self.scheduler.lock().waiting(classes)
     }
 
-    pub(crate) fn len(&self) -> usize {
-        self.waiting.lock().len()
-    }
-
-    pub(crate) async fn pop(&self) -> Option<T> {
+    pub(crate) async fn pop(&self) -> Option<(Running<'_, T>, T)> {
         self.ready.acquire().await.ok()?.forget();
-        self.waiting.lock().pop_front()
+        let (share, item) = self.scheduler.lock().pop()?;
+        Some((Running { queue: self, share }, item))
+    }
+}
+
+impl<T> Drop for Running<'_, T> {
+    fn drop(&mut self) {
+        let admitted = self.queue.scheduler.lock().finish(&self.share);
+        self.queue.ready.add_permits(admitted);
     }
 }
 

@@ -7,6 +7,7 @@ use std::{
 };
 
 use cluster_runtime::CancellationToken;
+use cluster_shard_state::TaskClass;
 use cluster_shard_state::{QueuedTask, Remote, WorkflowKey};
 use futures::future::join_all;
 use proto_ids::{NamespaceId, Timestamp};
@@ -81,8 +82,15 @@ fn measure(host: &Host, dispatcher: &Dispatcher<Shard>, shards: &[Shard]) {
             .with_label_values(&[queue])
             .set(i64::try_from(n).unwrap_or(i64::MAX));
     };
-    depth("transfer", dispatcher.transfer.len());
-    depth("timer", dispatcher.timer.len());
+    let transfer = [TaskClass::Transfer, TaskClass::SynchronousTransfer];
+    let timer = [
+        TaskClass::Timer,
+        TaskClass::SynchronousTimer,
+        TaskClass::Outbound,
+        TaskClass::Retention,
+    ];
+    depth("transfer", dispatcher.due.len(&transfer));
+    depth("timer", dispatcher.due.len(&timer));
     depth("armed", dispatcher.timers.len());
     depth("visibility", dispatcher.visibility.len());
     depth("open", shards.iter().map(|s| s.0.queues.pending()).sum());

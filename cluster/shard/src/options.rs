@@ -33,9 +33,9 @@ pub struct ShardsOptions {
     pub write_behind_after: Duration,
     /// Queue positions are written at most this often.
     pub progress_every: Duration,
-    /// Transfer tasks executed at once.
+    /// Concurrent transfer tasks, shared equally between the namespaces that have some.
     pub transfer_workers: usize,
-    /// Timer tasks executed at once.
+    /// The same for timer tasks.
     pub timer_workers: usize,
     /// Most rows in one visibility write.
     pub visibility_batch: usize,

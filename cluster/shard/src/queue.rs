@@ -11,9 +11,10 @@ mod refill;
 mod remove;
 mod replication;
 pub(crate) mod timer;
-pub(crate) mod transfer;
+mod transfer;
 pub(crate) mod visibility;
 mod wait_list;
+pub(crate) mod workers;
 
 pub use executor::{Executor, Executors};
 pub use remove::Removal;

@@ -6,11 +6,11 @@ use std::sync::{
     atomic::{AtomicBool, Ordering},
 };
 
-use cluster_core::task::Category;
+use cluster_core::{TaskKind, task::Category};
 use cluster_membership::Role;
 use cluster_runtime::CancellationToken;
 use cluster_shard_state::{
-    AckLevels, Ownership, QueueState, Regenerations, Stage, WaitList, WorkflowKey,
+    AckLevels, Ownership, QueueState, Regenerations, Share, Stage, TaskClass, WaitList, WorkflowKey,
 };
 use parking_lot::Mutex;
 use proto_ids::{FailoverVersion, NamespaceId, RangeId, RunId, ShardId, WorkflowId, maps::HashMap};
@@ -283,12 +283,31 @@ impl Executable {
         self.shard.1 = Reveals::Confirmed;
         let dispatcher = self.shard.0.dispatcher.clone();
         match self.task.task.kind.category() {
-            Category::Transfer => dispatcher.transfer.push(self),
-            Category::Timer => dispatcher.timer.push(self),
+            Category::Transfer | Category::Timer => dispatcher.due.push(self.share(), self),
             // It would take over the tasks that the shard's successor has for the run.
             Category::Visibility if self.shard.is_lost() => {}
             Category::Visibility => dispatcher.visibility.push(&self.shard, &self.task),
             Category::Replication => {}
+        }
+    }
+
+    fn share(&self) -> Share {
+        let (deps, kind) = (&self.shard.0.host.deps, &self.task.task.kind);
+        let namespace_id = self.task.run.namespace_id.clone();
+        let synchronous = deps.registry.synchronous_by_id(&namespace_id);
+        let awaits_standby =
+            synchronous.is_some_and(|n| n.is_active_in(&deps.clusters.current_name()));
+        let class = match (kind.category(), awaits_standby) {
+            _ if kind.is_outbound() => TaskClass::Outbound,
+            _ if *kind == TaskKind::Retention => TaskClass::Retention,
+            (Category::Transfer, false) => TaskClass::Transfer,
+            (Category::Transfer, true) => TaskClass::SynchronousTransfer,
+            (_, false) => TaskClass::Timer,
+            (_, true) => TaskClass::SynchronousTimer,
+        };
+        Share {
+            class,
+            namespace_id,
         }
     }
 }

@@ -1,8 +1,7 @@
-//! The workers of the transfer queue and the timer queue, and what follows from each outcome.
+//! Executes one transfer or timer task, and acts on its outcome.
 
 use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
-use cluster_runtime::TaskKind;
 use cluster_shard_state::{Attempts, ExecutionMode, FIRST_PAUSE, Outcome};
 use futures::FutureExt;
 use namespaces::WriteRight;
@@ -10,19 +9,15 @@ use proto_ids::{
     TaskId,
     mutant::{self, Mutant},
 };
-use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore},
-    time::Instant,
-};
+use tokio::time::Instant;
 use tracing::Instrument;
 
 use super::{executor::Executor, wait_list::Observed};
 use crate::{
-    dispatcher::{Dispatcher, WorkerQueue},
     error::TxnError,
     host::Host,
     record::DlqEntry,
-    shard::{Executable, Shard, TimerAction},
+    shard::{Executable, TimerAction},
 };
 
 /// How soon a task is looked at again when its run or a namespace changed while it was executed.
@@ -31,75 +26,7 @@ const RETRY_NOW: Duration = Duration::from_millis(10);
 /// After so many attempts the log names a task, by the id with which an operator can remove it.
 const NAMED_AFTER: u32 = 10;
 
-/// Tasks that call somebody outside and are under way at once. Executors let fewer wait for an answer, so that a place is free soon.
-const OUTBOUND_MAX: usize = 1_024;
-
-/// Tasks of synchronous namespaces that one queue executes concurrently. Each waits for the standby.
-const SYNCHRONOUS_MAX: usize = 4_096;
-
-/// The backoff of such a task when that many are in flight.
-const SYNCHRONOUS_BACKOFF: Duration = Duration::from_millis(50);
-
-/// One of the dispatcher's queues.
-type Queue = fn(&Dispatcher<Shard>) -> &WorkerQueue<Executable>;
-
-/// Starts `n` workers for one of the queues.
-pub(crate) fn start(
-    host: &Arc<Host>,
-    dispatcher: &Arc<Dispatcher<Shard>>,
-    (name, queue): (&str, Queue),
-    executor: &Arc<dyn Executor>,
-    n: usize,
-) {
-    let outbound = Arc::new(Semaphore::new(OUTBOUND_MAX));
-    let synchronous = Arc::new(Semaphore::new(SYNCHRONOUS_MAX));
-    for i in 0..n {
-        let (host, dispatcher, executor) = (host.clone(), dispatcher.clone(), executor.clone());
-        let (outbound, synchronous) = (outbound.clone(), synchronous.clone());
-        // Dropped at shutdown wherever it is: an execution that was cut off is repeated by the next owner.
-        let name = format!("{name}-worker-{i}");
-        let tasks = host.deps.tasks.clone();
-        tasks.spawn_restarting(TaskKind::Background, name, move || {
-            let (host, dispatcher, executor) = (host.clone(), dispatcher.clone(), executor.clone());
-            let (outbound, synchronous) = (outbound.clone(), synchronous.clone());
-            async move {
-                while let Some(executable) = queue(&dispatcher).pop().await {
-                    if executable.task.task.kind.is_outbound() {
-                        let permit = outbound.clone().acquire_owned().await;
-                        process_aside(&host, &executor, executable, permit.ok());
-                    } else if !waits_for_standby(&host, &executable) {
-                        process(&host, executor.as_ref(), executable).await;
-                    } else if let Ok(permit) = synchronous.clone().try_acquire_owned() {
-                        process_aside(&host, &executor, executable, Some(permit));
-                    } else {
-                        retry_in(SYNCHRONOUS_BACKOFF, &host, executable);
-                    }
-                }
-            }
-        });
-    }
-}
-
-fn waits_for_standby(host: &Host, executable: &Executable) -> bool {
-    let namespace = (host.deps.registry).synchronous_by_id(&executable.task.run.namespace_id);
-    namespace.is_some_and(|n| n.is_active_in(&host.deps.clusters.current_name()))
-}
-
-/// Has a task processed that may wait for seconds, without a worker: those are for timers that are due.
-fn process_aside(
-    host: &Arc<Host>,
-    executor: &Arc<dyn Executor>,
-    executable: Executable,
-    place: Option<OwnedSemaphorePermit>,
-) {
-    let (tasks, host, executor) = (&host.deps.tasks, host.clone(), executor.clone());
-    tasks.spawn(TaskKind::Background, "outbound-task", async move {
-        process(&host, executor.as_ref(), executable).await;
-        drop(place);
-    });
-}
-
-async fn process(host: &Arc<Host>, executor: &dyn Executor, executable: Executable) {
+pub(super) async fn process(host: &Arc<Host>, executor: &dyn Executor, executable: Executable) {
     if executable.is_obsolete() || executable.shard.0.queues.is_removed(&executable.task) {
         return;
     }

@@ -21,6 +21,7 @@ mod queues;
 mod regenerations;
 mod replication;
 mod row_batch;
+mod scheduler;
 mod task;
 mod timer_heap;
 mod timer_rows;
@@ -44,6 +45,7 @@ pub use replication::{
     AckRefused, EndOfRun, Reader, Remote, ReplicationQueue, TailLimit, reader_name,
 };
 pub use row_batch::{FailedBatch, RowBatch};
+pub use scheduler::{Scheduler, Share, TaskClass};
 pub use task::{ExecutionMode, Outcome, Placement, QueuedTask, Rescheduled};
 pub use timer_heap::{DueItem, TimerHeap};
 pub use timer_rows::TimerRows;
