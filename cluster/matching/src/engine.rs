@@ -8,7 +8,10 @@ mod rounds;
 mod sticky;
 mod versions;
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use cluster_deployments::Version;
@@ -46,15 +49,13 @@ use crate::{
     backlog::{self, Backlog},
     eviction::{Evictions, Recipient},
     metrics::MatchingMetrics,
-    queue::{Part, Queue, WINDOW},
+    pace::Pace,
+    queue::{HOLD, PAGE, Part, Queue},
     task::{Fate, Origin, Waiting},
     turns,
     workers::Workers,
 };
 
-/// How long a caller's task waits in memory for a poller before it goes to the backlog. The caller's
-/// outbox keeps it safe meanwhile, so this saves a write and costs nothing.
-const HOLD: Duration = Duration::from_millis(200);
 /// How often settled backlog is trimmed, queues that moved are unloaded, and idle ones dropped.
 const SWEEP: Duration = Duration::from_secs(1);
 /// A queue that is not used for this long is unloaded.
@@ -98,6 +99,8 @@ pub(crate) struct Engine {
     queues: Mutex<HashMap<TaskQueueKey, Arc<OnceCell<Arc<Queue>>>>>,
     /// The keys of the loaded queues of versions, by the key of their unversioned queue.
     version_keys: Mutex<HashMap<TaskQueueKey, Vec<TaskQueueKey>>>,
+    /// By the key of the unversioned queue.
+    paces: Mutex<HashMap<TaskQueueKey, Weak<Mutex<Pace>>>>,
     /// Callers that wait for a worker's answer to a query, by query id.
     pub(crate) queries: Answers<RespondQueryTaskCompletedRequest>,
     /// The same of Nexus tasks.
@@ -134,6 +137,7 @@ impl Engine {
             acquisitions: Acquisitions::start(store.clone(), &tasks),
             queues: Mutex::default(),
             version_keys: Mutex::default(),
+            paces: Mutex::default(),
             evictions: Evictions::default(),
             queries: Answers::new(),
             nexus_tasks: Answers::new(),
@@ -369,7 +373,7 @@ impl Engine {
         })
     }
 
-    /// How many of the queue's tasks are in the store alone: what an earlier owner left is not known otherwise.
+    /// Counts the tasks that an earlier owner left and that the reader has not reached yet.
     pub(crate) async fn unread(&self, queue: &Queue) -> Result<i64, Status> {
         let Some(after) = queue.unread_after() else {
             return Ok(0);
@@ -390,11 +394,13 @@ impl Engine {
             let _reading = reading;
             while let Some(after) = queue.wants_read() {
                 let durable = queue.durable();
-                match store.task_queue_read(&queue.key, after, WINDOW / 2).await {
+                match store.task_queue_read(&queue.key, after, PAGE).await {
                     Ok(rows) => {
-                        let at_end = rows.len() < WINDOW / 2;
+                        let last = rows.last().map_or(after, |row| row.task_id);
+                        // A short page has everything that was durable when the read began.
+                        let end = if rows.len() < PAGE { last.max(durable) } else { last };
                         let tasks = rows.into_iter().filter_map(|r| decode(r.task_id, r.data)).collect();
-                        queue.loaded(after, tasks, durable, at_end);
+                        queue.loaded((after, end), tasks);
                     }
                     Err(error) => {
                         // The next poll or add tries again.
@@ -410,6 +416,9 @@ impl Engine {
         self.workers.sweep();
         self.evictions.sweep();
         let ring = self.membership.ring(Role::Matching);
+        if round == Round::All {
+            self.paces.lock().retain(|_, pace| 0 < pace.strong_count());
+        }
         let mut all = self.all();
         all.retain(|queue| round == Round::All || !queue.is_at_rest());
         self.metrics.backlogs(all.iter().map(Arc::as_ref), round);

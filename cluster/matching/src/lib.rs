@@ -15,6 +15,7 @@ mod eviction;
 mod fairness;
 pub mod matcher;
 mod metrics;
+mod pace;
 mod partition;
 mod queue;
 mod quota;

@@ -1,13 +1,18 @@
-//! Pollers against tasks, pure: who gets what, in which order, and how fast. Pollers are served in the
+//! Pollers against tasks: who gets what, in which order, and how fast. Pollers are served in the
 //! order they came; tasks by priority, then by the turns of their fairness keys if these take turns, then in the order they came.
 //! No clock of its own, no waiting.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+};
 
+use parking_lot::Mutex;
 use proto_ids::Timestamp;
 
 use crate::{
     fairness::{KeyRates, Terms},
+    pace::Pace,
     turns::Turns,
 };
 
@@ -38,12 +43,12 @@ pub struct Matcher<P, T> {
     front_slot: Slot,
     /// Nanoseconds between tasks; `None` for no limit.
     interval: Option<i64>,
-    /// When a task last counted against the rate. The next one is due an interval later.
-    counted_at: Option<Timestamp>,
+    /// When a task of this matcher last counted against the rate.
+    served_at: Timestamp,
     /// When a rate last kept a task from a waiting poller.
     held_back_at: Option<Timestamp>,
-    /// The rates of fairness keys.
-    pub keys: KeyRates,
+    /// Shared with the other versions of the task queue.
+    pub pace: Arc<Mutex<Pace>>,
     /// Set while fairness keys take turns.
     pub turns: Option<Turns>,
 }
@@ -62,9 +67,9 @@ impl<P, T> Default for Matcher<P, T> {
             next_slot: FIRST_SLOT,
             front_slot: FIRST_SLOT,
             interval: None,
-            counted_at: None,
+            served_at: Timestamp::ZERO,
             held_back_at: None,
-            keys: KeyRates::default(),
+            pace: Arc::default(),
             turns: None,
         }
     }
@@ -103,7 +108,7 @@ impl<P, T> Matcher<P, T> {
     pub fn add_task(&mut self, priority: i32, task: T, terms: impl Fn(&T) -> Terms<'_>) -> Place {
         let turn = match (&mut self.turns, terms(&task)) {
             (Some(turns), Terms::Limited { key, weight }) => {
-                turns.give(priority, key, self.keys.weight(key, weight))
+                turns.give(priority, key, self.pace.lock().keys.weight(key, weight))
             }
             _ => 0,
         };
@@ -148,9 +153,9 @@ impl<P, T> Matcher<P, T> {
         self.interval = per_second.map(|r| if r > 0.0 { (1e9 / r) as i64 } else { i64::MAX });
     }
 
-    /// Forgets how fast tasks went: what was paced before does not hold up what comes now.
-    pub fn forget_pace(&mut self) {
-        self.counted_at = None;
+    /// Whether fairness keys have rate limits.
+    pub fn limits_keys(&self) -> bool {
+        self.pace.lock().keys.are_limited()
     }
 
     /// Returns the share of the rates that a paired task took, because the task was obsolete.
@@ -158,15 +163,9 @@ impl<P, T> Matcher<P, T> {
         let Terms::Limited { key, weight } = terms else {
             return;
         };
-        if let (Some(at), Some(interval)) = (&mut self.counted_at, self.interval) {
-            *at = Timestamp::from_nanos(at.nanos().saturating_sub(interval));
-        }
-        self.keys.refund(key, weight);
-    }
-
-    fn next_allowed(&self) -> Option<Timestamp> {
-        let at = self.counted_at?.nanos().saturating_add(self.interval?);
-        Some(Timestamp::from_nanos(at))
+        let mut pace = self.pace.lock();
+        pace.refund(self.interval.unwrap_or(0));
+        pace.keys.refund(key, weight);
     }
 
     /// The next pair, when there is one and the rates allow it. `terms` tells what a task has to wait for: queries neither
@@ -178,15 +177,16 @@ impl<P, T> Matcher<P, T> {
         if self.pollers.is_empty() {
             return Step::Idle;
         }
-        let mut place = *place;
+        let (mut place, mut pace) = (*place, self.pace.lock());
         if let Terms::Limited { .. } = terms(first) {
-            let allowed = self.next_allowed().unwrap_or(now);
+            let due = (self.interval).and_then(|interval| pace.wait(interval, self.served_at));
+            let allowed = due.unwrap_or(now);
             if self.is_stopped() || allowed > now {
                 self.held_back_at = Some(now);
                 return Step::Wait(allowed.max(now));
             }
-            if self.keys.are_limited() {
-                place = match self.first_of_keys(now, &terms) {
+            if pace.keys.are_limited() {
+                place = match self.first_of_keys(&pace.keys, now, &terms) {
                     Ok(place) => place,
                     Err(until) => {
                         self.held_back_at = Some(now);
@@ -204,9 +204,10 @@ impl<P, T> Matcher<P, T> {
         }
         if let Terms::Limited { key, weight } = terms(&task) {
             if self.interval.is_some() {
-                self.counted_at = Some(now);
+                self.served_at = now;
+                pace.take(now);
             }
-            self.keys.take(key, weight, now);
+            pace.keys.take(key, weight, now);
         }
         Step::Pair(poller, task)
     }
@@ -214,6 +215,7 @@ impl<P, T> Matcher<P, T> {
     /// The first task whose fairness key may go on, or else when one may; never, if no key ever does.
     fn first_of_keys(
         &self,
+        keys: &KeyRates,
         now: Timestamp,
         terms: &impl Fn(&T) -> Terms<'_>,
     ) -> Result<Place, Option<Timestamp>> {
@@ -222,7 +224,7 @@ impl<P, T> Matcher<P, T> {
             let Terms::Limited { key, .. } = terms(task) else {
                 return Ok(*place);
             };
-            match self.keys.next(key) {
+            match keys.next(key) {
                 Some(next) if next <= now => return Ok(*place),
                 Some(next) => until = Some(until.map_or(next, |until| until.min(next))),
                 None => {}
@@ -293,7 +295,10 @@ mod tests {
     #[test]
     fn each_fairness_key_has_a_rate_scaled_by_its_weight() {
         let mut m = Matcher::default();
-        m.keys.limit(Some(1.0), [("big".to_owned(), 10.0)].into());
+        m.pace
+            .lock()
+            .keys
+            .limit(Some(1.0), [("big".to_owned(), 10.0)].into());
         for task in ["big", "big", "small", "small"] {
             m.add_task(3, task, limited);
             m.add_poller(());
@@ -307,9 +312,9 @@ mod tests {
             m.step(due, limited),
             Step::Wait(Timestamp::from_millis(2_000))
         );
-        m.keys.limit(Some(0.0), Default::default());
+        m.pace.lock().keys.limit(Some(0.0), Default::default());
         assert_eq!(m.step(due, limited), Step::Idle);
-        m.keys.limit(None, Default::default());
+        m.pace.lock().keys.limit(None, Default::default());
         assert_eq!(m.step(due, limited), Step::Pair((), "small"));
     }
 
@@ -337,7 +342,10 @@ mod tests {
             turns: Some(Turns::default()),
             ..Matcher::default()
         };
-        m.keys.limit(None, [("b".to_owned(), 2.0)].into());
+        m.pace
+            .lock()
+            .keys
+            .limit(None, [("b".to_owned(), 2.0)].into());
         for task in ["a", "a", "a", "a", "b", "b", "b", "b"] {
             m.add_task(3, task, limited);
             m.add_poller(());
@@ -382,7 +390,7 @@ mod tests {
         for (of_queue, of_key) in [(1.0, 10.0), (10.0, 1.0)] {
             let mut m = Matcher::default();
             m.limit(Some(of_queue));
-            m.keys.limit(Some(of_key), Default::default());
+            m.pace.lock().keys.limit(Some(of_key), Default::default());
             for _ in 0..2 {
                 m.add_task(3, "a", limited);
                 m.add_poller(());
@@ -394,6 +402,32 @@ mod tests {
             assert_eq!(m.step(due, limited), Step::Pair((), "a"));
             assert!(m.holds_back(due) && !m.holds_back(late));
         }
+    }
+
+    #[test]
+    fn versions_share_a_rate_and_take_turns() {
+        let pace = Arc::default();
+        let mut versions = ["a", "b", "c"].map(|task| {
+            let mut m = Matcher {
+                pace: Arc::clone(&pace),
+                ..Matcher::default()
+            };
+            m.limit(Some(10.0));
+            for _ in 0..9 {
+                m.add_task(3, task, limited);
+                m.add_poller(());
+            }
+            m
+        });
+        let mut served = String::new();
+        for now in (1_000..1_850).map(Timestamp::from_millis) {
+            for m in &mut versions {
+                while let Step::Pair((), task) = m.step(now, limited) {
+                    served.push_str(task);
+                }
+            }
+        }
+        assert_eq!(served, "abcabcabc");
     }
 
     #[test]

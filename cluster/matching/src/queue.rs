@@ -15,7 +15,6 @@ mod versions;
 mod window;
 
 use std::{
-    collections::BTreeSet,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -39,6 +38,9 @@ use traffic::Traffic;
 pub(crate) use traffic::total;
 use versions::Versioning;
 use window::Backlog;
+#[cfg(test)]
+pub(crate) use window::WINDOW;
+pub(crate) use window::{Class, PAGE};
 
 use crate::{
     matcher::{Matcher, Place, Slot, Step},
@@ -50,10 +52,9 @@ use crate::{
 const HELD_LIMIT: usize = 1_024;
 /// Sticky tasks kept in memory at most; more go to the worker's normal queue, which has a durable part.
 const VOLATILE_LIMIT: usize = 2_000;
-/// Backlog tasks kept in memory at most.
-pub(crate) const WINDOW: usize = 1_000;
-/// The same while fairness keys take turns, which they do among the tasks in memory.
-const FAIR_WINDOW: usize = 20_000;
+/// How long a caller's task waits in memory for a poller before it goes to the backlog. The caller's
+/// outbox keeps it safe meanwhile, so this saves a write and costs nothing.
+pub(crate) const HOLD: Duration = Duration::from_millis(200);
 /// A queue whose last poller was longer ago than this holds nothing back for one.
 const POLLER_RECENT: Duration = Duration::from_secs(5);
 
@@ -153,17 +154,7 @@ impl Queue {
                 held: 0,
                 last_poll: Timestamp::ZERO,
                 seen: Pollers::default(),
-                backlog: Backlog {
-                    range,
-                    next_id: first,
-                    read: ack,
-                    // What an earlier owner left is unknown: the reader finds out.
-                    durable: TaskId::new(first.get() - 1),
-                    open: BTreeSet::new(),
-                    moved: BTreeSet::new(),
-                    opened: ack,
-                    acked: ack,
-                },
+                backlog: Backlog::new(range, first, ack),
                 traffic: Traffic::default(),
                 advised: Pace::default(),
                 closed: false,
@@ -183,7 +174,9 @@ impl Queue {
 
     /// Lets fairness keys take turns from now on.
     pub(crate) fn take_turns(&self) {
-        self.state.lock().matcher.turns = Some(Turns::default());
+        let mut state = self.state.lock();
+        state.matcher.turns = Some(Turns::default());
+        state.backlog.is_keyed = true;
     }
 
     /// Adds a waiting poll. The receiver gets a task, or an error when the poll is cancelled or the queue unloads.
@@ -230,14 +223,14 @@ impl Queue {
         }
     }
 
-    /// Offers a task that its caller holds. The task comes back when no poller is likely to come soon, or
+    /// Offers a task that its caller holds. The task comes back when no poller is likely to reach it soon, or
     /// too many are held already: then it belongs in the backlog.
     pub(crate) fn offer(self: &Arc<Self>, task: Waiting) -> Result<Place, Box<Waiting>> {
         let now = self.now();
         let mut state = self.state.lock();
         let likely = state.matcher.pollers() > 0
             || (self.part == Part::Root && now.since(state.last_poll) < POLLER_RECENT);
-        if state.closed || !likely || state.held >= HELD_LIMIT {
+        if state.closed || !likely || state.held >= HELD_LIMIT || state.outlasts(HOLD, now) {
             return Err(Box::new(task));
         }
         state.traffic.added(task.priority(), now);
@@ -350,18 +343,15 @@ impl Queue {
         (self.part == Part::Root).then(|| TaskId::new(((range.get() + 1) << RANGE_BITS) - 1))
     }
 
-    /// A task became durable. It goes to memory at once when nothing before it is still unread.
+    /// A task became durable. It goes to memory immediately if its window has caught up.
     pub(crate) fn appended(self: &Arc<Self>, id: TaskId, task: Waiting) {
         let now = self.now();
         let mut state = self.state.lock();
         state.traffic.added(task.priority(), now);
-        let next_in_line = state.backlog.read == state.backlog.durable;
-        state.backlog.durable = state.backlog.durable.max(id);
-        if next_in_line && state.backlog.open.len() < state.window() {
-            state.backlog.open(id);
-            state.line_up(task);
-            self.pump(&mut state, now);
-        }
+        let after = state.backlog.durable;
+        state.backlog.durable = after.max(id);
+        state.admit((after, id), [(id, task)]);
+        self.pump(&mut state, now);
     }
 
     /// Claims the one reader's place, when there is something to read; dropping the claim frees it.
@@ -374,36 +364,19 @@ impl Queue {
     /// Where the reader should go on, when there may be unread tasks and there is room for them.
     pub(crate) fn wants_read(&self) -> Option<TaskId> {
         let state = self.state.lock();
-        let backlog = &state.backlog;
-        (self.part == Part::Root
-            && !state.closed
-            && backlog.read < backlog.durable
-            && backlog.open.len() < state.window() / 2)
-            .then_some(backlog.read)
+        let after = state.backlog.next_read();
+        after.filter(|_| self.part == Part::Root && !state.closed)
     }
 
-    /// Tasks read from the store after `after`. `at_end` when there were no more.
+    /// Takes the stored tasks above `after` and up to `end`.
     pub(crate) fn loaded(
         self: &Arc<Self>,
-        after: TaskId,
+        (after, end): (TaskId, TaskId),
         tasks: Vec<(TaskId, Waiting)>,
-        durable_seen: TaskId,
-        at_end: bool,
     ) {
         let now = self.now();
         let mut state = self.state.lock();
-        if state.backlog.read != after {
-            return;
-        }
-        for (id, task) in tasks {
-            if state.backlog.open(id) {
-                state.line_up(task);
-            }
-        }
-        if at_end {
-            // Everything that was durable when the read began has been seen.
-            state.backlog.read = state.backlog.read.max(durable_seen);
-        }
+        state.admit((after, end), tasks);
         self.pump(&mut state, now);
     }
 
@@ -428,8 +401,7 @@ impl Queue {
         let state = self.state.lock();
         state.matcher.pollers() == 0
             && state.matcher.tasks() == 0
-            && state.backlog.open.is_empty()
-            && state.backlog.read >= state.backlog.durable
+            && state.backlog.ack_level() >= state.backlog.durable
             && self.now().since(state.last_poll) > idle
             && self.now().since(state.traffic.added_at) > idle
     }
@@ -448,7 +420,7 @@ impl Queue {
         }
     }
 
-    /// Where the tasks begin that may be in the store alone, if there are any.
+    /// Where the tasks begin that this process has never seen, if there may be any.
     pub(crate) fn unread_after(&self) -> Option<TaskId> {
         let state = self.state.lock();
         let backlog = &state.backlog;

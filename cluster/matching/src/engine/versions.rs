@@ -19,7 +19,10 @@ use schema_store::task_queue::{BacklogTask, TaskQueueKey};
 use tonic::Status;
 
 use super::{Engine, decode};
-use crate::queue::{Part, Queue};
+use crate::{
+    queue::{Class, Part, Queue},
+    task::Waiting,
+};
 
 /// Tasks that a scan reads and moves at a time.
 const SCAN_PAGE: usize = 256;
@@ -101,8 +104,15 @@ impl Engine {
         keys.filter_map(|key| self.loaded(key)).collect()
     }
 
-    /// Adds a version's queue to the index of [`Self::family`].
+    /// Adds a version's queue to the index of [`Self::family`]. All members share their rate limits.
     pub(super) fn join_family(&self, queue: &Queue) {
+        if queue.part == Part::Root {
+            let mut all = self.paces.lock();
+            let known = all.entry(queue.base().clone()).or_default();
+            let pace = known.upgrade().unwrap_or_default();
+            *known = Arc::downgrade(&pace);
+            queue.share_pace(pace);
+        }
         if queue.version().is_some() {
             let mut index = self.version_keys.lock();
             index
@@ -168,11 +178,13 @@ impl Engine {
             let moves: Vec<_> = rows
                 .into_iter()
                 .filter_map(|row| decode(row.task_id, row.data))
-                .filter(|(id, task)| queue.holds(*id) && self.is_misplaced(queue, &task.request))
-                .map(|(id, task)| self.copy(queue.base(), id, task.request))
+                .filter(|(id, task)| {
+                    queue.holds(*id, &Class::of(task)) && self.is_misplaced(queue, &task.request)
+                })
+                .map(|(id, task)| self.copy(queue.base(), id, task))
                 .collect();
             let results = join_all(moves).await;
-            let moved: Vec<_> = results.iter().flatten().copied().collect();
+            let moved = results.iter().flatten().cloned().collect();
             queue.remove_moved(&moved);
             self.read_backlog(queue);
             results
@@ -186,13 +198,14 @@ impl Engine {
         &self,
         base: &TaskQueueKey,
         id: TaskId,
-        task: AddTaskRequest,
-    ) -> Result<TaskId, Status> {
+        task: Waiting,
+    ) -> Result<(TaskId, Class), Status> {
+        let (class, task) = (Class::of(&task), task.request);
         let version = self.destination_of(&task, base.kind);
         let target = self
             .queue(base, version.as_ref(), Part::Root, &base.name)
             .await?;
-        self.append(&target, task).await.map(|()| id)
+        self.append(&target, task).await.map(|()| (id, class))
     }
 
     async fn read(

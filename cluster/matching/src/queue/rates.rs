@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use proto_ids::Timestamp;
 use proto_messages::temporal::api::{
     enums::v1::RateLimitSource,
@@ -9,6 +10,7 @@ use proto_messages::temporal::api::{
 };
 
 use super::{Queue, State};
+use crate::pace::Pace;
 
 /// Tasks per second of a queue that nobody limits, as descriptions tell it.
 pub(super) const SYSTEM_LIMIT: f64 = 100_000.0;
@@ -22,14 +24,19 @@ impl Queue {
         }
         state.config = config.map(Box::new);
         state.limit();
-        state.matcher.forget_pace();
         let config = state.config.clone().unwrap_or_default();
         let of_keys = rate(config.fairness_keys_rate_limit_default.as_ref());
-        state
-            .matcher
-            .keys
-            .limit(of_keys, config.fairness_weight_overrides);
+        state.backlog.is_keyed = of_keys.is_some() || state.matcher.turns.is_some();
+        let mut pace = state.matcher.pace.lock();
+        pace.reset();
+        pace.keys.limit(of_keys, config.fairness_weight_overrides);
+        drop(pace);
         self.pump(&mut state, self.now());
+    }
+
+    /// Counts this queue's tasks together with those of the other versions.
+    pub(crate) fn share_pace(&self, pace: Arc<Mutex<Pace>>) {
+        self.state.lock().matcher.pace = pace;
     }
 
     /// Tasks per second, and who says so.

@@ -157,7 +157,7 @@ async fn a_backlog_is_trimmed_only_when_it_had_tasks() {
     let after = queue
         .wants_read()
         .expect("an earlier owner may have left some");
-    queue.loaded(after, Vec::new(), queue.durable(), true);
+    queue.loaded((after, queue.durable()), Vec::new());
     assert_eq!(queue.ack_to_write(), None);
     assert!(!queue.is_at_rest(), "it was never counted");
     assert_eq!(queue.count_anew(), (0, 0));

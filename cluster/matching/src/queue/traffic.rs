@@ -55,7 +55,7 @@ impl Traffic {
     }
 
     /// Tasks taken in a second lately.
-    fn per_second(&mut self, now: Timestamp) -> f64 {
+    pub(super) fn per_second(&mut self, now: Timestamp) -> f64 {
         let rates = self.dispatched.values_mut();
         rates.map(|meter| f64::from(meter.read(now))).sum()
     }
@@ -118,7 +118,7 @@ impl Queue {
         let now = self.now();
         let mut state = self.state.lock();
         is_unlimited
-            && !state.matcher.keys.are_limited()
+            && !state.matcher.limits_keys()
             && state.matcher.pollers() > 0
             && state.backlog_count() == 0
             && state.traffic.added_per_second(now) >= per_second
@@ -153,6 +153,9 @@ impl State {
         for task in self.matcher.waiting().filter(|task| !task.is_call()) {
             let of_priority = waits.entry(task.priority()).or_default();
             of_priority.add(created(task));
+        }
+        for (priority, count) in self.backlog.skipped() {
+            waits.entry(priority).or_default().count += count;
         }
         if unread > 0 {
             // Their priorities are not known before they are read.

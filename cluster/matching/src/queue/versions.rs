@@ -1,5 +1,7 @@
 //! The worker version that a queue serves, and the removal of tasks that moved to another version.
 
+use std::collections::BTreeMap;
+
 use cluster_deployments::{Route, Version};
 use parking_lot::Mutex;
 use proto_ids::TaskId;
@@ -8,7 +10,7 @@ use proto_messages::temporal::api::{
 };
 use schema_store::task_queue::TaskQueueKey;
 
-use super::Queue;
+use super::{Class, Queue};
 use crate::task::{Origin, Waiting};
 
 /// Boxed, so that unversioned queues stay small.
@@ -79,28 +81,24 @@ impl Queue {
     }
 
     /// Whether a stored task still waits in this queue.
-    pub(crate) fn holds(&self, id: TaskId) -> bool {
+    pub(crate) fn holds(&self, id: TaskId, class: &Class) -> bool {
         let state = self.state.lock();
-        let backlog = &state.backlog;
-        let is_unread = backlog.read < id && id <= backlog.durable && !backlog.moved.contains(&id);
-        !state.closed && (is_unread || backlog.open.contains(&id))
+        !state.closed && (state.backlog.is_unread(id, class) || state.backlog.is_open(id))
     }
 
-    /// Settles stored tasks that are now durable in other queues. `ids` is sorted.
-    pub(crate) fn remove_moved(&self, ids: &[TaskId]) {
+    /// Settles stored tasks that are now durable in other queues.
+    pub(crate) fn remove_moved(&self, moved: &BTreeMap<TaskId, Class>) {
         let mut state = self.state.lock();
-        let is_moved = |task: &Waiting| matches!(task.origin, Origin::Backlog(id) if ids.binary_search(&id).is_ok());
+        let is_moved =
+            |task: &Waiting| matches!(task.origin, Origin::Backlog(id) if moved.contains_key(&id));
         state.matcher.remove_tasks(is_moved);
-        for id in ids {
-            state.backlog.open.remove(id);
-            if state.backlog.read < *id {
-                state.backlog.moved.insert(*id);
-            }
+        for (id, class) in moved {
+            state.backlog.settle_moved(*id, class);
         }
     }
 
     /// The number of unread rows whose tasks were moved.
     pub(crate) fn moved_count(&self) -> i64 {
-        self.state.lock().backlog.moved.len() as i64
+        self.state.lock().backlog.moved_count() as i64
     }
 }

@@ -40,3 +40,60 @@ async fn sticky_tasks_count_in_the_backlog_hint() {
         );
     }
 }
+
+async fn add_tasks(world: &World, workflow: &str, priority: i32, count: usize) {
+    let mut task = task_of(workflow, priority, Default::default());
+    task.priority.get_or_insert_default().fairness_key = workflow.into();
+    for _ in 0..count {
+        let added = world.matching.add_workflow_task(Request::new(task.clone()));
+        added.await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_urgent_task_goes_before_the_whole_backlog() {
+    for changes_owner in [false, true] {
+        let store = MemoryStore::new();
+        let mut world = world(&store);
+        add_tasks(&world, "bulk", 5, 3_000).await;
+        add_tasks(&world, "urgent", 1, 1).await;
+        if changes_owner {
+            world = super::world(&store);
+            add_tasks(&world, "bulk", 5, 1).await;
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        assert_eq!(world.workflow_polled().await, "urgent");
+        for _ in 0..3_000 {
+            assert_eq!(world.workflow_polled().await, "bulk");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rate_limited_key_blocks_no_other() {
+    let world = world(&MemoryStore::new());
+    add_tasks(&world, "bulk", 3, 25_000).await;
+    add_tasks(&world, "other", 3, 1).await;
+    world.matching.engine.all()[0].configure(Some(TaskQueueConfig {
+        fairness_keys_rate_limit_default: Some(RateLimitConfig {
+            rate_limit: Some(RateLimit {
+                requests_per_second: 0.001,
+            }),
+            metadata: None,
+        }),
+        ..Default::default()
+    }));
+    assert_eq!(world.workflow_polled().await, "bulk");
+    let next = tokio::time::timeout(Duration::from_millis(100), world.workflow_polled());
+    assert_eq!(next.await.unwrap(), "other");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_task_is_not_held_behind_a_backlog() {
+    let world = world(&MemoryStore::new());
+    add_tasks(&world, "bulk", 3, 10).await;
+    assert_eq!(world.workflow_polled().await, "bulk");
+    let began = tokio::time::Instant::now();
+    add_tasks(&world, "bulk", 3, 10).await;
+    assert_eq!(began.elapsed(), Duration::ZERO);
+}
