@@ -9,7 +9,7 @@ use proto_ids::RunKey;
 
 pub use self::rows::RecordError;
 pub(crate) use self::rows::{
-    Marks, RowId, Rows, StateMachineKey, decode_message, nanos, read_nanos, rows,
+    Marks, RowId, Rows, StateMachineKey, decode_message, map_bytes, nanos, read_nanos, rows,
 };
 use crate::{MutableState, component, component::start, item::ItemKey, transition::Delta};
 
@@ -37,8 +37,13 @@ impl MutableState {
 
     /// Whether the run has any rows of its own besides the run's row.
     pub fn has_items(&self) -> bool {
-        let mut rows = component::all().iter().filter_map(|c| c.rows.as_ref());
-        rows.any(|rows| !(rows.is_empty)(self))
+        0 < self.item_struct_bytes()
+    }
+
+    /// Estimates the memory of the pending items, without their strings and payloads.
+    pub fn item_struct_bytes(&self) -> usize {
+        let rows = component::all().iter().filter_map(|c| c.rows.as_ref());
+        rows.map(|rows| (rows.bytes)(self)).sum()
     }
 
     /// Rows for the items a delta names: those that are gone are deletes. A replacing delta names all.

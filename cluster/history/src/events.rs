@@ -4,6 +4,8 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
+use prost::encoding::decode_varint;
 use proto_ids::{EventId, RunKey};
 use proto_messages::temporal::api::history::v1::HistoryEvent;
 use tokio::sync::watch;
@@ -138,7 +140,7 @@ pub async fn all(
     Ok(found)
 }
 
-/// One event, read with the batch that holds it.
+/// Reads one event. Of a stored batch, it decodes only that event.
 pub async fn one(
     shard: &Shard,
     key: &RunKey,
@@ -151,6 +153,14 @@ pub async fn one(
     } else {
         id
     };
+    let stored = shard.history(key, Some(branch), from, id.next(), 1).await;
+    let stored = stored.map_err(|e| error::status(e.into(), key))?;
+    if let Some(alone) = stored.batches.first().and_then(|batch| extract(batch, id))
+        && let Some(event) = decode(&alone)?.pop()
+        && event.event_id == id.get()
+    {
+        return Ok(event);
+    }
     let range = Range {
         from,
         until: id.next(),
@@ -164,6 +174,21 @@ pub async fn one(
         .rev()
         .find(|e| e.event_id == id.get());
     found.ok_or_else(|| missing(id))
+}
+
+/// Returns an encoded batch with only the event at the position of `id`.
+fn extract(batch: &HistoryBatch, id: EventId) -> Option<Bytes> {
+    /// The key of `History.events`.
+    const EVENT_KEY: u8 = 0x0a;
+    let mut rest = &batch.data[..];
+    let mut events = std::iter::from_fn(|| {
+        let mut tail = rest.strip_prefix(&[EVENT_KEY])?;
+        let length = usize::try_from(decode_varint(&mut tail).ok()?).ok()?;
+        let after = tail.get(length..)?;
+        rest.split_off(..rest.len() - after.len())
+    });
+    let index = usize::try_from(id.get() - batch.first.get()).ok()?;
+    Some(batch.data.slice_ref(events.nth(index)?))
 }
 
 fn missing(id: EventId) -> Status {
@@ -215,5 +240,32 @@ impl Commits {
                  from the database: run `meridian verify --full`",
             )),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use prost::Message;
+    use proto_messages::temporal::api::history::v1::History;
+
+    use super::*;
+
+    #[test]
+    fn one_event_is_extracted_from_its_batch() {
+        let event = |event_id| HistoryEvent {
+            event_id,
+            ..Default::default()
+        };
+        let events = (120..140).map(event).collect();
+        let batch = HistoryBatch {
+            first: EventId::new(120),
+            next: EventId::new(140),
+            data: History { events }.encode_to_vec().into(),
+        };
+        let extracted = |id| extract(&batch, EventId::new(id)).map(|data| decode(&data).unwrap());
+        for id in 120..140 {
+            assert_eq!(extracted(id), Some(vec![event(id)]));
+        }
+        assert_eq!([extracted(119), extracted(140)], [None, None]);
     }
 }

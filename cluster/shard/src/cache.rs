@@ -116,6 +116,7 @@ impl Slot {
         // The struct, its strings and maps; the rest is close to its stored size.
         size_of::<Self>()
             + 1_500
+            + self.mutable_state.item_struct_bytes()
             + 2 * (self.execution_info_bytes + self.start_bytes + self.item_bytes)
             + self.checksum.as_ref().map_or(0, RunChecksum::bytes)
     }

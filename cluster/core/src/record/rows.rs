@@ -26,8 +26,8 @@ pub enum RecordError {
 pub(crate) struct Rows {
     /// The number under which the rows are stored; never reused.
     pub(crate) kind: i16,
-    /// Whether there is none.
-    pub(crate) is_empty: fn(&MutableState) -> bool,
+    /// The memory of the items without their strings and payloads; 0 only if there is none.
+    pub(crate) bytes: fn(&MutableState) -> usize,
     /// The keys of all rows.
     pub(crate) keys: fn(&MutableState, &mut Vec<ItemKey>),
     /// The row of a key; `None` when it is to be deleted.
@@ -129,6 +129,14 @@ impl RowId for String {
     }
 }
 
+/// Estimates the nodes of a map. Each has room for 11 entries, and ascending keys fill it by half.
+pub(crate) fn map_bytes<K, V>(map: &std::collections::BTreeMap<K, V>) -> usize {
+    match map.len() {
+        0 => 0,
+        len => (2 * len).max(11) * size_of::<(K, V)>(),
+    }
+}
+
 /// Defines the rows of a component's pending items: under which kind they are stored, and in which field of the run they
 /// are. `encode` and `decode` stand beside it. Last, the name under which Temporal's messages list removed ones, when the
 /// transitions of items are kept.
@@ -157,7 +165,7 @@ macro_rules! rows {
 
         pub(super) const ROWS: $crate::record::Rows = $crate::record::Rows {
             kind: $kind,
-            is_empty: |run| run.$field.is_empty(),
+            bytes: |run| $crate::record::map_bytes(&run.$field),
             keys: |run, keys| keys.extend(run.$field.keys().map(item_key)),
             encode: |run, id| {
                 let item = <$key as $crate::record::RowId>::find(&run.$field, id);

@@ -1,6 +1,6 @@
 //! The memory budget of a process, and the cache and buffer sizes that follow from it.
 //!
-//! A budget only lowers the default sizes. It is not a limit that the process enforces.
+//! The caches follow the budget, and the buffers only shrink with it. It is not a limit that the process enforces.
 
 use std::path::Path;
 
@@ -47,11 +47,13 @@ impl MemoryBudget {
         budget
     }
 
-    /// Lowers the sizes of the caches and commit lanes to their shares.
+    /// Sizes the caches and commit lanes.
     pub(super) fn shards(self, options: ShardsOptions) -> ShardsOptions {
         ShardsOptions {
-            cache_bytes: self.share(8, options.cache_bytes),
-            event_cache_bytes: self.share(32, options.event_cache_bytes),
+            cache_bytes: self.0.map_or(options.cache_bytes, |budget| budget / 8),
+            event_cache_bytes: self
+                .0
+                .map_or(options.event_cache_bytes, |budget| budget / 32),
             lane_capacity_bytes: self.share(16 * options.lanes.max(1), options.lane_capacity_bytes),
             ..options
         }
@@ -143,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn sizes_shrink_with_the_budget_and_never_exceed_the_defaults() {
+    fn caches_follow_the_budget_and_buffers_only_shrink() {
         let sizes = |budget: MemoryBudget| {
             let shards = budget.shards(ShardsOptions {
                 lanes: 2,
@@ -160,7 +162,10 @@ mod tests {
         };
         let defaults = [128, 32, 64, 1024, 4096];
         assert_eq!(sizes(MemoryBudget::default()), defaults);
-        assert_eq!(sizes(MemoryBudget::detect(Some(65_536))), defaults);
+        assert_eq!(
+            sizes(MemoryBudget::detect(Some(65_536))),
+            [8192, 2048, 64, 1024, 4096]
+        );
         assert_eq!(
             sizes(MemoryBudget::detect(Some(512))),
             [64, 16, 16, 64, 256]

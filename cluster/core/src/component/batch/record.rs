@@ -13,7 +13,7 @@ const KIND: i16 = 10;
 /// A run is one batch job at most.
 pub(super) const ROWS: Rows = Rows {
     kind: KIND,
-    is_empty: |run| run.batch.is_none(),
+    bytes: |run| run.batch.0.as_deref().map_or(0, size_of_val),
     keys: |run, keys| keys.extend(run.batch.is_some().then(item_key)),
     encode: |run, _| run.batch.as_ref().map(|batch| batch.encode_to_vec()),
     decode: |run, _, data| {

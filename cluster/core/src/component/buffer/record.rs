@@ -14,7 +14,7 @@ const KIND: i16 = 7;
 /// All buffered events are one row.
 pub(super) const ROWS: Rows = Rows {
     kind: KIND,
-    is_empty: |run| run.buffered.is_empty(),
+    bytes: |run| size_of_val(&*run.buffered),
     keys: |run, keys| keys.extend((!run.buffered.is_empty()).then(item_key)),
     encode: |run, _| {
         let events = || History {

@@ -13,7 +13,7 @@ const KIND: i16 = 9;
 /// A run is one schedule at most.
 pub(super) const ROWS: Rows = Rows {
     kind: KIND,
-    is_empty: |run| run.schedule.is_none(),
+    bytes: |run| run.schedule.0.as_deref().map_or(0, size_of_val),
     keys: |run, keys| keys.extend(run.schedule.is_some().then(item_key)),
     encode: |run, _| run.schedule.as_ref().map(|s| s.encode_to_vec()),
     decode: |run, _, data| {

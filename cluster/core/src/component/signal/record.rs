@@ -17,7 +17,7 @@ pub(super) const KIND: i16 = 6;
 /// A row's key is the id, its content the event as an `Int64Value`: empty for 0.
 pub(super) const ROWS: Rows = Rows {
     kind: KIND,
-    is_empty: |run| run.signal_request_ids.0.is_empty(),
+    bytes: |run| crate::record::map_bytes(&run.signal_request_ids.0),
     keys: |run, keys| {
         let ids = run.signal_request_ids.0.keys();
         keys.extend(ids.map(|id| ItemKey::text(KIND, id)))

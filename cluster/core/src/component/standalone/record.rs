@@ -13,7 +13,7 @@ const KIND: i16 = 13;
 /// A run is one standalone activity at most.
 pub(super) const ROWS: Rows = Rows {
     kind: KIND,
-    is_empty: |run| run.standalone.is_none(),
+    bytes: |run| run.standalone.0.as_deref().map_or(0, size_of_val),
     keys: |run, keys| keys.extend(run.standalone.is_some().then(item_key)),
     encode: |run, _| run.standalone.as_ref().map(|own| own.encode_to_vec()),
     decode: |run, _, data| {

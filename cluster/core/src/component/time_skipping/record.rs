@@ -13,7 +13,7 @@ const KIND: i16 = 14;
 /// A run has one row at most.
 pub(super) const ROWS: Rows = Rows {
     kind: KIND,
-    is_empty: |run| run.time_skipping.0.is_none(),
+    bytes: |run| run.time_skipping.0.as_deref().map_or(0, size_of_val),
     keys: |run, keys| keys.extend(run.time_skipping.0.is_some().then(item_key)),
     encode: |run, _| run.time_skipping.0.as_ref().map(|own| own.encode_to_vec()),
     decode: |run, _, data| {
