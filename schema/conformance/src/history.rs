@@ -263,3 +263,20 @@ pub(super) async fn what_failed_is_replaced(store: Store) {
     assert!(!write(fence, 10, Expected::Version(3), &[(6, 7)]).await);
     assert_eq!(until(8).await, "1:1 3:3 4:6");
 }
+
+pub(super) async fn concurrent_deletions_remove_only_their_branches(store: Store) {
+    grow(&store).await;
+    let unrelated = (0..100).map(|n| BranchRecord {
+        tree_id: format!("tree {n}"),
+        ..branch("d", &[])
+    });
+    let own = tree().into_iter().take(3).map(|(branch, _)| branch);
+    let branches = Vec::from_iter(unrelated.chain(own));
+    let deletions = branches.iter().map(|b| store.history.history_delete(b));
+    let deleted = futures::future::try_join_all(deletions).await;
+    deleted.expect("delete");
+    let all = async |of| read(&store, of, 1, i64::MAX, 100, Direction::Forward).await;
+    assert_eq!([all("c").await, all("d").await], ["a1 a3", "a1 a3 d4"]);
+    let left = store.history.history_branches(SHARD, "tree").await;
+    assert_eq!(left.expect("branches"), [branch("d", &[("a", 1, 4)])]);
+}

@@ -138,6 +138,7 @@ cases! {
     history::pages_go_both_ways,
     history::ranges_at_once_get_their_own,
     history::deleting_keeps_what_others_read,
+    history::concurrent_deletions_remove_only_their_branches,
     history::what_failed_is_replaced,
     task_queue::backlog,
     task_queue::ranges_fence,

@@ -30,6 +30,8 @@ mod error;
 mod execution;
 #[path = "plain/history.rs"]
 mod history;
+#[path = "plain/history_deletion.rs"]
+mod history_deletion;
 mod lookups;
 mod migration;
 #[path = "plain/namespace.rs"]
@@ -68,6 +70,7 @@ const DIALECT: Dialect = Dialect::MySql;
 /// Everything but visibility.
 struct Backend {
     db: Database,
+    deletions: history_deletion::Deletions,
     commits: Database,
     lookups: Database,
     pointers: lookups::PointerLookups,
@@ -98,6 +101,7 @@ pub(crate) async fn open(options: &ServerOptions, all: &Options) -> Result<Store
         db: queries,
     });
     let backend = Arc::new(Backend {
+        deletions: Default::default(),
         commits: pool(Purpose::General, sizes.commits, &db),
         lookups: pool(Purpose::Lookups, sizes.lookups, &db),
         pointers: Default::default(),

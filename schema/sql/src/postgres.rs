@@ -38,6 +38,8 @@ mod database;
 mod execution;
 #[path = "plain/history.rs"]
 mod history;
+#[path = "plain/history_deletion.rs"]
+mod history_deletion;
 mod lookups;
 #[path = "plain/namespace.rs"]
 mod namespace;
@@ -72,6 +74,7 @@ const DIALECT: Dialect = Dialect::Postgres;
 /// Everything but visibility.
 struct Backend {
     db: Database,
+    deletions: history_deletion::Deletions,
     commits: Database,
     lookups: Lookups,
     /// The key of the row in `lane_commit` that this process's health check writes.
@@ -106,6 +109,7 @@ pub(crate) async fn open(
         db: queries,
     });
     let backend = Arc::new(Backend {
+        deletions: Default::default(),
         commits: pool(Purpose::General, sizes.commits, &db),
         lookups: Lookups::new(pool(Purpose::Lookups, sizes.lookups, &db)),
         db: db.clone(),

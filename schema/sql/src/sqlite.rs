@@ -30,6 +30,8 @@ mod database;
 mod execution;
 #[path = "plain/history.rs"]
 mod history;
+#[path = "plain/history_deletion.rs"]
+mod history_deletion;
 mod lock;
 mod lookups;
 mod mark;
@@ -68,6 +70,7 @@ const PRIVATE: u32 = 0o600;
 /// Everything but visibility.
 struct Backend {
     db: Database,
+    deletions: history_deletion::Deletions,
     stats: Arc<Stats>,
     mark: Mark,
     lookups: lookups::Lookups,
@@ -106,6 +109,7 @@ pub(crate) async fn open(options: &Options, stats: Arc<Stats>) -> Result<Store, 
         .map_err(fail)?;
     tx.commit().await?;
     let backend = Arc::new(Backend {
+        deletions: Default::default(),
         db,
         stats,
         mark,

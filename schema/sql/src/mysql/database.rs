@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use proto_ids::ShardId;
 use schema_store::StoreError;
 use sqlx::{Executor as _, Row, mysql::MySqlRow};
 
@@ -131,16 +130,6 @@ impl Tx<'_> {
         self.conn.in_transaction = false;
         Stats::add(&self.stats.transactions, 1);
         Ok(())
-    }
-
-    /// Makes commits and acquisitions of the shard wait for the end of this transaction.
-    pub(super) async fn lock_shard(&mut self, shard: ShardId) -> Result<(), StoreError> {
-        let lock = sqlx::query("SELECT 1 FROM shard WHERE shard_id = ? FOR UPDATE");
-        lock.bind(shard.get())
-            .execute(self.conn())
-            .await
-            .map(drop)
-            .map_err(fail)
     }
 }
 

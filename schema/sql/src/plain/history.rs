@@ -1,11 +1,11 @@
-//! Reading and deleting history branches.
+//! Reading history branches.
 
 use async_trait::async_trait;
 use proto_ids::ShardId;
 use schema_store::{
     StoreError,
     execution::{BranchRecord, HistoryNode},
-    history::{Direction, HistoryRange, HistoryStore, Segment, keep_below, segments},
+    history::{Direction, HistoryRange, HistoryStore, Segment, segments},
 };
 
 use super::{Backend, Connection, execution::limit_of, fail};
@@ -99,32 +99,7 @@ impl HistoryStore for Backend {
     }
 
     async fn history_delete(&self, branch: &BranchRecord) -> Result<(), StoreError> {
-        let mut tx = self.db.begin().await?;
-        // A commit may fork the tree at the same time; after this it waits, and its branch is seen or comes later.
-        tx.lock_shard(branch.shard).await?;
-        sqlx::query(
-            "DELETE FROM history_branch WHERE shard_id = $1 AND tree_id = $2 AND branch_id = $3",
-        )
-        .bind(i64::from(branch.shard.get()))
-        .bind(&branch.tree_id)
-        .bind(&branch.branch_id)
-        .execute(tx.conn())
-        .await
-        .map_err(fail)?;
-        let left = branches(tx.conn(), branch.shard, &branch.tree_id).await?;
-        for (branch_id, below) in keep_below(branch, &left) {
-            sqlx::query(
-                "DELETE FROM history_node WHERE shard_id = $1 AND tree_id = $2 AND branch_id = $3 AND node_id >= $4",
-            )
-            .bind(i64::from(branch.shard.get()))
-            .bind(&branch.tree_id)
-            .bind(branch_id)
-            .bind(below)
-            .execute(tx.conn())
-            .await
-            .map_err(fail)?;
-        }
-        tx.commit().await
+        self.deletions.delete(self, branch).await
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use proto_ids::ShardId;
 use schema_store::StoreError;
 use sqlx::Executor as _;
 
@@ -248,16 +247,6 @@ impl Tx<'_> {
     pub(super) async fn commit(mut self) -> Result<(), StoreError> {
         self.conn.commit().await.map_err(fail_write)?;
         Stats::add(&self.stats.transactions, 1);
-        Ok(())
-    }
-
-    /// Makes commits and acquisitions of the shard wait for the end of this transaction.
-    pub(super) async fn lock_shard(&mut self, shard: ShardId) -> Result<(), StoreError> {
-        sqlx::query("SELECT 1 FROM shard WHERE shard_id = $1 FOR NO KEY UPDATE")
-            .bind(i64::from(shard.get()))
-            .execute(self.conn())
-            .await
-            .map_err(fail)?;
         Ok(())
     }
 }

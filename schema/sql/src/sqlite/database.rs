@@ -257,14 +257,6 @@ impl Tx<'_> {
         Stats::add(&self.stats.wal_syncs, 1);
         Ok(())
     }
-
-    /// The one writer of the file needs no further lock.
-    pub(super) async fn lock_shard(
-        &mut self,
-        _shard: proto_ids::ShardId,
-    ) -> Result<(), StoreError> {
-        Ok(())
-    }
 }
 
 #[cfg(test)]
