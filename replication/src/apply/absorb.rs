@@ -105,7 +105,9 @@ pub(super) async fn absorb(
     if absorbed.batches > 0 {
         take_non_history(txn, &work.key.run_id, work.non_history.clone()).await?;
         note_reset(txn, work, absorbed.batches).await?;
-        if is_new && let Some(reset_run_id) = resets::find_reset_of(txn, &work.key.run_id).await? {
+        if (is_new || was_copy_of_base)
+            && let Some(reset_run_id) = resets::find_reset_of(txn, &work.key.run_id).await?
+        {
             let non_history = NonHistoryState {
                 reset_run_id,
                 ..NonHistoryState::default()

@@ -11,6 +11,7 @@ use replication_ndc::{Reappliable, ledger::REOPEN_REASON, target::ReapplyTarget}
 use replication_peer::wire;
 
 use super::{error::ApplyError, rebuild, transaction::loaded};
+use crate::resend::resend_last_batch;
 
 /// Resets the closed run, if a worker closed it, so that it gets the signals among the events. Returns the run
 /// it goes on as. `staged` is the run's history if the store does not have it yet.
@@ -77,9 +78,12 @@ pub(super) async fn reopen(
         reapplied: picked.keys().collect(),
         ..NonHistoryState::default()
     };
-    if let Some(delta) = loaded(txn, run_id).await?.sync_non_history(non_history) {
+    let base = loaded(txn, run_id).await?;
+    if let Some(delta) = base.sync_non_history(non_history) {
         let transition = Transition {
             delta,
+            // A third cluster can receive the new run first, and then the base from its writer.
+            tasks: resend_last_batch(base).into_iter().collect(),
             durability: Durability::Durable,
             ..Transition::default()
         };

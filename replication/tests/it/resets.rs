@@ -291,3 +291,20 @@ async fn a_reset_run_that_arrives_as_a_zombie_is_checked() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn a_reset_run_names_its_own_reset_that_arrived_first() {
+    const LAST: &str = "7b0c1f52-5d0e-4c55-9c0a-2f3f6f1a9e77";
+    let world = World::new(1, 1).await;
+    let (base, middle) = after_a_reset(&world).await;
+    world.fail_over("west", 11);
+    reset_to(&world.west, OTHER, 4, LAST).await;
+    let mut last = Stream::all(&world.west, &world.east).await;
+    last.retain(|task| wire::run_key(task).run_id.as_str() == LAST);
+    for tasks in [base, last, middle] {
+        apply_all(&world, &tasks).await;
+    }
+    let named = |run: &MutableState| run.execution_info.reset_run_id.to_string();
+    let named = world.east.read("wf", OTHER, named).await;
+    assert_eq!(named.as_deref(), Some(LAST));
+}
