@@ -40,7 +40,7 @@ pub struct Namespace {
     pub data: HashMap<String, String>,
     /// How long closed runs are kept.
     pub retention: Duration,
-    /// Archival settings, kept as given and not acted on.
+    /// Whether and where closed runs are archived.
     pub archival: Archival,
     /// Worker binaries whose workflow tasks are refused, by checksum.
     pub bad_binaries: HashMap<String, BadBinaryInfo>,

@@ -27,9 +27,6 @@ enum Command {
     /// Start connected development clusters on this machine.
     Up(cluster_server::UpOptions),
     /// Run one server node from a configuration file.
-    ///
-    /// If transparent huge pages are set to `always` on this host, set MIMALLOC_ALLOW_THP=0 to keep
-    /// idle memory low. Only a binary from `cargo install` needs this.
     Server(cluster_server::ServerArgs),
     /// Run a witness for automatic failover, in a third location.
     ///
