@@ -346,8 +346,13 @@ impl<'a> Stored<'a> {
         let lacking = self.runs().filter_map(|run| {
             let last = run.versions.current().last()?;
             let has_it = reader.has(&run.key, last.event_id, last.version);
-            let is_kept = || all.iter().any(|s| s.keeps(&run.key, last.event_id, reader));
-            let is_held = || all.iter().any(|s| s.holds(&run.key, last.event_id, reader));
+            // The events that a reset run shares with its base arrive with its first own event.
+            let sent = match has_only_base_events(run) {
+                true => last.event_id.next(),
+                false => last.event_id,
+            };
+            let is_kept = || all.iter().any(|s| s.keeps(&run.key, sent, reader));
+            let is_held = || all.iter().any(|s| s.holds(&run.key, sent, reader));
             let is_kept = || reader.letters.contains(&run.key) || is_kept() || is_held();
             // It is from a backup, or its deletion is among the dead letters.
             let is_behind = self.cluster.is_incomplete || self.letters.contains(&run.key);
@@ -431,6 +436,12 @@ impl<'a> Stored<'a> {
             kinds.filter(|kind| kind.category() == Category::Replication)
         })
     }
+}
+
+/// Whether a standby has forked a reset run from its base, and not yet applied the run's own events.
+fn has_only_base_events(run: &MutableState) -> bool {
+    let fork = run.versions.current().branch.ancestors.last();
+    run.execution_info.zombie && fork.is_some_and(|f| f.end == run.execution_info.next_event_id)
 }
 
 /// Whether matching drops the task of an activity in time. The timer that ends the activity then is looked for by itself.
