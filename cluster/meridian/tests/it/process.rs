@@ -129,6 +129,12 @@ impl Process {
     /// Sends SIGSTOP. The process keeps its sockets, but no longer responds.
     pub(crate) async fn freeze(&self) {
         self.signal("STOP").await;
+        // The other threads keep serving until the thread that got the signal is scheduled.
+        let status = format!("/proc/{}/status", self.child.id().expect("still running"));
+        let is_active = |status: String| !status.contains("State:\tT");
+        while std::fs::read_to_string(&status).is_ok_and(is_active) {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
     }
 
     /// Lets a frozen process continue.
