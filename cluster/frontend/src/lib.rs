@@ -28,6 +28,7 @@ mod refusal;
 mod registrations;
 mod remotes;
 mod services;
+mod takeover_check;
 mod token;
 mod validate;
 mod versions;

@@ -156,6 +156,9 @@ impl Host {
                         () = tokio::time::sleep(REACH_EVERY) => {}
                     }
                 }
+                RetryAt::Nowhere if target.is_none() => {
+                    return Err(Box::pin(self.checked_rejection(&namespace, refused)).await);
+                }
                 RetryAt::Nowhere => return Err(refused),
                 RetryAt::Cluster(cluster) => named_active = Some(cluster),
                 RetryAt::Later => {

@@ -3,13 +3,10 @@
 use std::time::Duration;
 
 use cluster_rpc::status;
-use namespaces::{Namespace, PeerVersions};
-use proto_ids::ClusterName;
 use proto_messages::{
     meridian::history::v1 as history,
     temporal::api::workflowservice::v1::{QueryWorkflowRequest, QueryWorkflowResponse},
 };
-use tokio::time::timeout;
 use tonic::Status;
 
 use crate::{
@@ -20,9 +17,6 @@ use crate::{
 
 /// Kept back from the caller's deadline, so that it gets to read why its query was not answered.
 const RESERVE: Duration = Duration::from_millis(200);
-
-/// As long as a write waits for its confirmation.
-const STANDBY_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Serve for QueryWorkflowRequest {
     async fn serve(self, host: &Host, call: &Call) -> Result<QueryWorkflowResponse, Status> {
@@ -43,31 +37,12 @@ impl Serve for QueryWorkflowRequest {
         let query = host
             .history
             .query_workflow(call.onward_within(request, RESERVE));
-        let namespace = &call.namespace;
-        match namespace.confirming_standby() {
-            Some(standby) if namespace.is_active_in(&host.clusters.current_name()) => {
-                let check = Box::pin(check_still_active(host, namespace, standby));
+        match host.standby_to_check(&call.namespace) {
+            Some(standby) => {
+                let check = Box::pin(host.check_still_active(&call.namespace, standby));
                 Ok(futures::try_join!(query, check)?.0)
             }
-            _ => query.await,
+            None => query.await,
         }
-    }
-}
-
-/// Fails unless the standby has not taken over. A query writes nothing, so no confirmation would
-/// stop a cluster that was cut off or frozen from answering with outdated state.
-async fn check_still_active(
-    host: &Host,
-    namespace: &Namespace,
-    standby: &ClusterName,
-) -> Result<(), Status> {
-    let theirs = host.remotes.failover_version(standby, &namespace.id);
-    match timeout(STANDBY_TIMEOUT, theirs).await {
-        Ok(Some(version)) if version <= namespace.failover_version => Ok(()),
-        _ => Err(status::unavailable(format!(
-            "standby cluster {standby} has not confirmed that the synchronous namespace {} is \
-             still active in this cluster; retry the query",
-            namespace.name
-        ))),
     }
 }

@@ -214,6 +214,26 @@ async fn a_deposed_cluster_answers_no_query() {
 }
 
 #[tokio::test]
+async fn a_deposed_cluster_does_not_report_a_new_workflow_as_missing() {
+    let (west, east) = synchronous().await;
+    let delete = async || {
+        let request = api::DeleteWorkflowExecutionRequest {
+            namespace: "orders".into(),
+            workflow_execution: run("order", ""),
+        };
+        let mut client = west.workflows();
+        let deleted = client.delete_workflow_execution(within(request, 10_000));
+        deleted.await.map(drop)
+    };
+    assert_eq!(delete().await.map_err(|e| e.code()), Err(Code::NotFound));
+    west.allow(&east, false, true).await;
+    east.fail_over_to("east").await;
+    east.begin(starting("order")).await;
+    assert_unconfirmed(delete().await, "east");
+    stop([west, east]).await;
+}
+
+#[tokio::test]
 async fn a_cluster_that_has_taken_over_confirms_no_namespace_change() {
     let (west, east) = synchronous().await;
     // East still pulls and acknowledges, but west does not learn of the failover.
