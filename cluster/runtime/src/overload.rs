@@ -39,10 +39,13 @@ mod behind;
 mod busy;
 mod commits;
 mod shares;
+mod standbys;
 
 pub use behind::QueueBacklog;
 use busy::Busy;
 use shares::{Shares, WHOLE};
+pub use standbys::StandbyWait;
+use standbys::Standbys;
 
 static DELAY_MAX: Key<Duration> = Key::new(
     "system.overloadDelay",
@@ -127,8 +130,9 @@ struct OverloadInner {
     called: AtomicBool,
     wake: Notify,
     refused: [AtomicU64; 6],
-    /// The runtime's threads had next to no time to spare lately.
+    /// The runtime's threads, or a standby, had next to no time to spare lately.
     is_busy: AtomicBool,
+    standbys: Mutex<Standbys>,
     /// Whether the queues of a name are behind, by the name of their owner and theirs.
     queues: Mutex<HashMap<QueueName, Vec<Arc<AtomicBool>>>>,
     watched: Watched,
@@ -233,6 +237,7 @@ impl Overload {
             wake: Notify::new(),
             refused: Default::default(),
             is_busy: AtomicBool::new(false),
+            standbys: Mutex::default(),
             queues: Mutex::default(),
             watched,
         };
@@ -348,7 +353,8 @@ impl Overload {
         loop {
             let delay = self.window().await;
             inner.watched.busy.set(busy.share());
-            inner.is_busy.store(busy.lately(), Ordering::Relaxed);
+            let is_busy = busy.lately() || inner.standbys.lock().is_any_saturated();
+            inner.is_busy.store(is_busy, Ordering::Relaxed);
             inner.standing.store(nanos(delay), Ordering::Relaxed);
             let most = inner.settings.get(&DELAY_MAX);
             inner
@@ -372,7 +378,7 @@ impl Overload {
                 self.say(delay);
             }
             let is_idle = !inner.called.swap(false, Ordering::Relaxed);
-            if is_idle && !busy.lately() && delay < NO_DELAY && inner.shares.are_whole() {
+            if is_idle && !is_busy && delay < NO_DELAY && inner.shares.are_whole() {
                 self.say(delay);
                 inner.asleep.store(true, Ordering::SeqCst);
                 if !inner.called.load(Ordering::SeqCst) {

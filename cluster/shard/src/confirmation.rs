@@ -162,9 +162,11 @@ impl ConfirmationGate<'_> {
         }
         let began = Instant::now();
         let is_needed = |now: &Namespace| now.confirming_standby() == Some(standby);
+        let load = self.host.deps.overload.standby_wait(standby.as_str());
         let is_released = self
             .wait(namespace, awaited.clone(), Some(began), is_needed)
             .await?;
+        drop(load);
         (self.host.meters.confirmation_seconds).observe(began.elapsed().as_secs_f64());
         if !is_released {
             self.queues.state.lock().confirmations.stall(awaited);

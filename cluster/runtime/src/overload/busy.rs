@@ -11,7 +11,7 @@ const WEIGHT: f64 = 0.5;
 const BUSY: f64 = 0.65;
 /// How long that counts. Threads rest while one commit is slow, and a flood that is let in meanwhile takes many times as long
 /// to be worked off.
-const COUNTS_FOR: Duration = Duration::from_secs(3);
+pub(super) const COUNTS_FOR: Duration = Duration::from_secs(3);
 
 /// The part of the time in use, smoothed.
 pub(super) struct Busy {

@@ -96,6 +96,22 @@ fn new_work_is_refused_for_a_queue_that_is_behind_while_the_process_is_overloade
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_standby_is_saturated_when_load_slows_it_and_not_when_it_is_distant() {
+    let overload = overload();
+    let is_saturated_by = async |standby, callers, millis| {
+        let waits = Vec::from_iter((0..callers).map(|_| overload.standby_wait(standby)));
+        tokio::time::advance(Duration::from_millis(millis)).await;
+        drop(waits);
+        overload.0.standbys.lock().is_any_saturated()
+    };
+    assert!(!is_saturated_by("near", 1, 2).await);
+    assert!(!is_saturated_by("far", 1, 80).await);
+    assert!(!is_saturated_by("far", 500, 100).await);
+    assert!(is_saturated_by("near", 100, 40).await);
+    assert!(!is_saturated_by("near", 0, 3_000).await);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_failing_store_is_not_reported_as_overload() {
     let overload = overload();
     let start = || overload.admit(Class::Start, Some(Duration::from_secs(1)));
