@@ -217,7 +217,10 @@ need_kubernetes() {
 }
 
 cost etcd 0 1
-need_etcd() { conda_install etcd 3.4.16 etcd; }
+need_etcd() {
+  conda_install etcd 3.4.16 etcd
+  conda_install etcd 3.4.16 etcdctl
+}
 
 # The package is only unpacked, because installing it starts a service.
 cost prometheus 0 0

@@ -6,4 +6,5 @@ covers scenarios/trial replication/witness replication/failover/src/automatic cl
 run() {
   command -v haproxy >/dev/null || apt_install haproxy
   MERIDIAN_BIN=$ASSERTIONS_BIN "$PYTHON" scenarios/trial/run.py --automatic
+  MERIDIAN_BIN=$ASSERTIONS_BIN "$PYTHON" scenarios/trial/restored_witness.py
 }

@@ -146,16 +146,20 @@ class Deployment:
         self._start_balancer()
         await self.active.retry_cli("replication status")
 
-    async def start_witness(self) -> None:
-        """Starts etcd with mutual TLS."""
-        clients, peers = f"https://127.0.0.1:{self.etcd_port}", f"http://127.0.0.1:{self.etcd_port + 1}"
+    def witness_urls(self) -> tuple[str, str]:
+        """Returns etcd's URLs for clients and for peers."""
+        return f"https://127.0.0.1:{self.etcd_port}", f"http://127.0.0.1:{self.etcd_port + 1}"
+
+    async def start_witness(self, name: str = "etcd") -> None:
+        """Starts etcd with mutual TLS, on the data directory `name`."""
+        clients, peers = self.witness_urls()
         urls = f"--listen-client-urls={clients} --advertise-client-urls={clients} --listen-peer-urls={peers}"
         members = f"--initial-advertise-peer-urls={peers} --initial-cluster=default={peers}"
         tls = "--client-cert-auth --trusted-ca-file=certs/ca.pem --cert-file=certs/witness.pem --key-file=certs/witness.key"
-        self.spawn("etcd", f"etcd --data-dir=etcd {urls} {members} {tls}".split())
+        self.spawn(name, f"etcd --data-dir={name} {urls} {members} {tls}".split())
 
         async def serves() -> bool:
-            return "ready to serve client requests" in (self.folder / "etcd.log").read_text()
+            return "ready to serve client requests" in (self.folder / f"{name}.log").read_text()
 
         await until("etcd serves", serves)
 

@@ -81,6 +81,20 @@ impl Client {
         Q: Message + 'static,
         A: Message + Default + 'static,
     {
+        self.call_or(path, message, None).await
+    }
+
+    /// Like [`Self::call`], but returns `if_refused` if the witness does not offer the call to this user.
+    pub async fn call_or<Q, A>(
+        &self,
+        path: &'static str,
+        message: Q,
+        if_refused: Option<A>,
+    ) -> Result<A, String>
+    where
+        Q: Message + 'static,
+        A: Message + Default + 'static,
+    {
         let (address, failures) = (self.address(), self.failures.load(Ordering::Relaxed));
         let members = Vec::from_iter(address.split(',').map(str::trim).filter(|m| !m.is_empty()));
         let member = members.get(failures % members.len().max(1));
@@ -89,6 +103,9 @@ impl Client {
         let cause = match call.await {
             Ok(Ok(response)) => return Ok(response),
             Ok(Err(error)) => {
+                if let Some(response) = if_refused.filter(|_| is_refusal(&error)) {
+                    return Ok(response);
+                }
                 if matches!(error.code(), Code::Unauthenticated | Code::InvalidArgument) {
                     self.token.lock().take();
                 }
@@ -139,6 +156,12 @@ impl Client {
         self.token.lock().clone_from(&token);
         Ok(token)
     }
+}
+
+/// Some releases of etcd deny a maintenance call with the code UNKNOWN.
+fn is_refusal(error: &Status) -> bool {
+    matches!(error.code(), Code::PermissionDenied | Code::Unimplemented)
+        || error.message().contains("permission denied")
 }
 
 /// Adds the remedy to the errors of a wrong configuration.

@@ -50,6 +50,7 @@ impl KeyValues {
         Ok(RangeResponse {
             header: Some(Header {
                 cluster_id: self.id,
+                raft_term: 0,
             }),
             kvs: Vec::from_iter(kvs.map(|record| KeyValue {
                 key: record.key,

@@ -5,6 +5,7 @@ use prost::{Message, Oneof};
 
 pub(crate) const RANGE: &str = "/etcdserverpb.KV/Range";
 pub(crate) const TXN: &str = "/etcdserverpb.KV/Txn";
+pub(crate) const STATUS: &str = "/etcdserverpb.Maintenance/Status";
 pub(crate) const AUTHENTICATE: &str = "/etcdserverpb.Auth/Authenticate";
 
 const TARGET_CREATE_REVISION: i32 = 1;
@@ -23,6 +24,15 @@ pub(crate) struct RangeRequest {
 pub(crate) struct Header {
     #[prost(uint64, tag = "1")]
     pub cluster_id: u64,
+    /// 0 from `meridian witness`.
+    #[prost(uint64, tag = "4")]
+    pub raft_term: u64,
+}
+
+#[derive(Clone, Message)]
+pub(crate) struct StatusResponse {
+    #[prost(uint64, tag = "5")]
+    pub raft_index: u64,
 }
 
 #[derive(Clone, Message)]

@@ -7,12 +7,12 @@ use bytes::Bytes;
 use cluster_rpc::Channels;
 use cluster_runtime::{Settings, terminal::shell_option};
 use namespaces::{Namespace, Refusal, Revoker};
-use replication_witness_rules::{Heartbeat, Register};
+use replication_witness_rules::{Heartbeat, Lineage, Register};
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
     client::{Client, KEY_PREFIX},
-    wire::{self, Put, RangeRequest, RangeResponse, TxnRequest, TxnResponse},
+    wire::{self, Put, RangeRequest, RangeResponse, StatusResponse, TxnRequest, TxnResponse},
 };
 
 /// A revocation is repeated after a conflict, and at another member after a failure.
@@ -25,8 +25,8 @@ pub struct Witness(Arc<Client>);
 /// Keys of the witness at one moment.
 #[derive(Debug)]
 pub struct Snapshot {
-    /// etcd's cluster id, or the id of one start of `meridian witness`.
-    pub witness_id: u64,
+    /// The witness that responded.
+    pub lineage: Lineage,
     prefix: String,
     values: BTreeMap<String, Bytes>,
 }
@@ -71,8 +71,14 @@ impl Witness {
 
     /// Reads all registers and heartbeats.
     pub async fn snapshot(&self) -> Result<Snapshot, String> {
-        self.range(|prefix| RangeRequest::prefix(prefix.as_bytes()))
-            .await
+        let range = self.range(|prefix| RangeRequest::prefix(prefix.as_bytes()));
+        let mut snapshot = range.await?;
+        // After the linearizable read, the member has every entry that was committed before it.
+        if snapshot.lineage.term != 0 {
+            let status = (self.0).call_or(wire::STATUS, (), Some(StatusResponse::default()));
+            snapshot.lineage.index = status.await?.raft_index;
+        }
+        Ok(snapshot)
     }
 
     /// Writes `value` if the key is still as it was read, and returns whether it was.
@@ -93,8 +99,13 @@ impl Witness {
         };
         let response: RangeResponse = self.0.call(wire::RANGE, request(&prefix)).await?;
         let values = BTreeMap::from_iter(response.kvs.into_iter().map(|kv| (kv.key, kv.value)));
+        let header = response.header.unwrap_or_default();
         Ok(Snapshot {
-            witness_id: response.header.unwrap_or_default().cluster_id,
+            lineage: Lineage {
+                id: header.cluster_id,
+                term: header.raft_term,
+                index: 0,
+            },
             prefix,
             values,
         })

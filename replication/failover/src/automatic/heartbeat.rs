@@ -31,7 +31,7 @@ impl Reading {
         let next = beat(
             own.as_ref(),
             witnessed.as_ref(),
-            snapshot.witness_id,
+            snapshot.lineage,
             seconds(deps),
         );
         let own = own.filter(|_| next != Beat::Restart);
@@ -57,7 +57,7 @@ impl Reading {
         next.outage = outage;
         if self.next != Beat::Publish {
             next.count += 1;
-            (next.time, next.witness) = (seconds(deps), self.snapshot.witness_id);
+            (next.time, next.lineage) = (seconds(deps), self.snapshot.lineage);
             let value = serde_json::to_vec(&next).map_err(|error| error.to_string())?;
             let set =
                 (deps.records).record_set(COLLECTION, KEY, self.stored.as_deref(), value.into());

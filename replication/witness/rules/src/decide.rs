@@ -173,6 +173,8 @@ fn of_standby(row: &Row<'_>, evidence: &Evidence<'_>) -> Result<Step, Obstacle> 
     match register.state {
         State::TakenOver if register.version == row.next_version => Ok(Step::StoreTakeover),
         _ if !is_in_sync || row.version < register.version => Err(Obstacle::NotInSync),
+        // The active cluster may have seen a restore of the witness that this cluster has missed.
+        _ if !has_session(register, row.peer, evidence.peer_session) => Err(Obstacle::NotArmed),
         _ if evidence.has_peer_failed => Ok(Step::Write(Register {
             version: row.next_version,
             ..successor(row, Some(register), State::TakenOver)

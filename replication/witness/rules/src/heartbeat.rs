@@ -18,10 +18,23 @@ pub struct Heartbeat {
     pub count: u64,
     /// The cluster's clock, in seconds since the epoch.
     pub time: i64,
-    /// The id that the witness reported.
-    pub witness: u64,
+    /// The witness, as it was read before this heartbeat.
+    pub lineage: Lineage,
     /// Why the cluster cannot run workflows. Empty if it can.
     pub outage: String,
+}
+
+/// Identifies a witness and the age of its log. Restoring a snapshot of etcd starts a new Raft log,
+/// which shows even if the keys are as a cluster last saw them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Lineage {
+    /// etcd's cluster id, or the id of one start of `meridian witness`.
+    pub id: u64,
+    /// The Raft term. 0 if there is none.
+    pub term: u64,
+    /// The Raft index. 0 if the witness does not report it.
+    pub index: u64,
 }
 
 /// What a cluster writes next.
@@ -35,16 +48,22 @@ pub enum Beat {
     Restart,
 }
 
-/// Compares the two copies, at the time `now`, with the witness that has this id. Read `stored` first.
+impl Lineage {
+    fn continues(self, earlier: Self) -> bool {
+        self.id == earlier.id && earlier.term <= self.term && earlier.index <= self.index
+    }
+}
+
+/// Compares the two copies, at the time `now`, with the witness as it is now. Read `stored` first.
 pub fn beat(
     stored: Option<&Heartbeat>,
     witnessed: Option<&Heartbeat>,
-    witness: u64,
+    witness: Lineage,
     now: i64,
 ) -> Beat {
     let both = stored.zip(witnessed).filter(|(stored, witnessed)| {
         stored.session == witnessed.session
-            && stored.witness == witness
+            && witness.continues(stored.lineage)
             && stored.time.abs_diff(now) <= GAP_SECONDS_MAX
     });
     match both.and_then(|(stored, witnessed)| stored.count.checked_sub(witnessed.count)) {
@@ -76,18 +95,30 @@ mod tests {
             (Some(of("b", 7)), Beat::Restart),
             (None, Beat::Restart),
         ] {
-            assert_eq!(beat(Some(&of("a", 7)), witnessed.as_ref(), 0, 0), expected);
+            let next = beat(Some(&of("a", 7)), witnessed.as_ref(), Lineage::default(), 0);
+            assert_eq!(next, expected);
         }
-        assert_eq!(beat(None, Some(&of("a", 7)), 0, 0), Beat::Restart);
+        let next = beat(None, Some(&of("a", 7)), Lineage::default(), 0);
+        assert_eq!(next, Beat::Restart);
     }
 
     #[test]
-    fn it_also_ends_with_another_witness_and_after_a_gap() {
-        let same = of("a", 7);
-        let at = |witness, now| beat(Some(&same), Some(&same), witness, now);
-        assert_eq!(
-            [at(0, 10), at(0, 11), at(1, 0)],
-            [Beat::Advance, Beat::Restart, Beat::Restart]
-        );
+    fn it_also_ends_with_another_witness_with_a_new_log_and_after_a_gap() {
+        let lineage = |id, term, index| Lineage { id, term, index };
+        let same = Heartbeat {
+            lineage: lineage(1, 3, 50),
+            ..of("a", 7)
+        };
+        for (witness, now, expected) in [
+            (lineage(1, 3, 50), 10, Beat::Advance),
+            (lineage(1, 4, 60), 0, Beat::Advance),
+            (lineage(1, 3, 50), 11, Beat::Restart),
+            (lineage(2, 3, 50), 0, Beat::Restart),
+            (lineage(1, 2, 50), 0, Beat::Restart),
+            (lineage(1, 3, 49), 0, Beat::Restart),
+        ] {
+            let next = beat(Some(&same), Some(&same), witness, now);
+            assert_eq!(next, expected, "{witness:?} at {now}");
+        }
     }
 }

@@ -12,6 +12,6 @@ mod policy;
 mod register;
 
 pub use decide::{Evidence, Obstacle, Phase, Row, Step, decide, is_armed};
-pub use heartbeat::{Beat, Heartbeat, beat};
+pub use heartbeat::{Beat, Heartbeat, Lineage, beat};
 pub use policy::{POLICY_KEY, Policy, Setting};
 pub use register::{Register, State};
