@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use cluster_audit::Actor;
+use cluster_membership::Membership;
 use cluster_probe::Probe;
 use cluster_rpc::origin;
 use futures::future::BoxFuture;
@@ -45,6 +46,8 @@ pub struct FailoverDeps {
     pub plans: PlanStore,
     /// How far this cluster is as a standby.
     pub watermarks: WatermarkStore,
+    /// The hosts of this cluster that are running.
+    pub membership: Membership,
     /// The task queues that workers poll.
     pub polled_queues: PolledQueues,
     /// Observes whether this cluster can run workflows.

@@ -8,22 +8,17 @@
 use std::{sync::Arc, time::Duration};
 
 use cluster_membership::{Membership, Role};
-use cluster_runtime::{TaskKind, Tasks, terminal::shell_option};
+use cluster_runtime::{TaskKind, Tasks};
 use futures::{StreamExt, TryStreamExt, stream};
 use namespaces::{
     Clusters, DURABILITY_KEY, Namespace, SYNC_PHASE_KEY, SyncPhase,
     rules::{ReplicationChange, Update},
 };
-use proto_failover::meridian::failover::v1::Severity;
 use proto_replication::meridian::replication::v1::AwaitConfirmationRequest;
 use replication_verify::completeness::{self, Check, Purpose};
-use replication_witness_rules::{POLICY_KEY, Setting};
+use replication_witness_rules::POLICY_KEY;
 
-use crate::{
-    context::{FailoverDeps, TargetCheck},
-    preflight::finding::Finding,
-    switchover::Switchovers,
-};
+use crate::{context::FailoverDeps, switchover::Switchovers};
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const CONCURRENT_NAMESPACES: usize = 8;
@@ -229,75 +224,4 @@ async fn store_phase(
 /// Whether this cluster's copy is neither partial nor restored.
 pub(crate) fn is_intact(clusters: &Clusters, namespace: &Namespace) -> bool {
     !namespace.is_partial() && clusters.current().recovery([namespace]).is_none()
-}
-
-fn is_guaranteed_here(clusters: &Clusters, namespace: &Namespace) -> bool {
-    namespace.synchronous().is_some_and(|sync| {
-        sync.standby == Some(&clusters.current_name()) && sync.phase == SyncPhase::Guaranteed
-    }) && is_intact(clusters, namespace)
-}
-
-/// Returns this cluster's claim that it has every acknowledged write, if it may make one. With
-/// automatic failover, only the witness knows whether the active cluster has continued alone.
-pub(crate) fn guarantee(clusters: &Clusters, namespace: &Namespace) -> Option<String> {
-    let (here, is_manual) = (
-        clusters.current(),
-        namespace.automatic_setting() == Setting::Off,
-    );
-    (is_manual && is_guaranteed_here(clusters, namespace)).then(|| {
-        format!(
-            "{} has every acknowledged write, unless an operator has turned synchronous replication \
-             off, or forced a failover, since it last heard from {}",
-            here.name, namespace.active_cluster
-        )
-    })
-}
-
-/// Returns this cluster's `durability` check. It applies to synchronous namespaces.
-pub fn durability_check(clusters: Clusters) -> TargetCheck {
-    Box::new(move |namespace, _| {
-        let found = finding(&clusters, &namespace);
-        // Only a forced failover reaches a third cluster.
-        let severity = match namespace.confirming_standby() {
-            Some(standby) if *standby != clusters.current_name() => Severity::Loss,
-            _ => Severity::Warning,
-        };
-        let result = found.map(|f| f.into_result("durability", severity));
-        Box::pin(std::future::ready(result))
-    })
-}
-
-fn finding(clusters: &Clusters, namespace: &Namespace) -> Option<Finding> {
-    let (sync, here) = (namespace.synchronous()?, clusters.current_name());
-    if let Some(guarantee) = guarantee(clusters, namespace) {
-        return Some(Finding::pass(guarantee));
-    }
-    if is_guaranteed_here(clusters, namespace) {
-        return Some(Finding::pass(format!(
-            "{here} confirms every write, unless the active cluster has continued alone; see \
-             `meridian auto status`"
-        )));
-    }
-    let name_standby = format!(
-        "Run `meridian namespace update {} --durability sync {}`",
-        shell_option("--namespace", namespace.name.as_str()),
-        shell_option("--standby", here.as_str())
-    );
-    Some(match sync.standby {
-        None => Finding::fail(
-            "the namespace is synchronous, but has no standby",
-            name_standby,
-        ),
-        Some(standby) if *standby != here => Finding::fail(
-            format!(
-                "{standby} confirms writes, so a switchover to {here} is refused, \
-                 and a forced failover can lose writes"
-            ),
-            name_standby,
-        ),
-        Some(_) => Finding::fail(
-            format!("the namespace is synchronous, but {here} may be missing acknowledged writes"),
-            "Wait until the standby has caught up; see `meridian replication status`",
-        ),
-    })
 }

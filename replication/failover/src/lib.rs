@@ -6,7 +6,7 @@
 //! - [`Switchovers`] is the protocol that the active cluster runs. It pauses writes, waits until the
 //!   target has every run, and makes the target active.
 //! - [`Extension`] is the gRPC service for replication status, comparisons and that protocol.
-//! - A job advances synchronous namespaces to their guarantee, which [`durability_check`] reports.
+//! - A job advances synchronous namespaces to their guarantee, which preflight reports.
 //! - Another job fails such namespaces over automatically, with a witness.
 //! - [`watermark`] stores how far a standby is, for the time when the active cluster is down.
 //! - [`webhook`] announces failovers.
@@ -37,7 +37,6 @@ pub mod watermark;
 pub mod webhook;
 
 pub use context::{ArchivalFailures, FailoverDeps, TargetCheck};
-pub use durability::durability_check;
 pub use extension::{Extension, ExtensionDeps};
 pub use ledger::coverage::CoverageStore;
 pub use operation::log::OperationLog;

@@ -15,4 +15,4 @@ mod tracker;
 
 pub use poller::WatermarkPoller;
 pub use store::WatermarkStore;
-pub(crate) use store::window;
+pub(crate) use store::{rules_out_rollback, window};

@@ -121,7 +121,7 @@ impl FailoverState {
                 limit
             )
         }));
-        let deps = self.deps(context, extension, archival_failures);
+        let deps = self.deps(context, membership, extension, archival_failures);
         let service = Failovers::start(
             deps,
             membership.clone(),
@@ -140,6 +140,7 @@ impl FailoverState {
     fn deps(
         &self,
         context: &NodeContext,
+        membership: &Membership,
         extension: Arc<Extension>,
         archival_failures: ArchivalFailures,
     ) -> FailoverDeps {
@@ -151,6 +152,7 @@ impl FailoverState {
             plans: PlanStore::new(context.store.record.clone()),
             queues: context.store.queue.clone(),
             watermarks: WatermarkStore::new(context.store.record.clone()),
+            membership: membership.clone(),
             polled_queues: self.polled_queues.clone(),
             probe: self.probe.clone(),
             witness: context.witness.clone(),
@@ -159,7 +161,6 @@ impl FailoverState {
             target_checks: vec![
                 context.archive_check(),
                 context.pause_check(),
-                replication_failover::durability_check(context.clusters.clone()),
                 worker_versions_check(self.polled_queues.clone(), context.store.visibility.clone()),
             ],
         }

@@ -20,11 +20,12 @@ use schema_store::StoreError;
 use tokio::time::{Instant, sleep};
 
 use super::{
+    durability::Standby,
     evidence::TARGET_DATABASE,
     finding::Finding,
     names::{REPLICATION_DLQ, TASK_DLQ, WORKERS},
 };
-use crate::{context::FailoverDeps, durability, records::fingerprint, watermark};
+use crate::{context::FailoverDeps, records::fingerprint, watermark};
 
 /// The dead-letter queues of namespace messages, and of transfer, timer and visibility tasks.
 const TASK_DLQ_PREFIXES: [&str; 4] = [NAMESPACE_DEAD_LETTERS, "1_", "2_", "4_"];
@@ -94,7 +95,7 @@ pub(crate) async fn collect(
     let facts = subjects
         .iter()
         .zip(checks)
-        .map(|((namespace, is_target), checks)| {
+        .map(|((namespace, is_target), mut checks)| {
             let id = namespace.id.as_str();
             // A task that could not be decoded may belong to any namespace.
             let is_own =
@@ -111,10 +112,17 @@ pub(crate) async fn collect(
             let has_no_gap =
                 dead_letters == Some(0) && !namespace.is_partial() && recovery.is_none();
             let stored = watermarks.get(&namespace.active_cluster);
+            let standby = Standby {
+                clusters,
+                namespace,
+                rules_out_rollback: stored
+                    .is_some_and(|stored| watermark::rules_out_rollback(stored, &deps.membership)),
+            };
+            checks.extend(standby.check().filter(|_| *is_target));
             let stored = stored.filter(|_| *is_target && has_no_gap);
             ClusterFacts {
                 is_in_handover: namespace.handover,
-                guarantee: durability::guarantee(clusters, namespace).unwrap_or_default(),
+                guarantee: standby.guarantee().unwrap_or_default(),
                 recovery,
                 task_queues: queues.get(id).cloned().unwrap_or_default(),
                 replication_dead_letters: dead_letters.unwrap_or(0),

@@ -13,12 +13,13 @@ use proto_ids::{ClusterName, Timestamp};
 use replication_peer::{
     dlq::unavailable,
     remotes::{self, Remotes},
+    tally,
 };
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tonic::Status;
 
 use super::{
-    store::{SAMPLE_INTERVAL, WatermarkStore},
+    store::{SAMPLE_INTERVAL, WatermarkStore, history_hosts},
     tracker::Tracker,
 };
 use crate::peer;
@@ -96,6 +97,7 @@ impl WatermarkPoller {
                 sleep(CONFIRMATION_DELAY).await;
                 self.sample(source, &mut tracker).await?;
             }
+            self.check_database(source, &mut tracker).await;
             records
                 .put(key, &tracker.watermarks)
                 .await
@@ -103,6 +105,17 @@ impl WatermarkPoller {
             next.await;
         }
         Ok(())
+    }
+
+    /// Has `source` check this cluster's database for a rollback, if the history hosts have changed.
+    async fn check_database(&self, source: &ClusterName, tracker: &mut Tracker) {
+        let hosts = history_hosts(&self.membership);
+        if hosts != tracker.watermarks.checked_hosts {
+            let check = tally::check_own_database(&self.remotes, source);
+            if let Ok(Ok(Some(0))) = timeout(SAMPLE_TIMEOUT, check).await {
+                tracker.watermarks.checked_hosts = hosts;
+            }
+        }
     }
 
     async fn sample(&self, source: &ClusterName, tracker: &mut Tracker) -> Result<(), Status> {

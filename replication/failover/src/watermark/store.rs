@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use cluster_membership::{Membership, Role};
 use namespaces::Clusters;
 use proto_failover::meridian::failover::v1::{LossWindow, Watermarks};
 use proto_ids::{ClusterName, Timestamp};
@@ -35,6 +36,21 @@ impl WatermarkStore {
             clusters.get(source).is_some() && stored.cluster_id == clusters.current().cluster_id
         }))
     }
+}
+
+/// Returns the sorted member ids of this cluster's history hosts.
+pub(super) fn history_hosts(membership: &Membership) -> Vec<String> {
+    let ring = membership.ring(Role::History);
+    let mut ids = Vec::from_iter(ring.members().map(|member| member.id.clone()));
+    ids.sort();
+    ids
+}
+
+/// Whether a rollback of this cluster's database would have been detected. A running history host
+/// detects one by itself, but a host that has started since the source's last check cannot.
+pub(crate) fn rules_out_rollback(stored: &Watermarks, membership: &Membership) -> bool {
+    let hosts = history_hosts(membership);
+    !hosts.is_empty() && hosts.iter().all(|id| stored.checked_hosts.contains(id))
 }
 
 /// Returns the period whose writes of a failover version this cluster may be missing.

@@ -150,7 +150,10 @@ async fn nothing_reveals_an_unconfirmed_write_until_the_standby_returns() {
 async fn an_operator_lets_the_active_cluster_continue_alone() {
     let (west, east) = synchronous().await;
     west.begin(starting("order")).await;
-    assert!(east.claim().await.contains("unless an operator has turned"));
+    until("west has checked east's database", async || {
+        east.claim().await.contains("unless an operator has turned")
+    })
+    .await;
     stop([east]).await;
     assert_unconfirmed(west.try_signal("order", "first").await, "east");
     assert_unconfirmed(west.set_data("team", "payments").await, "east");
