@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use cluster_membership::Role;
 use cluster_rpc::HistoryClient;
 use futures::{StreamExt, stream};
 use namespaces::{Deletion, Namespace, REFRESH_INTERVAL, Refusal};
@@ -34,19 +35,33 @@ const AT_ONCE: usize = 16;
 /// Runs until dropped.
 pub(crate) async fn run(deps: WorkerDeps) {
     let mut changed = deps.registry.watch_paced();
+    let mut ring = deps.membership.watch(Role::Worker);
     loop {
-        let mut pause = IDLE;
-        for namespace in deps.registry.all() {
-            if let Some(deletion) = namespace.deletion {
-                let left = go_on(&deps, &namespace, deletion).await;
-                pause = pause.min(left.unwrap_or_else(|error| {
-                    tracing::warn!(namespace = %namespace.name, %error, "cannot remove a deleted namespace yet; retrying");
-                    PERIOD
-                }));
-            }
+        let pause = reconcile(&deps).await;
+        tokio::select! {
+            biased;
+            _ = changed.changed() => {}
+            Ok(()) = ring.changed() => {}
+            () = tokio::time::sleep(pause) => {}
         }
-        let _ = tokio::time::timeout(pause, changed.changed()).await;
     }
+}
+
+/// Advances the deletions that this host owns. Returns the time until the next attempt.
+async fn reconcile(deps: &WorkerDeps) -> Duration {
+    let mut pause = IDLE;
+    for namespace in deps.registry.all() {
+        if let Some(deletion) = namespace.deletion
+            && deps.owns(&format!("namespace-deletion/{}", namespace.id))
+        {
+            let left = go_on(deps, &namespace, deletion).await;
+            pause = pause.min(left.unwrap_or_else(|error| {
+                tracing::warn!(namespace = %namespace.name, %error, "cannot remove a deleted namespace yet; retrying");
+                PERIOD
+            }));
+        }
+    }
+    pause
 }
 
 /// Does what can be done now. Returns when to look again.
@@ -92,15 +107,12 @@ async fn wipe(deps: &WorkerDeps, namespace: &Namespace) -> Result<bool, StoreErr
         let mut after = None;
         loop {
             let store = &deps.store.execution;
-            let runs = store.run_list(ShardId::new(shard), after, PAGE).await?;
+            let runs = store.run_list_in_namespace(ShardId::new(shard), &namespace.id, after, PAGE);
+            let runs = runs.await?;
             let is_last = runs.len() < PAGE;
             after = runs.last().cloned();
-            let own = runs
-                .into_iter()
-                .filter(|run| run.namespace_id == namespace.id);
-            let own: Vec<_> = own.collect();
-            found += own.len();
-            let removed = stream::iter(own).map(|run| remove(&deps.history, namespace, deps, run));
+            found += runs.len();
+            let removed = stream::iter(runs).map(|run| remove(&deps.history, namespace, deps, run));
             removed.buffer_unordered(AT_ONCE).collect::<()>().await;
             if is_last {
                 break;
@@ -167,3 +179,6 @@ async fn unlist(deps: &WorkerDeps, namespace: &Namespace) -> Result<(), StoreErr
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

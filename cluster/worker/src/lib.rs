@@ -8,8 +8,11 @@
 mod callback_keys;
 mod deletion;
 mod endpoints;
+#[cfg(test)]
+mod fixture;
 mod handover;
 
+use cluster_membership::{Membership, Role};
 use cluster_rpc::HistoryClient;
 use cluster_runtime::{
     Settings,
@@ -36,6 +39,16 @@ pub struct WorkerDeps {
     pub store: Store,
     /// Removes runs.
     pub history: HistoryClient,
+    /// Assigns each scan to one worker host.
+    pub membership: Membership,
+}
+
+impl WorkerDeps {
+    /// Whether the ring assigns `job` to this host. Two hosts can both own it while the ring changes.
+    fn owns(&self, job: &str) -> bool {
+        let ring = self.membership.ring(Role::Worker);
+        (ring.owner(job)).is_some_and(|owner| self.membership.is_me(owner))
+    }
 }
 
 /// Starts all jobs; they end with the task group.

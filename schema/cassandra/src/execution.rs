@@ -135,14 +135,37 @@ impl ExecutionStore for Cassandra {
         after: Option<RunKey>,
         limit: usize,
     ) -> Result<Vec<RunKey>, StoreError> {
-        let prefix = Tuple::of(RUN_INDEX);
-        let mut range = prefix.clone().prefix_range();
+        (self.list_runs(shard, Tuple::of(RUN_INDEX), after, limit)).await
+    }
+
+    async fn run_list_in_namespace(
+        &self,
+        shard: ShardId,
+        namespace_id: &NamespaceId,
+        after: Option<RunKey>,
+        limit: usize,
+    ) -> Result<Vec<RunKey>, StoreError> {
+        let prefix = Tuple::of(RUN_INDEX).text(namespace_id.as_str());
+        self.list_runs(shard, prefix, after, limit).await
+    }
+}
+
+impl Cassandra {
+    /// Lists the runs whose index keys start with `prefix`.
+    async fn list_runs(
+        &self,
+        shard: ShardId,
+        prefix: Tuple,
+        after: Option<RunKey>,
+        limit: usize,
+    ) -> Result<Vec<RunKey>, StoreError> {
+        let mut range = prefix.prefix_range();
         if let Some(after) = &after {
             range.start = shard::run_index_key(after).successor();
         }
         let keys = self.shard_partition(shard).keys(range, limit).await?;
         let decode = |key: &Tuple| {
-            let mut key = key.fields_after(&prefix);
+            let mut key = key.fields_after(&Tuple::of(RUN_INDEX));
             Ok(RunKey::new(key.text()?, key.text()?, key.text()?))
         };
         keys.iter().map(decode).collect()

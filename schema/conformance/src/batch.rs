@@ -378,6 +378,32 @@ pub(super) async fn runs_are_listed_once_each(store: Store) {
     assert!(none.is_empty());
 }
 
+pub(super) async fn runs_are_listed_by_namespace(store: Store) {
+    let fence = acquire(&store, SHARD).await;
+    // No run is current, and two workflows share a run id.
+    let own = [key("a", "1"), key("a", "2"), key("b", "1")];
+    let others = ["n", "ns ", "nt"].map(|namespace| RunKey::new(namespace, "a", "1"));
+    let updates = own.iter().cloned().chain(others).map(creation).collect();
+    let runs = store.execution;
+    runs.commit(batch(fence, 1, updates)).await.expect("commit");
+    let list = async |shard, namespace: &str, after, limit| {
+        let namespace = NamespaceId::new(namespace);
+        let page = runs.run_list_in_namespace(shard, &namespace, after, limit);
+        page.await.expect("list")
+    };
+    for page_size in 1..5 {
+        let mut seen: Vec<RunKey> = Vec::new();
+        for pages in 1..5 {
+            seen.extend(list(SHARD, "ns", seen.last().cloned(), page_size).await);
+            assert_eq!(seen.len(), own.len().min(pages * page_size));
+        }
+        seen.sort();
+        assert_eq!(seen, own, "pages of {page_size}");
+    }
+    assert_eq!(list(SHARD, "absent", None, 9).await, []);
+    assert_eq!(list(ShardId::new(2), "ns", None, 9).await, []);
+}
+
 pub(super) async fn odd_texts_and_bytes_come_back(store: Store) {
     let fence = acquire(&store, SHARD).await;
     let odd = "it's \"odd\" \\ {a,b} [1] NULL \t\r\n\u{1} \u{7f} é 漢 🦀 %_";

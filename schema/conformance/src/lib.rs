@@ -130,6 +130,7 @@ cases! {
     tasks::outbox_and_timers_are_read_and_trimmed,
     tasks::rows_that_come_after_a_trim_stay,
     batch::runs_are_listed_once_each,
+    batch::runs_are_listed_by_namespace,
     batch::odd_texts_and_bytes_come_back,
     batch::runs_at_once_get_their_own,
     sizes::the_largest_state_is_one_commit,

@@ -68,6 +68,7 @@ pub(crate) const SQLITE: &[Migration] = migrations!("sqlite":
     4 "0004_directory" V1,
     5 "0005_audit" V2,
     6 "0006_records" V3,
+    7 "0007_runs_by_namespace" V3,
 );
 
 /// SQLite, the visibility file.
@@ -94,12 +95,14 @@ pub(crate) const POSTGRES: &[Migration] = migrations!("postgres":
     10 "0010_audit" V2,
     11 "0011_starts" V2,
     12 "0012_records" V3,
+    13 "0013_runs_by_namespace" V3,
 );
 
 /// MySQL. It has no transactional DDL, so every statement of a step must be repeatable.
 pub(crate) const MYSQL: &[Migration] = migrations!("mysql":
     1 "0001_store" V4,
     2 "0002_visibility" V4,
+    3 "0003_runs_by_namespace" V4,
 );
 
 /// The version table and the level table, the same text for all databases. The levels have a table

@@ -331,4 +331,14 @@ pub trait ExecutionStore: Send + Sync + 'static {
         after: Option<RunKey>,
         limit: usize,
     ) -> Result<Vec<RunKey>, StoreError>;
+
+    /// Like [`Self::run_list`] for one namespace, to which `after` must belong. Its cost does not
+    /// depend on the runs of other namespaces.
+    async fn run_list_in_namespace(
+        &self,
+        shard: ShardId,
+        namespace_id: &NamespaceId,
+        after: Option<RunKey>,
+        limit: usize,
+    ) -> Result<Vec<RunKey>, StoreError>;
 }

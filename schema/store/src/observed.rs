@@ -205,6 +205,8 @@ observe!(ExecutionStore, Main, {
         StoreError, "GetTimerTasks";
     run_list(shard: ShardId, after: Option<RunKey>, limit: usize) -> Vec<RunKey>, StoreError,
         "ListConcreteExecutions";
+    run_list_in_namespace(shard: ShardId, namespace_id: &NamespaceId, after: Option<RunKey>, limit: usize)
+        -> Vec<RunKey>, StoreError, "ListConcreteExecutions";
 }
 fn capabilities(&self) -> Capabilities {
     self.inner.capabilities()

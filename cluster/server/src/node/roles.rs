@@ -315,6 +315,7 @@ fn worker(
         settings: context.settings.clone(),
         store: context.store.clone(),
         history: clients.history.clone(),
+        membership: membership.clone(),
     };
     cluster_worker::start(deps, &tasks);
     Pullers::start(PullerDeps {

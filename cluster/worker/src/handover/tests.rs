@@ -2,52 +2,19 @@
 
 use std::sync::Arc;
 
-use cluster_audit::AuditLog;
-use cluster_runtime::{Env, clock::ManualClock, settings::Settings, task::Tasks};
-use namespaces::{
-    Clusters, Manager, ManagerOptions, Registry, clusters::ClusterInfo, rules::Registration,
-};
+use cluster_runtime::{clock::ManualClock, task::Tasks};
+use namespaces::rules::Registration;
 use proto_ids::NamespaceName;
-use schema_store::memory::MemoryStore;
 
 use super::*;
-
-fn cluster(name: &str, initial: i64) -> ClusterInfo {
-    ClusterInfo {
-        name: name.into(),
-        initial_failover_version: initial,
-        failover_version_increment: 10,
-        shard_count: 4,
-        address: "127.0.0.1:1".into(),
-        connection_enabled: true,
-        replication_enabled: true,
-        is_global_namespace_enabled: true,
-        ..Default::default()
-    }
-}
+use crate::fixture;
 
 #[tokio::test]
 async fn a_hold_nobody_finished_ends_at_its_deadline_and_not_before() {
     let clock = ManualClock::new(1_000_000_000_000);
     let tasks = Tasks::new("test");
-    let all = MemoryStore::new().store();
-    let store = all.namespace.clone();
-    let clusters = Clusters::fixed(cluster("west", 1), vec![cluster("east", 2)]);
-    let registry = Registry::start(store.clone(), Settings::new(), &tasks)
-        .await
-        .expect("registry");
-    let env = Env::system().with_clock(clock.clone());
-    let audit = AuditLog::new(all.audit.clone(), "west", clock.clone(), Settings::new());
-    let manager = Manager::new(
-        ManagerOptions {
-            master_cluster: "west".into(),
-        },
-        store,
-        registry.clone(),
-        clusters.clone(),
-        audit.clone(),
-        env,
-    );
+    let (deps, audit) = fixture::deps(&clock, &tasks).await;
+    let manager = &deps.manager;
     let name = NamespaceName::new("orders");
     let wanted = Registration {
         name: name.clone(),
@@ -66,15 +33,6 @@ async fn a_hold_nobody_finished_ends_at_its_deadline_and_not_before() {
         ..Default::default()
     };
     manager.update(&name, hold).await.expect("hold");
-    let deps = WorkerDeps {
-        registry,
-        manager: manager.clone(),
-        clusters,
-        clock: clock.clone(),
-        settings: Settings::new(),
-        store: all,
-        history: cluster_rpc::HistoryClient::local(4),
-    };
     let held = || async { Arc::unwrap_or_clone(manager.get(&name).await.expect("get")).handover };
 
     reconcile(&deps).await;

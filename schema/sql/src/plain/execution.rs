@@ -156,6 +156,47 @@ impl ExecutionStore for Backend {
             .map(|(namespace, workflow, run)| RunKey::new(namespace.0, workflow.0, run.0))
             .collect())
     }
+
+    async fn run_list_in_namespace(
+        &self,
+        shard: ShardId,
+        namespace_id: &NamespaceId,
+        after: Option<RunKey>,
+        limit: usize,
+    ) -> Result<Vec<RunKey>, StoreError> {
+        let after = after.unwrap_or_default();
+        let mut conn = self.db.read().await?;
+        // The primary key has the same order, so each statement must exclude it from the plan.
+        let query = match DIALECT {
+            Dialect::MySql => sqlx::query_as(
+                "SELECT workflow_id, run_id FROM run FORCE INDEX (run_by_namespace)
+                 WHERE run_id >= ? AND namespace_id = ? AND shard_id = ? AND (run_id, workflow_id) > (?, ?)
+                 ORDER BY run_id, workflow_id LIMIT ?",
+            )
+            .bind(after.run_id.as_str()),
+            // With `ANY`, the namespace is not a constant, so only the index provides this order.
+            Dialect::Postgres => sqlx::query_as(
+                "SELECT workflow_id, run_id FROM run
+                 WHERE namespace_id = ANY (ARRAY[$1]) AND shard_id = $2 AND (run_id, workflow_id) > ($3, $4)
+                 ORDER BY namespace_id, run_id, workflow_id LIMIT $5",
+            ),
+            Dialect::Sqlite => sqlx::query_as(
+                "SELECT workflow_id, run_id FROM run INDEXED BY run_by_namespace
+                 WHERE namespace_id = $1 AND shard_id = $2 AND (run_id, workflow_id) > ($3, $4)
+                 ORDER BY run_id, workflow_id LIMIT $5",
+            ),
+        };
+        let rows = query
+            .bind(namespace_id.as_str())
+            .bind(i64::from(shard.get()))
+            .bind(after.run_id.as_str())
+            .bind(after.workflow_id.as_str())
+            .bind(limit_of(limit))
+            .fetch_all(&mut *conn);
+        let rows: Vec<(Text, Text)> = rows.await.map_err(fail)?;
+        let key = |(Text(workflow), Text(run))| RunKey::new(namespace_id.as_str(), workflow, run);
+        Ok(rows.into_iter().map(key).collect())
+    }
 }
 
 /// The run that rows hold.

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use proto_ids::RunKey;
+use proto_ids::{RunKey, ShardId};
 use schema_sql::{Options, schema_setup, schema_status, schema_upgrade};
 use schema_store::{CommitError, Store};
 use sqlx::{AssertSqlSafe, Connection, PgConnection, Row};
@@ -32,6 +32,7 @@ async fn postgres() {
         cut_during_commit(&server, cut).await;
     }
     hot_statements_use_keys(&server).await;
+    listing_a_namespace_reads_only_its_runs(&server).await;
     the_log_is_counted(&server).await;
 }
 
@@ -304,6 +305,23 @@ async fn hot_statements_use_keys(server: &Server) {
         before,
         "sequential scans by 40 commits"
     );
+}
+
+/// The planner's statistics know only one namespace, so they give it no reason to use the index.
+async fn listing_a_namespace_reads_only_its_runs(server: &Server) {
+    fresh(server, "listing").await;
+    let fill = "INSERT INTO run SELECT 1, n, 'ns', n, 1, '' FROM generate_series(1, 2000) AS n;
+        ANALYZE run";
+    server.run("listing", fill).await;
+    let (store, absent) = (open(server, "listing").await, "absent".into());
+    let keys = (store.execution).run_list_in_namespace(ShardId::new(1), &absent, None, 5);
+    assert_eq!(keys.await.expect("list"), []);
+    drop(store);
+    wait_for_no_connection(server, "listing").await;
+    let used = "SELECT coalesce(string_agg(indexrelname, ','), '') FROM pg_stat_user_indexes
+        WHERE relname = 'run' AND idx_scan > 0";
+    let used: String = server.value("listing", used).await;
+    assert_eq!(used, "run_by_namespace");
 }
 
 async fn scans(server: &Server) -> Vec<(String, i64)> {

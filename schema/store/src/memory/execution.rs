@@ -186,6 +186,21 @@ impl ExecutionStore for MemoryStore {
             .take_while(|((of, _), _)| *of == shard);
         Ok(runs.take(limit).map(|((_, key), _)| key.clone()).collect())
     }
+
+    async fn run_list_in_namespace(
+        &self,
+        shard: ShardId,
+        namespace_id: &NamespaceId,
+        after: Option<RunKey>,
+        limit: usize,
+    ) -> Result<Vec<RunKey>, StoreError> {
+        let first = RunKey::new(namespace_id.as_str(), "", "");
+        let low = after.map_or(Included((shard, first)), |key| Excluded((shard, key)));
+        let state = self.state();
+        let runs = state.runs.range((low, Unbounded)).map(|(key, _)| key);
+        let runs = runs.take_while(|(of, key)| *of == shard && key.namespace_id == *namespace_id);
+        Ok(runs.take(limit).map(|(_, key)| key.clone()).collect())
+    }
 }
 
 impl State {

@@ -179,4 +179,17 @@ impl ExecutionStore for StuckStore {
     ) -> Result<Vec<RunKey>, StoreError> {
         self.inner.run_list(shard, after, limit).await
     }
+
+    async fn run_list_in_namespace(
+        &self,
+        shard: ShardId,
+        namespace_id: &NamespaceId,
+        after: Option<RunKey>,
+        limit: usize,
+    ) -> Result<Vec<RunKey>, StoreError> {
+        (self
+            .inner
+            .run_list_in_namespace(shard, namespace_id, after, limit))
+        .await
+    }
 }

@@ -89,6 +89,9 @@ pub(super) async fn commits_take_two_round_trips_and_use_keys(server: &Mysqld) {
         (timers.expect("read").len(), keys.expect("list").len()),
         (5, 5)
     );
+    let absent = "absent".into();
+    let keys = runs.run_list_in_namespace(fence.shard, &absent, None, 5);
+    assert_eq!(keys.await.expect("list"), []);
     let read = rows_read().await - rows;
     assert!(read < 1_000, "{read} index entries were read");
 }
