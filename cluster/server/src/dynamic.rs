@@ -48,6 +48,7 @@ pub fn known_settings() -> Vec<&'static dyn AnyKey> {
         namespaces::limits::SETTINGS,
         cluster_shard::SETTINGS,
         cluster_history::SETTINGS,
+        cluster_worker::SETTINGS,
         replication::SETTINGS,
         replication_failover::SETTINGS,
         replication_peer::SETTINGS,

@@ -61,8 +61,9 @@ pub(crate) static SETTINGS: &[&dyn AnyKey] = &[
 const WAIT_MAX: Duration = Duration::from_millis(250);
 
 /// Scans and clean-ups, which no client waits for. They get no burst, so others go ahead of them.
-const BACKGROUND: [&str; 3] = [
+const BACKGROUND: [&str; 4] = [
     "ListConcreteExecutions",
+    "GetAllHistoryTreeBranches",
     "GetHistoryTree",
     "DeleteHistoryBranch",
 ];

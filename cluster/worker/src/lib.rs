@@ -11,6 +11,7 @@ mod endpoints;
 #[cfg(test)]
 mod fixture;
 mod handover;
+mod history_sweep;
 
 use cluster_membership::{Membership, Role};
 use cluster_rpc::HistoryClient;
@@ -20,7 +21,9 @@ use cluster_runtime::{
     task::{TaskKind, Tasks},
 };
 use namespaces::{Clusters, Manager, Registry};
-use schema_store::Store;
+use schema_store::{Atomicity, Store};
+
+pub use history_sweep::SETTINGS;
 
 /// The dependencies of the jobs.
 #[derive(Clone)]
@@ -65,6 +68,12 @@ pub fn start(deps: WorkerDeps, tasks: &Tasks) {
     tasks.spawn_restarting(TaskKind::Background, "callback-keys", move || {
         callback_keys::run(own.clone())
     });
+    if deps.store.execution.capabilities().atomicity == Atomicity::Partition {
+        let own = deps.clone();
+        tasks.spawn_restarting(TaskKind::Background, "history-sweep", move || {
+            history_sweep::run(own.clone())
+        });
+    }
     tasks.spawn_restarting(TaskKind::Background, "namespace-deletion", move || {
         deletion::run(deps.clone())
     });

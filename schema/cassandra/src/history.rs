@@ -8,6 +8,8 @@
 //! in the middle of a branch it needs an event id on that chain. A write always begins at the end
 //! of the committed history, so each node records where its write began: its anchor.
 
+mod sweep;
+
 use std::{collections::BTreeMap, ops::Range};
 
 use async_trait::async_trait;
@@ -17,7 +19,7 @@ use proto_ids::ShardId;
 use schema_store::{
     StoreError,
     execution::{BranchRecord, CommitBatch, Fence, HistoryNode},
-    history::{Direction, HistoryRange, HistoryStore, keep_below, segments},
+    history::{Direction, HistoryRange, HistoryStore, SweptPage, keep_below, segments},
 };
 
 use crate::{
@@ -25,9 +27,11 @@ use crate::{
     encoding::{Fields, Tuple},
     mutation::Mutation,
     partition::{Partition, Row},
+    shard::with_run,
 };
 
-/// By branch and write number: the ancestors.
+/// By branch, write number and the run that created the branch: the ancestors. The keys that 0.4.0
+/// writes end before the run.
 const BRANCH: u8 = 0;
 /// By branch, first event id, write number (highest first) and anchor: the end and the events.
 const NODE: u8 = 1;
@@ -99,23 +103,25 @@ impl HistoryStore for Cassandra {
     async fn history_delete(&self, branch: &BranchRecord) -> Result<(), StoreError> {
         let (shard, tree_id) = (branch.shard, &branch.tree_id);
         let tree = self.histories.partition(tree_key(shard, tree_id));
-        let rows = tree.rows(Tuple::of(BRANCH).prefix_range(), usize::MAX);
-        let (mut own_keys, mut others) = (Vec::new(), Vec::new());
-        for row in rows.await? {
-            match decode_branch(shard, tree_id, &row)? {
-                stored if stored.branch_id == branch.branch_id => own_keys.push(row.key),
-                other => others.push(other),
-            }
+        let own = Tuple::of(BRANCH).text(&branch.branch_id).prefix_range();
+        let mut keys = all_keys(&tree).await?;
+        // Most trees have one branch, and need only one read and one batch of writes.
+        let mut others = Vec::new();
+        if keys.iter().any(|key| is_branch(key) && !own.contains(key)) {
+            others = self.history_branches(shard, tree_id).await?;
+            others.retain(|other| other.branch_id != branch.branch_id);
         }
-        let mut keys = Vec::new();
+        let mut unused = vec![own];
         for (branch_id, first) in keep_below(branch, &others) {
             let nodes = Tuple::of(NODE).text(&branch_id);
-            let range = nodes.clone().int(first)..nodes.prefix_end();
-            keys.extend(tree.keys(range, usize::MAX).await?);
+            unused.push(nodes.clone().int(first)..nodes.prefix_end());
         }
-        // The branch's own row is last, so that an interrupted deletion can still be found.
-        keys.extend(own_keys);
-        delete(&tree, &keys).await
+        keys.retain(|key| unused.iter().any(|range| range.contains(key)));
+        delete(&tree, keys).await
+    }
+
+    async fn history_sweep(&self, limit: usize) -> Result<SweptPage, StoreError> {
+        self.sweep_page(limit).await
     }
 }
 
@@ -128,13 +134,15 @@ impl HistoryWrite {
             let (rows, value) = (trees.entry(tree_key(fence.shard, tree_id)), value.into());
             rows.or_default().push(Row { key, value });
         };
-        for branch in batch.updates.iter().flat_map(|update| &update.branches) {
-            let mut ancestors = Tuple::new();
-            for (branch_id, begin, end) in &branch.ancestors {
-                ancestors = ancestors.text(branch_id).int(*begin).int(*end);
+        for update in &batch.updates {
+            for branch in &update.branches {
+                let mut ancestors = Tuple::new();
+                for (branch_id, begin, end) in &branch.ancestors {
+                    ancestors = ancestors.text(branch_id).int(*begin).int(*end);
+                }
+                let key = numbered(Tuple::of(BRANCH).text(&branch.branch_id));
+                add(&branch.tree_id, with_run(key, &update.key), ancestors);
             }
-            let key = numbered(Tuple::of(BRANCH).text(&branch.branch_id));
-            add(&branch.tree_id, key, ancestors);
         }
         let mut anchors = BTreeMap::new();
         for node in batch.updates.iter().flat_map(|update| &update.history) {
@@ -160,7 +168,7 @@ impl HistoryWrite {
     pub(crate) async fn revert(&self, store: &Cassandra) -> Result<(), StoreError> {
         let deletions = self.0.iter().map(|(tree, rows)| async {
             let keys: Vec<Tuple> = rows.iter().map(|row| row.key.clone()).collect();
-            delete(&store.histories.partition(tree.clone()), &keys).await
+            delete(&store.histories.partition(tree.clone()), keys).await
         });
         let deletions = stream::iter(Vec::from_iter(deletions));
         (deletions.buffer_unordered(CONCURRENT_TREES).try_collect()).await
@@ -247,7 +255,7 @@ impl Selection<'_> {
     }
 }
 
-fn tree_key(shard: ShardId, tree_id: &str) -> Tuple {
+pub(crate) fn tree_key(shard: ShardId, tree_id: &str) -> Tuple {
     Tuple::new().int(shard.get().into()).text(tree_id)
 }
 
@@ -285,7 +293,17 @@ async fn put(store: &Cassandra, tree: &Tuple, rows: &[Row]) -> Result<(), StoreE
     Ok(())
 }
 
-async fn delete(tree: &Partition<'_>, keys: &[Tuple]) -> Result<(), StoreError> {
+fn is_branch(key: &Tuple) -> bool {
+    key.as_bytes().first() == Some(&BRANCH)
+}
+
+async fn all_keys(tree: &Partition<'_>) -> Result<Vec<Tuple>, StoreError> {
+    (tree.keys(Tuple::of(BRANCH)..Tuple::of(NODE).prefix_end(), usize::MAX)).await
+}
+
+/// Deletes the rows of branches last, so that an interrupted deletion can still be found.
+async fn delete(tree: &Partition<'_>, mut keys: Vec<Tuple>) -> Result<(), StoreError> {
+    keys.sort_by_key(is_branch);
     for keys in keys.chunks(BATCH_ROWS_MAX) {
         let mut mutation = Mutation::default();
         keys.iter().for_each(|key| mutation.delete(key.clone()));

@@ -135,7 +135,7 @@ pub(crate) fn run_index_key(run: &RunKey) -> Tuple {
     with_run(Tuple::of(RUN_INDEX), run)
 }
 
-fn with_run(key: Tuple, run: &RunKey) -> Tuple {
+pub(crate) fn with_run(key: Tuple, run: &RunKey) -> Tuple {
     key.text(run.namespace_id.as_str())
         .text(run.workflow_id.as_str())
         .text(run.run_id.as_str())

@@ -49,6 +49,7 @@ pub(crate) struct Statements {
     pub(crate) put_if_absent: PreparedStatement,
     pub(crate) delete_range: PreparedStatement,
     first_rows: PreparedStatement,
+    partitions: PreparedStatement,
 }
 
 impl Table {
@@ -76,6 +77,18 @@ impl Table {
         let found = self.session.query(describe(&self.session, self.name, "id"));
         let (id,) = found.await?.pop().ok_or_else(|| missing(self.name))?;
         Ok(id)
+    }
+
+    /// Returns the tokens and ids of the first `limit` partitions after a token, in token order.
+    pub(crate) async fn partitions_after(
+        &self,
+        token: i64,
+        limit: usize,
+    ) -> Result<Vec<(i64, Tuple)>, StoreError> {
+        let values = (token, i32::try_from(limit).unwrap_or(i32::MAX));
+        let found = self.session.read(&self.statements.partitions, values);
+        let decode = |(token, id): (i64, Vec<u8>)| (token, id.into());
+        Ok(found.await?.into_iter().map(decode).collect())
     }
 
     /// Returns the id and first row of each partition, unless that row is deleted.
@@ -111,6 +124,8 @@ impl Statements {
         // In the ranges that are scanned, only markers have a TTL.
         let keys = format!("SELECT key, TTL(value) FROM {table} WHERE {range}");
         let first_rows = format!("SELECT part, key, value FROM {table} PER PARTITION LIMIT 1");
+        let partitions =
+            format!("SELECT DISTINCT token(part), part FROM {table} WHERE token(part) > ? LIMIT ?");
         let get = prepare(format!("SELECT value FROM {table} WHERE {row}")).await?;
         let mut statements = Self {
             get_serial: get.clone(),
@@ -123,6 +138,7 @@ impl Statements {
             put: prepare(put).await?,
             delete_range: prepare(format!("DELETE FROM {table} WHERE {range}")).await?,
             first_rows: prepare(first_rows).await?,
+            partitions: prepare(partitions).await?,
         };
         let serial = session.serial_read_level();
         statements.get_serial.set_consistency(serial);

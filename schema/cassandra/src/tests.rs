@@ -1,5 +1,7 @@
 //! Tests against a running node. `scenarios/cassandra/run.py store` starts one and runs them.
 
+mod sweep;
+
 use std::time::Duration;
 
 use bytes::Bytes;

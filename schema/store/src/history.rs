@@ -34,6 +34,15 @@ pub struct HistoryRange {
     pub direction: Direction,
 }
 
+/// The result of [`HistoryStore::history_sweep`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SweptPage {
+    /// The number of deleted trees.
+    pub deleted: usize,
+    /// Whether the next call starts a new pass.
+    pub is_last: bool,
+}
+
 /// History branches.
 #[async_trait]
 pub trait HistoryStore: Send + Sync + 'static {
@@ -50,6 +59,18 @@ pub trait HistoryStore: Send + Sync + 'static {
 
     /// Deletes a branch: its own nodes that no other branch of the tree reads. Idempotent.
     async fn history_delete(&self, branch: &BranchRecord) -> Result<(), StoreError>;
+
+    /// Checks the next `limit` trees, and deletes those that no run needs and no commit in flight
+    /// can need. The store keeps the position. Only a store with [`Atomicity::Partition`] has to
+    /// implement this, because others store history atomically with its run.
+    ///
+    /// [`Atomicity::Partition`]: crate::Atomicity::Partition
+    async fn history_sweep(&self, _limit: usize) -> Result<SweptPage, StoreError> {
+        Ok(SweptPage {
+            deleted: 0,
+            is_last: true,
+        })
+    }
 }
 
 /// A stretch of one branch's own nodes that a branch reads.

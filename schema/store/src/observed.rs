@@ -216,6 +216,7 @@ observe!(HistoryStore, Main, {
     history_read(range: HistoryRange) -> Vec<HistoryNode>, StoreError, "ReadHistoryBranch";
     history_branches(shard: ShardId, tree_id: &str) -> Vec<BranchRecord>, StoreError, "GetHistoryTree";
     history_delete(branch: &BranchRecord) -> (), StoreError, "DeleteHistoryBranch";
+    history_sweep(limit: usize) -> SweptPage, StoreError, "GetAllHistoryTreeBranches";
 });
 
 observe!(ShardStore, Main, {
