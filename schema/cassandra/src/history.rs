@@ -103,6 +103,8 @@ impl HistoryStore for Cassandra {
     async fn history_delete(&self, branch: &BranchRecord) -> Result<(), StoreError> {
         let (shard, tree_id) = (branch.shard, &branch.tree_id);
         let tree = self.histories.partition(tree_key(shard, tree_id));
+        // Concurrent deletions would each keep the nodes that the other's branch reads.
+        let _turn = tree.lock().await?;
         let own = Tuple::of(BRANCH).text(&branch.branch_id).prefix_range();
         let mut keys = all_keys(&tree).await?;
         // Most trees have one branch, and need only one read and one batch of writes.

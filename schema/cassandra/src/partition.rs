@@ -141,7 +141,8 @@ impl<'a> Partition<'a> {
         Err(contended())
     }
 
-    async fn lock(&self) -> Result<OwnedMutexGuard<()>, StoreError> {
+    /// Waits until no other caller in this process holds the partition.
+    pub(crate) async fn lock(&self) -> Result<OwnedMutexGuard<()>, StoreError> {
         let timeout = self.table.session.options.write_timeout;
         let turn = tokio::time::timeout(timeout, self.table.locks.lock(&self.id)).await;
         turn.map_err(|_| contended())

@@ -96,6 +96,24 @@ pub(super) async fn commits_take_two_round_trips_and_use_keys(server: &Mysqld) {
     assert!(read < 1_000, "{read} index entries were read");
 }
 
+/// A deletion blocks the commits of its shard, so its round trips limit the rate of retention.
+pub(super) async fn history_deletions_take_two_round_trips(server: &Mysqld) {
+    let fence = acquire(&server.empty_store().await).await;
+    let relay = Relay::start(server.port).await;
+    let store = server.open(|o| o.port = relay.port).await;
+    let batches = ["opens a connection", "counted"].map(|tree| creation(fence, 1, tree));
+    let [first, counted] = batches.each_ref().map(|b| b.updates[0].branches[0].clone());
+    for batch in batches {
+        store.execution.commit(batch).await.expect("commit");
+    }
+    store.history.history_delete(&first).await.expect("delete");
+    let requests = relay.requests();
+    let deleted = store.history.history_delete(&counted).await;
+    deleted.expect("delete");
+    assert_eq!(relay.requests() - requests, 2);
+    assert!(server.run("SELECT 1 FROM history_node").await.is_empty());
+}
+
 pub(super) async fn racing_visibility_writers_leave_the_newest_attributes(server: &Mysqld) {
     let stores = [server.empty_store().await, server.open(|_| {}).await];
     for run in 0..20 {
