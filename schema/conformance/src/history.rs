@@ -266,7 +266,7 @@ pub(super) async fn what_failed_is_replaced(store: Store) {
 
 pub(super) async fn concurrent_deletions_remove_only_their_branches(store: Store) {
     grow(&store).await;
-    let unrelated = (0..100).map(|n| BranchRecord {
+    let unrelated = (0..200).map(|n| BranchRecord {
         tree_id: format!("tree {n}"),
         ..branch("d", &[])
     });

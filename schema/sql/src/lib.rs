@@ -9,6 +9,7 @@
     reason = "statements that the databases share are compiled once per driver"
 )]
 
+mod deletions;
 mod literal;
 mod lookups;
 mod migrate;

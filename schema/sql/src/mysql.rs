@@ -30,7 +30,6 @@ mod error;
 mod execution;
 #[path = "plain/history.rs"]
 mod history;
-#[path = "plain/history_deletion.rs"]
 mod history_deletion;
 mod lookups;
 mod migration;
@@ -70,7 +69,7 @@ const DIALECT: Dialect = Dialect::MySql;
 /// Everything but visibility.
 struct Backend {
     db: Database,
-    deletions: history_deletion::Deletions,
+    deletions: crate::deletions::Deletions,
     commits: Database,
     lookups: Database,
     pointers: lookups::PointerLookups,

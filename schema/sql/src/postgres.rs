@@ -74,7 +74,7 @@ const DIALECT: Dialect = Dialect::Postgres;
 /// Everything but visibility.
 struct Backend {
     db: Database,
-    deletions: history_deletion::Deletions,
+    deletions: crate::deletions::Deletions,
     commits: Database,
     lookups: Lookups,
     /// The key of the row in `lane_commit` that this process's health check writes.

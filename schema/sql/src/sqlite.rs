@@ -70,7 +70,7 @@ const PRIVATE: u32 = 0o600;
 /// Everything but visibility.
 struct Backend {
     db: Database,
-    deletions: history_deletion::Deletions,
+    deletions: crate::deletions::Deletions,
     stats: Arc<Stats>,
     mark: Mark,
     lookups: lookups::Lookups,

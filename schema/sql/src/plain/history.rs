@@ -99,7 +99,8 @@ impl HistoryStore for Backend {
     }
 
     async fn history_delete(&self, branch: &BranchRecord) -> Result<(), StoreError> {
-        self.deletions.delete(self, branch).await
+        let delete_batch = |batch| super::history_deletion::delete_batch(self, batch);
+        self.deletions.delete(branch, delete_batch).await
     }
 }
 
