@@ -9,7 +9,7 @@ use base64::{Engine, prelude::BASE64_STANDARD};
 use bytes::Bytes;
 use cluster_runtime::SharedNetwork;
 use http::{Method, Request, StatusCode, header};
-use schema_http::{AwsSigner, Client};
+use schema_http::{AwsSigner, AwsVariables, Client};
 use schema_store::StoreError;
 use serde_json::Value;
 
@@ -55,8 +55,10 @@ impl Connection {
             }
             Authentication::Aws { region, key } => Credentials::Aws(match key {
                 Some(key) => AwsSigner::with_key(region, key),
-                None => AwsSigner::from_environment(region, client.clone())
-                    .map_err(|error| StoreError::Invalid(error.to_string()))?,
+                None => {
+                    AwsSigner::from_variables(region, &AwsVariables::of_process(), client.clone())
+                        .map_err(|error| StoreError::Invalid(error.to_string()))?
+                }
             }),
         };
         Ok(Self {

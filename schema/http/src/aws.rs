@@ -1,15 +1,18 @@
 //! Signs requests with AWS Signature Version 4.
 
+mod variables;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
 use http::Request;
 pub use object_store::aws::AwsCredential;
 use object_store::{
-    RetryConfig, StaticCredentialProvider,
-    aws::{AmazonS3Builder, AwsAuthorizer, AwsCredentialProvider},
+    StaticCredentialProvider,
+    aws::{AwsAuthorizer, AwsCredentialProvider},
 };
 
+pub use self::variables::AwsVariables;
 use crate::client::{Client, HttpError};
 
 /// Signs for one region.
@@ -29,21 +32,14 @@ impl AwsSigner {
         }
     }
 
-    /// Signs with the key in the `AWS_*` variables, or else with temporary credentials: those of a
-    /// web identity, the container or the instance. `client` fetches and renews them.
-    pub fn from_environment(region: String, client: Client) -> Result<Self, HttpError> {
-        // The library offers its chain of providers only as a part of an S3 client.
-        let s3 = AmazonS3Builder::from_env()
-            .with_bucket_name("unused")
-            .with_region(&region)
-            .with_retry(RetryConfig {
-                max_retries: 0,
-                ..RetryConfig::default()
-            })
-            .with_http_connector(client)
-            .build()
-            .map_err(signing_error)?;
-        let credentials = s3.credentials().clone();
+    /// Signs with the key in the variables, or else with temporary credentials: those of a web
+    /// identity, the container or the instance. `client` fetches and renews them.
+    pub fn from_variables(
+        region: String,
+        variables: &AwsVariables,
+        client: Client,
+    ) -> Result<Self, HttpError> {
+        let credentials = variables.credentials(&region, client)?;
         Ok(Self {
             credentials,
             region,

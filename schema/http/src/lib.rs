@@ -7,6 +7,6 @@ mod client;
 mod connector;
 mod tls;
 
-pub use aws::{AwsCredential, AwsSigner};
+pub use aws::{AwsCredential, AwsSigner, AwsVariables};
 pub use client::{Client, HttpError};
 pub use tls::{Tls, TlsOptions};

@@ -5,7 +5,7 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use http::{Method, Request, Response};
-use schema_http::{AwsSigner, Client};
+use schema_http::{AwsSigner, AwsVariables, Client};
 
 use super::object_store::{LISTING_MAX, Listing, ObjectStore, escape};
 use crate::error::{ArchiveError, Result};
@@ -20,9 +20,10 @@ pub struct S3 {
 }
 
 impl S3 {
-    /// Takes credentials from the environment. Without an endpoint, it calls AWS.
+    /// The variables select the credentials, and the endpoint if none is given.
     pub fn new(
         client: Client,
+        variables: &AwsVariables,
         region: &str,
         endpoint: Option<&str>,
         is_path_style: bool,
@@ -30,10 +31,10 @@ impl S3 {
         if region.is_empty() {
             return Err(ArchiveError::invalid("s3store.region is not set"));
         }
-        let aws = format!("s3.{region}.amazonaws.com");
-        let endpoint = endpoint.unwrap_or(&aws).trim_end_matches('/');
+        let default = variables.endpoint("s3", region);
+        let endpoint = endpoint.unwrap_or(&default).trim_end_matches('/');
         let (scheme, host) = endpoint.split_once("://").unwrap_or(("https", endpoint));
-        let signer = AwsSigner::from_environment(region.to_owned(), client.clone());
+        let signer = AwsSigner::from_variables(region.to_owned(), variables, client.clone());
         Ok(Self {
             signer: signer.map_err(ArchiveError::invalid)?,
             client,

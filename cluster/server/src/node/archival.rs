@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use proto_failover::meridian::failover::v1::{CheckResult, ServingState, Severity};
 use proto_ids::NamespaceId;
 use replication_failover::{ArchivalFailures, Finding, TargetCheck};
-use schema_http::{Client, Tls, TlsOptions};
+use schema_http::{AwsVariables, Client, Tls, TlsOptions};
 use schema_store::StoreError;
 use tokio::{sync::watch, time::Instant};
 
@@ -54,6 +54,7 @@ fn policy(config: &ArchiveConfig, server_files: &[PathBuf], env: &Env) -> Policy
     let s3 = config.providers.s3store.as_ref().map(|store| {
         let store = S3::new(
             client()?,
+            &AwsVariables::of_process(),
             &store.region,
             store.endpoint.as_deref(),
             store.s3_force_path_style,

@@ -1,0 +1,4 @@
+//! The client and the signer, against mock servers on the loopback interface.
+
+mod aws;
+mod mock;
