@@ -3,9 +3,12 @@
 //! The S3 client of `object_store` is not used because it rewrites keys, which contain workflow ids.
 
 use async_trait::async_trait;
+use base64::{Engine, prelude::BASE64_STANDARD};
 use bytes::Bytes;
 use http::{Method, Request, Response};
+use md5::{Digest, Md5};
 use schema_http::{AwsSigner, AwsVariables, Client};
+use serde::Deserialize;
 
 use super::object_store::{LISTING_MAX, Listing, ObjectStore, escape};
 use crate::error::{ArchiveError, Result};
@@ -17,6 +20,31 @@ pub struct S3 {
     scheme: String,
     host: String,
     is_path_style: bool,
+}
+
+/// The response to ListObjectsV2.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Page {
+    #[serde(default)]
+    contents: Vec<Entry>,
+    is_truncated: bool,
+    next_continuation_token: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Entry {
+    /// URL-encoded, because XML cannot contain every character of a key.
+    key: String,
+}
+
+/// The body of a failure. It is empty if a proxy responded.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+struct Failure {
+    code: String,
+    message: String,
 }
 
 impl S3 {
@@ -54,7 +82,12 @@ impl S3 {
     }
 
     async fn send(&self, method: Method, url: String, body: Bytes) -> Result<Response<Bytes>> {
-        let request = Request::builder().method(method).uri(url).body(body);
+        let mut request = Request::builder().method(&method).uri(url);
+        if method == Method::PUT {
+            // Object Lock requires a checksum. Every compatible server supports this one.
+            request = request.header("content-md5", BASE64_STANDARD.encode(Md5::digest(&body)));
+        }
+        let request = request.body(body);
         let request =
             request.map_err(|error| ArchiveError::Invalid(format!("s3store.endpoint: {error}")))?;
         let response = async {
@@ -78,7 +111,7 @@ impl ObjectStore for S3 {
         let response = self
             .send(Method::GET, self.url(bucket, key), Bytes::new())
             .await?;
-        if response.status() == 404 && elements(response.body(), "Code") == ["NoSuchKey"] {
+        if response.status() == 404 && Failure::of(&response).code == "NoSuchKey" {
             return Ok(None);
         }
         body(response).map(Some)
@@ -94,20 +127,40 @@ impl ObjectStore for S3 {
 
     async fn list(&self, bucket: &str, prefix: &str, after: Option<&str>) -> Result<Listing> {
         let (base, prefix) = (self.url(bucket, ""), escape(prefix));
-        // URL-encoded keys contain no XML markup or entities.
-        let mut url =
+        let mut first =
             format!("{base}?list-type=2&encoding-type=url&max-keys={LISTING_MAX}&prefix={prefix}");
-        url.extend(after.map(|key| format!("&start-after={}", escape(key))));
-        let xml = body(self.send(Method::GET, url, Bytes::new()).await?)?;
-        let decode = |key: &str| {
-            percent_encoding::percent_decode_str(&key.replace('+', " "))
-                .decode_utf8_lossy()
-                .into_owned()
-        };
-        Ok(Listing {
-            names: elements(&xml, "Key").into_iter().map(decode).collect(),
-            is_truncated: elements(&xml, "IsTruncated") == ["true"],
-        })
+        first.extend(after.map(|key| format!("&start-after={}", escape(key))));
+        let mut url = first.clone();
+        loop {
+            let xml = body(self.send(Method::GET, url.clone(), Bytes::new()).await?)?;
+            let page: Page = quick_xml::de::from_reader(&*xml).map_err(malformed_listing)?;
+            // S3 returns empty pages while it skips the deleted objects of a versioned bucket.
+            if !page.is_truncated || !page.contents.is_empty() {
+                return Ok(Listing {
+                    names: page.contents.iter().map(Entry::decoded_key).collect(),
+                    is_truncated: page.is_truncated,
+                });
+            }
+            url = page
+                .next_continuation_token
+                .map(|token| format!("{first}&continuation-token={}", escape(&token)))
+                .filter(|next| *next != url)
+                .ok_or_else(|| malformed_listing("an empty page has no new token"))?;
+        }
+    }
+}
+
+impl Entry {
+    fn decoded_key(&self) -> String {
+        percent_encoding::percent_decode_str(&self.key.replace('+', " "))
+            .decode_utf8_lossy()
+            .into_owned()
+    }
+}
+
+impl Failure {
+    fn of(response: &Response<Bytes>) -> Self {
+        quick_xml::de::from_reader(&**response.body()).unwrap_or_default()
     }
 }
 
@@ -116,18 +169,14 @@ fn body(response: Response<Bytes>) -> Result<Bytes> {
     if status.is_success() {
         return Ok(response.into_body());
     }
-    let cause = ["Code", "Message"]
-        .map(|name| elements(response.body(), name))
-        .concat()
-        .join(": ");
-    Err(ArchiveError::Unavailable(format!(
-        "S3 returned {status}: {cause}"
-    )))
+    let Failure { code, message } = Failure::of(&response);
+    let cause = match code.is_empty() {
+        true => format!("S3 returned {status}"),
+        false => format!("S3 returned {status}: {code}: {message}"),
+    };
+    Err(ArchiveError::Unavailable(cause))
 }
 
-/// Returns the text of each leaf element with this name.
-fn elements<'a>(xml: &'a [u8], name: &str) -> Vec<&'a str> {
-    let tags = std::str::from_utf8(xml).unwrap_or_default().split('<');
-    tags.filter_map(|tag| tag.strip_prefix(name)?.strip_prefix('>'))
-        .collect()
+fn malformed_listing(cause: impl std::fmt::Display) -> ArchiveError {
+    ArchiveError::Unavailable(format!("S3 returned a malformed listing: {cause}"))
 }
