@@ -1,14 +1,23 @@
 //! The errors of an archive.
 
+use http::StatusCode;
+use schema_http::FailureKind;
+
 /// The variants differ in what the caller does next.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ArchiveError {
     /// The request, the URI or the configuration has to be corrected.
     #[error("{0}")]
     Invalid(String),
-    /// The storage failed or refused the call. A retry may succeed.
+    /// The storage cannot be reached or refused the call. An operator may have to repair it.
     #[error("{0}")]
     Unavailable(String),
+    /// The storage reported a transient failure. Retry after a backoff.
+    #[error("{0}")]
+    Busy(String),
+    /// The object with this key is in a storage class that cannot be read directly.
+    #[error("the object {0:?} is in cold storage; restore it to read it")]
+    Cold(String),
     /// The archived data is missing, cut off or unreadable, and has to be written again.
     #[error("the archive is incomplete or damaged: {0}")]
     Damaged(String),
@@ -23,6 +32,14 @@ impl ArchiveError {
 
     pub(crate) fn unavailable(cause: impl ToString) -> Self {
         Self::Unavailable(cause.to_string())
+    }
+
+    /// An object store's failure. None is final, because a run waits until it is archived.
+    pub(crate) fn of_status(status: StatusCode, cause: String) -> Self {
+        match FailureKind::of(status) {
+            FailureKind::Transient => Self::Busy(cause),
+            FailureKind::Configuration | FailureKind::Permanent => Self::Unavailable(cause),
+        }
     }
 
     pub(crate) fn damaged(cause: impl ToString) -> Self {

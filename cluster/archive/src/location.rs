@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::{
     error::{ArchiveError, Result},
-    names::{Layout, PROBE, is_safe_path},
+    names::{Layout, is_safe_path},
     storage::{Directory, FileModes, Listing, ObjectStore},
 };
 
@@ -123,14 +123,14 @@ impl Bucket {
 impl Location {
     /// Writes a small object and reads it back. It is left in place for concurrent probes.
     /// A probe never creates the archive.
-    pub(crate) async fn probe(&self) -> Result<()> {
+    pub(crate) async fn probe(&self, name: &str) -> Result<()> {
         const TEXT: &[u8] = b"Meridian writes this object to check its access.\n";
-        self.put(PROBE, TEXT.to_vec()).await?;
+        self.put(name, TEXT.to_vec()).await?;
         // Listing is a permission of its own in a bucket, and slow in a large directory.
         if self.directory().is_none() {
-            self.list(PROBE, None).await?;
+            self.list(name, None).await?;
         }
-        match self.get(PROBE).await? {
+        match self.get(name).await? {
             Some(data) if data == TEXT => Ok(()),
             _ => Err(ArchiveError::unavailable(
                 "a written object cannot be read back",

@@ -10,6 +10,9 @@ use schema_store::visibility::VisibilityRecord;
 
 /// The object with which a host checks its access.
 pub(crate) const PROBE: &str = ".meridian-probe";
+/// Replaces it in a bucket of visibility records. Both archives are probed together and often share
+/// a URI, but GCS allows only one write to a name each second.
+pub(crate) const VISIBILITY_PROBE: &str = ".meridian-probe-visibility";
 
 const ID_BYTES_MAX: usize = 700;
 const SEGMENT_BYTES_MAX: usize = 255;

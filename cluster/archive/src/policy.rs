@@ -3,12 +3,14 @@
 
 use std::{fmt, path::PathBuf, time::Duration};
 
+use cluster_runtime::retry;
 use namespaces::{Archival, Registry};
 use proto_messages::temporal::api::enums::v1::ArchivalState;
 
 use crate::{
     error::{ArchiveError, Result},
     location::{Location, Providers},
+    names::{PROBE, VISIBILITY_PROBE},
 };
 
 pub(crate) const ENABLED: i32 = ArchivalState::Enabled as i32;
@@ -16,6 +18,9 @@ const UNSPECIFIED: i32 = ArchivalState::Unspecified as i32;
 
 /// Short enough for the cause to reach a caller before its own deadline.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(8);
+/// Ends within the second that preflight waits for a probe.
+const PROBE_RETRIES: retry::Policy =
+    retry::Policy::exponential(Duration::from_millis(100), Duration::from_millis(200)).attempts(3);
 
 /// The two archives of a namespace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -176,10 +181,21 @@ impl Archives {
                 });
                 directory.create_root(in_use.collect()).await?;
             }
-            location.probe().await
+            let name = match (kind, location.directory()) {
+                (Kind::Visibility, None) => VISIBILITY_PROBE,
+                _ => PROBE,
+            };
+            let is_busy = |error: &ArchiveError| matches!(error, ArchiveError::Busy(_));
+            retry::retry(&PROBE_RETRIES, is_busy, || location.probe(name)).await
         };
         let cause = match tokio::time::timeout(PROBE_TIMEOUT, probe).await {
             Ok(Ok(())) => return Ok(()),
+            Ok(Err(ArchiveError::Busy(cause))) => {
+                return Err(ArchiveError::Busy(format!(
+                    "cannot check the {kind} archival URI {uri:?}: {cause}"
+                )));
+            }
+            // Clients retry UNAVAILABLE until their deadline, which would hide a wrong address.
             Ok(Err(error)) => error.to_string(),
             Err(_) => format!(
                 "no response within {PROBE_TIMEOUT:?}; check the endpoint and the credentials"

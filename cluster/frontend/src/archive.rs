@@ -222,6 +222,8 @@ pub(crate) fn to_status(error: ArchiveError) -> Status {
         ArchiveError::Unavailable(cause) => {
             status::unavailable(format!("cannot read the archive: {cause}"))
         }
+        ArchiveError::Busy(cause) => status::unavailable(cause),
+        ArchiveError::Cold(_) => Status::failed_precondition(error.to_string()),
         ArchiveError::Damaged(_) => Status::data_loss(error.to_string()),
     }
 }

@@ -22,7 +22,7 @@ async def run(rig):
         await temporal(host, namespace, "operator", "search-attribute", "create", "--name", "Number", "--type", "Int")
         await reads(host, await runs.connect(host, namespace))
         print(f"  {uri} passed")
-    assert len({tuple(key.split("/")[:2]) for key in rig.s3_keys()} - {("runs", ".meridian-probe")}) == 1
+    assert len({tuple(key.split("/")[:2]) for key in rig.s3_keys() if not key.startswith("runs/.meridian-probe")}) == 1
     await settings(rig, host)
 
 

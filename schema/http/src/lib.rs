@@ -5,8 +5,10 @@
 mod aws;
 mod client;
 mod connector;
+mod failure;
 mod tls;
 
 pub use aws::{AwsCredential, AwsSigner, AwsVariables};
 pub use client::{Client, HttpError};
+pub use failure::FailureKind;
 pub use tls::{Tls, TlsOptions};

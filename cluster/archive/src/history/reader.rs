@@ -69,9 +69,11 @@ impl<'a> ArchivedHistory<'a> {
     }
 
     /// Reads the whole history. If it is complete and durable, returns its close event's id and time.
+    ///
+    /// A history in cold storage cannot be verified, so it is treated like a missing one.
     pub async fn verify(&self) -> Result<Option<(EventId, Timestamp)>> {
         let close = match self.close_event().await {
-            Err(ArchiveError::Damaged(_)) => return Ok(None),
+            Err(ArchiveError::Damaged(_) | ArchiveError::Cold(_)) => return Ok(None),
             result => result?,
         };
         if let Some(directory) = self.location.directory() {

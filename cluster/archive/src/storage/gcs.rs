@@ -139,7 +139,6 @@ fn body(response: Response<Bytes>) -> Result<Bytes> {
     let cause = json["error"]["message"]
         .as_str()
         .unwrap_or("check the bucket and the credentials");
-    Err(ArchiveError::Unavailable(format!(
-        "GCS returned {status}: {cause}"
-    )))
+    let cause = format!("GCS returned {status}: {cause}");
+    Err(ArchiveError::of_status(status, cause))
 }

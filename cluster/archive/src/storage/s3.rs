@@ -111,10 +111,14 @@ impl ObjectStore for S3 {
         let response = self
             .send(Method::GET, self.url(bucket, key), Bytes::new())
             .await?;
-        if response.status() == 404 && Failure::of(&response).code == "NoSuchKey" {
-            return Ok(None);
+        if response.status().is_success() {
+            return Ok(Some(response.into_body()));
         }
-        body(response).map(Some)
+        match Failure::of(&response).code.as_str() {
+            "NoSuchKey" => Ok(None),
+            "InvalidObjectState" => Err(ArchiveError::Cold(key.to_owned())),
+            _ => body(response).map(Some),
+        }
     }
 
     async fn delete(&self, bucket: &str, key: &str) -> Result<()> {
@@ -174,7 +178,11 @@ fn body(response: Response<Bytes>) -> Result<Bytes> {
         true => format!("S3 returned {status}"),
         false => format!("S3 returned {status}: {code}: {message}"),
     };
-    Err(ArchiveError::Unavailable(cause))
+    Err(match code.as_str() {
+        // These transient failures have status 400 and 409.
+        "RequestTimeout" | "OperationAborted" => ArchiveError::Busy(cause),
+        _ => ArchiveError::of_status(status, cause),
+    })
 }
 
 fn malformed_listing(cause: impl std::fmt::Display) -> ArchiveError {

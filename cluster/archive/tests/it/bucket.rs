@@ -6,7 +6,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use cluster_archive::{ObjectStore, S3};
+use cluster_archive::{ObjectStore, Providers, S3};
 use http::Request;
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use schema_http::AwsVariables;
@@ -39,6 +39,15 @@ impl Bucket {
             mock,
             objects,
             store: Arc::new(store),
+        }
+    }
+
+    /// Serves the names of both S3 and GCS.
+    pub fn providers(&self) -> Providers {
+        Providers {
+            file: None,
+            s3: Some(Ok(self.store.clone())),
+            gcs: Some(Ok(self.store.clone())),
         }
     }
 

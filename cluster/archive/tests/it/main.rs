@@ -1,6 +1,7 @@
 //! Archives in buckets, against mock servers on the loopback interface.
 
 mod bucket;
+mod failures;
 #[path = "../../../../schema/http/tests/it/mock.rs"]
 mod mock;
 mod s3;
