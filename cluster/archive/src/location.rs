@@ -7,7 +7,7 @@ use bytes::Bytes;
 use crate::{
     error::{ArchiveError, Result},
     names::{Layout, is_safe_path},
-    storage::{Directory, FileModes, Listing, ObjectStore},
+    storage::{Bucket, Directory, FileModes, Listing, ObjectStore},
 };
 
 /// With the longest name, a key stays within S3's 1,024 bytes.
@@ -41,14 +41,6 @@ enum Storage {
     Bucket(Bucket),
 }
 
-#[derive(Clone)]
-struct Bucket {
-    store: Arc<dyn ObjectStore>,
-    name: String,
-    /// Empty, or ends with a slash.
-    prefix: String,
-}
-
 impl Providers {
     /// Checks the URI's form and provider, without calling the storage.
     pub fn open(&self, uri: &str) -> Result<Location> {
@@ -58,9 +50,10 @@ impl Providers {
             )
         };
         let (scheme, rest) = uri.split_once("://").ok_or_else(malformed)?;
-        let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
-        let path = percent_encoding::percent_decode_str(path.trim_end_matches('/'));
-        let path = path.decode_utf8().map_err(|_| malformed())?;
+        let (host, literal) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+        let path = literal.get(1..).unwrap_or_default().trim_end_matches('/');
+        let decode = |text| percent_encoding::percent_decode_str(text).decode_utf8();
+        let path = decode(path).map_err(|_| malformed())?;
         if rest.contains(['?', '#']) || !(path.is_empty() || is_safe_path(&path)) {
             return Err(ArchiveError::invalid(
                 "the URI must not contain `.`, `..`, an empty segment or a query",
@@ -94,14 +87,10 @@ impl Providers {
                 "the URI's path exceeds {PREFIX_BYTES_MAX} bytes"
             )));
         }
-        let prefix = format!("{path}/").trim_start_matches('/').to_owned();
+        let literal = decode(literal).map_err(|_| malformed())?;
         Ok(Location {
             layout,
-            storage: Storage::Bucket(Bucket {
-                store,
-                name: host.to_owned(),
-                prefix,
-            }),
+            storage: Storage::Bucket(Bucket::new(store, layout, host, &literal)),
         })
     }
 }
@@ -112,12 +101,6 @@ fn configured<T: Clone>(provider: &Provider<T>, key: &str) -> Result<T> {
             "the configuration of this cluster has no valid archival provider `{key}`"
         ))
     })?
-}
-
-impl Bucket {
-    fn key(&self, name: &str) -> String {
-        format!("{}{name}", self.prefix)
-    }
 }
 
 impl Location {
@@ -155,12 +138,7 @@ impl Location {
     pub(crate) async fn put(&self, name: &str, data: Vec<u8>) -> Result<()> {
         match &self.storage {
             Storage::Directory(files) => files.publish(files.append(None, data).await?, name).await,
-            Storage::Bucket(bucket) => {
-                bucket
-                    .store
-                    .put(&bucket.name, &bucket.key(name), data.into())
-                    .await
-            }
+            Storage::Bucket(bucket) => bucket.put(name, data.into()).await,
         }
     }
 
@@ -171,7 +149,7 @@ impl Location {
                     .if_exists(name, |path| Ok(std::fs::read(path)?.into()))
                     .await
             }
-            Storage::Bucket(bucket) => bucket.store.get(&bucket.name, &bucket.key(name)).await,
+            Storage::Bucket(bucket) => bucket.get(name).await,
         }
     }
 
@@ -181,25 +159,14 @@ impl Location {
                 .if_exists(name, |path| std::fs::remove_file(path))
                 .await
                 .map(drop),
-            Storage::Bucket(bucket) => bucket.store.delete(&bucket.name, &bucket.key(name)).await,
+            Storage::Bucket(bucket) => bucket.delete(name).await,
         }
     }
 
     pub(crate) async fn list(&self, prefix: &str, after: Option<&str>) -> Result<Listing> {
-        let bucket = match &self.storage {
-            Storage::Directory(files) => return files.list(prefix, after).await,
-            Storage::Bucket(bucket) => bucket,
-        };
-        let (prefix, after) = (bucket.key(prefix), after.map(|name| bucket.key(name)));
-        let mut listing = bucket
-            .store
-            .list(&bucket.name, &prefix, after.as_deref())
-            .await?;
-        let names = listing
-            .names
-            .iter()
-            .filter_map(|key| key.strip_prefix(&bucket.prefix));
-        listing.names = names.map(str::to_owned).collect();
-        Ok(listing)
+        match &self.storage {
+            Storage::Directory(files) => files.list(prefix, after).await,
+            Storage::Bucket(bucket) => bucket.list(prefix, after).await,
+        }
     }
 }

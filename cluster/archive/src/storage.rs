@@ -1,5 +1,6 @@
-//! Directories and object stores. They store bytes under names, and know no archive format.
+//! Directories and object stores. They store bytes under names, and know no format of the content.
 
+mod bucket;
 mod directory;
 mod gcs;
 mod object_store;
@@ -11,4 +12,5 @@ pub use self::{
     object_store::{Listing, ObjectStore},
     s3::S3,
 };
+pub(crate) use bucket::Bucket;
 pub(crate) use directory::{Directory, PartialFile};

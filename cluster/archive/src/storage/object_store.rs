@@ -19,6 +19,8 @@ pub struct Listing {
 }
 
 /// A strongly consistent object store. Every call has a deadline. A failed write may have happened.
+///
+/// A call fails with `Invalid` if the store does not support the form of its key or prefix.
 #[async_trait]
 pub trait ObjectStore: Send + Sync {
     /// Creates or replaces the object, atomically and durably.

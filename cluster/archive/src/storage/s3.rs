@@ -181,6 +181,7 @@ fn body(response: Response<Bytes>) -> Result<Bytes> {
     Err(match code.as_str() {
         // These transient failures have status 400 and 409.
         "RequestTimeout" | "OperationAborted" => ArchiveError::Busy(cause),
+        "XMinioInvalidObjectName" | "XMinioInvalidResourceName" => ArchiveError::Invalid(cause),
         _ => ArchiveError::of_status(status, cause),
     })
 }

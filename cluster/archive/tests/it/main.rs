@@ -4,4 +4,6 @@ mod bucket;
 mod failures;
 #[path = "../../../../schema/http/tests/it/mock.rs"]
 mod mock;
+mod records;
 mod s3;
+mod trailing_slash;
