@@ -24,6 +24,22 @@ pub(crate) enum Layout {
     Gcs,
 }
 
+/// The time by which the names of visibility records sort. Files have only close times.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum TimeIndex {
+    Start,
+    Close,
+}
+
+/// The parts of a visibility record's name.
+pub(crate) struct VisibilityName<'a> {
+    /// The text before the time.
+    pub(crate) head: &'a str,
+    pub(crate) index: TimeIndex,
+    /// In a bucket, rounded down to a second.
+    pub(crate) at: Timestamp,
+}
+
 impl Layout {
     /// The prefix of all versions and parts of a run's history.
     pub(crate) fn history_prefix(self, run: &RunKey) -> String {
@@ -70,18 +86,9 @@ impl Layout {
             record.run_id.as_str(),
         ];
         let times = [
-            ("startTimeout", record.start_time),
-            ("closeTimeout", record.close_time),
+            (TimeIndex::Start.name(), time_in_name(record.start_time)),
+            (TimeIndex::Close.name(), time_in_name(record.close_time)),
         ];
-        let times = times.map(|(index, at)| {
-            (
-                index,
-                prost_types::Timestamp {
-                    nanos: 0,
-                    ..time::to_proto(at)
-                },
-            )
-        });
         match self {
             Self::File => {
                 let (at, run) = (
@@ -111,42 +118,72 @@ impl Layout {
         }
     }
 
-    /// The narrowest prefix under which each matching run has one name with a close time.
+    /// The narrowest prefix under which each matching run has one name in the index.
     pub(crate) fn visibility_prefix(
         self,
         namespace: &NamespaceId,
+        index: TimeIndex,
         workflow_id: Option<&str>,
         workflow_type: Option<&str>,
     ) -> String {
-        let index = match (self, workflow_id.map(safe), workflow_type.map(safe)) {
+        let index = index.name();
+        let rest = match (self, workflow_id.map(safe), workflow_type.map(safe)) {
             (Self::File, ..) => String::new(),
-            (Self::Gcs, ..) => "closeTimeout_".to_owned(),
-            (Self::S3, Some(id), _) => format!("visibility/workflowID/{id}/closeTimeout/"),
+            (Self::Gcs, ..) => format!("{index}_"),
+            (Self::S3, Some(id), _) => format!("visibility/workflowID/{id}/{index}/"),
             (Self::S3, _, Some(kind)) => {
-                format!("visibility/workflowTypeName/{kind}/closeTimeout/")
+                format!("visibility/workflowTypeName/{kind}/{index}/")
             }
             (Self::S3, None, None) => "visibility/workflowTypeName/".to_owned(),
         };
-        format!("{}/{index}", safe(namespace.as_str()))
+        format!("{}/{rest}", safe(namespace.as_str()))
     }
 
-    /// The close time in a visibility record's name, which may be rounded down to a second.
-    pub(crate) fn close_time_in(self, name: &str) -> Option<Timestamp> {
-        let segments: Vec<_> = name.split('/').collect();
-        match (self, segments.as_slice()) {
-            (Self::File, [.., file]) => file
-                .split_once('_')?
-                .0
-                .parse()
-                .ok()
-                .map(Timestamp::from_nanos),
-            (Self::S3, [.., "closeTimeout", at, _]) => time::from_rfc3339(at),
-            (Self::Gcs, [.., file]) => {
-                time::from_rfc3339(file.strip_prefix("closeTimeout_")?.split_once('_')?.0)
+    /// Returns `None` if `name` is not that of a visibility record.
+    pub(crate) fn parse_visibility(self, name: &str) -> Option<VisibilityName<'_>> {
+        let (folder, file) = name.rsplit_once('/')?;
+        let (index, at, offset) = match self {
+            Self::File => {
+                return Some(VisibilityName {
+                    head: &name[..=folder.len()],
+                    index: TimeIndex::Close,
+                    at: Timestamp::from_nanos(file.split_once('_')?.0.parse().ok()?),
+                });
             }
-            _ => None,
+            Self::S3 => {
+                let (parent, at) = folder.rsplit_once('/')?;
+                (parent.rsplit_once('/')?.1, at, parent.len() + 1)
+            }
+            Self::Gcs => {
+                let (index, rest) = file.split_once('_')?;
+                (index, rest.split_once('_')?.0, name.len() - rest.len())
+            }
+        };
+        let mut indexes = [TimeIndex::Start, TimeIndex::Close].into_iter();
+        Some(VisibilityName {
+            head: &name[..offset],
+            index: indexes.find(|known| known.name() == index)?,
+            at: time::from_rfc3339(at)?,
+        })
+    }
+}
+
+impl TimeIndex {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Start => "startTimeout",
+            Self::Close => "closeTimeout",
         }
     }
+}
+
+/// Formats a time for a name in a bucket. The texts sort like the times.
+pub(crate) fn time_in_name(at: Timestamp) -> String {
+    let second = prost_types::Timestamp {
+        nanos: 0,
+        ..time::to_proto(at)
+    };
+    second.to_string()
 }
 
 /// Whether an archive's own files can have this name.

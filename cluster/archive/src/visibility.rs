@@ -2,6 +2,7 @@
 
 mod filter;
 mod record;
+mod scan;
 
 use std::time::Duration;
 
@@ -9,10 +10,10 @@ use bytes::Bytes;
 use futures::{StreamExt, future::try_join_all, stream};
 use namespaces::Namespace;
 use proto_ids::Timestamp;
-use schema_store::visibility::{VisibilityRecord, query::Column};
+use schema_store::visibility::VisibilityRecord;
 use tokio::time::Instant;
 
-use self::filter::Filter;
+use self::{filter::Filter, scan::Scan};
 use crate::{
     error::{ArchiveError, Result},
     location::Location,
@@ -76,34 +77,20 @@ impl VisibilityArchive<'_> {
 
     /// Returns up to `size` runs that match the list filter.
     pub async fn list(&self, query: &str, size: usize, token: &[u8]) -> Result<ArchivedRuns> {
-        let (layout, aliases) = (
-            self.location.layout,
-            &self.namespace.custom_search_attribute_aliases,
-        );
+        let aliases = &self.namespace.custom_search_attribute_aliases;
         let filter = Filter::parse(query, aliases)?;
-        let prefix = layout.visibility_prefix(
-            &self.namespace.id,
-            filter.required(Column::WorkflowId),
-            filter.required(Column::WorkflowType),
-        );
+        let scan = Scan::new(self.location.layout, &self.namespace.id, &filter);
         let mut after = match std::str::from_utf8(token) {
-            Ok("") => None,
-            Ok(name) if name.starts_with(&prefix) => Some(name.to_owned()),
+            Ok("") => scan.start(),
+            Ok(name) if name.starts_with(&scan.prefix) => Some(name.to_owned()),
             _ => return Err(ArchiveError::page_token()),
         };
         let (mut page, mut bytes, began) = (ArchivedRuns::default(), 0, Instant::now());
         loop {
-            let mut listing = self.location.list(&prefix, after.as_deref()).await?;
-            after = listing
-                .names
-                .last()
-                .filter(|_| listing.is_truncated)
-                .cloned();
-            listing.names.retain(|name| {
-                layout
-                    .close_time_in(name)
-                    .is_some_and(|at| filter.admits_close_time(at))
-            });
+            let mut listing = self.location.list(&scan.prefix, after.as_deref()).await?;
+            let last = listing.names.last().filter(|_| listing.is_truncated);
+            after = last.and_then(|name| scan.resume(name));
+            listing.names.retain(|name| scan.admits(name));
             let read = |name: String| async move { (self.location.get(&name).await, name) };
             let mut objects = stream::iter(listing.names)
                 .map(read)

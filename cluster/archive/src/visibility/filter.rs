@@ -1,7 +1,8 @@
 //! Filters of archived lists: ordinary list filters, plus Temporal's `WorkflowTypeName` and
 //! `SearchPrecision`.
 
-use proto_ids::Timestamp;
+use std::ops::RangeInclusive;
+
 use proto_messages::attributes::Aliases;
 use schema_store::visibility::{
     VisibilityRecord,
@@ -85,28 +86,30 @@ impl Filter {
         })
     }
 
-    /// Whether a run that closed within a second after `at` can match.
-    pub(super) fn admits_close_time(&self, at: Timestamp) -> bool {
-        let (earliest, latest) = (
-            Value::Int(at.nanos()),
-            Value::Int(at.nanos().saturating_add(SECOND)),
-        );
-        self.conjuncts.iter().all(|condition| match condition {
-            Expr::Between {
-                column: Column::CloseTime,
-                low,
-                high,
-            } => *low <= latest && earliest <= *high,
-            Expr::Compare {
-                column: Column::CloseTime,
-                op,
-                value,
-            } => match op {
-                Op::Lt | Op::Le => earliest <= *value,
-                Op::Gt | Op::Ge => *value <= latest,
-                _ => true,
-            },
-            _ => true,
+    /// A range that contains this time column's value in every match, in nanoseconds.
+    pub(super) fn range(&self, wanted: Column) -> RangeInclusive<i64> {
+        let bounds = self
+            .conjuncts
+            .iter()
+            .filter_map(|condition| match condition {
+                Expr::Between {
+                    column,
+                    low: Value::Int(low),
+                    high: Value::Int(high),
+                } if *column == wanted => Some((*low, *high)),
+                Expr::Compare {
+                    column,
+                    op,
+                    value: Value::Int(at),
+                } if *column == wanted => match op {
+                    Op::Lt | Op::Le => Some((i64::MIN, *at)),
+                    Op::Gt | Op::Ge => Some((*at, i64::MAX)),
+                    _ => None,
+                },
+                _ => None,
+            });
+        bounds.fold(i64::MIN..=i64::MAX, |range, (low, high)| {
+            low.max(*range.start())..=high.min(*range.end())
         })
     }
 }

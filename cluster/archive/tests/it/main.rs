@@ -6,4 +6,5 @@ mod failures;
 mod mock;
 mod records;
 mod s3;
+mod time_queries;
 mod trailing_slash;
