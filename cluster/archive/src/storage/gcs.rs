@@ -1,5 +1,9 @@
 //! Google Cloud Storage, through its JSON API.
 
+mod federation;
+
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use bytes::Bytes;
 use http::{Method, Request, Response, header};
@@ -10,6 +14,7 @@ use object_store::{
 use schema_http::Client;
 use serde_json::Value;
 
+use self::federation::Federation;
 use super::object_store::{LISTING_MAX, Listing, ObjectStore, escape};
 use crate::error::{ArchiveError, Result};
 
@@ -27,24 +32,17 @@ impl Gcs {
         credentials_path: Option<&str>,
         endpoint: Option<&str>,
     ) -> Result<Self> {
-        // The library offers its credential providers only as a part of a storage client.
-        let builder = match credentials_path {
-            Some(path) => GoogleCloudStorageBuilder::new().with_application_credentials(path),
-            None => GoogleCloudStorageBuilder::from_env(),
+        let variable = std::env::var("GOOGLE_APPLICATION_CREDENTIALS").ok();
+        let path = credentials_path.or(variable.as_deref());
+        let federation = path.map(|path| Federation::from_file(path, &client));
+        let credentials = match federation.transpose()?.flatten() {
+            Some(federation) => Arc::new(federation),
+            None => library_credentials(&client, credentials_path)?,
         };
-        let storage = builder
-            .with_bucket_name("unused")
-            .with_retry(RetryConfig {
-                max_retries: 0,
-                ..RetryConfig::default()
-            })
-            .with_http_connector(client.clone())
-            .build()
-            .map_err(ArchiveError::invalid)?;
         let endpoint = endpoint.unwrap_or("https://storage.googleapis.com");
         Ok(Self {
             client,
-            credentials: storage.credentials().clone(),
+            credentials,
             endpoint: endpoint.trim_end_matches('/').to_owned(),
         })
     }
@@ -122,6 +120,24 @@ impl ObjectStore for Gcs {
             }
         }
     }
+}
+
+/// The library offers its credential providers only as a part of a storage client.
+fn library_credentials(client: &Client, path: Option<&str>) -> Result<GcpCredentialProvider> {
+    let builder = match path {
+        Some(path) => GoogleCloudStorageBuilder::new().with_application_credentials(path),
+        None => GoogleCloudStorageBuilder::from_env(),
+    };
+    let storage = builder
+        .with_bucket_name("unused")
+        .with_retry(RetryConfig {
+            max_retries: 0,
+            ..RetryConfig::default()
+        })
+        .with_http_connector(client.clone())
+        .build()
+        .map_err(ArchiveError::invalid)?;
+    Ok(storage.credentials().clone())
 }
 
 fn body_if_found(response: Response<Bytes>) -> Result<Option<Bytes>> {

@@ -2,6 +2,7 @@
 
 mod bucket;
 mod failures;
+mod gcs;
 #[path = "../../../../schema/http/tests/it/mock.rs"]
 mod mock;
 mod records;
