@@ -77,7 +77,12 @@ impl ObjectStore for Gcs {
             "upload/storage/v1/b/{bucket}/o?uploadType=media&name={}",
             escape(key)
         );
-        body(self.send(Method::POST, path, data).await?).map(drop)
+        let response = self.send(Method::POST, path, data.clone()).await?;
+        // Probes and visibility records are written repeatedly.
+        if is_retained(&response) && self.get(bucket, key).await? == Some(data) {
+            return Ok(());
+        }
+        body(response).map(drop)
     }
 
     async fn get(&self, bucket: &str, key: &str) -> Result<Option<Bytes>> {
@@ -87,7 +92,16 @@ impl ObjectStore for Gcs {
 
     async fn delete(&self, bucket: &str, key: &str) -> Result<()> {
         let path = format!("storage/v1/b/{bucket}/o/{}", escape(key));
-        body_if_found(self.send(Method::DELETE, path, Bytes::new()).await?).map(drop)
+        let response = self.send(Method::DELETE, path, Bytes::new()).await?;
+        if is_retained(&response) {
+            tracing::warn!(
+                bucket,
+                key,
+                "keeping an outdated object that the bucket retains"
+            );
+            return Ok(());
+        }
+        body_if_found(response).map(drop)
     }
 
     async fn list(&self, bucket: &str, prefix: &str, after: Option<&str>) -> Result<Listing> {
@@ -138,6 +152,15 @@ fn library_credentials(client: &Client, path: Option<&str>) -> Result<GcpCredent
         .build()
         .map_err(ArchiveError::invalid)?;
     Ok(storage.credentials().clone())
+}
+
+/// Whether a retention policy or a hold forbids replacing or deleting the object.
+fn is_retained(response: &Response<Bytes>) -> bool {
+    response.status() == 403
+        && serde_json::from_slice(response.body()).is_ok_and(|json: Value| {
+            let reason = &json["error"]["errors"][0]["reason"];
+            reason == "retentionPolicyNotMet" || reason == "objectUnderActiveHold"
+        })
 }
 
 fn body_if_found(response: Response<Bytes>) -> Result<Option<Bytes>> {

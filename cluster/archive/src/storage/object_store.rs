@@ -29,7 +29,7 @@ pub trait ObjectStore: Send + Sync {
     /// Returns the object, or `None` if it does not exist.
     async fn get(&self, bucket: &str, key: &str) -> Result<Option<Bytes>>;
 
-    /// Deletes the object if it exists.
+    /// Deletes the object if it exists, unless the bucket retains it.
     async fn delete(&self, bucket: &str, key: &str) -> Result<()>;
 
     /// Lists the keys that start with `prefix` and follow `after`, in ascending order.

@@ -82,3 +82,19 @@ async fn an_unsupported_source_is_a_configuration_error() {
         assert!(error.to_string().contains("not supported"), "{error}");
     }
 }
+
+#[tokio::test]
+async fn a_retained_object_accepts_only_its_own_content_again() {
+    let mock = google(|method| match method {
+        "GET" => (200, "stored".into()),
+        _ => {
+            let error = json!({ "errors": [{ "reason": "retentionPolicyNotMet" }] });
+            (403, json!({ "error": error }).to_string())
+        }
+    })
+    .await;
+    let store = open(&mock, url_source(&mock), None).unwrap();
+    store.put("bucket", "a", "stored".into()).await.unwrap();
+    store.put("bucket", "a", "other".into()).await.unwrap_err();
+    store.delete("bucket", "a").await.unwrap();
+}
