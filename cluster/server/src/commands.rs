@@ -171,6 +171,7 @@ async fn check(source: &Path, config: &NodeConfig) -> anyhow::Result<ExitCode> {
     tls::check(&config.tls).await?;
     datastore::check_files(config)?;
     let mut notes = config.notices.clone();
+    notes.extend(crate::node::provider_problems(config));
     if let Some(dynamic) = &config.dynamic {
         notes.extend(dynamic::check(dynamic)?);
     }

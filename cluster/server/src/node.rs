@@ -36,6 +36,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::{active_health::ActiveHealth, config::NodeConfig, throttle::throttled};
 
+pub(crate) use archival::provider_problems;
 pub(crate) use context::own_cluster;
 pub(crate) use format_level::SETTINGS;
 use ground::Ground;

@@ -32,6 +32,12 @@ async fn configurations_are_checked_without_starting() {
     assert!(good, "{errors}");
     assert!(output.contains("cluster west with 8 shards"), "{output}");
 
+    let provider = "{ gstorage: { credentialsPath: /nowhere/key.json } }";
+    let archival = format!("archival: {{ history: {{ state: enabled, provider: {provider} }} }}");
+    let (good, output, errors) = check(&format!("{GOOD}{archival}")).await;
+    assert!(good, "{errors}");
+    assert!(output.contains("gstorage cannot be used"), "{output}");
+
     for (right, wrong) in [
         ("numHistoryShards", "numHistoryShard"),
         ("grpcPort", "grpcport"),

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
 use cluster_archive::{
-    ArchiveError, Archives, Backlog, FileModes, Gcs, ObjectStore, Policy, Providers, S3,
+    ArchiveError, Archives, Backlog, FileModes, Gcs, Kind, ObjectStore, Policy, Providers, S3,
 };
 use cluster_history::Archiver;
 use cluster_runtime::{Env, TaskKind, Tasks};
@@ -38,6 +38,30 @@ pub(super) fn open(config: &NodeConfig, env: &Env) -> Arc<Archives> {
         history: policy(&config.archival.history, &files, env),
         visibility: policy(&config.archival.visibility, &files, env),
     })
+}
+
+/// Describes the providers that cannot be built, such as one with an unusable credentials file.
+pub(crate) fn provider_problems(config: &NodeConfig) -> Vec<String> {
+    let archives = open(config, &Env::system());
+    let mut problems = Vec::new();
+    for (kind, policy) in [
+        (Kind::History, &archives.history),
+        (Kind::Visibility, &archives.visibility),
+    ] {
+        let Providers { file, s3, gcs } = policy.providers.clone();
+        let errors = [
+            ("filestore", file.and_then(Result::err)),
+            ("s3store", s3.and_then(Result::err)),
+            ("gstorage", gcs.and_then(Result::err)),
+        ];
+        problems.extend(errors.into_iter().filter_map(|(key, error)| {
+            Some(format!(
+                "archival.{kind}.provider.{key} cannot be used: {}",
+                error?
+            ))
+        }));
+    }
+    problems
 }
 
 fn policy(config: &ArchiveConfig, server_files: &[PathBuf], env: &Env) -> Policy {
