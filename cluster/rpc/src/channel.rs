@@ -21,7 +21,7 @@ use tower::ServiceExt;
 
 use crate::{
     status,
-    web::{self, WebClient, WebError},
+    web::{WebClient, WebError},
 };
 
 /// The largest message accepted from another server.
@@ -224,7 +224,9 @@ impl Channels {
         let request = request.map(|body| tonic::body::Body::new(Full::new(body)));
         let lease = self.lease(to, Traffic::Forwarded)?;
         let (head, body) = lease.channel().oneshot(request).await?.into_parts();
-        let body = Limited::new(body, web::BYTES_MAX).collect().await?;
+        let body = Limited::new(body, schema_http::RESPONSE_BYTES_MAX)
+            .collect()
+            .await?;
         Ok(http::Response::from_parts(head, body.to_bytes()))
     }
 

@@ -13,7 +13,6 @@ pub mod history;
 pub mod matching;
 pub mod nexus;
 pub mod origin;
-pub mod proxy;
 pub mod quota;
 pub mod replication;
 mod route;

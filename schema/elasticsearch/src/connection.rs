@@ -9,7 +9,7 @@ use base64::{Engine, prelude::BASE64_STANDARD};
 use bytes::Bytes;
 use cluster_runtime::SharedNetwork;
 use http::{Method, Request, StatusCode, header};
-use schema_http::{AwsSigner, AwsVariables, Client};
+use schema_http::{AwsSigner, AwsVariables, WebClient};
 use schema_store::StoreError;
 use serde_json::Value;
 
@@ -24,7 +24,7 @@ const REASON_CHARS_MAX: usize = 400;
 pub(crate) struct Connection {
     /// All reads and writes use this alias of the index.
     pub(crate) alias: String,
-    client: Client,
+    client: WebClient,
     urls: Vec<String>,
     /// The position in `urls` of the server that is tried first.
     preferred: AtomicUsize,
@@ -46,7 +46,9 @@ enum Credentials {
 
 impl Connection {
     pub(crate) fn new(options: Options, network: SharedNetwork) -> Result<Self, StoreError> {
-        let client = Client::new(network, options.tls, TIMEOUT);
+        let client = WebClient::new(network)
+            .with_tls(options.tls)
+            .for_store(TIMEOUT);
         let credentials = match options.authentication {
             Authentication::None => Credentials::None,
             Authentication::Basic { username, password } => {
@@ -110,7 +112,7 @@ impl Connection {
             }
             Credentials::Aws(signer) => signer.sign("es", request.body(body)?).await?,
         };
-        let (head, body) = self.client.send(request).await?.into_parts();
+        let (head, body) = self.client.call(request).await?.into_parts();
         let body =
             serde_json::from_slice(&body).unwrap_or_else(|_| String::from_utf8_lossy(&body).into());
         Ok(Response {

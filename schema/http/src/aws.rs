@@ -13,7 +13,7 @@ use object_store::{
 };
 
 pub use self::variables::AwsVariables;
-use crate::client::{Client, HttpError};
+use crate::{client::WebClient, error::WebError, url::is_secure};
 
 /// Signs for one region.
 #[derive(Clone, Debug)]
@@ -37,8 +37,8 @@ impl AwsSigner {
     pub fn from_variables(
         region: String,
         variables: &AwsVariables,
-        client: Client,
-    ) -> Result<Self, HttpError> {
+        client: WebClient,
+    ) -> Result<Self, WebError> {
         let credentials = variables.credentials(&region, client)?;
         Ok(Self {
             credentials,
@@ -51,7 +51,7 @@ impl AwsSigner {
         &self,
         service: &str,
         request: Request<Bytes>,
-    ) -> Result<Request<Bytes>, HttpError> {
+    ) -> Result<Request<Bytes>, WebError> {
         let key = self
             .credentials
             .get_credential()
@@ -62,12 +62,27 @@ impl AwsSigner {
         AwsAuthorizer::new(&key, service, &self.region)
             .try_authorize(&mut request, None)
             .map_err(signing_error)?;
+        // The signature omits a default port, so the `host` header, which follows the URL, must too.
+        let mut uri = request.uri().clone().into_parts();
+        let default = if is_secure(request.uri()) {
+            ":443"
+        } else {
+            ":80"
+        };
+        if let Some(host) = uri
+            .authority
+            .as_ref()
+            .and_then(|at| at.as_str().strip_suffix(default))
+        {
+            uri.authority = Some(host.parse()?);
+        }
+        *request.uri_mut() = uri.try_into()?;
         Ok(request.map(|_| body))
     }
 }
 
-fn signing_error(error: object_store::Error) -> HttpError {
-    HttpError(format!(
+fn signing_error(error: object_store::Error) -> WebError {
+    WebError::from(format!(
         "cannot sign the request with AWS credentials: {error}"
     ))
 }

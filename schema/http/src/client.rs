@@ -1,11 +1,17 @@
-//! An HTTP/1.1 client that reuses connections. Every call has a deadline and a size limit.
+//! An HTTP/1.1 client that reads whole responses, up to a size limit.
 
-use std::{error::Error, time::Duration};
+use std::{
+    error::Error,
+    io,
+    path::PathBuf,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use cluster_runtime::network::SharedNetwork;
-use http::{Request, Response};
+use cluster_runtime::network::{SharedNetwork, Socket};
+use http::{HeaderValue, Request, Response, Version, header};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper_util::{
     client::legacy,
@@ -13,81 +19,195 @@ use hyper_util::{
 };
 use object_store::client as cloud;
 
-use crate::{connector::Connector, tls::Tls};
+use crate::{
+    connector::Connector,
+    error::WebError,
+    proxy::Proxies,
+    tls::Tls,
+    url::{basic_authorization, is_secure, split_authority, without_credentials},
+};
 
-const RESPONSE_BYTES_MAX: usize = 256 << 20;
+/// The largest response of a web server. It exceeds the largest payload.
+pub const RESPONSE_BYTES_MAX: usize = 4 << 20;
+
+const STORE_RESPONSE_BYTES_MAX: usize = 256 << 20;
 
 /// Below the idle timeout of common load balancers.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Clones share the connections.
+/// For each server.
+const IDLE_CONNECTIONS_MAX: usize = 128;
+
+/// Calls HTTP servers. Clones share their connections and trusted CAs.
 #[derive(Clone, Debug)]
-pub struct Client {
+pub struct WebClient(Arc<Inner>);
+
+#[derive(Debug)]
+struct Inner {
     pool: legacy::Client<Connector, Full<Bytes>>,
-    timeout: Duration,
+    options: Options,
 }
 
-/// No complete response arrived. The server may have executed the request.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct HttpError(pub(crate) String);
+#[derive(Clone, Debug)]
+struct Options {
+    connector: Connector,
+    idle_connections_max: usize,
+    response_bytes_max: usize,
+    timeout: Option<Duration>,
+}
 
-impl Client {
-    /// Creates a client whose calls take at most `timeout`.
-    pub fn new(network: SharedNetwork, tls: Tls, timeout: Duration) -> Self {
+impl WebClient {
+    /// Creates a client that trusts the system's CAs, uses no proxy, and opens a connection for
+    /// each call. The caller sets each call's deadline.
+    pub fn new(network: SharedNetwork) -> Self {
+        Self::build(Options {
+            connector: Connector {
+                network,
+                proxies: Arc::default(),
+                authorities: Arc::default(),
+                tls: Arc::default(),
+            },
+            idle_connections_max: 0,
+            response_bytes_max: RESPONSE_BYTES_MAX,
+            timeout: None,
+        })
+    }
+
+    /// Reuses connections. A simulation must not, because the pool closes them in a random order.
+    #[must_use]
+    pub fn pooled(self) -> Self {
+        self.change(|options| options.idle_connections_max = IDLE_CONNECTIONS_MAX)
+    }
+
+    /// Reuses connections, accepts large responses, and ends each call after `timeout`.
+    #[must_use]
+    pub fn for_store(self, timeout: Duration) -> Self {
+        self.pooled().change(|options| {
+            options.response_bytes_max = STORE_RESPONSE_BYTES_MAX;
+            options.timeout = Some(timeout);
+        })
+    }
+
+    /// Connects through these proxies.
+    #[must_use]
+    pub fn with_proxies(self, proxies: Proxies) -> Self {
+        self.change(|options| options.connector.proxies = Arc::new(proxies))
+    }
+
+    /// Secures `https` URLs with these settings.
+    #[must_use]
+    pub fn with_tls(self, tls: Tls) -> Self {
+        self.change(|options| options.connector.tls = Arc::new(OnceLock::from(tls)))
+    }
+
+    /// Trusts the CAs in these files, if there are any. The first secure call reads them.
+    #[must_use]
+    pub fn trusting(self, files: &[PathBuf]) -> Self {
+        self.change(|options| {
+            options.connector.authorities = files.into();
+            options.connector.tls = Arc::default();
+        })
+    }
+
+    /// Returns the network, for connections that never use a proxy.
+    pub fn network(&self) -> &SharedNetwork {
+        &self.0.options.connector.network
+    }
+
+    /// Connects to `host:port`, through a tunnel if the proxy for HTTPS applies.
+    pub async fn open(&self, to: &str) -> io::Result<Socket> {
+        self.0.options.connector.open(to).await
+    }
+
+    /// Sends the request to its `http` or `https` URL and reads the whole response, whatever its
+    /// status. Dropping the future cancels the call.
+    ///
+    /// A user and password in the URL are sent as Basic authorization, unless the request already
+    /// has an `authorization` header.
+    pub async fn call(&self, request: Request<Bytes>) -> Result<Response<Bytes>, WebError> {
+        let exchange = async {
+            let response = self.0.pool.request(self.prepare(request)?).await;
+            let (head, body) = response.map_err(|error| root_cause(&error))?.into_parts();
+            let body = Limited::new(body, self.0.options.response_bytes_max);
+            Ok(Response::from_parts(head, body.collect().await?.to_bytes()))
+        };
+        match self.0.options.timeout {
+            Some(limit) => tokio::time::timeout(limit, exchange)
+                .await
+                .unwrap_or_else(|_| Err(format!("no response within {limit:?}").into())),
+            None => exchange.await,
+        }
+    }
+
+    fn prepare(&self, request: Request<Bytes>) -> Result<Request<Full<Bytes>>, WebError> {
+        let (mut head, body) = request.into_parts();
+        let (credentials, host) = split_authority(&head.uri);
+        let headers = &mut head.headers;
+        headers.insert(header::HOST, HeaderValue::try_from(host)?);
+        if let Some(credentials) = credentials {
+            headers
+                .entry(header::AUTHORIZATION)
+                .or_insert(basic_authorization(credentials)?);
+        }
+        if let Some(via) = self.0.options.connector.forwarding_proxy(&head.uri) {
+            let credentials = via.basic_auth().cloned();
+            headers.extend(credentials.map(|value| (header::PROXY_AUTHORIZATION, value)));
+        }
+        (head.uri, head.version) = (without_credentials(&head.uri).parse()?, Version::HTTP_11);
+        Ok(Request::from_parts(head, Full::new(body)))
+    }
+
+    /// The new client has connections of its own.
+    fn change(self, change: impl FnOnce(&mut Options)) -> Self {
+        let mut options = self.0.options.clone();
+        change(&mut options);
+        Self::build(options)
+    }
+
+    fn build(options: Options) -> Self {
         let pool = legacy::Client::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(IDLE_TIMEOUT)
-            .build(Connector { network, tls });
-        Self { pool, timeout }
-    }
-
-    /// Sends the request to its absolute URL and reads the whole response, whatever its status.
-    pub async fn send(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
-        let exchange = async {
-            let (head, body) = self
-                .pool
-                .request(request.map(Full::new))
-                .await?
-                .into_parts();
-            let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await?;
-            Ok::<_, Box<dyn Error + Send + Sync>>(Response::from_parts(head, body.to_bytes()))
-        };
-        match tokio::time::timeout(self.timeout, exchange).await {
-            Ok(outcome) => outcome.map_err(|error| HttpError::root_cause(&*error)),
-            Err(_) => Err(HttpError(format!("no response within {:?}", self.timeout))),
-        }
+            .pool_max_idle_per_host(options.idle_connections_max)
+            .build(options.connector.clone());
+        Self(Arc::new(Inner { pool, options }))
     }
 }
 
 /// Lets the credential providers of `object_store` use this client.
-impl cloud::HttpConnector for Client {
+impl cloud::HttpConnector for WebClient {
     fn connect(&self, _: &cloud::ClientOptions) -> object_store::Result<cloud::HttpClient> {
         Ok(cloud::HttpClient::new(self.clone()))
     }
 }
 
 #[async_trait]
-impl cloud::HttpService for Client {
+impl cloud::HttpService for WebClient {
     async fn call(
         &self,
         request: cloud::HttpRequest,
     ) -> Result<cloud::HttpResponse, cloud::HttpError> {
         let (head, body) = request.into_parts();
+        let client = match is_secure(&head.uri) {
+            true => self.clone(),
+            // A metadata server returns the credentials of its caller, which must not be a proxy.
+            false => self.clone().with_proxies(Proxies::default()),
+        };
         let request = Request::from_parts(head, body.collect().await?.to_bytes());
-        match self.send(request).await {
+        match WebClient::call(&client, request).await {
             Ok(response) => Ok(response.map(Into::into)),
-            Err(error) => Err(cloud::HttpError::new(cloud::HttpErrorKind::Unknown, error)),
+            Err(error) => Err(cloud::HttpError::new(
+                cloud::HttpErrorKind::Unknown,
+                io::Error::other(error),
+            )),
         }
     }
 }
 
-impl HttpError {
-    /// hyper's outer errors name only the phase, such as "client error (Connect)".
-    fn root_cause(mut error: &(dyn Error + 'static)) -> Self {
-        while let Some(source) = error.source() {
-            error = source;
-        }
-        Self(error.to_string())
+/// hyper's outer errors name only the phase, such as "client error (Connect)".
+fn root_cause(mut error: &(dyn Error + 'static)) -> WebError {
+    while let Some(source) = error.source() {
+        error = source;
     }
+    error.to_string().into()
 }

@@ -1,11 +1,13 @@
 //! TLS for `https` URLs. The server's chain and name are always verified.
 
-use std::{error::Error, sync::Arc};
+use std::{path::PathBuf, sync::Arc};
 
 use rustls::{
     ClientConfig, RootCertStore,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
 };
+
+use crate::error::WebError;
 
 /// Certificates and keys in PEM form.
 #[derive(Default)]
@@ -26,8 +28,20 @@ pub struct Tls {
 }
 
 impl Tls {
+    /// Trusts the CAs in the files, or the system's if there are no files.
+    pub(crate) fn trusting(files: &[PathBuf]) -> Result<Self, WebError> {
+        let read = |file: &PathBuf| {
+            std::fs::read(file).map_err(|error| format!("{}: {error}", file.display()))
+        };
+        let contents = files.iter().map(read).collect::<Result<Vec<_>, _>>()?;
+        Self::new(TlsOptions {
+            authorities: (!files.is_empty()).then(|| contents.join(&b'\n')),
+            ..TlsOptions::default()
+        })
+    }
+
     /// Parses the certificates, or reads the system's CAs.
-    pub fn new(options: TlsOptions) -> Result<Self, Box<dyn Error + Send + Sync>> {
+    pub fn new(options: TlsOptions) -> Result<Self, WebError> {
         let certificates = |pem| CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>();
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(match &options.authorities {
@@ -37,8 +51,7 @@ impl Tls {
         if options.authorities.is_some() && roots.is_empty() {
             return Err("the configured CAs contain no valid certificate".into());
         }
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let builder = ClientConfig::builder_with_provider(provider)
+        let builder = ClientConfig::builder_with_provider(certs::provider())
             .with_safe_default_protocol_versions()?
             .with_root_certificates(roots);
         let config = match &options.identity {

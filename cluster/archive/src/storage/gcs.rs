@@ -11,7 +11,7 @@ use object_store::{
     RetryConfig,
     gcp::{GcpCredentialProvider, GoogleCloudStorageBuilder},
 };
-use schema_http::Client;
+use schema_http::WebClient;
 use serde_json::Value;
 
 use self::federation::Federation;
@@ -20,7 +20,7 @@ use crate::error::{ArchiveError, Result};
 
 /// A client of one endpoint.
 pub struct Gcs {
-    client: Client,
+    client: WebClient,
     credentials: GcpCredentialProvider,
     endpoint: String,
 }
@@ -28,7 +28,7 @@ pub struct Gcs {
 impl Gcs {
     /// Without a file, it uses the application default credentials. Without an endpoint, it calls Google.
     pub fn new(
-        client: Client,
+        client: WebClient,
         credentials_path: Option<&str>,
         endpoint: Option<&str>,
     ) -> Result<Self> {
@@ -63,7 +63,7 @@ impl Gcs {
             .header(header::CONTENT_TYPE, "application/octet-stream")
             .body(body)
             .map_err(|error| ArchiveError::Invalid(format!("gstorage.endpoint: {error}")))?;
-        let response = self.client.send(request).await;
+        let response = self.client.call(request).await;
         response.map_err(|error| {
             ArchiveError::Unavailable(format!("GCS at {}: {error}", self.endpoint))
         })
@@ -137,7 +137,7 @@ impl ObjectStore for Gcs {
 }
 
 /// The library offers its credential providers only as a part of a storage client.
-fn library_credentials(client: &Client, path: Option<&str>) -> Result<GcpCredentialProvider> {
+fn library_credentials(client: &WebClient, path: Option<&str>) -> Result<GcpCredentialProvider> {
     let builder = match path {
         Some(path) => GoogleCloudStorageBuilder::new().with_application_credentials(path),
         None => GoogleCloudStorageBuilder::from_env(),

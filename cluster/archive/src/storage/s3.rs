@@ -7,7 +7,7 @@ use base64::{Engine, prelude::BASE64_STANDARD};
 use bytes::Bytes;
 use http::{Method, Request, Response};
 use md5::{Digest, Md5};
-use schema_http::{AwsSigner, AwsVariables, Client};
+use schema_http::{AwsSigner, AwsVariables, WebClient};
 use serde::Deserialize;
 
 use super::object_store::{LISTING_MAX, Listing, ObjectStore, escape};
@@ -15,7 +15,7 @@ use crate::error::{ArchiveError, Result};
 
 /// A client of one endpoint.
 pub struct S3 {
-    client: Client,
+    client: WebClient,
     signer: AwsSigner,
     scheme: String,
     host: String,
@@ -50,7 +50,7 @@ struct Failure {
 impl S3 {
     /// The variables select the credentials, and the endpoint if none is given.
     pub fn new(
-        client: Client,
+        client: WebClient,
         variables: &AwsVariables,
         region: &str,
         endpoint: Option<&str>,
@@ -92,7 +92,7 @@ impl S3 {
             request.map_err(|error| ArchiveError::Invalid(format!("s3store.endpoint: {error}")))?;
         let response = async {
             self.client
-                .send(self.signer.sign("s3", request).await?)
+                .call(self.signer.sign("s3", request).await?)
                 .await
         };
         response

@@ -5,7 +5,8 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use certs::{Leaf, Protocols, Source, Store, issue::issue};
 use cluster_rpc::{
-    ChannelOptions, Channels, Listener, Security, ServeOptions, proxy::Proxies, web::WebClient,
+    ChannelOptions, Channels, Listener, Security, ServeOptions,
+    web::{Proxies, WebClient},
 };
 use cluster_runtime::{Tasks, network::SystemNetwork};
 use http::Request;

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use proto_failover::meridian::failover::v1::{CheckResult, ServingState, Severity};
 use proto_ids::NamespaceId;
 use replication_failover::{ArchivalFailures, Finding, TargetCheck};
-use schema_http::{AwsVariables, Client, Tls, TlsOptions};
+use schema_http::{AwsVariables, WebClient};
 use schema_store::StoreError;
 use tokio::{sync::watch, time::Instant};
 
@@ -28,21 +28,21 @@ const STATUS_INTERVAL: Duration = Duration::from_secs(5);
 const WARNINGS_MAX: usize = 5;
 
 /// Calls no storage: an outage of an archive must not keep a host from starting.
-pub(super) fn open(config: &NodeConfig, env: &Env) -> Arc<Archives> {
+pub(super) fn open(config: &NodeConfig, web: &WebClient) -> Arc<Archives> {
     let files = config.datastores().filter_map(|datastore| match datastore {
         DatastoreConfig::Sqlite { path } => Some(path.clone()),
         _ => None,
     });
     let files: Vec<_> = files.collect();
     Arc::new(Archives {
-        history: policy(&config.archival.history, &files, env),
-        visibility: policy(&config.archival.visibility, &files, env),
+        history: policy(&config.archival.history, &files, web),
+        visibility: policy(&config.archival.visibility, &files, web),
     })
 }
 
 /// Describes the providers that cannot be built, such as one with an unusable credentials file.
 pub(crate) fn provider_problems(config: &NodeConfig) -> Vec<String> {
-    let archives = open(config, &Env::system());
+    let archives = open(config, &WebClient::new(Env::system().network));
     let mut problems = Vec::new();
     for (kind, policy) in [
         (Kind::History, &archives.history),
@@ -64,11 +64,8 @@ pub(crate) fn provider_problems(config: &NodeConfig) -> Vec<String> {
     problems
 }
 
-fn policy(config: &ArchiveConfig, server_files: &[PathBuf], env: &Env) -> Policy {
-    let client = || match Tls::new(TlsOptions::default()) {
-        Ok(tls) => Ok(Client::new(env.network.clone(), tls, CALL_TIMEOUT)),
-        Err(error) => Err(ArchiveError::Invalid(error.to_string())),
-    };
+fn policy(config: &ArchiveConfig, server_files: &[PathBuf], web: &WebClient) -> Policy {
+    let client = || web.clone().for_store(CALL_TIMEOUT);
     let file = config.providers.filestore.as_ref().map(|store| {
         Ok(FileModes {
             file: mode(store.file_mode.as_deref().unwrap_or("0640"))?,
@@ -77,7 +74,7 @@ fn policy(config: &ArchiveConfig, server_files: &[PathBuf], env: &Env) -> Policy
     });
     let s3 = config.providers.s3store.as_ref().map(|store| {
         let store = S3::new(
-            client()?,
+            client(),
             &AwsVariables::of_process(),
             &store.region,
             store.endpoint.as_deref(),
@@ -87,7 +84,7 @@ fn policy(config: &ArchiveConfig, server_files: &[PathBuf], env: &Env) -> Policy
     });
     let gcs = config.providers.gstorage.as_ref().map(|store| {
         let store = Gcs::new(
-            client()?,
+            client(),
             store.credentials_path.as_deref(),
             store.endpoint.as_deref(),
         )?;

@@ -188,7 +188,7 @@ impl NodeContext {
         manager.set_witness(Arc::new(witness.clone()));
         Ok(Self {
             witness,
-            archives: super::archival::open(config, &env),
+            archives: super::archival::open(config, &web),
             memory,
             web,
             contacts: (!config.membership.alone).then(|| Arc::new(contacts)),

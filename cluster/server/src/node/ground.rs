@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use cluster_rpc::{proxy::Proxies, web::WebClient};
+use cluster_rpc::web::{Proxies, WebClient};
 use cluster_runtime::{Env, Metrics, Settings, SharedNetwork, Tasks};
 
 use super::{Health, memory::MemoryBudget};
@@ -28,16 +28,18 @@ impl Ground {
             dynamic::follow(file.clone(), settings.clone(), tasks).await?;
         }
         // A simulation must not depend on the machine that runs it.
-        let (memory, proxies) = match env.is_simulated {
-            true => Default::default(),
+        let web = WebClient::new(env.network.clone());
+        let (memory, web) = match env.is_simulated {
+            true => (MemoryBudget::default(), web),
             false => (
                 MemoryBudget::detect(config.memory_budget_mib),
-                Proxies::from_variables(|name| std::env::var(name).ok()),
+                web.with_proxies(Proxies::from_variables(|name| std::env::var(name).ok()))
+                    .pooled(),
             ),
         };
         Ok(Self {
             memory,
-            web: WebClient::new(env.network.clone()).with_proxies(proxies),
+            web,
             certificates: Certificates::load(&config.tls, tasks, &metrics).await?,
             settings,
             metrics,

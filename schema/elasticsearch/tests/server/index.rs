@@ -7,7 +7,7 @@ use bytes::Bytes;
 use cluster_runtime::Env;
 use proto_ids::{NamespaceId, RunId, ShardId};
 use schema_elasticsearch::{Authentication, Elasticsearch, Options};
-use schema_http::{Client, Tls, TlsOptions};
+use schema_http::{Tls, TlsOptions, WebClient};
 use schema_store::{
     StoreError,
     visibility::{query::Query, *},
@@ -15,7 +15,7 @@ use schema_store::{
 
 pub struct Index {
     pub store: Elasticsearch,
-    client: Client,
+    client: WebClient,
     url: String,
 }
 
@@ -33,13 +33,13 @@ impl Index {
             ],
             index: uuid::Uuid::new_v4().to_string(),
             authentication: Authentication::None,
-            tls: tls.clone(),
+            tls,
         };
         let store = Elasticsearch::new(options, env).unwrap();
         store.create_index().await.unwrap();
         Self {
             url: format!("{url}/{}-1", store.alias()),
-            client: Client::new(env.network.clone(), tls, Duration::from_secs(60)),
+            client: WebClient::new(env.network.clone()).for_store(Duration::from_secs(60)),
             store,
         }
     }
@@ -51,7 +51,7 @@ impl Index {
             .header("content-type", "application/json");
         let response = self
             .client
-            .send(request.body(body.into()).unwrap())
+            .call(request.body(body.into()).unwrap())
             .await
             .unwrap();
         assert!(response.status().is_success(), "{response:?}");

@@ -8,7 +8,7 @@ use object_store::{
     client as cloud,
 };
 
-use crate::client::{Client, HttpError};
+use crate::{client::WebClient, error::WebError};
 
 /// The `AWS_*` variables of a process. As in AWS's SDKs, an empty variable is not set.
 #[derive(Clone, Default)]
@@ -18,7 +18,7 @@ pub struct AwsVariables(Vec<(String, String)>);
 /// file, and ignores an endpoint without such a file.
 #[derive(Clone, Debug)]
 struct ContainerClient {
-    client: Client,
+    client: WebClient,
     token: Option<HeaderValue>,
 }
 
@@ -60,8 +60,8 @@ impl AwsVariables {
     pub(super) fn credentials(
         &self,
         region: &str,
-        client: Client,
-    ) -> Result<AwsCredentialProvider, HttpError> {
+        client: WebClient,
+    ) -> Result<AwsCredentialProvider, WebError> {
         // The library offers its providers only as a part of an S3 client.
         let mut builder = AmazonS3Builder::new();
         for (name, value) in &self.0 {
@@ -87,8 +87,8 @@ impl AwsVariables {
     fn connect(
         &self,
         builder: AmazonS3Builder,
-        client: Client,
-    ) -> Result<AmazonS3Builder, HttpError> {
+        client: WebClient,
+    ) -> Result<AmazonS3Builder, WebError> {
         let has = |name| self.get(name).is_some();
         let has_identity = has("AWS_ACCESS_KEY_ID")
             || has("AWS_SECRET_ACCESS_KEY")
@@ -96,10 +96,9 @@ impl AwsVariables {
         let is_container = has("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI")
             || has("AWS_CONTAINER_CREDENTIALS_FULL_URI");
         if !has_identity && !is_container && self.is_true("AWS_EC2_METADATA_DISABLED") {
-            return Err(HttpError(
+            return Err(WebError::from(
                 "no AWS credentials: AWS_EC2_METADATA_DISABLED is true, and the variables name \
-                 no key, web identity or container role"
-                    .to_owned(),
+                 no key, web identity or container role",
             ));
         }
         if has_identity || !is_container || has("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE") {
@@ -107,7 +106,7 @@ impl AwsVariables {
         }
         let token = self.get("AWS_CONTAINER_AUTHORIZATION_TOKEN");
         let mut token = token.map(HeaderValue::from_str).transpose().map_err(|_| {
-            HttpError("AWS_CONTAINER_AUTHORIZATION_TOKEN is not a valid header value".to_owned())
+            WebError::from("AWS_CONTAINER_AUTHORIZATION_TOKEN is not a valid header value")
         })?;
         token.iter_mut().for_each(|token| token.set_sensitive(true));
         Ok(builder

@@ -84,3 +84,12 @@ fn the_endpoint_follows_the_variables_and_the_partition() {
         "https://s3.cn-north-1.amazonaws.com.cn"
     );
 }
+
+#[tokio::test]
+async fn a_signed_url_has_no_default_port() {
+    let key = AwsVariables::new([("AWS_ACCESS_KEY_ID", "a"), ("AWS_SECRET_ACCESS_KEY", "b")]);
+    let signer = AwsSigner::from_variables("eu-west-1".into(), &key, client()).unwrap();
+    let request = Request::get("https://127.0.0.1:443/a//b?c").body(Bytes::new());
+    let signed = signer.sign("es", request.unwrap()).await.unwrap();
+    assert_eq!(signed.uri(), "https://127.0.0.1/a//b?c");
+}

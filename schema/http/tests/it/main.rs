@@ -1,4 +1,5 @@
 //! The client and the signer, against mock servers on the loopback interface.
 
 mod aws;
+mod client;
 mod mock;

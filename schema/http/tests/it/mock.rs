@@ -13,7 +13,7 @@ use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
-use schema_http::{Client, Tls, TlsOptions};
+use schema_http::WebClient;
 use tokio::net::TcpListener;
 
 /// Serves until the test's runtime ends.
@@ -59,7 +59,6 @@ impl Mock {
     }
 }
 
-pub fn client() -> Client {
-    let tls = Tls::new(TlsOptions::default()).unwrap();
-    Client::new(SystemNetwork::shared(), tls, Duration::from_secs(60))
+pub fn client() -> WebClient {
+    WebClient::new(SystemNetwork::shared()).for_store(Duration::from_secs(60))
 }

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use http::{Request, header, request::Builder};
 use object_store::{CredentialProvider, gcp::GcpCredential};
-use schema_http::Client;
+use schema_http::WebClient;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::{sync::Mutex, time::Instant};
@@ -25,7 +25,7 @@ const RENEWAL_TIMEOUT: Duration = Duration::from_secs(30);
 type Fetched<T> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
 
 pub(super) struct Federation {
-    client: Client,
+    client: WebClient,
     account: Account,
     /// The token, and when to renew it.
     cached: Mutex<Option<(Arc<GcpCredential>, Instant)>>,
@@ -54,7 +54,7 @@ struct Source {
 
 impl Federation {
     /// Returns `None` unless the file has `external_account` credentials.
-    pub(super) fn from_file(path: &str, client: &Client) -> Result<Option<Self>> {
+    pub(super) fn from_file(path: &str, client: &WebClient) -> Result<Option<Self>> {
         let data = std::fs::read(path).unwrap_or_default();
         let json: Value = serde_json::from_slice(&data).unwrap_or_default();
         if json["type"] != "external_account" {
@@ -121,7 +121,7 @@ impl Federation {
     async fn send(&self, request: Builder, body: String) -> Fetched<Bytes> {
         let request = request.body(Bytes::from(body))?;
         let host = request.uri().host().unwrap_or_default().to_owned();
-        let response = self.client.send(request).await;
+        let response = self.client.call(request).await;
         let response = response.map_err(|error| format!("{host}: {error}"))?;
         if response.status().is_success() {
             return Ok(response.into_body());

@@ -21,7 +21,7 @@ use hyper_util::{
 use ipnet::IpNet;
 use tower::ServiceExt;
 
-use crate::web::WebError;
+use crate::error::WebError;
 
 /// The proxies for outbound calls. The default has none.
 #[derive(Clone, Debug, Default)]
@@ -195,7 +195,7 @@ fn socks_tunnel(
 }
 
 /// Drives an HTTP connection until the exchange on it ends. The connection may end first.
-pub(crate) async fn drive<T>(connection: impl Future, exchange: impl Future<Output = T>) -> T {
+async fn drive<T>(connection: impl Future, exchange: impl Future<Output = T>) -> T {
     let driven = async {
         // The exchange reports a failure of the connection.
         let _ = connection.await;

@@ -1,6 +1,10 @@
-//! The error policy for outside services.
+//! The client's errors, and the error policy for outside services.
 
 use http::StatusCode;
+use http_body_util::LengthLimitError;
+
+/// No complete response arrived. The server may have executed the request.
+pub type WebError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Why a service failed a request, by what the caller does next. A caller refines it with the
 /// service's own error codes.
@@ -24,4 +28,9 @@ impl FailureKind {
             _ => Self::Configuration,
         }
     }
+}
+
+/// Whether the response exceeded the client's size limit.
+pub fn is_too_large(error: &WebError) -> bool {
+    error.is::<LengthLimitError>()
 }

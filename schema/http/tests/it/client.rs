@@ -1,0 +1,56 @@
+//! Pooling and limits. The tests of `cluster-rpc` cover the kinds of proxy.
+
+use std::net::SocketAddr;
+
+use bytes::Bytes;
+use cluster_runtime::network::SystemNetwork;
+use http::Request;
+use schema_http::{Proxies, RESPONSE_BYTES_MAX, WebClient, is_too_large};
+
+use crate::mock::{Mock, client};
+
+fn get(url: &str) -> Request<Bytes> {
+    Request::get(url).body(Bytes::new()).unwrap()
+}
+
+#[tokio::test]
+async fn a_pooled_client_reuses_its_connection_to_a_proxy() {
+    const CALLS: usize = 20;
+    let proxy = Mock::start(|_| (200, String::new())).await;
+    let proxies = Proxies::from_variables(|name| (name == "HTTP_PROXY").then(|| proxy.url.clone()));
+    for (web, is_pooled) in [
+        (client(), true),
+        (WebClient::new(SystemNetwork::shared()), false),
+    ] {
+        let web = web.with_proxies(proxies.clone());
+        for _ in 0..CALLS {
+            web.call(get("http://bucket.test/a")).await.unwrap();
+        }
+        let requests = proxy.take_requests();
+        assert_eq!(requests[0].uri(), "http://bucket.test/a");
+        let peers = requests
+            .iter()
+            .map(|sent| sent.extensions().get::<SocketAddr>());
+        let mut peers = Vec::from_iter(peers);
+        peers.dedup();
+        assert_eq!(peers.len() < CALLS / 2, is_pooled, "{peers:?}");
+    }
+}
+
+#[tokio::test]
+async fn only_a_store_may_exceed_the_size_limit() {
+    let mock = Mock::start(|request| {
+        let size = request.uri().query().unwrap().parse().unwrap();
+        (200, "x".repeat(size))
+    })
+    .await;
+    let of_size = |size: usize| get(&format!("{}?{size}", mock.url));
+    let web = WebClient::new(SystemNetwork::shared());
+    web.call(of_size(RESPONSE_BYTES_MAX)).await.unwrap();
+    let error = web.call(of_size(RESPONSE_BYTES_MAX + 1)).await.unwrap_err();
+    assert!(is_too_large(&error), "{error}");
+    client()
+        .call(of_size(RESPONSE_BYTES_MAX + 1))
+        .await
+        .unwrap();
+}
