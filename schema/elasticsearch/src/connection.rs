@@ -9,11 +9,14 @@ use base64::{Engine, prelude::BASE64_STANDARD};
 use bytes::Bytes;
 use cluster_runtime::SharedNetwork;
 use http::{Method, Request, StatusCode, header};
-use schema_http::{AwsSigner, AwsVariables, WebClient};
+use schema_http::{AwsSigner, AwsVariables, FailureKind, WebClient};
 use schema_store::StoreError;
 use serde_json::Value;
 
-use crate::options::{Authentication, Options};
+use crate::{
+    backoff::Backoff,
+    options::{Authentication, Options},
+};
 
 /// For each server that a request is sent to.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -24,6 +27,7 @@ const REASON_CHARS_MAX: usize = 400;
 pub(crate) struct Connection {
     /// All reads and writes use this alias of the index.
     pub(crate) alias: String,
+    pub(crate) write_backoff: Backoff,
     client: WebClient,
     urls: Vec<String>,
     /// The position in `urls` of the server that is tried first.
@@ -65,6 +69,7 @@ impl Connection {
         };
         Ok(Self {
             alias: format!("meridian_{}", options.index),
+            write_backoff: Backoff::default(),
             client,
             urls: options.urls,
             preferred: AtomicUsize::new(0),
@@ -131,6 +136,20 @@ impl Response {
             true => Ok(self.body),
             false => Err(StoreError::Unavailable(self.describe())),
         }
+    }
+
+    /// Returns `None` for a success.
+    pub(crate) fn failure(&self) -> Option<FailureKind> {
+        if self.status.is_success() {
+            return None;
+        }
+        let kind = self.body["error"]["type"].as_str();
+        Some(match (self.status.as_u16(), kind) {
+            (_, Some("index_closed_exception")) => FailureKind::Configuration,
+            (401 | 403 | 413, _) | (_, Some(_)) => FailureKind::of(self.status),
+            // A proxy without back ends returns any status, such as 404.
+            (_, None) => FailureKind::Transient,
+        })
     }
 
     pub(crate) fn describe(&self) -> String {

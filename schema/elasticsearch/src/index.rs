@@ -3,7 +3,8 @@
 //! The index is sorted in the default order of lists, so a first page stops after its last row.
 //! Writes require its alias, so the server never creates an index without the mapping.
 
-use http::{Method, StatusCode};
+use http::Method;
+use schema_http::FailureKind;
 use schema_store::StoreError;
 use serde_json::{Value, json};
 
@@ -20,7 +21,7 @@ pub(crate) async fn mapping_version(connection: &Connection) -> Result<i64, Stor
     if is_index_missing(&response.body["error"]) {
         return Ok(0);
     }
-    if response.status.is_client_error() && response.status != StatusCode::TOO_MANY_REQUESTS {
+    if let Some(FailureKind::Configuration | FailureKind::Permanent) = response.failure() {
         return Err(StoreError::Invalid(response.describe()));
     }
     let indices = response.success()?;

@@ -5,6 +5,7 @@
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
+mod backoff;
 mod connection;
 mod document;
 mod filter;

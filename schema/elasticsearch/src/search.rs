@@ -1,6 +1,7 @@
 //! Lists and counts. Page tokens are those of the SQL stores, so they survive a change of store.
 
-use http::{Method, StatusCode};
+use http::Method;
+use schema_http::FailureKind;
 use schema_store::{
     StoreError,
     visibility::{
@@ -194,8 +195,8 @@ pub(crate) async fn send(connection: &Connection, request: &Json) -> Result<Json
     let response = connection
         .send(Method::POST, &path, request.to_string())
         .await?;
-    match response.status {
-        StatusCode::BAD_REQUEST => Err(StoreError::Invalid(response.describe())),
+    match response.failure() {
+        Some(FailureKind::Permanent) => Err(StoreError::Invalid(response.describe())),
         _ => response.success(),
     }
 }

@@ -43,18 +43,20 @@ pub fn record() -> VisibilityRecord {
 
 pub async fn fuzz(dice: &mut Dice, count: usize, findings: &Findings) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-    let options = Options {
-        urls: vec![format!(
-            "http://{}",
-            listener.local_addr().expect("an address")
-        )],
-        index: "runs".into(),
-        authentication: Authentication::None,
-        tls: Tls::new(TlsOptions::default()).expect("TLS options"),
+    let url = format!("http://{}", listener.local_addr().expect("an address"));
+    let tls = Tls::new(TlsOptions::default()).expect("TLS options");
+    let open = || {
+        let options = Options {
+            urls: vec![url.clone()],
+            index: "runs".into(),
+            authentication: Authentication::None,
+            tls: tls.clone(),
+        };
+        Elasticsearch::new(options, &Env::system()).expect("a store")
     };
     let mock = Arc::new(Mutex::new(Mock::default()));
     let server = tokio::spawn(serve(listener, mock.clone()));
-    let store = Elasticsearch::new(options, &Env::system()).expect("a store");
+    let store = open();
     mock.lock().status = 200;
     call(&store, 0).await;
     let written = mock.lock().last_request.clone();
@@ -91,6 +93,8 @@ pub async fn fuzz(dice: &mut Dice, count: usize, findings: &Findings) {
             response: response.into(),
             ..Default::default()
         };
+        // A new store has no backoff from earlier failures.
+        let store = open();
         bounded(
             findings,
             "an Elasticsearch response",
