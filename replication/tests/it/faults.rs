@@ -13,6 +13,7 @@ use schema_store::{
         RunRecord, TimerRow,
     },
     history::{HistoryRange, HistoryStore},
+    spill::{SpillExtent, SpillPosition},
 };
 use tokio::sync::watch;
 
@@ -169,6 +170,19 @@ impl ExecutionStore for Faults {
         limit: usize,
     ) -> Result<Vec<TimerRow>, StoreError> {
         self.inner.timer_read(shard, after, until, limit).await
+    }
+
+    async fn spill_list(&self, shard: ShardId) -> Result<Vec<SpillExtent>, StoreError> {
+        self.inner.spill_list(shard).await
+    }
+
+    async fn spill_read(
+        &self,
+        after: &SpillPosition,
+        until: i64,
+        limit: usize,
+    ) -> Result<Vec<(i64, bytes::Bytes)>, StoreError> {
+        self.inner.spill_read(after, until, limit).await
     }
 
     async fn run_list(

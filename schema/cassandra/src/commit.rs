@@ -18,7 +18,7 @@ use crate::{
     history::HistoryWrite,
     mutation::Mutation,
     partition::FailedConditions,
-    shard::{self, OUTBOX, QUEUE_STATE, RANGE, TIMER, part},
+    shard::{self, OUTBOX, QUEUE_STATE, RANGE, SPILL, TIMER, part},
 };
 
 /// A lane relies on the record of its last commit for half of this time.
@@ -82,6 +82,14 @@ impl<'a> Plan<'a> {
             plan.write_progress(progress);
         }
         let mutation = &mut plan.mutation;
+        for (key, data) in &batch.spill.pages {
+            let queue = Tuple::of(SPILL).text(&key.queue);
+            mutation.put(queue.int(key.position), data.clone());
+        }
+        for key in &batch.spill.trims {
+            let queue = Tuple::of(SPILL).text(&key.queue);
+            mutation.delete_range(queue.clone()..queue.int(key.position).successor());
+        }
         if let Some(seq) = batch.follows {
             mutation.expect(shard::lane_key(&batch.lane, seq), Some(int_value(seq)));
         }

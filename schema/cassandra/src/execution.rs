@@ -1,19 +1,21 @@
 //! Reads runs, current pointers and tasks from a shard's partition.
 
 use async_trait::async_trait;
+use bytes::Bytes;
 use proto_ids::{NamespaceId, RunKey, ShardId, TaskId, Timestamp, WorkflowId};
 use schema_store::{
     Capabilities, CommitError, StoreError,
     execution::{
         CommitBatch, CurrentRecord, ExecutionStore, ItemRowKey, OutboxRow, RunRecord, TimerRow,
     },
+    spill::{SpillExtent, SpillPosition},
 };
 
 use crate::{
     Cassandra,
     encoding::{Fields, Tuple, int_of, malformed},
     partition::Row,
-    shard::{self, OUTBOX, RUN_INDEX, TIMER, part},
+    shard::{self, OUTBOX, RUN_INDEX, SPILL, TIMER, part},
 };
 
 #[async_trait]
@@ -127,6 +129,35 @@ impl ExecutionStore for Cassandra {
             })
         };
         rows.into_iter().map(decode).collect()
+    }
+
+    async fn spill_list(&self, shard: ShardId) -> Result<Vec<SpillExtent>, StoreError> {
+        let (partition, prefix) = (self.shard_partition(shard), Tuple::of(SPILL));
+        let (mut range, mut extents) = (prefix.clone().prefix_range(), Vec::new());
+        while let Some(key) = partition.keys(range.clone(), 1).await?.pop() {
+            let mut fields = key.fields_after(&prefix);
+            let (queue, first) = (fields.text()?, fields.int()?);
+            let pages = prefix.clone().text(&queue);
+            let last = partition.last_keys(pages.clone().prefix_range(), 1).await?;
+            let last = last.last().unwrap_or(&key).fields_after(&pages).int()?;
+            extents.push(SpillExtent { queue, first, last });
+            range.start = pages.prefix_end();
+        }
+        Ok(extents)
+    }
+
+    async fn spill_read(
+        &self,
+        after: &SpillPosition,
+        until: i64,
+        limit: usize,
+    ) -> Result<Vec<(i64, Bytes)>, StoreError> {
+        let prefix = Tuple::of(SPILL).text(&after.queue);
+        let beyond = |position| prefix.clone().int(position).successor();
+        let partition = self.shard_partition(after.shard);
+        let rows = partition.rows(beyond(after.position)..beyond(until), limit);
+        let decode = |row: Row| Ok((row.key.fields_after(&prefix).int()?, row.value));
+        rows.await?.into_iter().map(decode).collect()
     }
 
     async fn run_list(

@@ -36,6 +36,8 @@ const CURRENT: u8 = 6;
 const RUN: u8 = 7;
 /// By run key: an empty row, so that listing runs does not read their state.
 pub(crate) const RUN_INDEX: u8 = 8;
+/// By spill queue and position: a page of tasks.
+pub(crate) const SPILL: u8 = 9;
 
 /// The rows of a run or current pointer. A condition compares a whole row, so guards have their own.
 pub(crate) mod part {

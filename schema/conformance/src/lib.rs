@@ -32,6 +32,7 @@ mod queue;
 mod record;
 mod rollback;
 mod sizes;
+mod spill;
 mod task_queue;
 mod tasks;
 mod visibility;
@@ -129,6 +130,8 @@ cases! {
     batch::outcomes_can_be_asked,
     tasks::outbox_and_timers_are_read_and_trimmed,
     tasks::rows_that_come_after_a_trim_stay,
+    spill::pages_are_listed_read_and_trimmed,
+    spill::an_old_owner_changes_no_page,
     batch::runs_are_listed_once_each,
     batch::runs_are_listed_by_namespace,
     batch::odd_texts_and_bytes_come_back,
@@ -302,7 +305,7 @@ fn batch(fence: Fence, seq: i64, updates: Vec<RunUpdate>) -> CommitBatch {
         follows: None,
         fences: vec![fence],
         updates,
-        progress: Vec::new(),
+        ..CommitBatch::default()
     }
 }
 

@@ -187,3 +187,13 @@ CREATE TABLE keyed_record (
 -- Lists the runs of one namespace. Only the creation and the deletion of a run change this index.
 
 CREATE INDEX run_by_namespace ON run (namespace_id, shard_id, run_id, workflow_id);
+
+-- Pages of due tasks that a shard's owner does not keep in memory.
+
+CREATE TABLE task_spill (
+    shard_id INTEGER NOT NULL,
+    queue_name TEXT NOT NULL,
+    last_position INTEGER NOT NULL,
+    data BLOB NOT NULL,
+    PRIMARY KEY (shard_id, queue_name, last_position)
+);

@@ -101,7 +101,7 @@ impl Bench {
                 follows: None,
                 fences: self.fences.clone(),
                 updates,
-                progress: Vec::new(),
+                ..CommitBatch::default()
             };
             built += before.elapsed();
             let before = Instant::now();

@@ -69,6 +69,7 @@ pub(crate) const SQLITE: &[Migration] = migrations!("sqlite":
     5 "0005_audit" V2,
     6 "0006_records" V3,
     7 "0007_runs_by_namespace" V3,
+    8 "0008_task_spill" V3,
 );
 
 /// SQLite, the visibility file.
@@ -96,6 +97,7 @@ pub(crate) const POSTGRES: &[Migration] = migrations!("postgres":
     11 "0011_starts" V2,
     12 "0012_records" V3,
     13 "0013_runs_by_namespace" V3,
+    14 "0014_task_spill" V3,
 );
 
 /// MySQL. It has no transactional DDL, so every statement of a step must be repeatable.
@@ -103,6 +105,7 @@ pub(crate) const MYSQL: &[Migration] = migrations!("mysql":
     1 "0001_store" V4,
     2 "0002_visibility" V4,
     3 "0003_runs_by_namespace" V4,
+    4 "0004_task_spill" V4,
 );
 
 /// The version table and the level table, the same text for all databases. The levels have a table

@@ -5,7 +5,7 @@
 //!
 //! | write | must be whole within | beyond that |
 //! | --- | --- | --- |
-//! | commit batch | a shard: runs, items, current pointers, outbox, timers, queue positions, the lane's number | lanes group shards as [`Atomicity`] allows |
+//! | commit batch | a shard: runs, items, current pointers, outbox, timers, spill queues, queue positions, the lane's number | lanes group shards as [`Atomicity`] allows |
 //! | its history | one node | written before the rest, at the latest with it; what no stored state names is never read |
 //! | namespace, counter and replication message | the directory of namespaces | - |
 //! | append to task queues | one task queue | each queue may end differently; an append may be repeated |

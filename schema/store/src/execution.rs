@@ -9,6 +9,7 @@ use proto_ids::{
 use crate::{
     Capabilities,
     error::{CommitError, StoreError},
+    spill::{SpillExtent, SpillPosition, SpillWrites},
 };
 
 /// One transaction: updates of many runs, in as many shards of one process as [`crate::Atomicity`] allows.
@@ -28,6 +29,8 @@ pub struct CommitBatch {
     pub updates: Vec<RunUpdate>,
     /// Queue positions and trims, per shard.
     pub progress: Vec<ShardProgress>,
+    /// Pages and trims of spill queues.
+    pub spill: SpillWrites,
 }
 
 /// A shard and the range its owner holds.
@@ -262,12 +265,9 @@ impl CommitBatch {
                 return refuse(format!("run {} has items but no row", update.key));
             }
         }
-        match self
-            .progress
-            .iter()
-            .find(|progress| !fenced.contains(&progress.shard))
-        {
-            Some(progress) => refuse(format!("shard {} has no fence", progress.shard)),
+        let shards = self.progress.iter().map(|progress| progress.shard);
+        match (shards.chain(self.spill.shards())).find(|shard| !fenced.contains(shard)) {
+            Some(shard) => refuse(format!("shard {shard} has no fence")),
             None => Ok(()),
         }
     }
@@ -322,6 +322,17 @@ pub trait ExecutionStore: Send + Sync + 'static {
         until: Timestamp,
         limit: usize,
     ) -> Result<Vec<TimerRow>, StoreError>;
+
+    /// The shard's spill queues that have pages, in any order.
+    async fn spill_list(&self, shard: ShardId) -> Result<Vec<SpillExtent>, StoreError>;
+
+    /// The pages of a spill queue after `after`, up to and including the position `until`, in order.
+    async fn spill_read(
+        &self,
+        after: &SpillPosition,
+        until: i64,
+        limit: usize,
+    ) -> Result<Vec<(i64, Bytes)>, StoreError>;
 
     /// Keys of all runs of a shard, after `after`, in an order of the store's own that never changes; for scans
     /// (force replication, verification).

@@ -30,6 +30,7 @@ pub mod observed;
 pub mod queue;
 pub mod record;
 pub mod shard;
+pub mod spill;
 pub mod task_queue;
 pub mod visibility;
 

@@ -62,6 +62,7 @@ struct State {
     nodes: BTreeMap<TreeKey, Nodes>,
     outbox: BTreeMap<(ShardId, TaskId), OutboxRow>,
     timers: BTreeMap<(ShardId, Timestamp, TaskId), Bytes>,
+    spill: BTreeMap<crate::spill::SpillPosition, Bytes>,
     lanes: BTreeMap<String, BTreeSet<i64>>,
     /// Rows that are trimmed and not deleted yet.
     trimmed_outbox: Vec<(ShardId, TaskId)>,
@@ -179,6 +180,7 @@ impl Default for State {
             nodes: BTreeMap::new(),
             outbox: BTreeMap::new(),
             timers: BTreeMap::new(),
+            spill: BTreeMap::new(),
             lanes: BTreeMap::new(),
             trimmed_outbox: Vec::new(),
             trimmed_timers: Vec::new(),

@@ -26,6 +26,7 @@ use crate::{
     queue::*,
     record::*,
     shard::*,
+    spill::*,
     task_queue::*,
     visibility::{self, *},
 };
@@ -203,6 +204,8 @@ observe!(ExecutionStore, Main, {
     outbox_read(shard: ShardId, after: TaskId, limit: usize) -> Vec<OutboxRow>, StoreError, "GetTransferTasks";
     timer_read(shard: ShardId, after: (Timestamp, TaskId), until: Timestamp, limit: usize) -> Vec<TimerRow>,
         StoreError, "GetTimerTasks";
+    spill_list(shard: ShardId) -> Vec<SpillExtent>, StoreError, "ListSpillQueues";
+    spill_read(after: &SpillPosition, until: i64, limit: usize) -> Vec<(i64, Bytes)>, StoreError, "GetSpilledTasks";
     run_list(shard: ShardId, after: Option<RunKey>, limit: usize) -> Vec<RunKey>, StoreError,
         "ListConcreteExecutions";
     run_list_in_namespace(shard: ShardId, namespace_id: &NamespaceId, after: Option<RunKey>, limit: usize)

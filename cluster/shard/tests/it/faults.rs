@@ -15,6 +15,7 @@ use proto_ids::{NamespaceId, RunId, RunKey, ShardId, TaskId, Timestamp, Workflow
 use schema_store::{
     Capabilities, CommitError, Store, StoreError,
     execution::{CommitBatch, CurrentRecord, ExecutionStore, OutboxRow, RunRecord, TimerRow},
+    spill::{SpillExtent, SpillPosition},
     visibility::{
         VisibilityCount, VisibilityPage, VisibilityRecord, VisibilityStore, VisibilityWrite,
         query::Query,
@@ -201,6 +202,19 @@ impl ExecutionStore for Faults {
             return Err(StoreError::Unavailable("injected".into()));
         }
         self.inner.timer_read(shard, after, until, limit).await
+    }
+
+    async fn spill_list(&self, shard: ShardId) -> Result<Vec<SpillExtent>, StoreError> {
+        self.inner.spill_list(shard).await
+    }
+
+    async fn spill_read(
+        &self,
+        after: &SpillPosition,
+        until: i64,
+        limit: usize,
+    ) -> Result<Vec<(i64, bytes::Bytes)>, StoreError> {
+        self.inner.spill_read(after, until, limit).await
     }
 
     async fn run_list(

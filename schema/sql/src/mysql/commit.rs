@@ -23,7 +23,7 @@ use super::{
 use crate::{literal::literals, pointers::Pointers, pool, stats::Stats, text::Text};
 
 /// These change nothing, but need the locks and privileges of a real commit.
-const TOUCH_TABLES: [&str; 7] = [
+const TOUCH_TABLES: [&str; 8] = [
     "DELETE FROM run WHERE FALSE",
     "DELETE FROM run_item WHERE FALSE",
     "DELETE FROM current_run WHERE FALSE",
@@ -31,6 +31,7 @@ const TOUCH_TABLES: [&str; 7] = [
     "DELETE FROM history_node WHERE FALSE",
     "DELETE FROM outbox WHERE FALSE",
     "DELETE FROM timer WHERE FALSE",
+    "DELETE FROM task_spill WHERE FALSE",
 ];
 
 /// The stored values that a batch's conditions refer to.

@@ -1,6 +1,9 @@
 //! The writes of a commit batch, as one statement for each table and kind of change.
 
-use schema_store::execution::{CommitBatch, LANE_COMMITS_KEPT, RowWrite, RunUpdate, ShardProgress};
+use schema_store::{
+    execution::{CommitBatch, LANE_COMMITS_KEPT, RowWrite, RunUpdate, ShardProgress},
+    spill::SpillWrites,
+};
 
 use super::script::Script;
 use crate::{
@@ -37,6 +40,7 @@ pub(super) fn script(batch: &CommitBatch, pointers: &Pointers<'_>) -> Script {
     write_history(&mut script, &batch.updates);
     write_tasks(&mut script, &batch.updates);
     write_progress(&mut script, &batch.progress);
+    write_spill(&mut script, &batch.spill);
     record_commit(&mut script, &batch.lane, batch.seq);
     script
 }
@@ -219,4 +223,14 @@ fn write_progress(script: &mut Script, progress: &[ShardProgress]) {
         .filter_map(|p| p.trim_timers.map(|(at, id)| literals![p.shard, at, at, id]));
     let due = "shard_id = ? AND (fire_at < ? OR fire_at = ? AND task_id <= ?)";
     script.delete("timer", due, trims);
+}
+
+fn write_spill(script: &mut Script, spill: &SpillWrites) {
+    let pages = spill.pages.iter();
+    let rows = pages.map(|(key, data)| literals![key.shard, &key.queue, key.position, data]);
+    let key = "shard_id, queue_name, last_position";
+    script.upsert("task_spill", key, "data", rows);
+    let trims = (spill.trims.iter()).map(|key| literals![key.shard, &key.queue, key.position]);
+    let trimmed = "shard_id = ? AND queue_name = ? AND last_position <= ?";
+    script.delete("task_spill", trimmed, trims);
 }

@@ -1,6 +1,7 @@
 //! Reads of runs, pointers, outbox and timers.
 
 use async_trait::async_trait;
+use bytes::Bytes;
 use proto_ids::{NamespaceId, RunId, RunKey, ShardId, TaskId, Timestamp, WorkflowId};
 use schema_store::{
     Capabilities, CommitError, StoreError,
@@ -8,6 +9,7 @@ use schema_store::{
         CommitBatch, CurrentRecord, ExecutionStore, ItemRowKey, LANE_COMMITS_KEPT, OutboxRow,
         RunRecord, TimerRow,
     },
+    spill::{SpillExtent, SpillPosition},
 };
 
 use super::{Backend, DIALECT, fail};
@@ -119,6 +121,42 @@ impl ExecutionStore for Backend {
             data: data.into(),
         };
         Ok(rows.into_iter().map(row).collect())
+    }
+
+    async fn spill_list(&self, shard: ShardId) -> Result<Vec<SpillExtent>, StoreError> {
+        let mut conn = self.db.read().await?;
+        let rows = sqlx::query_as(
+            "SELECT queue_name, min(last_position), max(last_position) FROM task_spill
+             WHERE shard_id = $1 GROUP BY queue_name",
+        )
+        .bind(i64::from(shard.get()))
+        .fetch_all(&mut *conn);
+        let rows: Vec<(Text, i64, i64)> = rows.await.map_err(fail)?;
+        let extent = |(Text(queue), first, last)| SpillExtent { queue, first, last };
+        Ok(rows.into_iter().map(extent).collect())
+    }
+
+    async fn spill_read(
+        &self,
+        after: &SpillPosition,
+        until: i64,
+        limit: usize,
+    ) -> Result<Vec<(i64, Bytes)>, StoreError> {
+        let mut conn = self.db.read().await?;
+        let rows = sqlx::query_as(
+            "SELECT last_position, data FROM task_spill
+             WHERE shard_id = $1 AND queue_name = $2 AND last_position > $3 AND last_position <= $4
+             ORDER BY last_position LIMIT CAST($5 AS BIGINT)",
+        )
+        .bind(i64::from(after.shard.get()))
+        .bind(after.queue.as_str())
+        .bind(after.position)
+        .bind(until)
+        .bind(limit_of(limit))
+        .fetch_all(&mut *conn);
+        let rows: Vec<(i64, Vec<u8>)> = rows.await.map_err(fail)?;
+        let page = |(position, data): (i64, Vec<u8>)| (position, data.into());
+        Ok(rows.into_iter().map(page).collect())
     }
 
     async fn run_list(

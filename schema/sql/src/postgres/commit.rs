@@ -4,6 +4,7 @@ use proto_ids::{RunKey, ShardId};
 use schema_store::{
     CommitError,
     execution::{CommitBatch, LANE_COMMITS_KEPT, PROBE_LANE_SUFFIX},
+    spill::{SpillPosition, SpillWrites},
 };
 
 use super::{
@@ -14,7 +15,7 @@ use super::{
 use crate::{pointers::Pointers, pool, stats::Stats};
 
 macro_rules! commit {
-    ($condition:literal) => {
+    ($($rest:literal),*) => {
         concat!(
             "SELECT commit_batch(
     $1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17, $18, $19, $20, $21,
@@ -22,15 +23,22 @@ macro_rules! commit {
     $41, $42, $43, $44, $45, $46, $47, $48, $49, $50, $51, $52, $53, $54, $55, $56, $57, $58, $59,
     $60, $61, $62, $63, $64, $65, $66, $67, $68, $69, $70
 )",
-            $condition
+            $($rest),*
         )
     };
 }
 
-const COMMIT: &str = commit!("");
+const COMMIT: &str = commit!();
 
 /// Returns no row, and does not call the function, if the lane's earlier batch is missing.
 const COMMIT_IF_FOLLOWS: &str = commit!(
+    " WHERE EXISTS (SELECT FROM lane_commit WHERE lane = $1 AND slot = $71 AND seq >= $72)"
+);
+
+/// The same two for a batch that changes spill queues.
+const SPILL: &str = commit!(", write_spill($71, $72, $73, $74, $75, $76, $77)");
+const SPILL_IF_FOLLOWS: &str = commit!(
+    ", write_spill($73, $74, $75, $76, $77, $78, $79)",
     " WHERE EXISTS (SELECT FROM lane_commit WHERE lane = $1 AND slot = $71 AND seq >= $72)"
 );
 
@@ -42,7 +50,8 @@ const TOUCH_TABLES: &str = "WITH
     history_branch_rows AS (DELETE FROM history_branch WHERE FALSE),
     history_node_rows AS (DELETE FROM history_node WHERE FALSE),
     outbox_rows AS (DELETE FROM outbox WHERE FALSE),
-    timer_rows AS (DELETE FROM timer WHERE FALSE)
+    timer_rows AS (DELETE FROM timer WHERE FALSE),
+    task_spill_rows AS (DELETE FROM task_spill WHERE FALSE)
 SELECT 1";
 
 /// The error codes that the function raises for broken fences and guards; the message lists them.
@@ -64,13 +73,20 @@ impl Backend {
         }
         let pointers = Pointers::of(&batch.updates).map_err(CommitError::Conflict)?;
         let columns = Columns::of(&batch, &pointers);
-        let query = sqlx::query(batch.follows.map_or(COMMIT, |_| COMMIT_IF_FOLLOWS))
+        let statement = match batch.spill.is_empty() {
+            true => batch.follows.map_or(COMMIT, |_| COMMIT_IF_FOLLOWS),
+            false => batch.follows.map_or(SPILL, |_| SPILL_IF_FOLLOWS),
+        };
+        let query = sqlx::query(statement)
             .bind(&batch.lane)
             .bind(batch.seq)
             .bind(batch.seq.rem_euclid(LANE_COMMITS_KEPT));
         let mut query = bind_rest(bind_state(query, &columns), &columns);
         if let Some(seq) = batch.follows {
             query = query.bind(seq.rem_euclid(LANE_COMMITS_KEPT)).bind(seq);
+        }
+        if !batch.spill.is_empty() {
+            query = bind_spill(query, &batch.spill);
         }
         // Nothing is sent before there is a connection.
         let conn = self.commits.take().await;
@@ -192,4 +208,19 @@ fn bind_rest<'q>(query: Query<'q>, c: &'q Columns<'q>) -> Query<'q> {
         .bind(&c.progress_outbox)
         .bind(&c.progress_timer_at)
         .bind(&c.progress_timer_task)
+}
+
+fn bind_spill<'q>(query: Query<'q>, spill: &'q SpillWrites) -> Query<'q> {
+    let bind_keys = |query: Query<'q>, keys: Vec<&'q SpillPosition>| {
+        query
+            .bind(Vec::from_iter(
+                keys.iter().map(|key| i64::from(key.shard.get())),
+            ))
+            .bind(Vec::from_iter(keys.iter().map(|key| key.queue.as_str())))
+            .bind(Vec::from_iter(keys.iter().map(|key| key.position)))
+    };
+    let pages = spill.pages.iter().map(|(key, data)| (key, data.as_ref()));
+    let (keys, data): (Vec<_>, Vec<&[u8]>) = pages.unzip();
+    let query = bind_keys(query, keys).bind(data);
+    bind_keys(query, Vec::from_iter(&spill.trims))
 }

@@ -12,6 +12,7 @@ use schema_store::{
         CommitBatch, Expected, LANE_COMMITS_KEPT, PROBE_LANE_SUFFIX, RowWrite, RunUpdate,
         ShardProgress,
     },
+    spill::SpillPosition,
 };
 use sqlx::{AssertSqlSafe, SqliteConnection};
 
@@ -48,6 +49,12 @@ impl Backend {
         values.pointers(&batch.updates, &pointers);
         for progress in &batch.progress {
             values.progress(progress);
+        }
+        for (key, data) in &batch.spill.pages {
+            spill_key(&mut values.spill_pages, key).blob(data);
+        }
+        for key in &batch.spill.trims {
+            spill_key(&mut values.spill_trims, key);
         }
         if values.all().iter().any(|rows| rows.has_zero) {
             return Err(CommitError::Refused("an ID contains a NUL byte".to_owned()));
@@ -155,6 +162,8 @@ struct Values {
     states: Rows,
     outbox_trims: Rows,
     timer_trims: Rows,
+    spill_pages: Rows,
+    spill_trims: Rows,
 }
 
 type Query<'q> = sqlx::query::Query<'q, sqlx::Sqlite, sqlx::sqlite::SqliteArguments>;
@@ -179,6 +188,8 @@ impl Values {
             states: Rows::new(),
             outbox_trims: Rows::new(),
             timer_trims: Rows::new(),
+            spill_pages: Rows::new(),
+            spill_trims: Rows::new(),
         }
     }
 
@@ -202,6 +213,8 @@ impl Values {
             &self.states,
             &self.outbox_trims,
             &self.timer_trims,
+            &self.spill_pages,
+            &self.spill_trims,
         ]
         .map(|rows| rows.count != 0)
     }
@@ -354,10 +367,12 @@ impl Values {
             .bind(batch.lane.clone())
             .bind(batch.seq.rem_euclid(LANE_COMMITS_KEPT))
             .bind(batch.seq);
-        if self.states.count > 0 {
+        if self.states.count > 0 || !batch.spill.is_empty() {
             query = with_blobs(query, self.states);
             query = without(query, self.outbox_trims);
             query = without(query, self.timer_trims);
+            query = with_blobs(query, self.spill_pages);
+            query = without(query, self.spill_trims);
         }
         query
     }
@@ -376,4 +391,10 @@ fn pointer<'a>(rows: &'a mut Rows, update: &RunUpdate) -> &'a mut Rows {
     let row = rows.row().int(i64::from(update.shard.get()));
     row.text(update.key.namespace_id.as_str())
         .text(update.key.workflow_id.as_str())
+}
+
+/// Begins a row with a position in a spill queue.
+fn spill_key<'a>(rows: &'a mut Rows, key: &SpillPosition) -> &'a mut Rows {
+    let row = rows.row().int(i64::from(key.shard.get()));
+    row.text(&key.queue).int(key.position)
 }

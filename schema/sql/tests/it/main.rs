@@ -126,7 +126,7 @@ fn creation(fence: Fence, seq: i64, workflow: &str) -> CommitBatch {
         follows: None,
         fences: vec![fence],
         updates: vec![update],
-        progress: Vec::new(),
+        ..CommitBatch::default()
     }
 }
 

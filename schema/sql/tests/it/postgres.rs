@@ -157,6 +157,8 @@ async fn rows_with_search_attributes_of_the_form_before_are_kept_and_written_ane
             DROP TABLE complete_shard;
             DROP TABLE audit;
             DROP TABLE keyed_record;
+            DROP TABLE task_spill;
+            DROP FUNCTION write_spill;
             ALTER TABLE visibility DROP COLUMN search_attributes;
             ALTER TABLE visibility ADD COLUMN search_attributes BYTEA NOT NULL DEFAULT {attributes};"
         );

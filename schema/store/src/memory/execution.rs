@@ -7,6 +7,7 @@ use std::{
 };
 
 use async_trait::async_trait;
+use bytes::Bytes;
 use proto_ids::{
     NamespaceId, RunKey, ShardId, TaskId, Timestamp, WorkflowId,
     mutant::{self, Mutant},
@@ -21,6 +22,7 @@ use crate::{
         CommitBatch, CurrentExpected, CurrentRecord, ExecutionStore, Expected, Fence,
         LANE_COMMITS_KEPT, OutboxRow, RowWrite, RunRecord, RunUpdate, ShardProgress, TimerRow,
     },
+    spill::{SpillExtent, SpillPosition},
 };
 
 /// Refuses what some real store would.
@@ -64,6 +66,14 @@ impl ExecutionStore for MemoryStore {
                 record.state = progress.state.clone();
             }
             state.mark_trimmed(&progress);
+        }
+        state.spill.extend(batch.spill.pages);
+        for last in batch.spill.trims {
+            let first = SpillPosition {
+                position: i64::MIN,
+                ..last.clone()
+            };
+            state.spill.extract_if(first..=last, |_, _| true).count();
         }
         if self.capabilities.range_delete {
             state.trim();
@@ -164,6 +174,35 @@ impl ExecutionStore for MemoryStore {
             .collect();
         state.trim();
         Ok(rows)
+    }
+
+    async fn spill_list(&self, shard: ShardId) -> Result<Vec<SpillExtent>, StoreError> {
+        let state = self.state();
+        let keys = Vec::from_iter(state.spill.keys().filter(|key| key.shard == shard));
+        let extents = keys.chunk_by(|a, b| a.queue == b.queue);
+        Ok(Vec::from_iter(extents.map(|keys| SpillExtent {
+            queue: keys[0].queue.clone(),
+            first: keys[0].position,
+            last: keys[keys.len() - 1].position,
+        })))
+    }
+
+    async fn spill_read(
+        &self,
+        after: &SpillPosition,
+        until: i64,
+        limit: usize,
+    ) -> Result<Vec<(i64, Bytes)>, StoreError> {
+        let last = SpillPosition {
+            position: until,
+            ..after.clone()
+        };
+        let state = self.state();
+        let pages = state.spill.range((Excluded(after), Unbounded));
+        let pages = pages.take_while(|(key, _)| **key <= last).take(limit);
+        Ok(Vec::from_iter(
+            pages.map(|(key, data)| (key.position, data.clone())),
+        ))
     }
 
     async fn run_list(

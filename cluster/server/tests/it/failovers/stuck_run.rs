@@ -11,6 +11,7 @@ use schema_store::{
     Capabilities, CommitError, StoreError,
     execution::{CommitBatch, CurrentRecord, ExecutionStore, OutboxRow, RunRecord, TimerRow},
     memory::MemoryStore,
+    spill::{SpillExtent, SpillPosition},
 };
 
 use super::*;
@@ -169,6 +170,19 @@ impl ExecutionStore for StuckStore {
         limit: usize,
     ) -> Result<Vec<TimerRow>, StoreError> {
         self.inner.timer_read(shard, after, until, limit).await
+    }
+
+    async fn spill_list(&self, shard: ShardId) -> Result<Vec<SpillExtent>, StoreError> {
+        self.inner.spill_list(shard).await
+    }
+
+    async fn spill_read(
+        &self,
+        after: &SpillPosition,
+        until: i64,
+        limit: usize,
+    ) -> Result<Vec<(i64, bytes::Bytes)>, StoreError> {
+        self.inner.spill_read(after, until, limit).await
     }
 
     async fn run_list(

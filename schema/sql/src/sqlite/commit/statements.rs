@@ -59,9 +59,15 @@ const STATEMENTS: [&str; KINDS] = [
     "DELETE FROM timer WHERE (shard_id, fire_at, task_id) IN
         (SELECT t.shard_id, t.fire_at, t.task_id FROM jsonb_each($27) AS p CROSS JOIN timer AS t
             WHERE t.shard_id = p.value->>0 AND (t.fire_at, t.task_id) <= (p.value->>1, p.value->>2));",
+    "INSERT INTO task_spill (shard_id, queue_name, last_position, data)
+        SELECT value->>0, value->>1, value->>2, substr($29, value->>3, value->>4) FROM jsonb_each($28) WHERE true
+        ON CONFLICT DO UPDATE SET data = excluded.data;",
+    "DELETE FROM task_spill WHERE rowid IN
+        (SELECT s.rowid FROM jsonb_each($30) AS p CROSS JOIN task_spill AS s
+            WHERE s.shard_id = p.value->>0 AND s.queue_name = p.value->>1 AND s.last_position <= p.value->>2);",
 ];
 
-pub(super) const KINDS: usize = 17;
+pub(super) const KINDS: usize = 19;
 
 const LANE: &str = "INSERT INTO lane_commit (lane, slot, seq) VALUES ($21, $22, $23)
         ON CONFLICT DO UPDATE SET seq = excluded.seq;";
@@ -124,6 +130,6 @@ mod tests {
             }
             seen += 1;
         }
-        assert_eq!(seen, 18);
+        assert_eq!(seen, 20);
     }
 }
