@@ -34,11 +34,11 @@ async def restore_behind_the_standby(deployment: Deployment) -> float:
     began = time.monotonic()
     deployment.cut_links()
     deployment.standby.witness_link.cut()
-    await succeed("etcdctl", f"--endpoints={clients}", *tls, "snapshot", "save", folder / "backup")
+    await succeed(Path("etcdctl"), f"--endpoints={clients}", *tls, "snapshot", "save", folder / "backup")
     members = [f"--initial-advertise-peer-urls={peers}", f"--initial-cluster=default={peers}"]
     await asyncio.gather(
         client.start_workflow("order", id="only-in-west", task_queue="orders"),
-        succeed("etcdctl", "snapshot", "restore", folder / "backup", f"--data-dir={folder / 'restored'}", *members),
+        succeed(Path("etcdctl"), "snapshot", "restore", folder / "backup", f"--data-dir={folder / 'restored'}", *members),
     )
     deployment.active.kill()
     etcd = deployment.processes.pop("etcd")
