@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cluster_shard_state::{Ownership, Placement, QueuedTask, Rescheduled, RunWrite};
+use cluster_shard_state::{Ownership, Placement, QueuedTask, Rescheduled, RunWrite, SpillKey};
 use parking_lot::Mutex;
 use proto_ids::{RunId, ShardId, TaskId, Timestamp};
 
@@ -69,9 +69,7 @@ impl Followers for Shard {
             self.mark_dirty();
         }
         // Whatever changed, with or without tasks: what waits for the run looks again.
-        if !run.only_parks {
-            self.wake(&run.run);
-        }
+        self.wake(&run.run);
     }
 
     fn batch_committed(&self, _: &Committed) {
@@ -107,8 +105,8 @@ impl Followers for Shard {
         trims
     }
 
-    fn positions_not_written(&self) {
-        self.0.queues.forget_written();
+    fn positions_not_written(&self, trim_spill: Vec<(SpillKey, i64)>) {
+        self.0.queues.forget_written(trim_spill);
         self.mark_dirty();
     }
 }

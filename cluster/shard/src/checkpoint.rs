@@ -13,7 +13,7 @@ use schema_store::shard::ShardRecord;
 use tokio::time::{sleep, timeout};
 
 use crate::{
-    commit::{Progress, Unit},
+    commit::{Advance, Progress, QueueWrite, Unit},
     error::ShardError,
     host::Host,
     record,
@@ -38,9 +38,10 @@ impl Shard {
         let state = record::with_checkpoint(&stored.state, self.range(), checkpoint);
         self.0.lane.push(Unit::Progress(Progress {
             shard: self.clone(),
-            state: state.map_err(|error| ShardError::Corrupt(error.to_string()))?,
-            trim_outbox: None,
-            trim_timers: None,
+            write: QueueWrite::Positions(Advance {
+                state: state.map_err(|error| ShardError::Corrupt(error.to_string()))?,
+                ..Advance::default()
+            }),
         }));
         self.0.lane.barrier().await;
         Ok(())

@@ -14,4 +14,4 @@ pub(crate) use driver::Driver;
 pub(crate) use lane::Lane;
 pub(crate) use port::{CommittedRun, Followers, Owner, Workflow};
 pub(crate) use ticket::{Committed, Pending, Ticket};
-pub(crate) use write::{Progress, Unit, Write};
+pub(crate) use write::{Advance, Progress, QueueWrite, Unit, Write};

@@ -109,7 +109,11 @@ impl Shards {
             .map(|_| Slot::default())
             .collect();
         let host = Arc::new(Host::new(options, deps));
-        let dispatcher = Arc::new(Dispatcher::new(&host.options, regenerate::run));
+        let dispatcher = Arc::new(Dispatcher::new(
+            &host.options,
+            regenerate::run,
+            Shard::start_spill_writer,
+        ));
         for lane in &lanes {
             let driver = Driver::new(lane.clone(), host.clone());
             let stop = tasks.token(TaskKind::Lane);

@@ -6,16 +6,22 @@ use std::{
     collections::hash_map::Entry,
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicI64, Ordering},
+        atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering},
     },
 };
 
-use cluster_shard_state::{Attempts, DueItem, QueuedTask, Scheduler, Share, TaskClass, TimerHeap};
+use cluster_shard_state::{
+    Attempts, DueItem, QueuedTask, Scheduler, Share, SpillKey, SpilledTask, TaskClass, TimerHeap,
+};
 use parking_lot::Mutex;
 use proto_ids::{RunKey, TaskId, Timestamp, maps::HashMap};
 use tokio::sync::{Notify, Semaphore};
 
-use crate::{commit::Committed, options::ShardsOptions};
+use crate::{
+    commit::Committed,
+    options::ShardsOptions,
+    task_limits::{Room, TaskLimits},
+};
 
 /// The queues.
 pub(crate) struct Dispatcher<S> {
@@ -27,15 +33,19 @@ pub(crate) struct Dispatcher<S> {
     pub(crate) dirty: DirtyShards<S>,
     /// Begins to regenerate tasks of a shard, unless that is under way.
     pub(crate) regenerate: fn(&S),
+    /// Starts the writer of a shard's spill queues.
+    pub(crate) write_spill: fn(&S),
+    pub(crate) limits: TaskLimits,
 }
 
 /// A task in memory, with its state of execution. There are four ways to get one, and each says why it may be
 /// executed.
-#[derive(Clone)]
 pub(crate) struct Executable<S> {
     pub(crate) shard: S,
     pub(crate) task: Arc<QueuedTask>,
     pub(crate) attempts: Attempts,
+    /// Held while it waits for a retry or a change, or after it was read from a spill queue.
+    pub(crate) room: Option<Room>,
     /// Set when a stored copy has taken its place.
     superseded: Option<Arc<AtomicBool>>,
 }
@@ -50,10 +60,10 @@ pub(crate) enum TimerAction<S> {
     LoadWindow(S),
     /// A task has waited for a change long enough.
     WaitOver(S, RunKey, u64),
-    /// A parked task may have to move to a later row.
-    MoveParked(S, RunKey, u64),
-    /// The row of a run's waiting task is due.
-    Recheck(S, RunKey),
+    /// A parked task has been in memory long enough.
+    SpillParked(S, RunKey, u64),
+    /// The next page of a spill queue is due.
+    ReadSpill(S, SpillKey),
 }
 
 /// A queue of items that wait for a worker.
@@ -80,6 +90,8 @@ pub(crate) struct TimerQueue<T> {
 /// Runs whose visibility row has to be written.
 pub(crate) struct VisibilityQueue<S> {
     wanted: Mutex<HashMap<RunKey, WantedRow<S>>>,
+    /// The number of tasks in `wanted`.
+    tasks: AtomicUsize,
     pub(crate) ready: Notify,
 }
 
@@ -87,6 +99,8 @@ pub(crate) struct VisibilityQueue<S> {
 pub(crate) struct WantedRow<S> {
     pub(crate) shard: S,
     pub(crate) tasks: Vec<Arc<QueuedTask>>,
+    /// Keeps the readers of spill queues waiting until the row is written.
+    pub(crate) rooms: Vec<Room>,
 }
 
 /// Shards with something to store. Not by id: a shard that was lost must not take the place of its successor, which would
@@ -97,7 +111,7 @@ pub(crate) struct DirtyShards<S> {
 }
 
 impl<S> Dispatcher<S> {
-    pub(crate) fn new(options: &ShardsOptions, regenerate: fn(&S)) -> Self {
+    pub(crate) fn new(options: &ShardsOptions, regenerate: fn(&S), write_spill: fn(&S)) -> Self {
         Self {
             due: WorkerQueue {
                 scheduler: Mutex::new(Scheduler::new(
@@ -113,6 +127,7 @@ impl<S> Dispatcher<S> {
             },
             visibility: VisibilityQueue {
                 wanted: Mutex::default(),
+                tasks: AtomicUsize::new(0),
                 ready: Notify::new(),
             },
             dirty: DirtyShards {
@@ -120,6 +135,8 @@ impl<S> Dispatcher<S> {
                 ready: Notify::new(),
             },
             regenerate,
+            write_spill,
+            limits: TaskLimits::new(options.waiting_tasks),
         }
     }
 }
@@ -136,6 +153,7 @@ impl<S> Executable<S> {
             shard,
             task,
             attempts: Attempts::default(),
+            room: None,
             superseded: None,
         }
     }
@@ -157,6 +175,14 @@ impl<S> Executable<S> {
         Self::stored(shard, task)
     }
 
+    /// What a spill queue stores of it.
+    pub(crate) fn spilled(&self) -> SpilledTask {
+        SpilledTask {
+            task: self.task.clone(),
+            attempts: self.attempts,
+        }
+    }
+
     /// Whether a stored copy has taken its place.
     pub(crate) fn is_superseded(&self) -> bool {
         let superseded = |s: &Arc<AtomicBool>| s.load(Ordering::Acquire);
@@ -165,9 +191,16 @@ impl<S> Executable<S> {
 }
 
 impl<T> WorkerQueue<T> {
-    pub(crate) fn push(&self, share: Share, item: T) {
-        let admitted = self.scheduler.lock().push(share, item);
+    /// Adds an item. Returns both arguments instead if the namespace has used its part of `total`.
+    pub(crate) fn try_push(&self, share: Share, item: T, total: usize) -> Option<(Share, T)> {
+        let mut scheduler = self.scheduler.lock();
+        if scheduler.is_full(&share, total) {
+            return Some((share, item));
+        }
+        let admitted = scheduler.push(share, item);
+        drop(scheduler);
         self.ready.add_permits(admitted);
+        None
     }
 
     pub(crate) fn len(&self, classes: &[TaskClass]) -> usize {
@@ -231,18 +264,21 @@ impl<T> TimerQueue<T> {
 }
 
 impl<S: Clone> VisibilityQueue<S> {
-    pub(crate) fn push(&self, shard: &S, task: &Arc<QueuedTask>) {
+    pub(crate) fn push(&self, shard: &S, task: &Arc<QueuedTask>, room: Option<Room>) {
         let mut wanted = self.wanted.lock();
+        self.tasks.fetch_add(1, Ordering::Relaxed);
         match wanted.entry(task.run.clone()) {
             Entry::Occupied(mut known) => {
                 // A new owner of the shard in the same process takes over what its predecessor collected.
                 known.get_mut().shard = shard.clone();
                 known.get_mut().tasks.push(task.clone());
+                known.get_mut().rooms.extend(room);
             }
             Entry::Vacant(empty) => {
                 empty.insert(WantedRow {
                     shard: shard.clone(),
                     tasks: vec![task.clone()],
+                    rooms: Vec::from_iter(room),
                 });
             }
         }
@@ -254,15 +290,16 @@ impl<S: Clone> VisibilityQueue<S> {
         self.wanted.lock().len()
     }
 
+    pub(crate) fn tasks(&self) -> usize {
+        self.tasks.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn take(&self, most: usize) -> Vec<(RunKey, WantedRow<S>)> {
         let mut wanted = self.wanted.lock();
-        if wanted.len() <= most {
-            return wanted.drain().collect();
-        }
-        let keys: Vec<_> = wanted.keys().take(most).cloned().collect();
-        keys.into_iter()
-            .filter_map(|key| wanted.remove_entry(&key))
-            .collect()
+        let taken = Vec::from_iter(wanted.extract_if(|_, _| true).take(most));
+        let tasks = taken.iter().map(|(_, row)| row.tasks.len());
+        self.tasks.fetch_sub(tasks.sum(), Ordering::Relaxed);
+        taken
     }
 }
 

@@ -10,11 +10,11 @@ use cluster_runtime::CancellationToken;
 use cluster_shard_state::TaskClass;
 use cluster_shard_state::{QueuedTask, Remote, WorkflowKey};
 use futures::future::join_all;
-use proto_ids::{NamespaceId, Timestamp};
+use proto_ids::NamespaceId;
 use tokio::time::Instant;
 
 use crate::{
-    commit::{Progress, Unit},
+    commit::{Progress, QueueWrite, Unit},
     dispatcher::Dispatcher,
     host::Host,
     regenerate,
@@ -88,6 +88,7 @@ fn measure(host: &Host, dispatcher: &Dispatcher<Shard>, shards: &[Shard]) {
         TaskClass::SynchronousTimer,
         TaskClass::Outbound,
         TaskClass::Retention,
+        TaskClass::Ledger,
     ];
     depth("transfer", dispatcher.due.len(&transfer));
     depth("timer", dispatcher.due.len(&timer));
@@ -211,7 +212,7 @@ impl Shard {
         };
         self.flush_write_behind(Duration::ZERO).await;
         if !self.0.write_behind.lock().is_empty() {
-            queues.forget_written();
+            queues.forget_written(advance.trim_spill);
             return self.mark_dirty();
         }
         let _submitting = self.0.host.frozen.read();
@@ -220,9 +221,7 @@ impl Shard {
         }
         self.0.lane.push(Unit::Progress(Progress {
             shard: self.clone(),
-            state: advance.state,
-            trim_outbox: advance.trim_outbox,
-            trim_timers: advance.trim_timers,
+            write: QueueWrite::Positions(advance),
         }));
     }
 
@@ -231,11 +230,7 @@ impl Shard {
         let (host, now) = (&self.0.host, self.0.host.now());
         // The older, the longer it stays away: what hangs for long is not rewritten all the time.
         let away = now.since(task.at).min(RESCHEDULED_FOR_MAX);
-        self.reschedule_to(now.plus(away.max(host.options.reschedule_after)), task);
-    }
-
-    /// Moves a task to a timer row with this time, in the background. Does not retry.
-    pub(crate) fn reschedule_to(&self, fire_at: Timestamp, task: Arc<QueuedTask>) {
+        let fire_at = now.plus(away.max(host.options.reschedule_after));
         let shard = self.clone();
         let tasks = self.0.host.deps.tasks.clone();
         tasks.spawn(

@@ -58,6 +58,7 @@ mod scrub;
 mod shard;
 pub mod stored;
 mod stored_timers;
+mod task_limits;
 mod tombstones;
 mod transact;
 mod txn;

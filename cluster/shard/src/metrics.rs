@@ -24,6 +24,7 @@ pub(crate) struct Meters {
     pub(crate) lane_waiting: IntGaugeVec,
     pub(crate) shards_owned: IntGauge,
     pub(crate) queue_waiting: IntGaugeVec,
+    pub(crate) spilled_tasks: IntGauge,
     task_requests: IntCounterVec,
     task_errors: IntCounterVec,
     task_waits: IntCounterVec,
@@ -81,6 +82,10 @@ impl Meters {
                 "meridian_queue_waiting",
                 "History tasks waiting in memory, by queue.",
                 &["queue"],
+            ),
+            spilled_tasks: m.gauge(
+                "meridian_queue_spilled_tasks",
+                "Due history tasks that wait in the database instead of memory, including those of standby namespaces.",
             ),
             task_requests: m.counters("task_requests", "Attempts to execute history tasks.", TASK),
             task_errors: m.counters(

@@ -37,11 +37,17 @@ pub struct ShardsOptions {
     pub transfer_workers: usize,
     /// The same for timer tasks.
     pub timer_workers: usize,
+    /// Due tasks of one class that wait for their turn in memory, over all namespaces. More are spilled.
+    pub due_tasks: usize,
+    /// Tasks that wait in memory for a retry or a change, over all namespaces. More are spilled.
+    pub waiting_tasks: usize,
+    /// With this many timers in memory, timer rows are read only when they are due.
+    pub armed_timers: usize,
     /// Most rows in one visibility write.
     pub visibility_batch: usize,
     /// How long visibility rows are collected; up to ten times as long while writing them takes much time.
     pub visibility_lag: Duration,
-    /// A waiting task that is not parked is executed again after this, and then more rarely.
+    /// A waiting task is executed again after this, and then more rarely. A parked one is spilled.
     pub wait_delay: Duration,
     /// Longest pause between attempts of a task.
     pub retry_max: Duration,
@@ -83,6 +89,14 @@ impl ShardsOptions {
         if is_drawn() {
             self.reschedule_after = Duration::from_secs(2);
         }
+        // Derived from the draws above, so that a seed's other random choices do not depend on these.
+        if self.batch_updates == 2 {
+            (self.due_tasks, self.armed_timers) = (0, 0);
+        }
+        if self.reschedule_after < Self::default().reschedule_after {
+            self.wait_delay = Duration::from_millis(500);
+            self.waiting_tasks = 4;
+        }
         self
     }
 
@@ -119,6 +133,9 @@ impl Default for ShardsOptions {
             progress_every: Duration::from_secs(1),
             transfer_workers: 128,
             timer_workers: 64,
+            due_tasks: 8_192,
+            waiting_tasks: 16_384,
+            armed_timers: 65_536,
             visibility_batch: 512,
             visibility_lag: Duration::from_millis(40),
             wait_delay: Duration::from_secs(10),

@@ -1,6 +1,6 @@
 //! The queues of a shard: transfer queue, timer queue, visibility queue, replication queue. Right after the
-//! commit that stored them tasks go to workers in memory; rows are read only when a shard is taken over and
-//! when timers come near. What is done is tracked per category, so that rows can be trimmed behind a contiguous
+//! commit that stored them tasks go to workers in memory; rows are read only when a shard is taken over, when
+//! timers come near, and for the tasks that were spilled. What is done is tracked per category, so that rows can be trimmed behind a contiguous
 //! prefix.
 
 pub(crate) mod attribute_backfill;
@@ -10,6 +10,7 @@ mod redispatch;
 mod refill;
 mod remove;
 mod replication;
+mod spill;
 pub(crate) mod timer;
 mod transfer;
 pub(crate) mod visibility;

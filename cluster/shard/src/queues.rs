@@ -3,8 +3,9 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
-use cluster_shard_state::{Awaited, Placement, QueueState, QueuedTask, Remote, Rescheduled};
+use cluster_shard_state::{
+    Awaited, Placement, QueueState, QueuedTask, Remote, Rescheduled, SpillKey,
+};
 use parking_lot::Mutex;
 use proto_ids::{ShardId, TaskId, Timestamp};
 use tokio::{
@@ -12,7 +13,7 @@ use tokio::{
     time::Instant,
 };
 
-use crate::record;
+use crate::{commit::Advance, record};
 
 /// The queues of one shard.
 pub(crate) struct Queues {
@@ -30,13 +31,6 @@ pub(crate) struct Waiter {
     /// When a client began to wait. `None` for the job that advances the phase.
     pub(crate) since: Option<Instant>,
     pub(crate) release: oneshot::Sender<()>,
-}
-
-/// The acknowledgement levels, encoded, and the trims that a shard's queues allow to be written.
-pub(crate) struct Advance {
-    pub(crate) state: Bytes,
-    pub(crate) trim_outbox: Option<TaskId>,
-    pub(crate) trim_timers: Option<(Timestamp, TaskId)>,
 }
 
 impl Queues {
@@ -133,12 +127,15 @@ impl Queues {
             state: record::encode_ack_levels(&advance.levels),
             trim_outbox: advance.trim_outbox,
             trim_timers: advance.trim_timers,
+            trim_spill: advance.trim_spill,
         })
     }
 
     /// The positions were not stored after all, nor was anything trimmed.
-    pub(crate) fn forget_written(&self) {
-        self.state.lock().forget_written();
+    pub(crate) fn forget_written(&self, trim_spill: Vec<(SpillKey, i64)>) {
+        let mut state = self.state.lock();
+        state.forget_written();
+        state.spill.restore_trims(trim_spill);
     }
 
     /// Returns which of the trims computed a moment ago still hold. Called by the lane when every task of the

@@ -11,6 +11,7 @@ use schema_store::execution::{BranchRecord, ItemRowKey, ItemWrite, RunRecord};
 mod ack_levels;
 mod checkpoint;
 mod dlq;
+mod spill;
 mod task;
 
 #[cfg(test)]
@@ -21,6 +22,7 @@ pub(crate) use checkpoint::{decode_checkpoint, with_checkpoint};
 pub use cluster_core::RecordError;
 pub use dlq::DlqEntry;
 pub(crate) use dlq::{decode_dlq_entry, encode_dlq_entry};
+pub(crate) use spill::{decode_spill_page, encode_spill_page};
 pub(crate) use task::{decode_tasks, encode_tasks, run_of_tasks};
 
 pub(crate) fn decode_message<M: Message + Default>(

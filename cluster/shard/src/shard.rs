@@ -3,17 +3,20 @@
 
 use std::sync::{
     Arc,
-    atomic::{AtomicBool, Ordering},
+    atomic::{AtomicBool, AtomicI64, Ordering},
 };
 
 use cluster_core::{TaskKind, task::Category};
 use cluster_membership::Role;
 use cluster_runtime::CancellationToken;
 use cluster_shard_state::{
-    AckLevels, Ownership, QueueState, Regenerations, Share, Stage, TaskClass, WaitList, WorkflowKey,
+    AckLevels, Ownership, QueueState, QueuedTask, Regenerations, Share, Spill, SpillKey, SpillKind,
+    SpilledTask, Stage, TaskClass, WaitList, WorkflowKey, may_spill,
 };
 use parking_lot::Mutex;
-use proto_ids::{FailoverVersion, NamespaceId, RangeId, RunId, ShardId, WorkflowId, maps::HashMap};
+use proto_ids::{
+    FailoverVersion, FormatLevel, NamespaceId, RangeId, RunId, ShardId, WorkflowId, maps::HashMap,
+};
 use tokio::time::Instant;
 
 use crate::{
@@ -65,6 +68,8 @@ pub(crate) struct ShardInner {
     pub(crate) regenerations: Mutex<Regenerations<Arc<Entry>>>,
     /// Entries with write-behind state.
     pub(crate) write_behind: Mutex<HashMap<WorkflowKey, Arc<Entry>>>,
+    /// Its part of the gauge of spilled tasks.
+    spilled_tasks: AtomicI64,
     /// Whether the flusher knows of it.
     pub(crate) dirty: AtomicBool,
     pub(crate) last_flush: Mutex<Instant>,
@@ -119,6 +124,7 @@ impl Shard {
                 damaged_runs: DamagedRuns::new(id, host.deps.store.queue.clone()),
                 regenerations: Mutex::default(),
                 write_behind: Mutex::default(),
+                spilled_tasks: AtomicI64::new(0),
                 dirty: AtomicBool::new(false),
                 last_flush: Mutex::new(Instant::now()),
                 epoch,
@@ -229,6 +235,7 @@ impl Shard {
         self.0.write_behind.lock().clear();
         self.0.regenerations.lock().clear();
         self.0.wait_list.lock().clear();
+        self.measure_spill(&self.0.queues.state.lock().spill);
         self.0.watchers.clear();
         self.0.event_cache.clear(&self.0.host);
         self.0.host.lost.notify_one();
@@ -265,6 +272,38 @@ impl Shard {
         (self.0.dispatcher.regenerate)(self);
     }
 
+    /// Whether [`Self::spill`] accepts the task. Once true, that stays true.
+    pub(crate) fn can_spill(&self, task: &QueuedTask) -> bool {
+        may_spill(task)
+            && self.0.host.deps.clusters.format_level() >= FormatLevel::V5
+            && self.0.queues.state.lock().spill.is_loaded()
+    }
+
+    /// Moves a due task to a spill queue. The caller must drop it without executing it.
+    pub(crate) fn spill(&self, kind: SpillKind, spilled: SpilledTask) {
+        let namespace_id = spilled.task.run.namespace_id.clone();
+        let kind = match (kind, &spilled.task.task.kind) {
+            (SpillKind::Delayed(_), TaskKind::Ledger { .. }) => SpillKind::LedgerRetry,
+            _ => kind,
+        };
+        let key = SpillKey { namespace_id, kind };
+        let needs_writer = self.0.queues.state.lock().spill.push(key, spilled);
+        if needs_writer {
+            (self.0.dispatcher.write_spill)(self);
+        }
+    }
+
+    /// Updates the gauge. The caller holds the lock of `spill`, which orders the updates.
+    pub(crate) fn measure_spill(&self, spill: &Spill) {
+        let now = if self.0.lost.is_cancelled() {
+            0
+        } else {
+            spill.unread()
+        };
+        let before = self.0.spilled_tasks.swap(now, Ordering::Relaxed);
+        self.0.host.meters.spilled_tasks.add(now - before);
+    }
+
     /// Whether pending tasks of some run have yet to be generated again. Until then positions stand still.
     pub(crate) fn is_regenerating(&self) -> bool {
         !self.0.regenerations.lock().is_empty()
@@ -277,18 +316,44 @@ impl Executable {
         self.shard.is_lost() || self.is_superseded()
     }
 
-    /// Puts it into the queue of its category.
+    /// Puts it into the queue of its category, or spills it if that is full.
     pub(crate) fn dispatch(mut self) {
+        self.room = None;
+        let limit = self.shard.0.host.options.due_tasks;
+        if let Some((kind, refused)) = self.enqueue(limit) {
+            match refused.shard.can_spill(&refused.task) {
+                true => refused.shard.spill(kind, refused.spilled()),
+                false => refused.dispatch_unlimited(),
+            }
+        }
+    }
+
+    /// Puts it into the queue of its category, however long that is.
+    pub(crate) fn dispatch_unlimited(self) {
+        self.enqueue(usize::MAX);
+    }
+
+    /// Returns the task with its spill queue if its queue in memory has reached `limit`.
+    fn enqueue(mut self, limit: usize) -> Option<(SpillKind, Self)> {
         // A task of a replicated write has the handle of that write.
         self.shard.1 = Reveals::Confirmed;
         let dispatcher = self.shard.0.dispatcher.clone();
         match self.task.task.kind.category() {
-            Category::Transfer | Category::Timer => dispatcher.due.push(self.share(), self),
+            Category::Transfer | Category::Timer => {
+                let (share, refused) = dispatcher.due.try_push(self.share(), self, limit)?;
+                return Some((SpillKind::of(share.class), refused));
+            }
             // It would take over the tasks that the shard's successor has for the run.
             Category::Visibility if self.shard.is_lost() => {}
-            Category::Visibility => dispatcher.visibility.push(&self.shard, &self.task),
+            Category::Visibility if limit < dispatcher.visibility.tasks() => {
+                return Some((SpillKind::Visibility, self));
+            }
+            Category::Visibility => {
+                (dispatcher.visibility).push(&self.shard, &self.task, self.room)
+            }
             Category::Replication => {}
         }
+        None
     }
 
     fn share(&self) -> Share {
@@ -298,6 +363,7 @@ impl Executable {
         let awaits_standby =
             synchronous.is_some_and(|n| n.is_active_in(&deps.clusters.current_name()));
         let class = match (kind.category(), awaits_standby) {
+            _ if matches!(kind, TaskKind::Ledger { .. }) => TaskClass::Ledger,
             _ if kind.is_outbound() => TaskClass::Outbound,
             _ if *kind == TaskKind::Retention => TaskClass::Retention,
             (Category::Transfer, false) => TaskClass::Transfer,

@@ -1,13 +1,15 @@
 //! What is stored of a shard, as its next owner would find it at this moment: for tools and checks. The shard is not
 //! owned for it, and nothing is changed.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use cluster_core::{MutableState, task::Category};
 use cluster_shard_state::{AckLevels, QueuedTask, Reader};
 use namespaces::Namespace;
 use proto_ids::{FormatLevel, ShardId, TaskId, Timestamp};
-use schema_store::{Store, execution::RunRecord, visibility::VisibilityRecord};
+use schema_store::{
+    Store, execution::RunRecord, spill::SpillPosition, visibility::VisibilityRecord,
+};
 
 use crate::{
     error::ShardError,
@@ -43,6 +45,7 @@ impl StoredShard {
         found.read_runs(store, shard).await?;
         found.read_outbox(store, shard, &levels).await?;
         found.read_timers(store, shard).await?;
+        found.read_spill(store, shard).await?;
         found.readers = levels.readers;
         Ok(found)
     }
@@ -100,6 +103,23 @@ impl StoredShard {
                 return Ok(());
             }
         }
+    }
+
+    async fn read_spill(&mut self, store: &Store, shard: ShardId) -> Result<(), ShardError> {
+        for extent in store.execution.spill_list(shard).await? {
+            let after = SpillPosition {
+                shard,
+                queue: extent.queue,
+                position: i64::MIN,
+            };
+            let pages = store.execution.spill_read(&after, i64::MAX, usize::MAX);
+            for (_, data) in pages.await? {
+                let (_, tasks) = record::decode_spill_page(&data).map_err(corrupt)?;
+                let tasks = tasks.into_iter().map(|spilled| spilled.task);
+                self.tasks.extend(tasks.map(Arc::unwrap_or_clone));
+            }
+        }
+        Ok(())
     }
 
     /// The tasks of a run that are not done.

@@ -1,15 +1,17 @@
 //! Reads a shard's timer tasks from the store.
 
+use std::collections::BTreeSet;
+
 use cluster_core::task::Category;
 use cluster_shard_state::QueuedTask;
-use proto_ids::{TaskId, Timestamp};
+use proto_ids::{NamespaceId, TaskId, Timestamp};
 
 use crate::{error::ShardError, flush::RESCHEDULED_FOR_MAX, record, shard::Shard};
 
 const PAGE: usize = 512;
 
 /// A cursor over the timers in the outbox, and then the timer rows up to a time. It may return a task
-/// twice, or one that is done, but it misses none that stays pending.
+/// twice, or one that is done, but it misses none that stays pending and is not spilled.
 pub(crate) struct StoredTimers<'a> {
     shard: &'a Shard,
     until: Timestamp,
@@ -72,8 +74,8 @@ impl<'a> StoredTimers<'a> {
 }
 
 impl Shard {
-    /// Returns the selected timer tasks that are due by `due` and not done. While the shard is still
-    /// loading its tasks, the result can include tasks that are done.
+    /// Returns the selected timer tasks that are due by `due` and neither done nor
+    /// spilled. While the shard is still loading its tasks, the result can include tasks that are done.
     pub async fn pending_timers(
         &self,
         due: Timestamp,
@@ -88,5 +90,17 @@ impl Shard {
             pending.extend(open.map(|(task, _)| task));
         }
         Ok(pending)
+    }
+
+    /// Returns the namespaces whose spill queues hold work for the ledger. A ledger task never leaves
+    /// them unfinished, so a call after [`Self::pending_timers`] completes its result.
+    pub fn spilled_ledger_work(&self) -> Result<BTreeSet<NamespaceId>, ShardError> {
+        let spill = &self.0.queues.state.lock().spill;
+        match spill.is_loaded() {
+            true => Ok(spill.namespaces_with_ledger_work()),
+            false => Err(ShardError::Unavailable(
+                "the shard is still loading its tasks".to_owned(),
+            )),
+        }
     }
 }

@@ -18,7 +18,6 @@ use replication_ndc::{
     ledger::{Place, ended_activity, is_write},
 };
 use replication_peer::{dlq::unavailable, ledger::copy_to_writer};
-use tokio::sync::Semaphore;
 use tonic::{Code, Status};
 
 use super::{
@@ -50,8 +49,6 @@ const BACKOFF: Duration = Duration::from_millis(500);
 const EVENT_ID_WITHIN: Duration = Duration::from_secs(60);
 /// How long a task retries a pending entry, or the copy to an unreachable cluster.
 const RETRY_FOR: Duration = Duration::from_secs(86_400);
-/// Concurrent attempts of a host. A silent peer must not use up the timer queue's outbound slots.
-const CONCURRENT_MAX: usize = 64;
 
 /// The batches of a replication task that an earlier failover version wrote, and that are new here.
 pub(super) struct LateBatches {
@@ -67,7 +64,6 @@ pub(crate) struct LedgerExecutor {
     timers: Arc<dyn Executor>,
     /// Reads the parents of late children.
     shards: ReplicationClient,
-    running: Semaphore,
 }
 
 impl LateBatches {
@@ -214,7 +210,6 @@ impl LedgerExecutor {
             applier,
             timers,
             shards,
-            running: Semaphore::new(CONCURRENT_MAX),
         }
     }
 
@@ -264,9 +259,6 @@ impl Executor for LedgerExecutor {
         if !matches!(task.task.kind, TaskKind::Ledger { .. }) {
             return self.timers.execute(shard, task, mode).await;
         }
-        let Ok(_permit) = self.running.try_acquire() else {
-            return Outcome::Retry(BACKOFF);
-        };
         match Box::pin(self.record(&shard.unconfirmed(), task)).await {
             Ok(true) => Outcome::Done,
             Ok(false) => Outcome::Retry(BACKOFF),

@@ -1,13 +1,16 @@
 //! One batch: ids for its tasks, rows for its outbox, and what follows once it is stored.
 
-use cluster_shard_state::{MergedRun, Placement, QueuedTask, parking};
+use cluster_shard_state::{MergedRun, Placement, QueuedTask};
 use proto_ids::{TaskId, Timestamp};
-use schema_store::execution::{CommitBatch, Fence, OutboxRow, RowWrite, ShardProgress, TimerRow};
+use schema_store::{
+    execution::{CommitBatch, Fence, OutboxRow, RowWrite, ShardProgress, TimerRow},
+    spill::SpillPosition,
+};
 
 use super::{
     port::{CommittedRun, Followers, Owner},
     ticket::Committed,
-    write::{Progress, Write},
+    write::{Advance, Progress, QueueWrite, Write},
 };
 use crate::record;
 
@@ -51,7 +54,11 @@ impl<S: Owner + Followers> Prepared<S> {
             prepared.add(shard, part, first, near);
         }
         for p in progress {
-            prepared.progress(p);
+            prepared.fence(&p.shard);
+            match &p.write {
+                QueueWrite::Positions(advance) => prepared.positions(&p.shard, advance),
+                QueueWrite::Pages(pages, _) => prepared.batch.spill.pages.extend_from_slice(pages),
+            }
         }
         Ok(prepared)
     }
@@ -103,11 +110,7 @@ impl<S: Owner + Followers> Prepared<S> {
             });
         }
         shard.register(&tasks, &part.rescheduled);
-        let only_parks = matches!(part.update.row, RowWrite::Keep)
-            && !part.rescheduled.is_empty()
-            && (part.rescheduled.iter()).all(|moved| parking::is_slot(moved.fire_at));
         let effect = CommittedRun {
-            only_parks,
             run: part.update.key.clone(),
             tasks,
             rescheduled: part.rescheduled,
@@ -120,21 +123,23 @@ impl<S: Owner + Followers> Prepared<S> {
 
     /// Adds a shard's positions and what they allow to trim; every task of the batch is registered by now. Of
     /// two for one shard the later positions count, and what either of them trims.
-    fn progress(&mut self, p: &Progress<S>) {
-        self.fence(&p.shard);
-        let (trim_outbox, trim_timers) = p.shard.still_trims(p.trim_outbox, p.trim_timers);
+    fn positions(&mut self, shard: &S, p: &Advance) {
+        let trims = p.trim_spill.iter().map(|(key, position)| SpillPosition {
+            shard: shard.id(),
+            queue: key.name(),
+            position: *position,
+        });
+        self.batch.spill.trims.extend(trims);
+        let (trim_outbox, trim_timers) = shard.still_trims(p.trim_outbox, p.trim_timers);
         let progress = &mut self.batch.progress;
-        match progress
-            .iter_mut()
-            .find(|known| known.shard == p.shard.id())
-        {
+        match progress.iter_mut().find(|known| known.shard == shard.id()) {
             Some(known) => {
                 known.state = p.state.clone();
                 known.trim_outbox = known.trim_outbox.max(trim_outbox);
                 known.trim_timers = known.trim_timers.max(trim_timers);
             }
             None => progress.push(ShardProgress {
-                shard: p.shard.id(),
+                shard: shard.id(),
                 state: p.state.clone(),
                 trim_outbox,
                 trim_timers,

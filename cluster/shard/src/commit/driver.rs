@@ -20,7 +20,7 @@ use super::{
     resolve::{self, CommitOutcome},
     sequence::Unresolved,
     ticket::{Committed, Failure},
-    write::{Progress, Write},
+    write::{Progress, QueueWrite, Write},
 };
 use crate::{
     host::{Host, MISSING_COMMIT, ROLLED_BACK},
@@ -166,7 +166,7 @@ impl<S: Owner + Followers> Driver<S> {
                         write.ticket.end(Ok(&proof));
                     }
                     if parts.is_empty() {
-                        return;
+                        return progress.into_iter().for_each(Progress::stored);
                     }
                 }
                 CommitOutcome::Again => parts.push_front(part),
@@ -415,11 +415,9 @@ impl<S: Owner + Followers> Driver<S> {
 
 /// Positions that will not be stored; the shard computes them anew.
 fn give_up<S: Followers>(progress: &mut Vec<Progress<S>>, which: impl Fn(&Progress<S>) -> bool) {
-    progress.retain(|p| {
-        let goes = which(p);
-        if goes {
-            p.shard.positions_not_written();
+    for p in progress.extract_if(.., |p| which(p)) {
+        if let QueueWrite::Positions(advance) = p.write {
+            p.shard.positions_not_written(advance.trim_spill);
         }
-        !goes
-    });
+    }
 }

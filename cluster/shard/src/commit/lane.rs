@@ -156,15 +156,17 @@ impl<S: Owner> Lane<S> {
         let (mut updates, mut bytes) = (0, 0);
         let mut queue = self.queue.lock();
         while let Some(unit) = queue.units.front() {
-            if let Unit::Write(write) = unit {
-                let full = updates + write.runs.len() > self.most_updates
-                    || bytes + write.bytes > self.most_bytes;
-                if full && !taken.writes.is_empty() {
-                    break;
-                }
-                updates += write.runs.len();
-                bytes += write.bytes;
+            let (more_updates, more_bytes) = match unit {
+                Unit::Write(write) => (write.runs.len(), write.bytes),
+                Unit::Progress(progress) => (0, progress.bytes()),
+                Unit::Barrier(_) => (0, 0),
+            };
+            let is_full =
+                updates + more_updates > self.most_updates || bytes + more_bytes > self.most_bytes;
+            if is_full && 0 < more_updates + more_bytes && 0 < updates + bytes {
+                break;
             }
+            (updates, bytes) = (updates + more_updates, bytes + more_bytes);
             match queue.units.pop_front() {
                 Some(Unit::Write(write)) => taken.writes.push(*write),
                 Some(Unit::Progress(progress)) => taken.progress.push(progress),
@@ -176,7 +178,8 @@ impl<S: Owner> Lane<S> {
             }
         }
         queue.writes = queue.writes.saturating_sub(taken.writes.len());
-        queue.bytes = queue.bytes.saturating_sub(bytes);
+        let written = taken.writes.iter().map(|write| write.bytes);
+        queue.bytes = queue.bytes.saturating_sub(written.sum());
         taken
     }
 }

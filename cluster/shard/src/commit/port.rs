@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use cluster_shard_state::{
-    Ownership, Placement, QueuedTask, Rescheduled, RunWrite, Stage, WorkflowKey,
+    Ownership, Placement, QueuedTask, Rescheduled, RunWrite, SpillKey, Stage, WorkflowKey,
 };
 use parking_lot::Mutex;
 use proto_ids::{RangeId, RunId, RunKey, ShardId, TaskId, Timestamp};
@@ -85,7 +85,7 @@ pub(crate) trait Followers {
     ) -> (Option<TaskId>, Option<(Timestamp, TaskId)>);
 
     /// The positions were not stored after all, nor was anything trimmed.
-    fn positions_not_written(&self);
+    fn positions_not_written(&self, trim_spill: Vec<(SpillKey, i64)>);
 }
 
 /// The consequences of the commit of one run.
@@ -95,6 +95,4 @@ pub(crate) struct CommittedRun {
     pub(crate) rescheduled: Vec<Rescheduled>,
     pub(crate) history: Vec<HistoryNode>,
     pub(crate) deleted: bool,
-    /// The commit only moved parked tasks to later rows.
-    pub(crate) only_parks: bool,
 }

@@ -4,8 +4,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cluster_shard_state::RunWrite;
+use cluster_shard_state::{RunWrite, SpillKey};
 use proto_ids::{TaskId, Timestamp};
+use schema_store::spill::SpillPosition;
 use tokio::{sync::oneshot, time::Instant};
 
 use super::{
@@ -26,12 +27,27 @@ pub(crate) struct Write<S: Owner> {
     pub(crate) since: Instant,
 }
 
-/// Queue positions of a shard, to be stored with the next batch.
+/// A write of a shard's queues, to be stored with the next batch.
 pub(crate) struct Progress<S> {
     pub(crate) shard: S,
+    pub(crate) write: QueueWrite,
+}
+
+/// What a [`Progress`] stores.
+pub(crate) enum QueueWrite {
+    /// Queue positions, and what they allow to trim.
+    Positions(Advance),
+    /// Pages of spill queues. The sender is dropped if they are not stored.
+    Pages(Vec<(SpillPosition, Bytes)>, oneshot::Sender<()>),
+}
+
+/// The acknowledgement levels, encoded, and the trims that a shard's queues allow to be written.
+#[derive(Default)]
+pub(crate) struct Advance {
     pub(crate) state: Bytes,
     pub(crate) trim_outbox: Option<TaskId>,
     pub(crate) trim_timers: Option<(Timestamp, TaskId)>,
+    pub(crate) trim_spill: Vec<(SpillKey, i64)>,
 }
 
 /// A unit of work of a lane.
@@ -40,6 +56,23 @@ pub(crate) enum Unit<S: Owner> {
     Progress(Progress<S>),
     /// Answered when everything before it has ended.
     Barrier(oneshot::Sender<()>),
+}
+
+impl<S> Progress<S> {
+    /// The size of its pages.
+    pub(super) fn bytes(&self) -> usize {
+        match &self.write {
+            QueueWrite::Positions(_) => 0,
+            QueueWrite::Pages(pages, _) => pages.iter().map(|(_, data)| data.len()).sum(),
+        }
+    }
+
+    /// Notes that its batch is stored.
+    pub(super) fn stored(self) {
+        if let QueueWrite::Pages(_, stored) = self.write {
+            let _ = stored.send(());
+        }
+    }
 }
 
 impl<S: Owner> Write<S> {

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use cluster_core::task::Category;
 use cluster_runtime::{TaskKind, retry};
-use cluster_shard_state::{AckLevels, Placement, QueuedTask, parking};
+use cluster_shard_state::{AckLevels, Placement, QueuedTask, slots_after};
 use proto_ids::{TaskId, Timestamp};
 use schema_store::execution::TimerRow;
 
@@ -17,6 +17,8 @@ use crate::{
 
 /// Rows read at once.
 const PAGE: usize = 512;
+/// Timer rows read at once while the host has too many timers in memory.
+const SMALL_PAGE: usize = 64;
 
 const PAUSES: retry::Policy =
     retry::Policy::exponential(Duration::from_millis(50), Duration::from_secs(5));
@@ -36,10 +38,12 @@ impl Shard {
 
     async fn recover_now(&self, stored: &AckLevels, first: TaskId) {
         let attempt = || async {
+            self.load_spill().await?;
             self.recover_outbox(stored, first).await?;
             let edge = self.0.queues.state.lock().timer_rows.edge();
             self.load_timers(edge).await?;
-            self.load_rescheduled(edge).await
+            let read = self.0.queues.state.lock().timer_rows.read();
+            self.load_rescheduled(read.min(edge)).await
         };
         let is_ours = |error: &_| {
             self.may_retry(
@@ -69,6 +73,7 @@ impl Shard {
         let mut after = stored.trim();
         let mut found = 0_usize;
         loop {
+            self.spill_writer_caught_up().await;
             let rows = store.outbox_read(self.id(), after, PAGE).await?;
             for row in &rows {
                 after = row.last_task_id;
@@ -112,26 +117,31 @@ impl Shard {
     /// Brings timer rows due up to `edge` into memory, all that were not read before, and notes when to look
     /// again. A new owner begins with the first row there is: what is done was trimmed. Commits have to arm
     /// their own timers up to `edge` already; `read`, on which trimming relies, follows when everything is here.
+    /// While the host has too many timers, it reads on only when the last row that it has read is due.
     async fn load_timers(&self, edge: Timestamp) -> Result<(), ShardError> {
         let store = self.0.host.deps.store.execution.clone();
         let _in_order = self.0.queues.window.lock().await;
-        let read = self.0.queues.state.lock().timer_rows.read();
-        let mut after = (read, TaskId::new(i64::MAX));
         loop {
-            let rows = store.timer_read(self.id(), after, edge, PAGE).await?;
+            self.spill_writer_caught_up().await;
+            let after = self.0.queues.state.lock().timer_rows.cursor();
+            let is_crowded = self.0.host.options.armed_timers <= self.0.dispatcher.timers.len();
+            if is_crowded && self.0.host.now() < after.0 {
+                let look_at = self.0.queues.state.lock().timer_rows.look_by(after.0);
+                self.arm_timer_read(look_at);
+                return Ok(());
+            }
+            let limit = if is_crowded { SMALL_PAGE } else { PAGE };
+            let rows = store.timer_read(self.id(), after, edge, limit).await?;
             for row in &rows {
-                after = (row.fire_at, row.task_id);
                 for task in self.tasks_of_timer_row(row).await? {
-                    let known = self.arm_row(row.fire_at, task);
-                    if let Some(task) = known.filter(|task| task.task.fire_at != Some(row.fire_at))
-                    {
-                        self.recheck_at(row.fire_at, task);
-                    }
+                    self.arm_row(row.fire_at, task);
                 }
             }
-            if rows.len() < PAGE {
+            let Some(last) = rows.get(limit - 1) else {
                 break;
-            }
+            };
+            (self.0.queues.state.lock().timer_rows).have_read_row(last.fire_at, last.task_id);
+            self.mark_dirty();
         }
         self.0.queues.state.lock().timer_rows.have_read(edge);
         // A timer that ended while its row was being read may have been waiting for this to be trimmed.
@@ -141,17 +151,17 @@ impl Shard {
             .timer_read(self.id(), beyond, Timestamp::MAX, 1)
             .await?;
         if let Some(next) = next.first() {
-            let mut state = self.0.queues.state.lock();
-            let look_at = state.timer_rows.look_ahead(next.fire_at);
-            drop(state);
-            if let Some(at) = look_at {
-                self.0
-                    .dispatcher
-                    .timers
-                    .arm(at, TimerAction::LoadWindow(self.clone()));
-            }
+            let look_at = (self.0.queues.state.lock().timer_rows).look_ahead(next.fire_at);
+            self.arm_timer_read(look_at);
         }
         Ok(())
+    }
+
+    fn arm_timer_read(&self, at: Option<Timestamp>) {
+        if let Some(at) = at {
+            let action = TimerAction::LoadWindow(self.clone());
+            self.0.dispatcher.timers.arm(at, action);
+        }
     }
 
     /// Tasks that are not timers but were rescheduled to timer rows because they hung: a new owner has to know
@@ -163,7 +173,7 @@ impl Shard {
             .now()
             .plus(2 * RESCHEDULED_FOR_MAX.max(host.options.reschedule_after));
         self.load_rescheduled_between(edge, until).await?;
-        for slot in parking::slots_after(until) {
+        for slot in slots_after(until) {
             let before = slot.minus(Duration::from_nanos(1));
             self.load_rescheduled_between(before, slot).await?;
         }
@@ -177,6 +187,7 @@ impl Shard {
     ) -> Result<(), ShardError> {
         let mut after = (after, TaskId::new(i64::MAX));
         loop {
+            self.spill_writer_caught_up().await;
             let store = &self.0.host.deps.store.execution;
             let rows = store.timer_read(self.id(), after, until, PAGE).await?;
             for row in &rows {
@@ -203,16 +214,11 @@ impl Shard {
         Ok(tasks)
     }
 
-    /// Arms the task of a row. Returns the task instead if it is in memory already and not done.
-    fn arm_row(&self, fire_at: Timestamp, task: QueuedTask) -> Option<QueuedTask> {
-        let mut state = self.0.queues.state.lock();
-        if !state.take_over_row(&task, fire_at) {
-            return state
-                .timer_rows
-                .is_open(fire_at, task.task_id)
-                .then_some(task);
+    /// Arms the task of a row, unless it is in memory already or done.
+    fn arm_row(&self, fire_at: Timestamp, task: QueuedTask) {
+        if !self.0.queues.state.lock().take_over_row(&task, fire_at) {
+            return;
         }
-        drop(state);
         let is_rescheduled = task.task.fire_at != Some(fire_at);
         let executable = Executable::stored(self.clone(), Arc::new(task));
         if is_rescheduled {
@@ -224,7 +230,6 @@ impl Shard {
                 .timers
                 .arm(fire_at, TimerAction::Fire(executable));
         }
-        None
     }
 
     /// The window's end comes near: read the next one. The edge moves first, so that commits meanwhile arm

@@ -90,9 +90,7 @@ fn fire(due: DueItem<TimerAction>, host: &Host, now: Timestamp) {
         }
         TimerAction::LoadWindow(shard) => shard.advance_window(),
         TimerAction::WaitOver(shard, run, ticket) => shard.wait_is_over(&run, ticket),
-        TimerAction::MoveParked(shard, run, ticket) => {
-            shard.move_parked(run, ticket, Duration::MAX);
-        }
-        TimerAction::Recheck(shard, run) => shard.wake(&run),
+        TimerAction::SpillParked(shard, run, ticket) => shard.spill_parked(&run, ticket),
+        TimerAction::ReadSpill(shard, key) => shard.wake_spill(key, due.at),
     }
 }

@@ -2,7 +2,7 @@
 
 use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
-use cluster_shard_state::{Attempts, ExecutionMode, FIRST_PAUSE, Outcome};
+use cluster_shard_state::{Attempts, ExecutionMode, FIRST_PAUSE, Outcome, SpillKind};
 use futures::FutureExt;
 use namespaces::WriteRight;
 use proto_ids::{
@@ -66,7 +66,7 @@ pub(super) async fn process(host: &Arc<Host>, executor: &dyn Executor, executabl
         Outcome::Done => done(&executable),
         Outcome::Retry(pause) => retry(host, executable, pause),
         Outcome::Wait => wait(host, observed, executable),
-        Outcome::Park => retry_if_changed(host, observed.park(executable)),
+        Outcome::Park => park(host, observed, executable),
         Outcome::PermanentFailure(cause) => send_to_dlq(host, executable, cause).await,
     }
 }
@@ -86,8 +86,43 @@ fn after_panic(host: &Host, executable: &Executable) -> Outcome {
 /// Suspends a task until its run or its namespace changes, or a growing delay has passed.
 fn wait(host: &Host, observed: Observed, mut executable: Executable) {
     let delay = executable.attempts.wait(host.options.wait_delay);
-    reschedule_if_old(host, &executable);
-    retry_if_changed(host, observed.wait(executable, delay));
+    let changed = if stays_in_memory(&mut executable, delay) {
+        reschedule_if_old(host, &executable);
+        observed.wait(executable, delay)
+    } else {
+        let kind = SpillKind::pausing(delay, host.options.wait_delay);
+        observed.spill(executable, kind)
+    };
+    retry_if_changed(host, changed);
+}
+
+/// Suspends a task until its namespace changes. It stays in memory for a short time, in which replication
+/// makes most tasks unnecessary.
+fn park(host: &Host, observed: Observed, mut executable: Executable) {
+    if !executable.shard.can_spill(&executable.task) {
+        return wait(host, observed, executable);
+    }
+    let (task, unit) = (&executable.task, host.options.wait_delay);
+    let due = task.at.max(task.task.fire_at.unwrap_or(task.at));
+    let age = host.now().since(due);
+    let changed = match age < unit && stays_in_memory(&mut executable, unit - age) {
+        true => observed.park(executable, unit - age),
+        false => observed.spill(executable, SpillKind::parked(age, unit)),
+    };
+    retry_if_changed(host, changed);
+}
+
+/// Takes room for a task that has to wait. Returns false if it must be spilled instead.
+fn stays_in_memory(executable: &mut Executable, pause: Duration) -> bool {
+    let (shard, task) = (&executable.shard, &executable.task);
+    // It would keep its page, and all later ones, from being trimmed.
+    if shard.0.host.options.wait_delay <= pause
+        && shard.0.queues.state.lock().spill.is_open(task.task_id)
+    {
+        return false;
+    }
+    executable.room = (shard.0.dispatcher.limits).room_to_wait(&task.run.namespace_id);
+    executable.room.is_some() || !shard.can_spill(task)
 }
 
 /// Retries a task that cannot wait, because its run or a namespace changed during its execution.
@@ -112,6 +147,10 @@ fn retry(host: &Host, mut executable: Executable, pause: Duration) {
     if executable.attempts.count() == NAMED_AFTER {
         tracing::info!(shard = %executable.shard.id(), task_id = %executable.task.task_id, run = %executable.task.run,
             kind = ?executable.task.task.kind, "a task keeps failing");
+    }
+    if !stays_in_memory(&mut executable, pause) {
+        let kind = SpillKind::pausing(pause, host.options.wait_delay);
+        return executable.shard.spill(kind, executable.spilled());
     }
     reschedule_if_old(host, &executable);
     retry_in(pause, host, executable);

@@ -7,7 +7,7 @@ use std::{collections::VecDeque, panic::AssertUnwindSafe, sync::Arc, time::Durat
 
 use cluster_core::MutableState;
 use cluster_runtime::{CancellationToken, retry};
-use cluster_shard_state::{FailedBatch, RowBatch};
+use cluster_shard_state::{Attempts, FailedBatch, RowBatch, SpillKind, SpilledTask};
 use futures::{FutureExt, future::join_all};
 use proto_ids::{RunKey, maps::HashMap};
 use proto_messages::Wire;
@@ -36,6 +36,10 @@ const READ_AGAIN: Duration = Duration::from_secs(1);
 /// After a write, rows are collected for this many times as long as it took, but for this many usual lags at most, or until a
 /// batch is full. Under load a run's changes so become one row more often, and rows share more pages.
 const REST: u32 = 10;
+
+/// While more batches than this wait for a retry, the oldest rows are spilled, and new rows are written slowly.
+const UNWRITTEN_BATCHES_MAX: usize = 8;
+const PAUSE_WHEN_FULL: Duration = Duration::from_secs(1);
 
 /// Writes until it is stopped; what is collected by then is left to the next owner.
 pub(crate) async fn run(
@@ -78,6 +82,9 @@ pub(crate) async fn run(
         let round = async {
             work.build().await;
             work.write().await;
+            if work.spill_oldest() {
+                tokio::time::sleep(PAUSE_WHEN_FULL).await;
+            }
         };
         tokio::select! {
             biased;
@@ -139,6 +146,26 @@ impl Work {
     /// When the first piece is to be tried.
     fn due(&self) -> Option<Instant> {
         self.pieces.iter().map(|p| p.not_before).min()
+    }
+
+    /// Spills rows until few enough wait for a retry. Returns whether there were too many.
+    fn spill_oldest(&mut self) -> bool {
+        let rows: usize = self.pieces.iter().map(|p| p.batch.rows.len()).sum();
+        let limit = UNWRITTEN_BATCHES_MAX * self.host.options.visibility_batch;
+        let mut excess = rows.saturating_sub(limit);
+        for piece in &mut self.pieces {
+            let can_spill = |row: &mut Row| row.wanted.shard.can_spill(&row.wanted.tasks[0]);
+            let spilled = Vec::from_iter(piece.batch.rows.extract_if(.., can_spill).take(excess));
+            excess -= spilled.len();
+            for Row { wanted, .. } in spilled {
+                for task in wanted.tasks {
+                    let attempts = Attempts::default();
+                    (wanted.shard).spill(SpillKind::Visibility, SpilledTask { task, attempts });
+                }
+            }
+        }
+        self.pieces.retain(|piece| !piece.batch.rows.is_empty());
+        limit < rows
     }
 
     /// Makes rows of the runs that were taken.
@@ -284,7 +311,7 @@ impl Drop for Work {
         let left = rows.map(|row| row.wanted);
         for wanted in self.taken.drain(..).map(|(_, wanted)| wanted).chain(left) {
             for task in &wanted.tasks {
-                self.dispatcher.visibility.push(&wanted.shard, task);
+                self.dispatcher.visibility.push(&wanted.shard, task, None);
             }
         }
     }
@@ -437,6 +464,7 @@ mod tests {
             wanted: WantedRow {
                 shard: (),
                 tasks: vec![Arc::new(task)],
+                rooms: Vec::new(),
             },
         }
     }

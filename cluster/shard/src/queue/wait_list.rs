@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use cluster_shard_state::{Attempts, Observation, QueuedTask, parking};
-use proto_ids::{FormatLevel, NamespaceId, RunKey, Timestamp};
+use cluster_shard_state::{Attempts, Observation, SpillKind};
+use proto_ids::{NamespaceId, RunKey};
 
 use crate::shard::{Executable, Shard, TimerAction};
 
@@ -25,25 +25,30 @@ impl Observed {
     /// Makes the task wait until its run changes or `delay` has passed. Gives it back when something changed since its
     /// execution began.
     pub(super) fn wait(self, executable: Executable, delay: Duration) -> Option<Executable> {
-        self.enlist(executable, |shard, run, ticket| {
-            let over = TimerAction::WaitOver(shard.clone(), run, ticket);
-            let at = shard.0.host.now().plus(delay);
-            shard.0.dispatcher.timers.arm(at, over);
-        })
+        self.enlist(executable, delay, TimerAction::WaitOver)
     }
 
-    /// Like [`Self::wait`], but without a delay.
-    pub(super) fn park(self, executable: Executable) -> Option<Executable> {
-        self.enlist(executable, |shard, run, ticket| {
-            // Most tasks are woken soon, and their timers stay in the heap until they are due.
-            shard.move_parked(run, ticket, shard.0.host.options.wait_delay);
-        })
+    /// Like [`Self::wait`], but the task is spilled after the delay.
+    pub(super) fn park(self, executable: Executable, delay: Duration) -> Option<Executable> {
+        self.enlist(executable, delay, TimerAction::SpillParked)
+    }
+
+    /// Like [`Self::wait`], but in a spill queue, where only a change of its namespace wakes the task.
+    pub(super) fn spill(self, executable: Executable, kind: SpillKind) -> Option<Executable> {
+        // A change of the namespace takes this lock before it releases the spill queues.
+        let wait_list = self.shard.0.wait_list.lock();
+        if wait_list.has_changed(&self.run, self.since) {
+            return Some(executable);
+        }
+        self.shard.spill(kind, executable.spilled());
+        None
     }
 
     fn enlist(
         self,
         executable: Executable,
-        arm: impl FnOnce(&Shard, RunKey, u64),
+        delay: Duration,
+        then: fn(Shard, RunKey, u64) -> TimerAction,
     ) -> Option<Executable> {
         let shard = &self.shard;
         let mut wait_list = shard.0.wait_list.lock();
@@ -54,7 +59,10 @@ impl Observed {
         drop(wait_list);
         match shard.is_lost() {
             true => shard.0.wait_list.lock().clear(),
-            false => arm(shard, self.run.clone(), ticket),
+            false => {
+                let action = then(shard.clone(), self.run.clone(), ticket);
+                (shard.0.dispatcher.timers).arm(shard.0.host.now().plus(delay), action);
+            }
         }
         None
     }
@@ -75,8 +83,9 @@ impl Shard {
 
     /// Wakes what waits for a change of the namespaces for which this holds.
     pub(crate) fn wake_namespaces(&self, changed: impl Fn(&NamespaceId) -> bool) {
-        let woken = self.0.wait_list.lock().wake_namespaces(changed);
+        let woken = self.0.wait_list.lock().wake_namespaces(&changed);
         woken.into_iter().for_each(begin_anew);
+        self.release_spill(changed);
     }
 
     /// Releases one task because its time is up.
@@ -87,36 +96,14 @@ impl Shard {
         }
     }
 
-    /// Moves a parked task to a later row if it blocks trimming, without executing it. Runs again
-    /// within `within`, until the task is woken or its row lies beyond the timer window.
-    pub(super) fn move_parked(&self, run: RunKey, ticket: u64, within: Duration) {
-        let task = (self.0.wait_list.lock().get(&run, ticket)).map(|parked| parked.task.clone());
-        let Some(task) = task else { return };
-        let Some(blocks_from) = self.0.queues.state.lock().blocks_trimming_from(&task) else {
-            return;
-        };
-        let (host, now) = (&self.0.host, self.0.host.now());
-        let due = blocks_from.max(task.at.plus(host.options.reschedule_after));
-        let mut delay = due.since(now);
-        if due <= now {
-            // A level 3 host does not read the slots when it acquires a shard.
-            match host.deps.clusters.format_level() >= FormatLevel::V4 {
-                true => self.reschedule_to(parking::slot_for(task.at, now), task),
-                false => self.reschedule(task),
-            }
-            // The move may fail.
-            delay = host.options.retry_max;
+    /// Spills a parked task, unless it has been woken.
+    pub(super) fn spill_parked(&self, run: &RunKey, ticket: u64) {
+        // A change of the namespace takes this lock before it releases the spill queues.
+        let mut wait_list = self.0.wait_list.lock();
+        if let Some(parked) = wait_list.release(run, ticket) {
+            let unit = self.0.host.options.wait_delay;
+            self.spill(SpillKind::parked(unit, unit), parked.spilled());
         }
-        let again = TimerAction::MoveParked(self.clone(), run, ticket);
-        let timers = &self.0.dispatcher.timers;
-        timers.arm(now.plus(delay.min(within)), again);
-    }
-
-    /// Wakes a task whose row has entered the timer window, soon after the row is due.
-    pub(super) fn recheck_at(&self, row: Timestamp, task: QueuedTask) {
-        let delay = parking::recheck_delay(task.task_id, self.0.wait_list.lock().len());
-        let recheck = TimerAction::Recheck(self.clone(), task.run);
-        self.0.dispatcher.timers.arm(row.plus(delay), recheck);
     }
 }
 

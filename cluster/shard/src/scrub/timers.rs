@@ -8,7 +8,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use cluster_core::{Limits, MutableState, Task, TaskKind, task::Timeout};
-use cluster_shard_state::QueuedTask;
+use cluster_shard_state::{QueuedTask, SpillKey};
 use proto_ids::{RunKey, TaskId, Timestamp, maps::HashMap};
 
 use super::dead_letters;
@@ -120,8 +120,14 @@ pub(super) async fn repair(
         return Ok(());
     }
     let dead = dead_letters::runs(shard, dead_letters::TIMER).await?;
-    for (run, timers) in missing.0 {
-        if !dead.contains(&run) {
+    let now = shard.0.host.now();
+    for (run, mut timers) in missing.0 {
+        // A timer that was due may be in a spill queue, which is too long to search.
+        let is_own = |key: &SpillKey| key.namespace_id == run.namespace_id;
+        if shard.0.queues.state.lock().spill.may_have(is_own) {
+            timers.retain(|timer| now < timer.armed_at);
+        }
+        if !timers.is_empty() && !dead.contains(&run) {
             regenerate(shard, &run, &timers).await?;
         }
     }

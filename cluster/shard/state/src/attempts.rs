@@ -10,6 +10,11 @@ pub const FIRST_PAUSE: Duration = Duration::from_millis(50);
 pub struct Attempts(u32);
 
 impl Attempts {
+    /// Continues from a stored count.
+    pub fn new(count: u32) -> Self {
+        Self(count)
+    }
+
     /// How many there were.
     pub fn count(self) -> u32 {
         self.0

@@ -8,6 +8,7 @@
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
+mod ack_levels;
 mod attempts;
 mod change_log;
 mod changes;
@@ -16,18 +17,20 @@ mod event_cache;
 mod headroom;
 mod merge;
 mod ownership;
-pub mod parking;
 mod queues;
 mod regenerations;
 mod replication;
 mod row_batch;
 mod scheduler;
+mod slots;
+mod spill;
 mod task;
 mod timer_heap;
 mod timer_rows;
 mod wait_list;
 mod write;
 
+pub use ack_levels::AckLevels;
 pub use attempts::{Attempts, FIRST_PAUSE};
 pub use change_log::{
     ChangeLog, LogCheckpoint, LogPage, LogPosition, LogRead, LoggedChange, LoggedNamespaces,
@@ -39,13 +42,17 @@ pub use event_cache::{Budget, EventCache, HistoryBatch};
 pub use headroom::Headroom;
 pub use merge::{MergedRun, merge};
 pub use ownership::{Exhausted, Ownership, Stage, Taken};
-pub use queues::{AckLevels, Advance, QueueState, Trims};
+pub use queues::{Advance, QueueState, Trims};
 pub use regenerations::{Regeneration, Regenerations};
 pub use replication::{
     AckRefused, EndOfRun, Reader, Remote, ReplicationQueue, TailLimit, reader_name,
 };
 pub use row_batch::{FailedBatch, RowBatch};
-pub use scheduler::{Scheduler, Share, TaskClass};
+pub use scheduler::{Scheduler, Share, TaskClass, fair_part};
+pub use slots::slots_after;
+pub use spill::{
+    PAGE_TASKS, Spill, SpillKey, SpillKind, SpillPage, SpilledTask, Unread, may_spill,
+};
 pub use task::{ExecutionMode, Outcome, Placement, QueuedTask, Rescheduled};
 pub use timer_heap::{DueItem, TimerHeap};
 pub use timer_rows::TimerRows;

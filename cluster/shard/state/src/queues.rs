@@ -1,11 +1,7 @@
 //! Which tasks of a shard are not done yet, per category, and hence its acknowledgement levels and what may be
 //! trimmed. Ids are registered before their commit begins, so that no trim computed meanwhile can pass them.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use cluster_core::task::Category;
 use proto_ids::{
@@ -14,34 +10,13 @@ use proto_ids::{
 };
 
 use crate::{
+    ack_levels::{AckLevels, AckTracker},
     confirmations::Confirmations,
-    replication::{Reader, Remote, ReplicationQueue},
+    replication::{Remote, ReplicationQueue},
+    spill::{Spill, SpillKey, SpillKind, SpillPage, SpilledTask},
     task::{Placement, QueuedTask, Rescheduled},
     timer_rows::TimerRows,
 };
-
-/// Per category the highest id up to which everything is done, how each replication reader stands, and the
-/// highest replication task that may have been trimmed. Timer rows have no position: the rows that are left are
-/// the ones that are not done, and a fire time of one host's clock says nothing about the rows of another's.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct AckLevels {
-    /// Of the transfer queue.
-    pub transfer: TaskId,
-    /// Of the timers that have no row of their own.
-    pub timer: TaskId,
-    /// Of the visibility queue.
-    pub visibility: TaskId,
-    /// Of the replication queue: every cluster with a copy has what is below.
-    pub replication: TaskId,
-    /// Readers of the replication queue by name.
-    pub readers: BTreeMap<String, Reader>,
-    /// The highest replication task that may have been trimmed.
-    pub dropped: TaskId,
-}
-
-/// The tasks of one category in the outbox that are not done.
-#[derive(Default)]
-struct AckTracker(BTreeSet<TaskId>);
 
 /// The state of one shard's queues.
 pub struct QueueState {
@@ -54,6 +29,8 @@ pub struct QueueState {
     rescheduled: HashMap<TaskId, Timestamp>,
     /// Timer rows.
     pub timer_rows: TimerRows,
+    /// The spill queues.
+    pub spill: Spill,
     /// The replication queue.
     pub replication: ReplicationQueue,
     /// What the standbys of synchronous namespaces have confirmed of it.
@@ -81,6 +58,8 @@ pub struct Advance {
     pub trim_outbox: Option<TaskId>,
     /// Timer rows up to here can go.
     pub trim_timers: Option<(Timestamp, TaskId)>,
+    /// The pages of these spill queues can go, up to these positions.
+    pub trim_spill: Vec<(SpillKey, i64)>,
 }
 
 /// The trims of an [`Advance`] that still hold when it is written.
@@ -92,34 +71,6 @@ pub struct Trims {
     pub timers: Option<(Timestamp, TaskId)>,
     /// The lowest task that is not done, when the trim of the outbox would have passed it: a defect.
     pub not_done: Option<TaskId>,
-}
-
-impl AckLevels {
-    /// Outbox rows up to here are not needed any more.
-    pub fn trim(&self) -> TaskId {
-        self.transfer
-            .min(self.timer)
-            .min(self.visibility)
-            .min(self.replication)
-    }
-
-    /// The level of a category.
-    pub fn of(&self, category: Category) -> TaskId {
-        match category {
-            Category::Transfer => self.transfer,
-            Category::Timer => self.timer,
-            Category::Visibility => self.visibility,
-            Category::Replication => self.replication,
-        }
-    }
-}
-
-impl AckTracker {
-    /// The acknowledgement level: everything up to here is done. What is registered beyond `committed` may never come.
-    fn level(&self, committed: TaskId) -> TaskId {
-        let first = self.0.first();
-        first.map_or(committed, |id| committed.min(TaskId::new(id.get() - 1)))
-    }
 }
 
 impl QueueState {
@@ -142,6 +93,7 @@ impl QueueState {
             near: AckTracker::default(),
             rescheduled: HashMap::default(),
             timer_rows: TimerRows::new(edge, window),
+            spill: Spill::default(),
             replication: ReplicationQueue::new(first, stored.dropped, readers, ring),
             confirmations: Confirmations::default(),
             committed: TaskId::new(first.get() - 1),
@@ -264,6 +216,21 @@ impl QueueState {
         }
     }
 
+    /// Notes that a page is stored, so that its tasks no longer need their earlier rows. Returns true if
+    /// the caller must start the reader of its queue.
+    pub fn spilled(&mut self, page: &SpillPage) -> bool {
+        for spilled in &page.tasks {
+            self.done(&spilled.task);
+        }
+        self.spill.written(page)
+    }
+
+    /// Takes the next page of a spill queue, and returns the tasks to execute.
+    pub fn unspill(&mut self, mut page: SpillPage) -> Vec<SpilledTask> {
+        (page.tasks).retain(|spilled| !self.removed.contains(&spilled.task.task_id));
+        self.spill.open(page)
+    }
+
     /// Counts a task of the transfer or the timer queue as done although it is not. Whether it was in memory; `None` while
     /// that cannot be known, since the tasks of the owner before are still being read.
     pub fn remove(&mut self, category: Category, id: TaskId) -> Option<bool> {
@@ -275,7 +242,7 @@ impl QueueState {
         }
         let has_row = self.rescheduled.remove(&id).is_some() || category == Category::Timer;
         let was_open = self.close(category, id) | (has_row && self.timer_rows.end_all_of(id));
-        if was_open {
+        if was_open || self.spill.may_have(|_| true) {
             self.removed.insert(id);
         }
         Some(was_open)
@@ -296,19 +263,11 @@ impl QueueState {
             })
     }
 
-    /// Whether the task's stored form blocks the trimming of what comes after it.
+    /// Whether the task blocks the trimming of later rows, and can move to a timer row. A spilled task
+    /// never moves back, so a scan that checks the spill queues last misses no task.
     pub fn blocks_trimming(&self, task: &QueuedTask, now: Timestamp) -> bool {
-        self.open_row(task).is_some_and(|at| at <= now) || self.is_open_in_outbox(task)
-    }
-
-    /// Returns the time from which the task's stored form blocks trimming. `None` if it has none,
-    /// or if its row lies beyond the timer window.
-    pub fn blocks_trimming_from(&self, task: &QueuedTask) -> Option<Timestamp> {
-        if self.is_open_in_outbox(task) {
-            return Some(task.at);
-        }
-        let row = self.open_row(task);
-        row.filter(|at| *at <= self.timer_rows.edge())
+        (self.open_row(task).is_some_and(|at| at <= now) || self.is_open_in_outbox(task))
+            && !self.spill.is_open(task.task_id)
     }
 
     fn open_row(&self, task: &QueuedTask) -> Option<Timestamp> {
@@ -361,7 +320,9 @@ impl QueueState {
 
     /// Returns true if every visibility task with an id below `end` is known to be done.
     pub fn is_visibility_done_below(&self, end: TaskId) -> bool {
-        self.recovered && self.visibility.0.first().is_none_or(|first| *first >= end)
+        self.recovered
+            && self.visibility.0.first().is_none_or(|first| *first >= end)
+            && !self.spill.may_have(|key| key.kind == SpillKind::Visibility)
     }
 
     /// The highest id up to which the timers in the outbox were done at the last flush.
@@ -381,7 +342,8 @@ impl QueueState {
             return false;
         }
         let ack_levels = self.ack_levels(remotes);
-        self.unsure || self.written != ack_levels || self.timer_rows.to_trim().is_some()
+        let has_trims = self.timer_rows.to_trim().is_some() || self.spill.has_trims();
+        self.unsure || self.written != ack_levels || has_trims
     }
 
     /// Returns what may be written now, if anything moved. The caller has to store all write-behind state of
@@ -395,7 +357,9 @@ impl QueueState {
             true => Some(self.timer_rows.bound()),
             false => self.timer_rows.to_trim(),
         };
-        if !self.unsure && self.written == levels && trim_timers.is_none() {
+        let trim_spill = self.spill.take_trims();
+        if !self.unsure && self.written == levels && trim_timers.is_none() && trim_spill.is_empty()
+        {
             return None;
         }
         let before = std::mem::replace(&mut self.written, levels.clone());
@@ -408,6 +372,7 @@ impl QueueState {
             levels,
             trim_outbox: (unsure || trim > before.trim()).then_some(trim),
             trim_timers,
+            trim_spill,
         })
     }
 
@@ -442,12 +407,13 @@ impl QueueState {
     }
 
     fn close(&mut self, category: Category, id: TaskId) -> bool {
-        match category {
+        let was_in_outbox = match category {
             Category::Transfer => self.transfer.0.remove(&id),
             Category::Timer => self.near.0.remove(&id),
             Category::Visibility => self.visibility.0.remove(&id),
             Category::Replication => self.replication.close(id),
-        }
+        };
+        self.spill.close(id) || was_in_outbox
     }
 
     /// The acknowledgement levels of all queues. What is done stays done, so no position falls.

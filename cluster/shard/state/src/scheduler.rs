@@ -15,6 +15,8 @@ const SYNCHRONOUS_MAX: usize = 4_096;
 const OUTBOUND_MAX: usize = 1_024;
 /// Enough to fill the store's batches of deletions.
 const RETENTION_MAX: usize = 128;
+/// Each writes to the store outside the commit lanes, and more would delay their commits.
+const LEDGER_MAX: usize = 16;
 
 /// Tasks that share a limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,6 +33,8 @@ pub enum TaskClass {
     Outbound,
     /// Deletions of expired runs. They get the minimum share while transfer or timer tasks wait.
     Retention,
+    /// Tasks that write the ledger. They yield in the same way.
+    Ledger,
 }
 
 /// The share in which a task runs. The caller returns it with [`Scheduler::finish`].
@@ -45,7 +49,7 @@ pub struct Share {
 /// The due tasks of a host.
 pub struct Scheduler<T> {
     /// Indexed by [`TaskClass`].
-    classes: [Class<T>; 6],
+    classes: [Class<T>; 7],
     /// Tasks that may run, and that no worker has taken yet.
     ready: VecDeque<(Share, T)>,
 }
@@ -62,6 +66,12 @@ struct NamespaceTasks<T> {
     waiting: VecDeque<T>,
 }
 
+/// Returns the part of a limit on tasks in memory that each of `namespaces` gets. With very many
+/// namespaces the parts add up to more, because smaller ones would send every burst through the store.
+pub fn fair_part(total: usize, namespaces: usize) -> usize {
+    total / namespaces.clamp(1, 128)
+}
+
 impl<T> Scheduler<T> {
     /// Takes the limits of [`TaskClass::Transfer`] and [`TaskClass::Timer`].
     pub fn new(transfer_max: usize, timer_max: usize) -> Self {
@@ -72,6 +82,7 @@ impl<T> Scheduler<T> {
             SYNCHRONOUS_MAX,
             OUTBOUND_MAX,
             RETENTION_MAX,
+            LEDGER_MAX,
         ];
         Self {
             classes: limits.map(|limit| Class {
@@ -99,6 +110,14 @@ impl<T> Scheduler<T> {
         tasks.waiting.push_back(task);
         class.waiting += 1;
         self.admit(&share, 0)
+    }
+
+    /// Whether the namespace has used its part of `total`, the waiting tasks that a class may hold.
+    pub fn is_full(&self, share: &Share, total: usize) -> bool {
+        let class = &self.classes[share.class as usize];
+        let limit = fair_part(total, class.namespaces.len());
+        limit <= class.waiting
+            && (class.namespaces.get(&share.namespace_id)).is_some_and(|n| limit <= n.waiting.len())
     }
 
     /// Takes the next ready task.
@@ -139,7 +158,7 @@ impl<T> Scheduler<T> {
 
     fn share_size(&self, class: TaskClass) -> usize {
         let has_backlog = |class: TaskClass| 0 < self.classes[class as usize].waiting;
-        if class == TaskClass::Retention
+        if matches!(class, TaskClass::Retention | TaskClass::Ledger)
             && (has_backlog(TaskClass::Transfer) || has_backlog(TaskClass::Timer))
         {
             return SHARE_MIN;

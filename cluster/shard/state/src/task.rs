@@ -44,7 +44,7 @@ pub enum Outcome {
     Retry(Duration),
     /// Wait until the run changes, the namespace fails over, or some time has passed.
     Wait,
-    /// Wait until the run changes or the namespace fails over. Nothing else can change the outcome.
+    /// Wait until the namespace fails over. A change of the run can only make the task unnecessary.
     Park,
     /// It can never be done: it goes to the dead-letter queue.
     PermanentFailure(String),

@@ -20,6 +20,8 @@ pub struct TimerRows {
     edge: Timestamp,
     /// Rows due up to here have been read. Follows `edge` once the rows up to it are in memory.
     read: Timestamp,
+    /// The last row that was read. It can be one of many with the time that follows `read`.
+    cursor: (Timestamp, TaskId),
     /// When the next look at later rows is due, if there are any.
     look_at: Option<Timestamp>,
     /// How early a look comes before the first row it is for.
@@ -35,6 +37,7 @@ impl TimerRows {
             ended: BTreeSet::new(),
             edge,
             read: Timestamp::from_nanos(i64::MIN),
+            cursor: (Timestamp::from_nanos(i64::MIN), TaskId::new(i64::MAX)),
             look_at: None,
             lead: window / 2,
         }
@@ -75,11 +78,27 @@ impl TimerRows {
             "rows are read up to an edge that commits do not keep"
         );
         self.read = self.read.max(until);
+        self.cursor = self.cursor.max((until, TaskId::new(i64::MAX)));
+    }
+
+    /// The position after which the next read begins.
+    pub fn cursor(&self) -> (Timestamp, TaskId) {
+        self.cursor
+    }
+
+    /// Notes that all rows up to this one are in memory.
+    pub fn have_read_row(&mut self, fire_at: Timestamp, id: TaskId) {
+        self.have_read(fire_at.minus(Duration::from_nanos(1)));
+        self.cursor = self.cursor.max((fire_at, id));
     }
 
     /// Notes that there is a row at `at`, past the edge. Returns when to look, if no look is planned before.
     pub fn look_ahead(&mut self, at: Timestamp) -> Option<Timestamp> {
-        let look = at.minus(self.lead);
+        self.look_by(at.minus(self.lead))
+    }
+
+    /// Plans a read at `look`. Returns that time if no read is planned before.
+    pub fn look_by(&mut self, look: Timestamp) -> Option<Timestamp> {
         if self.look_at.is_some_and(|known| known <= look) {
             return None;
         }

@@ -64,14 +64,16 @@ impl<T> WaitList<T> {
         }
     }
 
+    /// Whether the run or a namespace has changed since the observation began.
+    pub fn has_changed(&self, run: &RunKey, since: Observation) -> bool {
+        self.namespaces != since.namespaces
+            || (self.observed.get(run)).is_some_and(|observed| observed.changes != since.changes)
+    }
+
     /// Makes a task wait; returns its ticket. Gives the task back when something changed since the observation
     /// began.
     pub fn wait(&mut self, run: &RunKey, since: Observation, task: T) -> Result<u64, T> {
-        let run_changed = self
-            .observed
-            .get(run)
-            .is_some_and(|observed| observed.changes != since.changes);
-        if run_changed || self.namespaces != since.namespaces {
+        if self.has_changed(run, since) {
             return Err(task);
         }
         self.next += 1;
@@ -113,12 +115,6 @@ impl<T> WaitList<T> {
         });
         self.len -= woken.len();
         woken
-    }
-
-    /// Returns a task, if it still waits under this ticket.
-    pub fn get(&self, run: &RunKey, ticket: u64) -> Option<&T> {
-        let mut tasks = self.waiting.get(&run.namespace_id)?.get(run)?.iter();
-        tasks.find(|(t, _)| *t == ticket).map(|(_, task)| task)
     }
 
     /// Releases one task because its time is up, if it waits still.

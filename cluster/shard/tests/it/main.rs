@@ -6,12 +6,12 @@ mod commits;
 mod dlq;
 mod faults;
 mod ownership;
-mod parking;
 mod queues;
 mod recovery;
 mod regeneration;
 mod rollback;
 mod scopes;
+mod spill;
 mod timers;
 mod world;
 

@@ -23,6 +23,9 @@ impl Applier {
                 .or_insert(version);
             *lowest = version.min(*lowest);
         }
+        // Their versions are unknown, so they count against every failover.
+        let spilled = shard.spilled_ledger_work().map_err(status::shard)?;
+        (backlog.lowest_versions).extend(spilled.iter().map(|id| (id.to_string(), 0)));
         Ok(ShardStatus {
             shard_id: shard.id().get(),
             ledger_backlog: Some(backlog),

@@ -68,6 +68,11 @@ impl Stored<'_> {
             let timers = execution
                 .timer_read(*shard, first, now.minus(OVERDUE), 1)
                 .await?;
+            for extent in execution.spill_list(*shard).await? {
+                if !extent.queue.starts_with("delayed-") {
+                    faults.push(format!("shard {shard} is stuck at {extent:?}"));
+                }
+            }
             let outbox = outbox.iter().map(|row| ("outbox", row.last_task_id));
             for (queue, id) in outbox.chain(timers.iter().map(|row| ("timer", row.task_id))) {
                 let task = part.tasks.iter().filter(|task| task.task_id <= id);

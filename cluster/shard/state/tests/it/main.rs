@@ -13,6 +13,7 @@ mod queues;
 mod regenerations;
 mod replication;
 mod row_batch;
+mod spill;
 mod timer_heap;
 mod wait_list;
 
