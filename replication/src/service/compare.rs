@@ -20,7 +20,10 @@ mod keys;
 mod listing;
 mod state;
 
-use keys::{PAGE_MAX, execution, keys};
+use keys::{CONCURRENCY, PAGE_MAX, execution, keys};
+
+/// A summary lists every pending activity, so a full page of large runs would take tens of megabytes.
+const PAGE_ACTIVITIES_MAX: usize = 8_000;
 
 impl ReplicationHost {
     /// A page of the namespace's runs, or the runs that are asked for.
@@ -33,7 +36,10 @@ impl ReplicationHost {
         let (scrub, is_background) = (request.scrub, request.is_background);
         if !request.executions.is_empty() {
             let keys = keys(&request.namespace_id, &request.executions)?;
-            let runs = self.list(&shard, keys, scrub, is_background).await?;
+            let runs = match scrub {
+                true => self.scrubbed_standings(&shard, keys, is_background).await?,
+                false => self.standings(&shard, keys, is_background).await?,
+            };
             return Ok(ListShardRunsResponse {
                 runs,
                 ..Default::default()
@@ -50,11 +56,15 @@ impl ReplicationHost {
             .unwrap_or(0)
             .clamp(1, PAGE_MAX);
         let keys = shard.runs(after, limit).await.map_err(status::shard)?;
-        let next = keys.last().filter(|_| keys.len() == limit).cloned();
-        let wanted = keys.into_iter().filter(|k| k.namespace_id == namespace_id);
-        let runs = self
-            .list(&shard, wanted.collect(), scrub, is_background)
-            .await?;
+        let mut next = keys.last().filter(|_| keys.len() == limit).cloned();
+        let wanted = Vec::from_iter(keys.into_iter().filter(|k| k.namespace_id == namespace_id));
+        let runs = match scrub {
+            true => (self.scrubbed_standings(&shard, wanted.clone(), is_background)).await?,
+            false => self.light_page(&shard, &wanted, is_background).await?,
+        };
+        if runs.len() < wanted.len() {
+            next = wanted[..runs.len()].last().cloned();
+        }
         Ok(ListShardRunsResponse {
             runs: runs.into_iter().filter(|run| !run.gone).collect(),
             next_namespace_id: next
@@ -112,16 +122,20 @@ impl ReplicationHost {
         shard.replication_complete(cluster, namespace_id, &needed, since);
     }
 
-    async fn list(
+    /// Summarizes the first of these runs, until they have [`PAGE_ACTIVITIES_MAX`] pending activities.
+    async fn light_page(
         &self,
         shard: &Shard,
-        keys: Vec<RunKey>,
-        scrub: bool,
+        keys: &[RunKey],
         is_background: bool,
     ) -> Result<Vec<RunStanding>, Status> {
-        match scrub {
-            true => self.scrubbed_standings(shard, keys, is_background).await,
-            false => self.standings(shard, keys, is_background).await,
+        let mut runs: Vec<RunStanding> = Vec::with_capacity(keys.len());
+        for keys in keys.chunks(CONCURRENCY) {
+            runs.extend(self.standings(shard, keys.to_vec(), is_background).await?);
+            if PAGE_ACTIVITIES_MAX <= runs.iter().map(|run| run.activities.len()).sum() {
+                break;
+            }
         }
+        Ok(runs)
     }
 }

@@ -8,6 +8,7 @@ mod faults;
 mod foreign;
 mod forms;
 mod laws;
+mod listing;
 mod losing_side;
 mod pulling;
 mod reapply_task;
