@@ -340,6 +340,31 @@ async fn what_belongs_to_a_hold_needs_one() {
     assert_eq!(refused.unwrap_err().code(), tonic::Code::FailedPrecondition);
 }
 
+#[tokio::test]
+async fn a_cluster_that_is_deposed_during_its_handover_flushes_nothing() {
+    let world = World::new(1, 1).await;
+    let west = &world.west;
+    west.start("wf", &run(1)).await;
+    west.start_task("wf", &run(1), 2).await;
+    west.signal("wf", &run(1), "buffered").await;
+    world.hold().await;
+    world.fail_over("east", 2);
+    let request = proto_replication::meridian::replication::v1::FlushBufferedEventsRequest {
+        shard_id: 1,
+        namespace_id: NAMESPACE.to_owned(),
+        executions: vec![
+            proto_messages::temporal::api::common::v1::WorkflowExecution {
+                workflow_id: "wf".to_owned(),
+                run_id: run(1),
+            },
+        ],
+    };
+    let refused = west.client.flush_buffered_events(request).await;
+    assert_eq!(refused.unwrap_err().code(), tonic::Code::FailedPrecondition);
+    let events = west.history("wf", &run(1)).await;
+    assert!(events.iter().all(|event| event.version == 1));
+}
+
 /// Much is written that the target does not need; what it needs comes after.
 #[tokio::test]
 async fn tasks_of_other_namespaces_hide_nothing() {

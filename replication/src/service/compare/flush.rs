@@ -2,7 +2,7 @@
 
 use cluster_core::component::workflow_task::FlushBufferedEvents;
 use cluster_shard::{Shard, Txn};
-use proto_ids::{NamespaceId, RunKey};
+use proto_ids::{ClusterName, NamespaceId, RunKey};
 use proto_replication::meridian::replication::v1::{
     FlushBufferedEventsRequest, FlushBufferedEventsResponse,
 };
@@ -26,18 +26,23 @@ impl ReplicationHost {
         }
         let mut events = 0;
         for key in keys(&request.namespace_id, &request.executions)? {
-            events += flush(&shard, &key).await?;
+            events += flush(&shard, &key, &self.deps.clusters.current_name()).await?;
         }
         Ok(FlushBufferedEventsResponse { events })
     }
 }
 
-async fn flush(shard: &Shard, key: &RunKey) -> Result<i32, Status> {
+async fn flush(shard: &Shard, key: &RunKey, here: &ClusterName) -> Result<i32, Status> {
     let done = shard
         .replicate(
             &key.namespace_id,
             &key.workflow_id,
             async |txn: &mut Txn| {
+                // After a forced failover, the namespace's version belongs to another cluster.
+                if !txn.namespace().is_active_in(here) {
+                    let text = "the namespace has failed over during its handover";
+                    return Err(Status::failed_precondition(text));
+                }
                 let context = txn.decision_context();
                 let run = txn.run(&key.run_id).await.map_err(status::shard)?;
                 let Some(run) = run.filter(|run| run.is_running() && !run.buffered.is_empty())
