@@ -184,7 +184,9 @@ impl Coverage {
             CoverageState::Expired => {
                 "EXPIRED; its entries were deleted after system.failoverRecordRetention".to_owned()
             }
-            _ => format!("INCOMPLETE; {from} has not delivered its last writes"),
+            _ => format!(
+                "INCOMPLETE; {from} has not delivered its last writes, or entries are still being recorded"
+            ),
         };
         let accepted = self
             .accepted_by
