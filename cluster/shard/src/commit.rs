@@ -1,6 +1,7 @@
 //! From a transaction's write to the store: tickets to wait for, the lane that commits, and the ports through which
 //! it meets the rest of the kernel.
 
+mod advance;
 mod batch;
 mod driver;
 mod lane;
@@ -10,8 +11,9 @@ mod sequence;
 mod ticket;
 mod write;
 
+pub(crate) use advance::Advance;
 pub(crate) use driver::Driver;
 pub(crate) use lane::Lane;
 pub(crate) use port::{CommittedRun, Followers, Owner, Workflow};
 pub(crate) use ticket::{Committed, Pending, Ticket};
-pub(crate) use write::{Advance, Progress, QueueWrite, Unit, Write};
+pub(crate) use write::{Progress, QueueWrite, Unit, Write};

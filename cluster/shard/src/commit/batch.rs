@@ -8,9 +8,10 @@ use schema_store::{
 };
 
 use super::{
+    advance::Advance,
     port::{CommittedRun, Followers, Owner},
     ticket::Committed,
-    write::{Advance, Progress, QueueWrite, Write},
+    write::{Progress, QueueWrite, Write},
 };
 use crate::record;
 

@@ -4,12 +4,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cluster_shard_state::{RunWrite, SpillKey};
-use proto_ids::{TaskId, Timestamp};
+use cluster_shard_state::RunWrite;
 use schema_store::spill::SpillPosition;
 use tokio::{sync::oneshot, time::Instant};
 
 use super::{
+    advance::Advance,
     port::{Owner, Workflow},
     ticket::{Failure, Ticket},
 };
@@ -39,15 +39,6 @@ pub(crate) enum QueueWrite {
     Positions(Advance),
     /// Pages of spill queues. The sender is dropped if they are not stored.
     Pages(Vec<(SpillPosition, Bytes)>, oneshot::Sender<()>),
-}
-
-/// The acknowledgement levels, encoded, and the trims that a shard's queues allow to be written.
-#[derive(Default)]
-pub(crate) struct Advance {
-    pub(crate) state: Bytes,
-    pub(crate) trim_outbox: Option<TaskId>,
-    pub(crate) trim_timers: Option<(Timestamp, TaskId)>,
-    pub(crate) trim_spill: Vec<(SpillKey, i64)>,
 }
 
 /// A unit of work of a lane.
