@@ -336,6 +336,26 @@ async fn a_requested_pass_finds_a_dropped_row() {
 }
 
 #[tokio::test]
+async fn the_progress_of_a_pass_ends_at_the_callers_deadline() {
+    // No verifier runs, so the request stays queued.
+    let world = World::new(1, 1).await;
+    let mut request = tonic::Request::new(VerifyRequest {
+        namespace: "orders".to_owned(),
+        local_only: true,
+    });
+    request.set_timeout(Duration::from_secs(3));
+    let response = client(&world, "east").verify(request).await;
+    let mut stream = response.unwrap().into_inner();
+    let error = loop {
+        match stream.message().await {
+            Ok(message) => assert_eq!(message.unwrap().result, None),
+            Err(error) => break error,
+        }
+    };
+    assert_eq!(error.code(), tonic::Code::DeadlineExceeded, "{error}");
+}
+
+#[tokio::test]
 async fn the_periodic_pass_finds_a_dropped_row_and_resends_the_run() {
     let world = World::new(2, 1).await;
     let _pulling = replicated(&world).await;

@@ -1,10 +1,10 @@
 //! Runs a full pass on an operator's request. The worker that owns the verification runs the pass,
 //! so this file only stores the request and follows the stored record. The pass continues if the
-//! caller disconnects.
+//! caller disconnects or its deadline passes.
 
 use std::{sync::Arc, time::Duration};
 
-use cluster_rpc::status;
+use cluster_rpc::{deadline, status};
 use cluster_runtime::task::TaskKind;
 use futures::future::join_all;
 use namespaces::Namespace;
@@ -62,10 +62,18 @@ impl Extension {
                     remote.push(service.remote_pass(&namespace, cluster, &metadata, &sender));
                 }
             }
-            tokio::select! {
+            // The transport enforces a deadline only until the response's headers are sent.
+            let limit = deadline::timeout_of(&metadata).unwrap_or(Duration::MAX);
+            let passes = futures::future::join(join_all(local), join_all(remote));
+            let ended = tokio::select! {
                 biased;
-                () = sender.closed() => {}
-                _ = futures::future::join(join_all(local), join_all(remote)) => {}
+                () = sender.closed() => return,
+                ended = tokio::time::timeout(limit, passes) => ended,
+            };
+            if ended.is_err() {
+                let text = "the pass continues; `meridian verify` shows its result";
+                // Ignore the send error: the caller has disconnected.
+                let _ = sender.send(Err(Status::deadline_exceeded(text))).await;
             }
         };
         self.0.tasks.spawn(TaskKind::Stream, "verify", work);
