@@ -9,14 +9,9 @@ use std::sync::Arc;
 
 use cluster_shard::Txn;
 use proto_ids::{ClusterName, EventId, RunKey};
-use proto_replication::{
-    meridian::replication::v1::{ApplyRequest, ApplyResponse, Outcome},
-    temporal::server::api::replication::v1::SyncActivityTaskAttributes,
-};
+use proto_replication::meridian::replication::v1::{ApplyRequest, ApplyResponse, Outcome};
 use replication_ndc::Missing;
-use replication_peer::wire::{
-    ErasedEvents, EventCheck, IncomingHistory, IncomingTask, Kind, items_from_wire,
-};
+use replication_peer::wire::{ErasedEvents, EventCheck, IncomingHistory, IncomingTask, Kind};
 use tonic::Status;
 use tracing::Instrument;
 
@@ -57,7 +52,6 @@ pub(crate) use reapply_task::ReapplyExecutor;
 pub use repair::RepairLimiter;
 
 use absorb::Work;
-use activity::Taken;
 use admission::{Admission, Claim};
 use backfill::Pulled;
 use context::{ApplyTarget, LocalCluster, Mismatch, Progress, Resolution};
@@ -415,58 +409,6 @@ impl Applier {
         }
         Err(Status::unavailable(
             "cannot fetch the missing events: the run keeps changing concurrently",
-        ))
-    }
-
-    async fn activity(
-        &self,
-        at: &ApplyTarget,
-        key: &RunKey,
-        attributes: &SyncActivityTaskAttributes,
-        progress: &mut Progress,
-    ) -> Result<Outcome, Status> {
-        for _ in 0..ROUNDS_MAX {
-            let done = at
-                .shard
-                .replicate(
-                    &key.namespace_id,
-                    &key.workflow_id,
-                    async |txn: &mut Txn| {
-                        let taken = activity::take(txn, &key.run_id, attributes).await?;
-                        if taken != Taken::Applied {
-                            ledger::stage_repeated_attempt(
-                                txn,
-                                &key.run_id,
-                                attributes,
-                                &self.here(),
-                            )
-                            .await?;
-                        }
-                        Ok(taken)
-                    },
-                )
-                .await;
-            return match done {
-                Ok(Taken::Applied) => Ok(Outcome::Applied),
-                Ok(Taken::Duplicate) => Ok(Outcome::Duplicate),
-                Ok(Taken::Skipped) => Ok(Outcome::Skipped),
-                Err(cluster_shard::TxnError::Decided(ApplyError::Gap(mut missing))) => {
-                    let history = attributes.version_history.as_ref();
-                    let items = history
-                        .map(|h| items_from_wire(&h.items))
-                        .unwrap_or_default();
-                    missing.before = self.end_of_own_branch(at, &items).unwrap_or(missing.before);
-                    match self.close(at, key, missing, progress).await {
-                        Ok(Pulled::All) => continue,
-                        Err(error) if !at.source_lost_branch(&error) => Err(error),
-                        Ok(Pulled::Gone) | Err(_) => Ok(Outcome::Skipped),
-                    }
-                }
-                Err(error) => Err(status::txn(error, key)),
-            };
-        }
-        Err(Status::unavailable(
-            "cannot apply the replication task: the run keeps changing concurrently",
         ))
     }
 }

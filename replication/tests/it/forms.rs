@@ -151,6 +151,25 @@ async fn begin_activity(world: &World) {
 }
 
 #[tokio::test]
+async fn activity_state_that_overtakes_a_third_clusters_events_fetches_the_run() {
+    for (version, expected) in [(3, Some(true)), (1, None)] {
+        let world = World::new(1, 1).await;
+        // Version 3 belongs to neither cluster.
+        world.fail_over("west", version);
+        begin_activity(&world).await;
+        world.west.signal("wf", RUN, "go").await;
+        world.fail_over("west", 11);
+        let tasks = Stream::all(&world.west, &world.east).await;
+        let state = tasks
+            .iter()
+            .find(|task| task.task_type() == Type::SyncActivityTask);
+        apply(&world, state.unwrap()).await.unwrap();
+        let is_started = |run: &MutableState| run.activities.values().any(|a| a.is_started());
+        assert_eq!(world.east.read("wf", RUN, is_started).await, expected);
+    }
+}
+
+#[tokio::test]
 async fn a_repair_by_state_brings_the_activities_that_the_stream_has_sent_before() {
     for has_changed in [false, true] {
         let world = by_state().await;
