@@ -476,7 +476,7 @@ impl Check {
         self.take(again).await
     }
 
-    fn shard_of(&self, workflow_id: &str) -> i32 {
+    pub(crate) fn shard_of(&self, workflow_id: &str) -> i32 {
         let shards = &self.shards;
         shards
             .shard_of(self.namespace_id.as_str(), workflow_id)

@@ -17,6 +17,10 @@ use crate::{
 
 /// The longest detail that is stored, in characters. A remote cluster supplies the text.
 const DETAIL_MAX: usize = 300;
+/// The runs that are compared before their size is known.
+const FIRST_PAGE: usize = 64;
+/// The pending activities that one page of runs should have.
+const PAGE_ACTIVITIES: usize = 16_000;
 
 /// How the two copies of a run differ.
 #[derive(Clone, Debug)]
@@ -117,13 +121,32 @@ impl PendingRun {
     }
 }
 
-/// Reads runs and compares them with the remote cluster.
+/// Reads runs and compares them with the remote cluster. The summary of a run without a difference
+/// omits its activities.
+///
+/// A summary lists every pending activity, so each page is sized by the runs of the page before.
 pub(super) async fn compare_keys(
     check: &Check,
     keys: &[Key],
     scrub: bool,
 ) -> Result<Vec<Compared>, ComparisonError> {
-    compare_states(check, check.read_runs(keys, scrub).await?).await
+    let mut keys = keys.to_vec();
+    keys.sort_by_cached_key(|(workflow_id, _)| check.shard_of(workflow_id));
+    let (mut all, mut left, mut size) = (Vec::new(), keys.as_slice(), FIRST_PAGE);
+    while !left.is_empty() {
+        let page;
+        (page, left) = left.split_at(size.min(left.len()));
+        let runs = check.read_runs(page, scrub).await?;
+        let activities: usize = runs.iter().map(|run| run.activities.len()).sum();
+        size = (PAGE_ACTIVITIES * page.len() / activities.max(1)).clamp(1, PAGE);
+        for mut compared in compare_states(check, runs).await? {
+            if compared.difference.is_none() {
+                compared.run.activities = Vec::new();
+            }
+            all.push(compared);
+        }
+    }
+    Ok(all)
 }
 
 /// Compares states of runs with the remote cluster.
