@@ -72,6 +72,7 @@ pub enum SchemaCommand {
     /// Mark the database as restored from a backup.
     ///
     /// The cluster gets a new ID and pauses writes to its replicated namespaces until a failover.
+    /// A separate visibility store is emptied, and filled again from the runs.
     /// An SQLite file that was restored without its .mark file is detected automatically. Stop
     /// every process of the cluster first. See docs/runbooks/restored-database.md.
     Restored(AuditedArgs),
@@ -298,6 +299,7 @@ async fn restored(config: &NodeConfig, store: &Store) -> anyhow::Result<ExitCode
         "cluster {} now has ID {}",
         config.cluster.name, done.cluster_id
     );
+    datastore::visibility::clear_separate(config, store).await;
     for namespace in done.held {
         println!(
             "writes to namespace {} are paused until a failover: run `meridian \

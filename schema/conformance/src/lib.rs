@@ -177,6 +177,7 @@ cases! {
     filters::doubles_are_found_by_their_text,
     filters::filters_at_the_size_limits_are_answered,
     visibility::begins_incomplete,
+    visibility::a_cleared_store_forgets_rows_versions_and_marks,
     visibility::counts;
 }
 

@@ -327,6 +327,34 @@ pub(super) async fn begins_incomplete(store: Store) {
     assert!(!is_complete(ShardId::new(2)).await);
 }
 
+pub(super) async fn a_cleared_store_forgets_rows_versions_and_marks(store: Store) {
+    let rows = &store.visibility;
+    let later = |run| VisibilityRecord {
+        version: 9,
+        ..record(run, 1, 2)
+    };
+    write(&store, &[later("a"), later("b"), later("c")]).await;
+    let deletion = VisibilityWrite::Delete {
+        namespace_id: "ns".into(),
+        run_id: "b".into(),
+        version: 9,
+    };
+    rows.visibility_write(vec![deletion]).await.expect("delete");
+    rows.visibility_set_complete(SHARD).await.expect("note");
+
+    rows.visibility_clear().await.expect("clear");
+    assert!(!rows.visibility_is_complete(SHARD).await.expect("ask"));
+    write(&store, &[record("a", 1, 0), record("b", 1, 0)]).await;
+    let (namespace, all) = ("ns".into(), Query::default());
+    let page = rows.visibility_list(&namespace, &all, 9, None).await;
+    let versions = page
+        .expect("list")
+        .records
+        .into_iter()
+        .map(|row| row.version);
+    assert_eq!(Vec::from_iter(versions), [1, 1]);
+}
+
 pub(super) async fn counts(store: Store) {
     let mut failed = record("d", 1, 2);
     failed.status = 3;

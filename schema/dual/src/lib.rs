@@ -8,9 +8,11 @@
 
 mod ledger;
 mod orphans;
+mod owner;
 mod progress;
 mod router;
 mod settings;
 
+pub use owner::{OwnedStore, Owner};
 pub use router::{DualVisibility, NamedStore};
 pub use settings::{KEYS, is_secondary_enabled};

@@ -1,4 +1,5 @@
-//! Deletes the rows of runs that were deleted while a store received no writes.
+//! Deletes the rows of runs that were deleted while a store received no writes, or that the main
+//! database lost in a rollback.
 //!
 //! A row is written only after its run is durable, and a run that is created again gets a higher
 //! version. So this cannot delete the row of an existing run.

@@ -54,6 +54,11 @@ impl Progress {
         self.0[step.index()] = RUNNING;
     }
 
+    /// Makes a step pending again, also if it is running.
+    pub(crate) fn repeat(&mut self, step: Step) {
+        self.0[step.index()] = PENDING;
+    }
+
     /// Has no effect if the store has missed a write since the step began.
     pub(crate) fn finish(&mut self, step: Step) {
         if self.0[step.index()] == RUNNING {

@@ -15,6 +15,7 @@ use schema_store::{
         query::Query,
     },
 };
+use tokio::sync::Notify;
 
 use crate::{
     ledger::{Ledger, REFRESH_EVERY},
@@ -47,6 +48,8 @@ pub struct DualVisibility {
     ledger: Ledger,
     settings: Settings,
     steps_left: IntGaugeVec,
+    /// Wakes the first shard, which removes the rows of lost runs.
+    runs_lost: Notify,
 }
 
 /// Where writes go at the moment.
@@ -91,6 +94,7 @@ impl DualVisibility {
             ledger,
             settings,
             steps_left,
+            runs_lost: Notify::new(),
         })
     }
 
@@ -203,7 +207,10 @@ impl DualVisibility {
                 }
             }
             if self.secondary.is_none() && self.holds(&self.primary, Progress::is_complete).await? {
-                return std::future::pending().await;
+                match shard == FIRST_SHARD {
+                    true => self.runs_lost.notified().await,
+                    false => std::future::pending().await,
+                }
             }
             tokio::time::sleep(REFRESH_EVERY).await;
         }
@@ -297,6 +304,32 @@ impl VisibilityStore for DualVisibility {
                 .update(&target.name, |progress| progress.finish(Step::Fill(shard)))
                 .await?;
         }
+        Ok(())
+    }
+
+    async fn visibility_refresh(&self) -> Result<(), StoreError> {
+        for target in self.route().await?.written {
+            target.store.visibility_refresh().await?;
+        }
+        Ok(())
+    }
+
+    async fn visibility_clear(&self) -> Result<(), StoreError> {
+        for target in self.secondary.iter().chain([&self.primary]) {
+            target.store.visibility_clear().await?;
+        }
+        Ok(())
+    }
+
+    async fn visibility_note_lost_runs(&self) -> Result<(), StoreError> {
+        for target in self.secondary.iter().chain([&self.primary]) {
+            // Rows in the main database went back in time with their runs.
+            if !Arc::ptr_eq(&target.store, &self.main.visibility) {
+                let repeat = |progress: &mut Progress| progress.repeat(Step::RemoveOrphans);
+                self.ledger.update(&target.name, repeat).await?;
+            }
+        }
+        self.runs_lost.notify_one();
         Ok(())
     }
 

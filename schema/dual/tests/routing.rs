@@ -4,8 +4,9 @@ use std::{sync::Arc, time::Duration};
 
 use cluster_runtime::{Metrics, Settings, settings::Value};
 use proto_ids::ShardId;
-use schema_dual::{DualVisibility, NamedStore};
+use schema_dual::{DualVisibility, NamedStore, OwnedStore, Owner};
 use schema_store::{
+    StoreError,
     memory::MemoryStore,
     namespace::NamespaceRecord,
     visibility::{VisibilityRecord, VisibilityStore, VisibilityWrite},
@@ -130,9 +131,7 @@ async fn an_emptied_store_is_filled_again() {
     assert_eq!(runs(&host).await, "a");
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_stale_store_loses_the_rows_of_deleted_runs() {
-    let cluster = Cluster::with_row("a").await;
+async fn with_namespace(cluster: Cluster) -> Cluster {
     let namespaces = cluster.main.store().namespace;
     let version = namespaces.namespace_version().await.unwrap();
     let record = NamespaceRecord {
@@ -145,6 +144,49 @@ async fn a_stale_store_loses_the_rows_of_deleted_runs() {
         .namespace_create(record, version, None)
         .await
         .unwrap();
+    cluster
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_rows_of_runs_that_a_rollback_lost_are_removed() {
+    let cluster = with_namespace(Cluster::with_row("lost").await).await;
+    let host = cluster.host("").await;
+    let rollback = async {
+        tokio::task::yield_now().await;
+        assert_eq!(runs(&host).await, "lost");
+        host.visibility_note_lost_runs().await.unwrap();
+    };
+    assert!(!tokio::join!(begins_fill(&host), rollback).0);
+    assert_eq!(runs(&host).await, "");
+}
+
+#[tokio::test]
+async fn a_store_serves_only_the_database_that_claimed_it() {
+    let (index, west_database) = (MemoryStore::new(), MemoryStore::new());
+    let open = async |database: &MemoryStore, cluster, id| {
+        let owner = Owner::load(database, cluster, id).await.unwrap();
+        OwnedStore::new(index.store().visibility, owner)
+    };
+    put(&open(&west_database, "west", "1").await, "a").await;
+    let restored = open(&west_database, "west", "2").await;
+    assert_eq!(runs(&restored).await, "a");
+
+    let east = open(&MemoryStore::new(), "east", "3").await;
+    let emptied = open(&MemoryStore::new(), "west", "4").await;
+    for other in [&east, &emptied] {
+        assert!(matches!(other.claim().await, Err(StoreError::Invalid(_))));
+        let written = other.visibility_write(Vec::new()).await;
+        assert!(matches!(written, Err(StoreError::Unavailable(text)) if text.contains("west")));
+    }
+    east.visibility_clear().await.unwrap_err();
+    assert_eq!(runs(&index).await, "a");
+    emptied.visibility_clear().await.unwrap();
+    assert_eq!(runs(&emptied).await, "");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stale_store_loses_the_rows_of_deleted_runs() {
+    let cluster = with_namespace(Cluster::with_row("a").await).await;
     let host = cluster.host("dual").await;
     put(&host, "deleted").await;
     fill(&host).await;

@@ -57,3 +57,17 @@ pub(crate) async fn create(connection: &Connection) -> Result<(), StoreError> {
         outcome => outcome.map(drop),
     }
 }
+
+/// Deletes the index behind the alias, if Meridian created it.
+pub(crate) async fn delete(connection: &Connection) -> Result<(), StoreError> {
+    if mapping_version(connection).await? == 0 {
+        return Ok(());
+    }
+    let path = format!("{}/_mapping", connection.alias);
+    let indices = connection.send(Method::GET, &path, "").await?.success()?;
+    let names = Vec::from_iter(indices.as_object().into_iter().flat_map(|all| all.keys()));
+    for name in names {
+        connection.send(Method::DELETE, name, "").await?.success()?;
+    }
+    Ok(())
+}

@@ -151,6 +151,22 @@ impl VisibilityStore for Elasticsearch {
         let mark = Action::index(&json!({ "_id": mark_id(shard) }), &json!({}));
         write::bulk(&self.connection, vec![mark]).await
     }
+
+    async fn visibility_refresh(&self) -> Result<(), StoreError> {
+        let path = format!("{}/_refresh", self.alias());
+        let response = self.connection.send(Method::POST, &path, "").await?;
+        match response.success()?["_shards"]["failed"].as_u64() {
+            Some(0) => Ok(()),
+            _ => Err(StoreError::Unavailable(
+                "Elasticsearch did not refresh every shard of the index".to_owned(),
+            )),
+        }
+    }
+
+    async fn visibility_clear(&self) -> Result<(), StoreError> {
+        index::delete(&self.connection).await?;
+        index::create(&self.connection).await
+    }
 }
 
 /// The mark is in the index itself, so that a new index is filled from the runs.

@@ -183,10 +183,10 @@ impl<T: ?Sized> Observed<T> {
 macro_rules! observe {
     ($trait:ident, $part:ident, {
         $($method:ident($($argument:ident: $type:ty),*) -> $answer:ty, $error:ty, $operation:literal;)*
-    } $($unobserved:item)?) => {
+    } $($unobserved:item)*) => {
         #[async_trait]
         impl $trait for Observed<dyn $trait> {
-            $($unobserved)?
+            $($unobserved)*
 
             $(async fn $method(&self, $($argument: $type),*) -> Result<$answer, $error> {
                 self.call(Part::$part, $operation, self.inner.$method($($argument),*)).await
@@ -301,6 +301,18 @@ observe!(VisibilityStore, Visibility, {
 }
     async fn visibility_await_refill(&self, shard: ShardId) -> Result<(), StoreError> {
         self.inner.visibility_await_refill(shard).await
+    }
+
+    async fn visibility_refresh(&self) -> Result<(), StoreError> {
+        self.inner.visibility_refresh().await
+    }
+
+    async fn visibility_clear(&self) -> Result<(), StoreError> {
+        self.inner.visibility_clear().await
+    }
+
+    async fn visibility_note_lost_runs(&self) -> Result<(), StoreError> {
+        self.inner.visibility_note_lost_runs().await
     }
 );
 

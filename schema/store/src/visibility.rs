@@ -133,6 +133,23 @@ pub trait VisibilityStore: Send + Sync + 'static {
     /// Notes that [`Self::visibility_is_complete`].
     async fn visibility_set_complete(&self, shard: ShardId) -> Result<(), StoreError>;
 
+    /// Makes every finished write visible to lists and counts, in a store that delays that.
+    async fn visibility_refresh(&self) -> Result<(), StoreError> {
+        Ok(())
+    }
+
+    /// Deletes all rows, tombstones and marks of completeness. No server may be using the store.
+    async fn visibility_clear(&self) -> Result<(), StoreError> {
+        let text = "this visibility store cannot be cleared";
+        Err(StoreError::Invalid(text.to_owned()))
+    }
+
+    /// Records durably that the main database may have lost runs whose rows are stored. The owner of
+    /// the first shard calls it.
+    async fn visibility_note_lost_runs(&self) -> Result<(), StoreError> {
+        Ok(())
+    }
+
     /// Returns when the shard has to be filled from its runs. The shard's owner then writes every
     /// row and calls [`Self::visibility_set_complete`].
     async fn visibility_await_refill(&self, shard: ShardId) -> Result<(), StoreError> {

@@ -5,7 +5,7 @@
 //! transfer tasks are done. History ignores a task that is delivered twice.
 //!
 //! The visibility rows of open runs are rewritten too. Their writes are not fenced, so a row may show
-//! a state that the database has lost.
+//! a state that the database has lost. The store itself removes the rows of lost runs.
 
 use std::time::Duration;
 
@@ -50,6 +50,11 @@ impl Shard {
         let (queues, name) = (&self.0.host.deps.store.queue, self.id().to_string());
         if queues.queue_ack_get(marks, &name).await?.is_some() {
             return Ok(());
+        }
+        // A promotion without a rollback has lost no run.
+        if self.id().get() == 1 && self.0.epoch > 0 {
+            let visibility = &self.0.host.deps.store.visibility;
+            visibility.visibility_note_lost_runs().await?;
         }
         let mut after = None;
         loop {

@@ -63,8 +63,7 @@ impl Index {
 impl VisibilityStore for Index {
     async fn visibility_write(&self, writes: Vec<VisibilityWrite>) -> Result<(), StoreError> {
         self.store.visibility_write(writes).await?;
-        self.admin("POST", "/_refresh", "").await;
-        Ok(())
+        self.store.visibility_refresh().await
     }
 
     async fn visibility_list(
@@ -99,5 +98,9 @@ impl VisibilityStore for Index {
 
     async fn visibility_set_complete(&self, shard: ShardId) -> Result<(), StoreError> {
         self.store.visibility_set_complete(shard).await
+    }
+
+    async fn visibility_clear(&self) -> Result<(), StoreError> {
+        self.store.visibility_clear().await
     }
 }

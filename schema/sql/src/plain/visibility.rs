@@ -114,6 +114,26 @@ impl VisibilityStore for Visibility {
         .map_err(fail)?;
         tx.commit().await
     }
+
+    async fn visibility_clear(&self) -> Result<(), StoreError> {
+        // MySQL commits each statement, so the marks are deleted first.
+        let statements: &[&'static str] = match DIALECT {
+            Dialect::Sqlite => &["DELETE FROM complete_shard", "DELETE FROM visibility"],
+            Dialect::Postgres => &["TRUNCATE complete_shard, visibility"],
+            Dialect::MySql => &[
+                "TRUNCATE TABLE complete_shard",
+                "TRUNCATE TABLE visibility_attribute",
+                "TRUNCATE TABLE visibility_removal",
+                "TRUNCATE TABLE visibility",
+            ],
+        };
+        let mut tx = self.db.begin().await?;
+        for statement in statements {
+            let cleared = sqlx::query::<Driver>(*statement).execute(tx.conn());
+            cleared.await.map_err(fail)?;
+        }
+        tx.commit().await
+    }
 }
 
 impl Visibility {

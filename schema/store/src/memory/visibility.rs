@@ -97,6 +97,15 @@ impl VisibilityStore for MemoryStore {
         self.state().complete.insert(shard);
         Ok(())
     }
+
+    async fn visibility_clear(&self) -> Result<(), StoreError> {
+        let mut state = self.state();
+        state.complete.clear();
+        state.visibility.clear();
+        state.unlisted.clear();
+        state.delivered.clear();
+        Ok(())
+    }
 }
 
 impl State {
