@@ -6,7 +6,7 @@ covers schema/elasticsearch schema/dual schema/http scenarios/visibility
 on() { MERIDIAN_BIN=$DEBUG_BIN with_clippy "$PYTHON" scenarios/visibility/run.py "$CACHE/tools/$1" "${@:2}"; }
 
 run() {
-  on opensearch-2.19.1/libexec/opensearch store move aws
+  on opensearch-2.19.1/libexec/opensearch store move drainage owner restore aws
   on opensearch-3.5.0/libexec/opensearch store
   on elasticsearch-7.17.28 store
   on elasticsearch-8.15.5 store tls

@@ -134,6 +134,6 @@ class Controller:
     async def create(self, build: str) -> None:
         await self.service.create_worker_deployment_version(api.CreateWorkerDeploymentVersionRequest(**self._version(build)), retry=True)
 
-    async def delete(self, build: str) -> None:
+    async def delete(self, build: str, retry: bool = True) -> None:
         await self.service.delete_worker_deployment_version(
-            api.DeleteWorkerDeploymentVersionRequest(**self._version(build), identity="controller"), retry=True)
+            api.DeleteWorkerDeploymentVersionRequest(**self._version(build), identity="controller"), retry=retry)

@@ -18,9 +18,21 @@ import engine
 from program import run_and_exit
 from test_access import aws_signing, tls_and_password
 from test_move import move_under_load
+from test_trust import (
+    a_restore_rebuilds_the_index,
+    an_index_has_one_database,
+    drainage_waits_for_the_index,
+)
 
 # The last one needs Elasticsearch, and leaves its security on.
-TESTS = {"move": move_under_load, "aws": aws_signing, "tls": tls_and_password}
+TESTS = {
+    "move": move_under_load,
+    "drainage": drainage_waits_for_the_index,
+    "owner": an_index_has_one_database,
+    "restore": a_restore_rebuilds_the_index,
+    "aws": aws_signing,
+    "tls": tls_and_password,
+}
 
 
 def main() -> int:

@@ -76,6 +76,13 @@ macro_rules! serve {
                 Ok(Response::new(api::admin::probe_host(&self.engine).await))
             }
 
+            async fn await_visibility(
+                &self,
+                request: Request<AwaitVisibilityRequest>,
+            ) -> Result<Response<AwaitVisibilityResponse>, Status> {
+                api::admin::await_visibility(&self.engine, request.into_inner()).await.map(Response::new)
+            }
+
             async fn describe_shards(
                 &self,
                 request: Request<DescribeShardsRequest>,

@@ -1,7 +1,7 @@
 //! The client handle of the history service. A call goes to the owner of the workflow's shard; the key
 //! in the history ring is the shard's number as text.
 
-use std::{borrow::Cow, sync::Arc};
+use std::{borrow::Cow, collections::BTreeSet, sync::Arc, time::Duration};
 
 use cluster_membership::{Member, Membership, Role};
 use proto_ids::{NamespaceId, ShardId, WorkflowId};
@@ -19,6 +19,9 @@ use crate::{
     route::{Route, Target},
     status, trace,
 };
+
+/// The deadline of a call that waits for visibility. A host gives up sooner.
+const AWAIT_VISIBILITY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Calls the history service, wherever the workflow's shard is. Cheap to clone.
 ///
@@ -78,6 +81,32 @@ impl HistoryClient {
         let mut shards: Vec<_> = answers.await.into_iter().flat_map(|a| a.shards).collect();
         shards.sort_by_key(|s| s.shard_id);
         DescribeShardsResponse { shards }
+    }
+
+    /// Waits briefly for visibility to catch up with the namespace's acknowledged writes. Returns the
+    /// number of shards that did not confirm that.
+    pub async fn await_visibility(&self, namespace_id: &str) -> usize {
+        let request = AwaitVisibilityRequest {
+            namespace_id: namespace_id.to_owned(),
+        };
+        let responses = self
+            .0
+            .route
+            .call_each(request, |target, request| async move {
+                let call = async {
+                    match target {
+                        Target::Local(service) => service.await_visibility(request).await,
+                        Target::Remote(channel) => client(channel).await_visibility(request).await,
+                    }
+                };
+                let ended = tokio::time::timeout(AWAIT_VISIBILITY_TIMEOUT, call).await;
+                ended.unwrap_or_else(|_| Err(Status::deadline_exceeded("no response")))
+            });
+        let current = responses.await.into_iter().flat_map(|r| r.shard_ids);
+        let current = BTreeSet::from_iter(current);
+        (1..=self.0.shard_count)
+            .filter(|id| !current.contains(id))
+            .count()
     }
 
     /// Asks one member whether it can commit.

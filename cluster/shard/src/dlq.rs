@@ -34,7 +34,9 @@ pub fn dlq_name(category: i32, source: &str, target: &str) -> String {
 
 impl TaskDlq {
     /// Categories whose tasks have a dead-letter queue.
-    pub const CATEGORIES: [i32; 3] = [1, 2, 4];
+    pub const CATEGORIES: [i32; 3] = [1, 2, Self::VISIBILITY];
+    /// Temporal's number of the visibility category.
+    pub(crate) const VISIBILITY: i32 = 4;
 
     /// The queues of the cluster `local` in this store.
     pub fn new(queues: Arc<dyn QueueStore>, local: ClusterName) -> Self {

@@ -62,6 +62,7 @@ mod task_limits;
 mod tombstones;
 mod transact;
 mod txn;
+mod visibility_lag;
 mod workflow_rules;
 mod write_stats;
 

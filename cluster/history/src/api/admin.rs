@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use proto_ids::RunId;
+use proto_ids::{NamespaceId, RunId};
 use proto_messages::meridian::history::v1::{
-    DescribeShardsRequest, DescribeShardsResponse, Empty, ProbeHostResponse, RebuildTasksRequest,
-    describe_shards_response,
+    AwaitVisibilityRequest, AwaitVisibilityResponse, DescribeShardsRequest, DescribeShardsResponse,
+    Empty, ProbeHostResponse, RebuildTasksRequest, describe_shards_response,
 };
 use tonic::Status;
 
@@ -19,6 +19,9 @@ use crate::{
 
 /// A commit lane that waits this long is a fault, even if the database accepts other commits.
 const STALLED_AFTER: Duration = Duration::from_secs(4);
+
+/// How long a caller waits for visibility to catch up.
+const VISIBILITY_WAIT: Duration = Duration::from_secs(3);
 
 /// Reports whether this host can commit.
 pub async fn probe_host(engine: &Engine) -> ProbeHostResponse {
@@ -49,6 +52,23 @@ pub async fn probe_host(engine: &Engine) -> ProbeHostResponse {
         fault,
         is_overloaded: health.is_overloaded,
     }
+}
+
+/// Returns this host's shards whose visibility rows are current.
+pub async fn await_visibility(
+    engine: &Engine,
+    request: AwaitVisibilityRequest,
+) -> Result<AwaitVisibilityResponse, Status> {
+    let id = NamespaceId::new(request.namespace_id);
+    let current = engine
+        .deps
+        .shards
+        .await_visibility(&id, VISIBILITY_WAIT)
+        .await;
+    let current = current.map_err(|error| Status::unavailable(error.to_string()))?;
+    Ok(AwaitVisibilityResponse {
+        shard_ids: current.into_iter().map(|id| id.get()).collect(),
+    })
 }
 
 /// The shards this process owns.

@@ -211,7 +211,7 @@ impl Work {
         }
         supersede(&mut self.pieces, &mut rows);
         if !rows.is_empty() {
-            self.pieces.push_back(Piece::new(RowBatch::new(rows)));
+            self.pieces.push_front(Piece::new(RowBatch::new(rows)));
         }
         for (key, wanted, cause) in unreadable {
             if let Err(error) = send_to_dlq(&key, &wanted, cause, 1).await {
@@ -235,7 +235,7 @@ impl Work {
         }
     }
 
-    /// Tries every piece that is due once.
+    /// Tries every piece that is due once, new rows first. Stops at a failure that no row caused.
     async fn write(&mut self) {
         (self.host.unwritten_rows.lock()).get_or_insert_with(|| UnwrittenRows {
             since: Instant::now(),
@@ -258,8 +258,12 @@ impl Work {
             let ended = self.host.deps.store.visibility.visibility_write(writes);
             // It stays where it is while it is being written: a panic must not lose it.
             let ended = ended.await;
+            let is_transient = ended.as_ref().is_err_and(|error| !is_refusal(error));
             if let Some(piece) = self.pieces.pop_front() {
                 self.after(piece, ended).await;
+            }
+            if is_transient {
+                break;
             }
         }
         if self.pieces.is_empty() {
@@ -278,7 +282,7 @@ impl Work {
             }
             Err(error) => error,
         };
-        let is_refused = matches!(error, StoreError::Invalid(_) | StoreError::Conflict(_));
+        let is_refused = is_refusal(&error);
         if !is_refused && let Some(unwritten) = self.host.unwritten_rows.lock().as_mut() {
             unwritten.error = Some(error.to_string());
         }
@@ -299,7 +303,14 @@ impl Work {
         tracing::warn!(%error, rows = rows.len(), ?pause, "cannot write visibility rows; retrying");
         piece.not_before = Instant::now() + pause;
         rows.retain(|row| !row.wanted.shard.is_lost());
-        if !rows.is_empty() {
+        if rows.is_empty() {
+            return;
+        }
+        let (written, rows_max) = (self.written, self.host.options.visibility_batch);
+        let mut waiting = self.pieces.iter_mut();
+        if is_refused
+            || !waiting.any(|other| other.batch.merge(&mut piece.batch, written, rows_max))
+        {
             self.pieces.push_back(piece);
         }
     }
@@ -315,6 +326,11 @@ impl Drop for Work {
             }
         }
     }
+}
+
+/// Whether the store rejected a row, rather than being unable to write.
+fn is_refusal(error: &StoreError) -> bool {
+    matches!(error, StoreError::Invalid(_) | StoreError::Conflict(_))
 }
 
 /// Replaces rows of the same runs that were made before and are not written yet. Theirs may be the newer tasks, when what

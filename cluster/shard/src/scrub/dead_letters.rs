@@ -9,7 +9,7 @@ use crate::{dlq::TaskDlq, error::ShardError, shard::Shard};
 /// Temporal's number of the timer category.
 pub(super) const TIMER: i32 = 2;
 /// Temporal's number of the visibility category.
-pub(super) const VISIBILITY: i32 = 4;
+pub(super) const VISIBILITY: i32 = TaskDlq::VISIBILITY;
 
 /// The most entries that are read.
 const ENTRIES_MAX: usize = 10_000;

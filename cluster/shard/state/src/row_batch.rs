@@ -1,14 +1,8 @@
-//! Rows that are written together, and how the one at fault is found when that fails: it must stop no other.
+//! Rows that are written together, and how a failed write is retried. One bad row must stop no
+//! other, and an outage must neither blame a row nor multiply the requests.
 
 /// A batch that fails this often, for whatever reason, is split: perhaps one of its rows is the reason.
 const SPLIT_AFTER: u32 = 5;
-
-/// A row that fails alone this often while others are written is taken for the reason itself.
-const ALONE_MAX: u32 = 20;
-
-/// This many of those failures must follow a successful write, so that a row is not blamed for an
-/// outage that has just ended.
-const AFTER_OTHERS_MIN: u32 = 10;
 
 /// Rows that are written together.
 #[derive(Debug)]
@@ -18,8 +12,6 @@ pub struct RowBatch<R> {
     attempts: u32,
     /// Rows that had been written when it failed first.
     written_before: u64,
-    /// Failures since another row was first written.
-    failures_after_others: u32,
 }
 
 /// The next step after a batch that could not be written.
@@ -40,7 +32,6 @@ impl<R> RowBatch<R> {
             rows,
             attempts: 0,
             written_before: 0,
-            failures_after_others: 0,
         }
     }
 
@@ -56,19 +47,26 @@ impl<R> RowBatch<R> {
         if self.attempts == 1 {
             self.written_before = written;
         }
-        if self.rows.len() != 1 {
-            if !is_refused && self.attempts < SPLIT_AFTER {
-                return FailedBatch::Again(self);
+        match self.rows.len() {
+            1 if is_refused => FailedBatch::AtFault(self),
+            count @ 2.. if is_refused || SPLIT_AFTER <= self.attempts => {
+                let later = self.rows.split_off(count / 2);
+                FailedBatch::Split([Self::new(self.rows), Self::new(later)])
             }
-            let later = self.rows.split_off(self.rows.len() / 2);
-            return FailedBatch::Split([Self::new(self.rows), Self::new(later)]);
+            _ => FailedBatch::Again(self),
         }
-        self.failures_after_others += u32::from(written > self.written_before);
-        let fails_alone =
-            self.attempts >= ALONE_MAX && self.failures_after_others >= AFTER_OTHERS_MIN;
-        if is_refused || fails_alone {
-            return FailedBatch::AtFault(self);
+    }
+
+    /// Moves the rows of `other` into this batch, if both have failed and no row was written since.
+    /// The store is then at fault. Returns false if that is not so, or if `rows_max` would be exceeded.
+    pub fn merge(&mut self, other: &mut Self, written: u64, rows_max: usize) -> bool {
+        let is_in_outage = |batch: &Self| batch.attempts > 0 && batch.written_before == written;
+        let can_merge = is_in_outage(self)
+            && is_in_outage(other)
+            && self.rows.len() + other.rows.len() <= rows_max;
+        if can_merge {
+            self.rows.append(&mut other.rows);
         }
-        FailedBatch::Again(self)
+        can_merge
     }
 }

@@ -135,6 +135,37 @@ async fn a_refused_visibility_row_stops_no_other() {
     until("listed", || is_listed(&world, "w7")).await;
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_row_outlasts_a_partial_outage_and_visibility_is_behind_until_then() {
+    let world = World::with(one_shard(), namespace(), false);
+    let within = std::time::Duration::from_secs(5);
+    let namespace_id = key("w").namespace_id;
+    let current = async || {
+        world
+            .shards
+            .await_visibility(&namespace_id, within)
+            .await
+            .unwrap()
+    };
+    *world.faults.throttled.lock() = Some("w");
+    world.start("w").await.unwrap();
+    for n in 0..40 {
+        let other = format!("other-{n}");
+        world.start(&other).await.unwrap();
+        assert_eq!(current().await, []);
+        assert!(is_listed(&world, &other));
+    }
+    assert_eq!(entries(&world, VISIBILITY).len(), 0);
+    *world.faults.throttled.lock() = None;
+    until("listed", || is_listed(&world, "w")).await;
+    assert_eq!(current().await.len(), 1);
+
+    *world.faults.unlisted.lock() = Some("refused");
+    world.start("refused").await.unwrap();
+    assert_eq!(current().await, []);
+    assert_eq!(entries(&world, VISIBILITY).len(), 1);
+}
+
 /// A retried visibility task of a run that was deleted meanwhile leaves no row.
 #[tokio::test]
 async fn a_retry_after_the_run_was_deleted_leaves_no_row() {

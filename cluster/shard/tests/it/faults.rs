@@ -58,6 +58,8 @@ pub struct Faults {
     pub corrupt: Mutex<Option<&'static str>>,
     /// Workflow whose visibility rows are refused.
     pub unlisted: Mutex<Option<&'static str>>,
+    /// Workflow whose visibility rows fail as during an outage.
+    pub throttled: Mutex<Option<&'static str>>,
     visibility: Arc<dyn VisibilityStore>,
 }
 
@@ -79,6 +81,7 @@ impl Faults {
             failing_loads: AtomicUsize::new(0),
             corrupt: Mutex::default(),
             unlisted: Mutex::default(),
+            throttled: Mutex::default(),
             visibility: store.visibility.clone(),
         });
         store.execution = faults.clone();
@@ -243,13 +246,17 @@ impl ExecutionStore for Faults {
 #[async_trait]
 impl VisibilityStore for Faults {
     async fn visibility_write(&self, writes: Vec<VisibilityWrite>) -> Result<(), StoreError> {
-        let refused = *self.unlisted.lock();
-        let is_refused = |write: &VisibilityWrite| match write {
-            VisibilityWrite::Put(record) => refused == Some(record.workflow_id.as_str()),
-            VisibilityWrite::Delete { .. } => false,
+        let has = |id: Option<&str>| {
+            writes.iter().any(|write| match write {
+                VisibilityWrite::Put(record) => id == Some(record.workflow_id.as_str()),
+                VisibilityWrite::Delete { .. } => false,
+            })
         };
-        if writes.iter().any(is_refused) {
+        if has(*self.unlisted.lock()) {
             return Err(StoreError::Invalid("injected".into()));
+        }
+        if has(*self.throttled.lock()) {
+            return Err(StoreError::Unavailable("injected".into()));
         }
         self.visibility.visibility_write(writes).await
     }

@@ -1,9 +1,10 @@
 //! Determines whether versions are drained, by counting their open pinned workflows.
 //!
 //! The count runs when a caller needs the status. So a drained version is draining again once an
-//! override, a reset or late replication gives it a workflow.
+//! override, a reset or late replication gives it a workflow. A count of zero is trusted only after
+//! every shard has confirmed that visibility is current.
 
-use cluster_deployments::{Deployments, Editor, VersionView, version};
+use cluster_deployments::{Deployments, Editor, Version, VersionView, version};
 use proto_ids::Timestamp;
 use proto_messages::temporal::api::{
     enums::v1::WorkerDeploymentVersionStatus::{Drained, Draining},
@@ -15,7 +16,7 @@ use super::store;
 use crate::{
     edge::{Call, Serve},
     frontend::Host,
-    limits,
+    limits, refusal,
 };
 
 /// Returns the stored deployments, with the drainage of the named one up to date.
@@ -36,12 +37,28 @@ pub(super) async fn refresh(host: &Host, call: &Call, name: &str) -> Result<Depl
         .settings
         .get_for_namespace(&limits::DRAINAGE_GRACE, call.namespace.name.as_str());
     let settled = Timestamp::from_nanos(host.clock.now_nanos()).minus(grace);
-    let mut changes = Vec::new();
+    let mut unused = Vec::new();
     for version in draining {
         // A partial replica may be missing the pinned workflows.
         let can_know =
             version.state.drainage_changed_time <= settled.nanos() && !call.namespace.is_partial();
         if can_know && !has_workflows(host, call, &[version]).await? {
+            unused.push(version);
+        }
+    }
+    if !unused.is_empty()
+        && let Err(error) = await_visibility(host, call).await
+    {
+        tracing::info!(
+            deployment = name,
+            error = error.message(),
+            "versions stay draining"
+        );
+        unused.clear();
+    }
+    let mut changes = Vec::new();
+    for version in unused {
+        if !has_workflows(host, call, &[version]).await? {
             changes.push((version, Drained));
         }
     }
@@ -78,6 +95,33 @@ pub(super) async fn refresh_or_read(
             tracing::info!(deployment = name, %error, "cannot refresh the drainage status");
             store::read(host, call).await
         }
+    }
+}
+
+/// [`refresh`] before a deletion. Fails if the version seems unused while visibility is behind.
+pub(super) async fn refresh_for_deletion(
+    host: &Host,
+    call: &Call,
+    version: &Version,
+) -> Result<Deployments, Status> {
+    let all = refresh(host, call, &version.deployment_name).await?;
+    let found = all.version(version);
+    let seems_unused = found.is_ok_and(|found| !found.is_active() && found.status() != Draining);
+    if !seems_unused || store::check_writable(host, &call.namespace).is_err() {
+        return Ok(all);
+    }
+    await_visibility(host, call).await?;
+    refresh(host, call, &version.deployment_name).await
+}
+
+/// Succeeds if later counts include every write that was acknowledged before the call.
+async fn await_visibility(host: &Host, call: &Call) -> Result<(), Status> {
+    match host.history.await_visibility(&call.namespace_id()).await {
+        0 => (host.visibility.visibility_refresh().await).map_err(refusal::of_store),
+        behind => Err(Status::unavailable(format!(
+            "cannot count the version's pinned workflows: visibility is behind (shards: {behind}). \
+             Check the visibility store and `meridian dlq list`, then retry"
+        ))),
     }
 }
 

@@ -41,8 +41,14 @@ impl Surplus {
         // A concurrent poll may have made room and added the version.
         unused.retain(|_| all.version(new).is_err());
         for old in unused {
-            if !task_queues::has_pollers(host, call, old).await? {
-                return Ok(Self(Some(old.version())));
+            if task_queues::has_pollers(host, call, old).await? {
+                continue;
+            }
+            let old = old.version();
+            let latest = drainage::refresh_for_deletion(host, call, &old).await?;
+            let status = latest.version(&old).map(|found| found.status());
+            if !matches!(status, Ok(WorkerDeploymentVersionStatus::Draining)) {
+                return Ok(Self(Some(old)));
             }
         }
         Ok(Self(None))
@@ -138,7 +144,7 @@ impl Serve for DeleteWorkerDeploymentVersionRequest {
             validate::requested_version(self.deployment_version.as_ref(), &self.version, limits)?;
         let all = match self.skip_drainage {
             true => store::read(host, call).await?,
-            false => drainage::refresh(host, call, &version.deployment_name).await?,
+            false => drainage::refresh_for_deletion(host, call, &version).await?,
         };
         let has_pollers = match all.version(&version) {
             Ok(found) => task_queues::has_pollers(host, call, found).await?,

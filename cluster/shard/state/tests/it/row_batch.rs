@@ -59,3 +59,17 @@ fn a_row_is_not_blamed_for_a_failure_just_after_an_outage() {
         }
     }
 }
+
+#[test]
+fn batches_merge_only_while_no_row_is_written() {
+    let failed = |row| match RowBatch::new(vec![row]).failed(false, 7) {
+        FailedBatch::Again(batch) => batch,
+        other => panic!("{other:?}"),
+    };
+    let mut first = failed("a");
+    assert!(!first.merge(&mut RowBatch::new(vec!["new"]), 7, 2));
+    assert!(!first.merge(&mut failed("b"), 8, 2));
+    assert!(first.merge(&mut failed("b"), 7, 2));
+    assert!(!first.merge(&mut failed("c"), 7, 2));
+    assert_eq!(first.rows, ["a", "b"]);
+}
