@@ -33,6 +33,7 @@ use advice::Pace;
 pub(crate) use advice::SETTINGS;
 pub(crate) use assigned::Assigned;
 use pollers::Pollers;
+pub(crate) use pollers::Worker;
 use rates::SYSTEM_LIMIT;
 use traffic::Traffic;
 pub(crate) use traffic::total;
@@ -180,13 +181,14 @@ impl Queue {
     }
 
     /// Adds a waiting poll. The receiver gets a task, or an error when the poll is cancelled or the queue unloads.
-    pub(crate) fn poll(
+    pub(crate) fn poll<'a>(
         self: &Arc<Self>,
         poller_id: &str,
         worker_key: &str,
-        identity: &str,
+        worker: impl Into<Worker<'a>>,
         limit: Option<f64>,
     ) -> (Slot, oneshot::Receiver<Assigned>) {
+        let worker = worker.into();
         let (hand, task) = oneshot::channel();
         let now = self.now();
         let mut state = self.state.lock();
@@ -195,9 +197,9 @@ impl Queue {
         }
         state.last_poll = now;
         state.worker_stopped = false;
-        if !identity.is_empty() {
+        if !worker.identity.is_empty() {
             let per_second = limit.unwrap_or(SYSTEM_LIMIT);
-            state.seen.note(identity, now, per_second);
+            state.seen.note(worker, now, per_second);
         }
         if state.worker_limit != limit {
             state.worker_limit = limit;

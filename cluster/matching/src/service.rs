@@ -30,6 +30,7 @@ use crate::{
 };
 
 mod describe;
+mod describe_versions;
 mod eviction;
 mod nexus;
 mod partitions;
@@ -209,6 +210,7 @@ impl matching_service_server::MatchingService for MatchingService {
         if queue.part == Part::Sticky && !queue.has_worker() {
             return Err(status::sticky_worker_unavailable());
         }
+        self.engine.check_queryable(&queue)?;
         let query = request.request.and_then(|r| r.query).unwrap_or_default();
         let id = self.engine.env.random.uuid().to_string();
         let (_expected, answer) = self.engine.queries.expect(&id);
@@ -328,16 +330,7 @@ impl matching_service_server::MatchingService for MatchingService {
         &self,
         request: Request<DescribeTaskQueueRequest>,
     ) -> Result<Response<api::DescribeTaskQueueResponse>, Status> {
-        let request = request.into_inner();
-        let public = request.request.unwrap_or_default();
-        self.describe(
-            &request.namespace_id,
-            public,
-            request.partition,
-            request.version,
-        )
-        .await
-        .map(Response::new)
+        self.describe(request.into_inner()).await.map(Response::new)
     }
 
     async fn list_task_queue_partitions(

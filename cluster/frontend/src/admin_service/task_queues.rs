@@ -53,6 +53,7 @@ impl ServeHere for DescribeTaskQueuePartitionRequest {
     async fn serve(self, host: &Host) -> Result<DescribeTaskQueuePartitionResponse, Status> {
         let partition = self.task_queue_partition.unwrap_or_default();
         let request = matching::DescribeTaskQueueRequest {
+            unversioned_only: false,
             version: None,
             namespace_id: stored(host, &self.namespace).await?.id.to_string(),
             partition: Some(partition.normal_partition_id),

@@ -32,6 +32,7 @@ impl Serve for DescribeTaskQueueRequest {
             self.task_queue_type = TaskQueueType::Workflow as i32;
         }
         let request = matching::DescribeTaskQueueRequest {
+            unversioned_only: false,
             version: None,
             partition: None,
             namespace_id: call.namespace_id(),

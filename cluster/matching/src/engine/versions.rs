@@ -13,7 +13,10 @@ use futures::future::join_all;
 use proto_ids::{NamespaceId, TaskId};
 use proto_messages::{
     meridian::{matching::v1::AddTaskRequest, record::v1::VersionDirective},
-    temporal::api::{enums::v1::TaskQueueType, taskqueue::v1::TaskQueue},
+    temporal::api::{
+        enums::v1::{TaskQueueType, WorkerDeploymentVersionStatus},
+        taskqueue::v1::TaskQueue,
+    },
 };
 use schema_store::task_queue::{BacklogTask, TaskQueueKey};
 use tonic::Status;
@@ -74,6 +77,27 @@ impl Engine {
             .deployments
             .route(&base.name, base.kind.try_into().ok()?)
             .cloned()
+    }
+
+    /// Fails if the queue belongs to a drained version without workers. Its workers are not
+    /// expected to return, so a query would only time out.
+    pub(crate) fn check_queryable(&self, queue: &Queue) -> Result<(), Status> {
+        let Some(own) = queue.version().filter(|_| !queue.has_worker()) else {
+            return Ok(());
+        };
+        let namespace = self.registry.by_id(&queue.base().namespace_id);
+        let is_drained = namespace.is_some_and(|namespace| {
+            let found = namespace.deployments.version(own);
+            found.is_ok_and(|found| found.status() == WorkerDeploymentVersionStatus::Drained)
+        });
+        if is_drained && queue.pollers().is_empty() {
+            return Err(status::failed_precondition(format!(
+                "the workflow is pinned to version {}, which is drained and has no pollers. \
+                 Start a worker of that version to query the workflow",
+                version::id(own)
+            )));
+        }
+        Ok(())
     }
 
     /// Whether a stored task of the queue now belongs to another version.

@@ -2,8 +2,12 @@
 
 use std::time::Duration;
 
+use prost::Message;
 use proto_ids::{Timestamp, maps::HashMap};
-use proto_messages::temporal::api::taskqueue::v1::PollerInfo;
+use proto_messages::temporal::api::{
+    common::v1::WorkerVersionCapabilities, deployment::v1::WorkerDeploymentOptions,
+    taskqueue::v1::PollerInfo,
+};
 
 use super::{Part, Poller, Queue};
 use crate::task::{Origin, Waiting};
@@ -14,25 +18,70 @@ const STICKY_POLLER_RECENT: Duration = Duration::from_secs(10);
 const REMEMBERED_FOR: Duration = Duration::from_secs(300);
 /// How many are remembered: workers choose their identities.
 const REMEMBERED_MAX: usize = 1_000;
+/// A poller's build is remembered only up to this size, because no limit applies to the names of
+/// an unversioned worker.
+const BUILD_BYTES_MAX: usize = 2_048;
+
+/// The worker that polls, as its request describes it.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Worker<'a> {
+    pub(crate) identity: &'a str,
+    pub(crate) deployment: Option<&'a WorkerDeploymentOptions>,
+    pub(crate) capabilities: Option<&'a WorkerVersionCapabilities>,
+}
+
+impl<'a> From<&'a str> for Worker<'a> {
+    fn from(identity: &'a str) -> Self {
+        Self {
+            identity,
+            ..Self::default()
+        }
+    }
+}
+
+/// The last poll of an identity.
+#[derive(Debug, Default)]
+struct LastPoll {
+    at: Timestamp,
+    per_second: f64,
+    deployment: Option<Box<WorkerDeploymentOptions>>,
+    capabilities: Option<Box<WorkerVersionCapabilities>>,
+}
+
+impl LastPoll {
+    fn update(&mut self, worker: Worker<'_>, now: Timestamp, per_second: f64) {
+        (self.at, self.per_second) = (now, per_second);
+        copy_if_changed(&mut self.deployment, worker.deployment);
+        copy_if_changed(&mut self.capabilities, worker.capabilities);
+    }
+}
+
+/// Most polls repeat the previous value, and then allocate nothing.
+fn copy_if_changed<M: Message + Clone + PartialEq>(kept: &mut Option<Box<M>>, given: Option<&M>) {
+    if kept.as_deref() != given {
+        let small = given.filter(|given| given.encoded_len() <= BUILD_BYTES_MAX);
+        *kept = small.cloned().map(Box::new);
+    }
+}
 
 /// Pollers by identity.
 #[derive(Debug, Default)]
-pub(super) struct Pollers(HashMap<String, (Timestamp, f64)>);
+pub(super) struct Pollers(HashMap<String, LastPoll>);
 
 impl Pollers {
     /// Notes a poll. Of too many pollers the one that was here longest ago is forgotten.
-    pub(super) fn note(&mut self, identity: &str, now: Timestamp, per_second: f64) {
-        if let Some(known) = self.0.get_mut(identity) {
-            *known = (now, per_second);
-            return;
+    pub(super) fn note(&mut self, worker: Worker<'_>, now: Timestamp, per_second: f64) {
+        if let Some(known) = self.0.get_mut(worker.identity) {
+            return known.update(worker, now, per_second);
         }
         if self.0.len() >= REMEMBERED_MAX {
-            let oldest = self.0.iter().min_by_key(|(_, (at, _))| *at);
+            let oldest = self.0.iter().min_by_key(|(_, poll)| poll.at);
             if let Some(oldest) = oldest.map(|(identity, _)| identity.clone()) {
                 self.0.remove(&oldest);
             }
         }
-        self.0.insert(identity.to_owned(), (now, per_second));
+        let poll = self.0.entry(worker.identity.to_owned()).or_default();
+        poll.update(worker, now, per_second);
     }
 
     pub(super) fn forget(&mut self, identity: &str) {
@@ -48,13 +97,18 @@ impl Pollers {
     }
 
     /// Those of the last minutes, in the order of their identities.
+    #[expect(
+        deprecated,
+        reason = "older SDKs report their build in the capabilities"
+    )]
     pub(super) fn infos(&mut self, now: Timestamp) -> Vec<PollerInfo> {
-        self.0.retain(|_, (at, _)| now.since(*at) < REMEMBERED_FOR);
-        let info = |(identity, (at, rate)): (&String, &(Timestamp, f64))| PollerInfo {
-            last_access_time: Some(proto_messages::time::to_proto(*at)),
+        self.0.retain(|_, poll| now.since(poll.at) < REMEMBERED_FOR);
+        let info = |(identity, poll): (&String, &LastPoll)| PollerInfo {
+            last_access_time: Some(proto_messages::time::to_proto(poll.at)),
             identity: identity.clone(),
-            rate_per_second: *rate,
-            ..Default::default()
+            rate_per_second: poll.per_second,
+            deployment_options: poll.deployment.as_deref().cloned(),
+            worker_version_capabilities: poll.capabilities.as_deref().cloned(),
         };
         let mut infos: Vec<_> = self.0.iter().map(info).collect();
         infos.sort_by(|a, b| a.identity.cmp(&b.identity));
@@ -111,7 +165,9 @@ impl Queue {
         let now = self.now();
         let mut pollers = self.state.lock().seen.infos(now);
         for poller in &mut pollers {
-            poller.deployment_options = self.deployment_options();
+            poller.deployment_options = self
+                .deployment_options()
+                .or(poller.deployment_options.take());
         }
         pollers
     }
@@ -122,14 +178,37 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_poller_shows_the_deployment_of_its_last_poll_unless_that_is_too_large() {
+        let mut pollers = Pollers::default();
+        // The tag and the length of the build id take three bytes.
+        for (bytes, is_shown) in [
+            (1, true),
+            (BUILD_BYTES_MAX - 3, true),
+            (BUILD_BYTES_MAX - 2, false),
+        ] {
+            let options = WorkerDeploymentOptions {
+                build_id: "b".repeat(bytes),
+                ..Default::default()
+            };
+            let worker = Worker {
+                deployment: Some(&options),
+                ..Worker::from("worker")
+            };
+            pollers.note(worker, Timestamp::ZERO, 1.0);
+            let shown = pollers.infos(Timestamp::ZERO).remove(0).deployment_options;
+            assert_eq!(shown, is_shown.then_some(options));
+        }
+    }
+
+    #[test]
     fn of_too_many_pollers_the_oldest_is_forgotten() {
         let mut pollers = Pollers::default();
         let at = Timestamp::from_millis;
         for n in 0..REMEMBERED_MAX as i64 {
-            pollers.note(&format!("worker-{n:04}"), at(1_000 + n), 1.0);
+            pollers.note(format!("worker-{n:04}").as_str().into(), at(1_000 + n), 1.0);
         }
         assert_eq!(pollers.infos(at(3_000)).len(), REMEMBERED_MAX);
-        pollers.note("one-more", at(2_500), 1.0);
+        pollers.note("one-more".into(), at(2_500), 1.0);
         let infos = pollers.infos(at(3_000));
         assert_eq!(infos.len(), REMEMBERED_MAX);
         assert_eq!(infos[0].identity, "one-more");

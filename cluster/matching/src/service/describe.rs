@@ -1,53 +1,47 @@
-//! DescribeTaskQueue in both of its modes: one kind of queue with what is asked about it, or, in the older
-//! enhanced mode, several kinds by version. That mode reports all Worker Deployment Versions as one unversioned queue.
+//! DescribeTaskQueue for one kind of queue: its pollers, backlog and limits.
 
 use proto_messages::temporal::api::{
-    enums::v1::{BuildIdTaskReachability, DescribeTaskQueueMode, TaskQueueKind},
-    taskqueue::v1::{TaskIdBlock, TaskQueueStatus, TaskQueueTypeInfo, TaskQueueVersionInfo},
+    enums::v1::DescribeTaskQueueMode,
+    taskqueue::v1::{TaskIdBlock, TaskQueueStatus},
     workflowservice::v1::{self as api, describe_task_queue_response::EffectiveRateLimit},
 };
 use tonic::Status;
 
-use cluster_deployments::Version;
-use cluster_rpc::status;
-
-use super::{ACTIVITY, DescribeTaskQueueRequest, MatchingService, WORKFLOW};
+use super::{DescribeTaskQueueRequest, MatchingService, WORKFLOW, no_queue};
 use crate::{
     partition,
     queue::{Queue, total},
 };
 
-/// Under this name the unversioned queue stands among the versions.
-const UNVERSIONED: &str = "";
-
 impl MatchingService {
     #[expect(deprecated, reason = "clients of the older mode still ask for it")]
     pub(super) async fn describe(
         &self,
-        namespace_id: &str,
-        api_request: api::DescribeTaskQueueRequest,
-        partition: Option<i32>,
-        version: Option<Version>,
+        request: DescribeTaskQueueRequest,
     ) -> Result<api::DescribeTaskQueueResponse, Status> {
+        let api_request = request.request.as_ref().ok_or_else(no_queue)?;
         if api_request.api_mode() == DescribeTaskQueueMode::Enhanced {
-            return self.describe_versions(namespace_id, api_request).await;
+            return self
+                .describe_versions(&request.namespace_id, api_request)
+                .await;
         }
         let kind = api_request.task_queue_type.max(WORKFLOW);
         let queue = self
             .queue(
-                namespace_id,
+                &request.namespace_id,
                 api_request.task_queue.as_ref(),
                 kind,
-                partition.unwrap_or(0),
-                version.clone(),
+                request.partition.unwrap_or(0),
+                request.version.clone(),
             )
             .await?;
-        if api_request.report_stats && version.is_none() {
+        let is_whole = request.version.is_none() && !request.unversioned_only;
+        if api_request.report_stats && is_whole {
             self.engine.load_backlogs(queue.base()).await?;
         }
-        let members = match version {
-            Some(_) => vec![queue.clone()],
-            None => self.engine.family(queue.base()),
+        let members = match is_whole {
+            true => self.engine.family(queue.base()),
+            false => vec![queue.clone()],
         };
         let mut parts = Vec::new();
         if api_request.report_stats {
@@ -55,15 +49,17 @@ impl MatchingService {
                 parts.extend(member.stats_by_priority(self.engine.unread(member).await?));
             }
         }
-        if api_request.report_stats && partition.is_none() && self.may_have_children(&queue) {
+        if api_request.report_stats && request.partition.is_none() && self.may_have_children(&queue)
+        {
             let children = 1..self.partition_count(&partition::READ, queue.base());
             let children = children.map(|nth| {
-                self.described_by_owner(
-                    namespace_id,
-                    api_request.clone(),
-                    Some(nth),
-                    version.clone(),
-                )
+                // Each partition's owner responds: loading it here would take it from that host.
+                self.engine
+                    .matching
+                    .describe_task_queue(DescribeTaskQueueRequest {
+                        partition: Some(nth),
+                        ..request.clone()
+                    })
             });
             for child in futures::future::try_join_all(children).await? {
                 parts.extend(child.stats_by_priority_key);
@@ -97,101 +93,12 @@ impl MatchingService {
             ..Default::default()
         })
     }
-
-    /// Asks the host that has the part in question: to load it here would take it from that one.
-    async fn described_by_owner(
-        &self,
-        namespace_id: &str,
-        request: api::DescribeTaskQueueRequest,
-        partition: Option<i32>,
-        version: Option<Version>,
-    ) -> Result<api::DescribeTaskQueueResponse, Status> {
-        let request = DescribeTaskQueueRequest {
-            version,
-            namespace_id: namespace_id.to_owned(),
-            request: Some(request),
-            partition,
-        };
-        self.engine.matching.describe_task_queue(request).await
-    }
-
-    #[expect(
-        deprecated,
-        reason = "the whole mode is deprecated, and the CLI still asks in it"
-    )]
-    async fn describe_versions(
-        &self,
-        namespace_id: &str,
-        api_request: api::DescribeTaskQueueRequest,
-    ) -> Result<api::DescribeTaskQueueResponse, Status> {
-        let queue = api_request.task_queue.as_ref();
-        if queue.is_some_and(|q| q.kind == TaskQueueKind::Sticky as i32) {
-            return Err(status::invalid_argument(
-                "Enhanced DescribeTaskQueue is not valid for a sticky queue, use api mode UNSPECIFIED \
-                 or the normal queue name.",
-            ));
-        }
-        let builds = api_request
-            .versions
-            .as_ref()
-            .map_or(&[][..], |v| v.build_ids.as_slice());
-        let is_named = |build: &&String| build.as_str() != UNVERSIONED;
-        if api_request.report_task_reachability && builds.iter().any(|build| is_named(&build)) {
-            return Err(status::unimplemented(
-                "task reachability of build IDs is not supported by this server",
-            ));
-        }
-        let kinds = match api_request.task_queue_types.as_slice() {
-            [] => vec![WORKFLOW, ACTIVITY],
-            kinds => kinds.to_vec(),
-        };
-        let mut unversioned = TaskQueueVersionInfo::default();
-        if api_request.report_task_reachability {
-            // New runs of a queue without versions go there.
-            unversioned.task_reachability = BuildIdTaskReachability::Reachable as i32;
-        }
-        for kind in kinds {
-            let of_kind = api::DescribeTaskQueueRequest {
-                task_queue: queue.cloned(),
-                task_queue_type: kind,
-                report_stats: api_request.report_stats,
-                ..Default::default()
-            };
-            let described = self
-                .described_by_owner(namespace_id, of_kind, None, None)
-                .await?;
-            let info = TaskQueueTypeInfo {
-                pollers: match api_request.report_pollers {
-                    true => described.pollers,
-                    false => Vec::new(),
-                },
-                stats: described.stats,
-            };
-            unversioned.types_info.insert(kind, info);
-        }
-        let mut versions: std::collections::HashMap<_, _> = builds
-            .iter()
-            .filter(is_named)
-            .map(|build| (build.clone(), TaskQueueVersionInfo::default()))
-            .collect();
-        let wants_unversioned = api_request
-            .versions
-            .as_ref()
-            .is_none_or(|v| v.unversioned || v.all_active || versions.len() < v.build_ids.len());
-        if wants_unversioned || builds.is_empty() {
-            versions.insert(UNVERSIONED.to_owned(), unversioned);
-        }
-        Ok(api::DescribeTaskQueueResponse {
-            versions_info: versions,
-            ..Default::default()
-        })
-    }
 }
 
 fn status_of(queue: &Queue) -> TaskQueueStatus {
     let (ack, read) = queue.ids();
     TaskQueueStatus {
-        backlog_count_hint: queue.backlog_count(),
+        backlog_count_hint: queue.backlog_hint(),
         read_level: read.get(),
         ack_level: ack.get(),
         rate_per_second: 100_000.0,

@@ -21,7 +21,7 @@ use tonic::Status;
 use super::{LONG_POLL, MatchingService, RETURN_BUDGET, no_queue, poll::Poll};
 use crate::{
     matcher::Place,
-    queue::Queue,
+    queue::{Queue, Worker},
     task::{NexusTask, Origin, Waiting},
 };
 
@@ -101,6 +101,10 @@ impl MatchingService {
         }
     }
 
+    #[expect(
+        deprecated,
+        reason = "older SDKs report their build in the capabilities"
+    )]
     pub(super) async fn poll_for_nexus_task(
         &self,
         request: PollNexusTaskQueueRequest,
@@ -121,7 +125,11 @@ impl MatchingService {
             queue: &queue,
             poller_id: &request.poller_id,
             worker_key: &public.worker_instance_key,
-            identity: &public.identity,
+            worker: Worker {
+                identity: &public.identity,
+                deployment: public.deployment_options.as_ref(),
+                capabilities: public.worker_version_capabilities.as_ref(),
+            },
             limit: None,
             until,
         };

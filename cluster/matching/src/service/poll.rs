@@ -17,7 +17,7 @@ use crate::{
     eviction,
     matcher::Slot,
     partition,
-    queue::{Assigned, Queue},
+    queue::{Assigned, Queue, Worker},
 };
 
 /// Pause of a poll whose task could not be started for now.
@@ -37,6 +37,10 @@ impl MatchingService {
         response.ok_or_else(|| status::unavailable("the matching host is stopping"))
     }
 
+    #[expect(
+        deprecated,
+        reason = "older SDKs report their build in the capabilities"
+    )]
     pub(super) async fn poll_for_workflow_task(
         &self,
         request: &PollWorkflowTaskQueueRequest,
@@ -67,7 +71,11 @@ impl MatchingService {
             queue: &queue,
             poller_id: &request.poller_id,
             worker_key: eviction::worker_key(public),
-            identity: &public.identity,
+            worker: Worker {
+                identity: &public.identity,
+                deployment: public.deployment_options.as_ref(),
+                capabilities: public.worker_version_capabilities.as_ref(),
+            },
             limit: None,
             until,
         };
@@ -90,6 +98,10 @@ impl MatchingService {
         Ok(Response::new(Default::default()))
     }
 
+    #[expect(
+        deprecated,
+        reason = "older SDKs report their build in the capabilities"
+    )]
     pub(super) async fn poll_for_activity_task(
         &self,
         request: &PollActivityTaskQueueRequest,
@@ -114,7 +126,11 @@ impl MatchingService {
             queue: &queue,
             poller_id: &request.poller_id,
             worker_key: &public.worker_instance_key,
-            identity: &public.identity,
+            worker: Worker {
+                identity: &public.identity,
+                deployment: public.deployment_options.as_ref(),
+                capabilities: public.worker_version_capabilities.as_ref(),
+            },
             limit,
             until,
         };
@@ -149,7 +165,7 @@ pub(super) struct Poll<'a> {
     pub(super) queue: &'a Arc<Queue>,
     pub(super) poller_id: &'a str,
     pub(super) worker_key: &'a str,
-    pub(super) identity: &'a str,
+    pub(super) worker: Worker<'a>,
     pub(super) limit: Option<f64>,
     pub(super) until: Instant,
 }
@@ -170,7 +186,7 @@ impl Poll<'_> {
         }
         let (slot, task) =
             self.queue
-                .poll(self.poller_id, self.worker_key, self.identity, self.limit);
+                .poll(self.poller_id, self.worker_key, self.worker, self.limit);
         let waiting = WaitingPoll {
             queue: self.queue,
             slot,
@@ -178,7 +194,7 @@ impl Poll<'_> {
         // It may have stopped since, and then nobody else ends this poll.
         if has_stopped() {
             self.queue.expel(self.worker_key);
-            self.queue.forget_poller(self.identity);
+            self.queue.forget_poller(self.worker.identity);
         }
         // Likewise, a task that was released since has found no poll to end.
         if has_held_task() {

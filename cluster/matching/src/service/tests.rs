@@ -351,6 +351,7 @@ async fn polls_of_a_worker_that_has_stopped_end_empty() {
     assert_eq!(poll("stays").await.as_deref(), Some("w"));
 
     let describe = DescribeTaskQueueRequest {
+        unversioned_only: false,
         version: None,
         partition: None,
         namespace_id: NAMESPACE.into(),
@@ -472,6 +473,7 @@ async fn describe_tells_what_waits_since_when_and_how_fast_it_comes() {
     }
     let describe = async |public: api::DescribeTaskQueueRequest| {
         let request = DescribeTaskQueueRequest {
+            unversioned_only: false,
             version: None,
             partition: None,
             namespace_id: NAMESPACE.into(),
@@ -561,6 +563,7 @@ async fn describe_counts_what_an_earlier_owner_left() {
     let world = world(&store);
     let counted = async || {
         let request = DescribeTaskQueueRequest {
+            unversioned_only: false,
             version: None,
             partition: None,
             namespace_id: NAMESPACE.into(),

@@ -24,6 +24,7 @@ pub(super) async fn describe(
     let mut calls = Vec::new();
     for (name, kind) in task_queues {
         let request = matching::DescribeTaskQueueRequest {
+            unversioned_only: false,
             namespace_id: call.namespace_id(),
             version: Some(version.clone()),
             partition: None,
