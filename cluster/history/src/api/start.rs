@@ -29,6 +29,7 @@ use cluster_core::{
         close::Terminate,
         signal::{Attach, Signal, SignalWithStart},
         start::Parent,
+        versioning::check_override,
     },
     payload,
 };
@@ -268,6 +269,13 @@ async fn signal_existing(
     params: StartParams,
     current: &CurrentRecord,
 ) -> Result<Started, HistoryError> {
+    // The open run ignores the override, but the request must not succeed only while a run is open.
+    let request = &params.start.request;
+    if let (Some(given), Some(queue)) = (&request.versioning_override, &request.task_queue) {
+        let context = txn.decision_context();
+        check_override(given, &queue.name, &context.borrowed().limits.deployments)
+            .map_err(HistoryError::Refused)?;
+    }
     let signal = SignalWithStart(params.signal.unwrap_or_default());
     change::apply_in_txn(txn, &current.run_id, signal.into()).await?;
     Ok(Started::existing(current, false))
