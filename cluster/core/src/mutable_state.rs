@@ -132,6 +132,8 @@ pub struct ExecutionInfo {
     pub most_recent_build_id: String,
     /// What the search attribute `BuildIds` tells.
     pub build_ids: Vec<String>,
+    /// The deployment that the last workflow task's worker named, if that worker is unversioned.
+    pub unversioned_deployment: String,
     /// Events of losing branches that were re-applied here: (run, event id, version), for dedup.
     pub reapplied: BTreeSet<(RunId, i64, i64)>,
     /// Why the run was reset, when it was: base run and id.

@@ -54,11 +54,13 @@ impl MutableState {
         Ok((latest, to))
     }
 
-    /// Adds the activities' change counts to a replica, and the started attempts that no event records.
+    /// Adds the activities' change counts and request ids to a replica, and the started attempts
+    /// that no event records.
     pub fn add_activity_attempts(&self, to: &mut WorkflowMutableState) {
         for (id, activity) in self.activities.iter() {
             let info = to.activity_infos.entry(id.get()).or_default();
             info.changes = activity.changes;
+            info.request_ids = activity.request_ids.as_deref().cloned();
             if activity.is_started() && info.started_event_id == 0 {
                 info.started_event_id = TRANSIENT_EVENT;
             }

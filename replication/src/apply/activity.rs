@@ -200,6 +200,8 @@ fn in_flight(a: &SyncActivityTaskAttributes) -> ActivityInfo {
         pause: a.paused.then(|| pause.unwrap_or_default()),
         reset: changes.activity_reset,
         reset_heartbeat: changes.reset_heartbeats,
+        request_ids: changes.request_ids.map(Box::new),
+        last_deployment_version: a.last_deployment_version.clone().map(Box::new),
         task_queue: options.task_queue.unwrap_or_default().name,
         schedule_to_close_timeout: lasting(&options.schedule_to_close_timeout),
         schedule_to_start_timeout: lasting(&options.schedule_to_start_timeout),

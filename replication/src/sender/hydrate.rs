@@ -411,7 +411,9 @@ fn activity_attributes(run: &MutableState, activity: &ActivityInfo) -> SyncActiv
             activity_reset: activity.reset,
             reset_heartbeats: activity.reset_heartbeat,
             options: Some(activity.options()),
+            request_ids: activity.request_ids.as_deref().cloned(),
         }),
+        last_deployment_version: activity.last_deployment_version.as_deref().cloned(),
         ..SyncActivityTaskAttributes::default()
     }
 }

@@ -23,7 +23,7 @@ use proto_messages::temporal::api::enums::v1::{EventType, WorkflowTaskFailedCaus
 
 pub(crate) use self::{
     apply::{dispatch_again, fail_started, restart_clocks},
-    attempt::start_eager,
+    attempt::{set_request_ids, set_worker_version, start_eager},
     describe::{activity_state, paused_types},
     options::{check_priority, is_same_priority, snake_case},
     record::{pause, read_pause},

@@ -7,9 +7,11 @@
 mod apply;
 mod events;
 mod last_attempt;
+mod operate;
 mod record;
 mod replica;
 mod request;
+mod request_ids;
 mod state;
 mod told;
 mod tree;
@@ -17,6 +19,7 @@ mod view;
 
 pub(crate) use self::{last_attempt::record_last_attempt, request::settle};
 pub use self::{
+    operate::{ActivityOperation, OperateActivities},
     request::EndActivity,
     state::OwnActivity,
     told::{ToldActivity, ToldHistory},

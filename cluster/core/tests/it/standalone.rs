@@ -26,6 +26,8 @@ use proto_messages::{
     },
 };
 
+mod operators;
+
 use crate::script::{ACTIVITY_TIMEOUTS, Run, T0, duration, failure, payloads};
 
 fn started(change: impl FnOnce(&mut StartActivityExecutionRequest)) -> Run {

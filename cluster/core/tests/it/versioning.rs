@@ -170,7 +170,33 @@ fn a_held_activity_is_dispatched_again_after_an_upgrade_or_a_rollback() {
                 .iter()
                 .any(|task| matches!(task.kind, TaskKind::Activity { .. }))
         );
+        assert_eq!(run.ms.activities[&id(5)].last_deployment_version, None);
         run.must(dispatched(&run, last, start));
-        assert!(run.ms.activities[&id(5)].is_started());
+        let activity = &run.ms.activities[&id(5)];
+        assert!(activity.is_started());
+        assert_eq!(
+            activity.last_deployment_version,
+            Some(Box::new(build(last)))
+        );
+        run.check_stored();
+    }
+}
+
+#[test]
+fn a_run_keeps_the_deployment_name_of_its_last_unversioned_worker() {
+    let mut run = Run::new();
+    for name in ["shop", ""] {
+        run.signal("wake").poll();
+        run.must(run.completion_of(RespondWorkflowTaskCompletedRequest {
+            deployment_options: Some(WorkerDeploymentOptions {
+                deployment_name: name.into(),
+                build_id: "a".into(),
+                worker_versioning_mode: WorkerVersioningMode::Unversioned.into(),
+            }),
+            ..Default::default()
+        }));
+        run.check_stored();
+        assert_eq!(run.ms.execution_info.unversioned_deployment, name);
+        assert!(run.ms.execution_info.versioning.is_none());
     }
 }

@@ -1,4 +1,4 @@
-//! What operators do to pending activities of workflows. The older names (PauseActivity, UnpauseActivity, ResetActivity,
+//! What operators do to pending activities. The older names (PauseActivity, UnpauseActivity, ResetActivity,
 //! UpdateActivityOptions) also select by type; those with "Execution" name one activity, and go on as the older ones.
 
 use proto_messages::{
@@ -30,13 +30,17 @@ async fn operate(
     call: &Call,
     execution: Option<WorkflowExecution>,
     operation: Operation,
+    request_id: String,
 ) -> Result<UpdateActivityOptionsResponse, Status> {
     let execution = execution.unwrap_or_default();
-    validate::execution(Some(&execution), host.limits(call.namespace.name.as_str()))?;
+    let limits = host.limits(call.namespace.name.as_str());
+    validate::execution(Some(&execution), limits)?;
+    validate::length("RequestId", &request_id, limits)?;
     let request = OperateActivitiesRequest {
         namespace_id: call.namespace_id(),
         execution: Some(execution),
         operation: Some(operation),
+        request_id,
     };
     host.history.operate_activities(call.onward(request)).await
 }
@@ -55,7 +59,7 @@ impl Serve for PauseActivityRequest {
         validate::length("Reason", &self.reason, limits)?;
         validate::length("RequestId", &self.request_id, limits)?;
         let execution = self.execution.take();
-        operate(host, call, execution, Operation::Pause(self)).await?;
+        operate(host, call, execution, Operation::Pause(self), String::new()).await?;
         Ok(PauseActivityResponse {})
     }
 }
@@ -71,7 +75,14 @@ impl Serve for UnpauseActivityRequest {
     async fn serve(mut self, host: &Host, call: &Call) -> Result<UnpauseActivityResponse, Status> {
         validate::jitter(self.jitter.as_mut())?;
         let execution = self.execution.take();
-        operate(host, call, execution, Operation::Unpause(self)).await?;
+        operate(
+            host,
+            call,
+            execution,
+            Operation::Unpause(self),
+            String::new(),
+        )
+        .await?;
         Ok(UnpauseActivityResponse {})
     }
 }
@@ -87,7 +98,7 @@ impl Serve for ResetActivityRequest {
     async fn serve(mut self, host: &Host, call: &Call) -> Result<ResetActivityResponse, Status> {
         validate::jitter(self.jitter.as_mut())?;
         let execution = self.execution.take();
-        operate(host, call, execution, Operation::Reset(self)).await?;
+        operate(host, call, execution, Operation::Reset(self), String::new()).await?;
         Ok(ResetActivityResponse {})
     }
 }
@@ -101,20 +112,44 @@ impl Serve for UpdateActivityOptionsRequest {
     }
 
     async fn serve(
-        mut self,
+        self,
         host: &Host,
         call: &Call,
     ) -> Result<UpdateActivityOptionsResponse, Status> {
-        let mut paths = self.update_mask.iter().flat_map(|mask| &mask.paths);
-        let options = self.activity_options.as_mut();
-        let queue = options.and_then(|options| options.task_queue.as_mut());
-        if queue.is_some()
-            && paths.any(|path| path == "task_queue.name" || path == "taskQueue.name")
-        {
-            validate::task_queue(queue, host.limits(call.namespace.name.as_str()))?;
-        }
-        let execution = self.execution.take();
-        operate(host, call, execution, Operation::UpdateOptions(self)).await
+        update_options(host, call, self, String::new()).await
+    }
+}
+
+async fn update_options(
+    host: &Host,
+    call: &Call,
+    mut request: UpdateActivityOptionsRequest,
+    request_id: String,
+) -> Result<UpdateActivityOptionsResponse, Status> {
+    let mut paths = request.update_mask.iter().flat_map(|mask| &mask.paths);
+    let options = request.activity_options.as_mut();
+    let queue = options.and_then(|options| options.task_queue.as_mut());
+    if queue.is_some() && paths.any(|path| path == "task_queue.name" || path == "taskQueue.name") {
+        validate::task_queue(queue, host.limits(call.namespace.name.as_str()))?;
+    }
+    let execution = request.execution.take();
+    operate(
+        host,
+        call,
+        execution,
+        Operation::UpdateOptions(request),
+        request_id,
+    )
+    .await
+}
+
+/// Gives a request to a standalone activity an id, so that the server's own retries apply it once.
+/// The activities of a workflow ignore the id.
+fn identify_standalone(workflow_id: &str, request_id: &mut String, ids: &Ids) {
+    if !workflow_id.is_empty() {
+        request_id.clear();
+    } else if request_id.is_empty() {
+        *request_id = ids.make();
     }
 }
 
@@ -194,7 +229,7 @@ impl Serve for UnpauseActivityExecutionRequest {
         host: &Host,
         call: &Call,
     ) -> Result<UnpauseActivityExecutionResponse, Status> {
-        let request = UnpauseActivityRequest {
+        let mut request = UnpauseActivityRequest {
             namespace: self.namespace,
             execution: run(host, call, self.workflow_id, self.run_id, &self.activity_id)?,
             identity: self.identity,
@@ -206,8 +241,21 @@ impl Serve for UnpauseActivityExecutionRequest {
             )?)),
             ..Default::default()
         };
-        request.serve(host, call).await?;
+        validate::jitter(request.jitter.as_mut())?;
+        let execution = request.execution.take();
+        operate(
+            host,
+            call,
+            execution,
+            Operation::Unpause(request),
+            self.request_id,
+        )
+        .await?;
         Ok(UnpauseActivityExecutionResponse {})
+    }
+
+    fn identify(&mut self, ids: &Ids) {
+        identify_standalone(&self.workflow_id, &mut self.request_id, ids);
     }
 }
 
@@ -221,7 +269,7 @@ impl Serve for ResetActivityExecutionRequest {
         host: &Host,
         call: &Call,
     ) -> Result<ResetActivityExecutionResponse, Status> {
-        let request = ResetActivityRequest {
+        let mut request = ResetActivityRequest {
             namespace: self.namespace,
             execution: run(host, call, self.workflow_id, self.run_id, &self.activity_id)?,
             identity: self.identity,
@@ -235,8 +283,21 @@ impl Serve for ResetActivityExecutionRequest {
                 self.activity_id,
             )?)),
         };
-        request.serve(host, call).await?;
+        validate::jitter(request.jitter.as_mut())?;
+        let execution = request.execution.take();
+        operate(
+            host,
+            call,
+            execution,
+            Operation::Reset(request),
+            self.request_id,
+        )
+        .await?;
         Ok(ResetActivityExecutionResponse {})
+    }
+
+    fn identify(&mut self, ids: &Ids) {
+        identify_standalone(&self.workflow_id, &mut self.request_id, ids);
     }
 }
 
@@ -263,9 +324,13 @@ impl Serve for UpdateActivityExecutionOptionsRequest {
                 self.activity_id,
             )?)),
         };
-        let answer = request.serve(host, call).await?;
+        let answer = update_options(host, call, request, self.request_id).await?;
         Ok(UpdateActivityExecutionOptionsResponse {
             activity_options: answer.activity_options,
         })
+    }
+
+    fn identify(&mut self, ids: &Ids) {
+        identify_standalone(&self.workflow_id, &mut self.request_id, ids);
     }
 }

@@ -13,10 +13,13 @@ use proto_messages::{
 use tonic::Status;
 
 use cluster_core::{
-    Reply, Request,
-    component::activity::{
-        OptionsChange, PauseActivity, ResetActivity, Selection, UnpauseActivity,
-        UpdateActivityOptions,
+    Reply,
+    component::{
+        activity::{
+            OptionsChange, PauseActivity, ResetActivity, Selection, UnpauseActivity,
+            UpdateActivityOptions,
+        },
+        standalone::{ActivityOperation, OperateActivities},
     },
 };
 use cluster_rpc::status;
@@ -29,8 +32,20 @@ pub async fn operate(
     request: OperateActivitiesRequest,
 ) -> Result<UpdateActivityOptionsResponse, Status> {
     let key = api::run_key(&request.namespace_id, request.execution.as_ref())?;
-    let asked = core_request(api::required(request.operation)?)?;
-    let done = engine.apply_request(&key, asked).await?;
+    let operation = core_operation(api::required(request.operation)?)?;
+    let request_id = match &operation {
+        ActivityOperation::Pause(pause) => pause.request_id.clone(),
+        _ => request.request_id,
+    };
+    let asked = OperateActivities {
+        operation,
+        request_id,
+    };
+    let shard = engine.shard_of(&key).await?;
+    let done = engine.update(&shard, &key, |ms, ctx| {
+        Ok((ms.operate_activities(asked, ctx)?, ()))
+    });
+    let done = done.await?;
     Ok(UpdateActivityOptionsResponse {
         activity_options: match done.reply {
             Reply::ActivityOptions(options) => Some(*options),
@@ -39,9 +54,9 @@ pub async fn operate(
     })
 }
 
-fn core_request(operation: Operation) -> Result<Request, Status> {
+fn core_operation(operation: Operation) -> Result<ActivityOperation, Status> {
     Ok(match operation {
-        Operation::Pause(r) => PauseActivity {
+        Operation::Pause(r) => ActivityOperation::Pause(PauseActivity {
             activities: match r.activity.ok_or_else(not_named)? {
                 pause::Activity::Id(id) => Selection::Id(id),
                 pause::Activity::Type(name) => Selection::Type(name),
@@ -49,9 +64,8 @@ fn core_request(operation: Operation) -> Result<Request, Status> {
             identity: r.identity,
             reason: r.reason,
             request_id: r.request_id,
-        }
-        .into(),
-        Operation::Unpause(r) => UnpauseActivity {
+        }),
+        Operation::Unpause(r) => ActivityOperation::Unpause(UnpauseActivity {
             activities: match r.activity.ok_or_else(not_named)? {
                 unpause::Activity::Id(id) => Selection::Id(id),
                 unpause::Activity::Type(name) => Selection::Type(name),
@@ -60,9 +74,8 @@ fn core_request(operation: Operation) -> Result<Request, Status> {
             reset_attempts: r.reset_attempts,
             reset_heartbeat: r.reset_heartbeat,
             jitter: duration_from_proto(r.jitter.as_ref()),
-        }
-        .into(),
-        Operation::Reset(r) => ResetActivity {
+        }),
+        Operation::Reset(r) => ActivityOperation::Reset(ResetActivity {
             activities: match r.activity.ok_or_else(not_named)? {
                 reset::Activity::Id(id) => Selection::Id(id),
                 reset::Activity::Type(name) => Selection::Type(name),
@@ -72,9 +85,8 @@ fn core_request(operation: Operation) -> Result<Request, Status> {
             keep_paused: r.keep_paused,
             restore_options: r.restore_original_options,
             jitter: duration_from_proto(r.jitter.as_ref()),
-        }
-        .into(),
-        Operation::UpdateOptions(r) => update_options(r)?.into(),
+        }),
+        Operation::UpdateOptions(r) => ActivityOperation::UpdateOptions(update_options(r)?),
     })
 }
 

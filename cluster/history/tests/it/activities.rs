@@ -270,6 +270,7 @@ async fn operate(
     operation: Operation,
 ) -> Result<api::UpdateActivityOptionsResponse, Status> {
     let call = history::OperateActivitiesRequest {
+        request_id: String::new(),
         namespace_id: NS.into(),
         execution: Some(execution("operated", "")),
         operation: Some(operation),

@@ -215,6 +215,7 @@ fn execution_info(v: &mut Values) -> ExecutionInfo {
         pause: None,
         workflow_task_problems: Problems::default(),
         build_ids: Vec::new(),
+        unversioned_deployment: String::new(),
         close_attempted: false,
         has_foreign_state: false,
         versioning: None,
@@ -275,6 +276,8 @@ fn activity(v: &mut Values) -> ActivityInfo {
         reset: false,
         reset_heartbeat: false,
         original_options: None,
+        request_ids: None,
+        last_deployment_version: None,
     }
 }
 
@@ -534,6 +537,7 @@ fn what_is_written_is_read() {
         has_foreign_state: true,
         versioning: Some(Box::default()),
         task_versioning: Some(Box::default()),
+        unversioned_deployment: "shop".into(),
         ended_by_conflict: true,
         repair_time: Timestamp::from_nanos(50),
         remote_buffer: Vec::new(),

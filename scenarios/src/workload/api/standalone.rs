@@ -83,6 +83,7 @@ async fn pause(caller: &Caller, id: &str) -> Result<(), Status> {
 async fn reset_and_unpause(caller: &Caller, id: &str) -> Result<(), Status> {
     let request = UpdateActivityExecutionOptionsRequest {
         namespace: NAMESPACE.to_owned(),
+        request_id: caller.id("update"),
         activity_id: id.to_owned(),
         activity_options: Some(activities::options(caller)),
         update_mask: mask("start_to_close_timeout"),
@@ -92,6 +93,7 @@ async fn reset_and_unpause(caller: &Caller, id: &str) -> Result<(), Status> {
     caller.call(id, rpc, request).await?;
     let request = ResetActivityExecutionRequest {
         namespace: NAMESPACE.to_owned(),
+        request_id: caller.id("reset"),
         activity_id: id.to_owned(),
         keep_paused: true,
         ..Default::default()
@@ -100,6 +102,7 @@ async fn reset_and_unpause(caller: &Caller, id: &str) -> Result<(), Status> {
     caller.call(id, rpc, request).await?;
     let request = UnpauseActivityExecutionRequest {
         namespace: NAMESPACE.to_owned(),
+        request_id: caller.id("unpause"),
         activity_id: id.to_owned(),
         ..Default::default()
     };

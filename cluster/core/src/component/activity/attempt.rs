@@ -1,6 +1,8 @@
 //! The attempts of an activity: most of what happens to them is state that no event tells.
 
+use cluster_deployments::Version;
 use proto_ids::{EventId, Timestamp};
+use proto_messages::meridian::record::v1::OperatorRequestIds;
 use proto_messages::temporal::api::{
     common::v1::{Payloads, RetryPolicy},
     enums::v1::RetryState,
@@ -10,7 +12,7 @@ use proto_messages::temporal::api::{
 
 use super::{ActivityInfo, Armed, Pause, Rule, record::item_key};
 use crate::{
-    Refusal,
+    MutableState, Refusal,
     decision::Decision,
     event::{Attributes, new_event},
     limits::server_failure,
@@ -100,6 +102,29 @@ pub(super) fn change(
     changed(decision, id);
 }
 
+/// Stores the request ids with the change that an operator's request has just made.
+pub(crate) fn set_request_ids(decision: &mut Decision<'_>, id: EventId, ids: OperatorRequestIds) {
+    // The id of a request that changed nothing must be stored and replicated too.
+    if decision.is_idle() {
+        change(decision, id, |_| ());
+    }
+    if let Some(activity) = decision.ms.activities.0.get_mut(&id) {
+        activity.request_ids = Some(Box::new(ids));
+    }
+}
+
+/// Records the version of the worker whose attempt this decision has started.
+pub(crate) fn set_worker_version(
+    decision: &mut Decision<'_>,
+    id: EventId,
+    worker: Option<Version>,
+) {
+    let activity = decision.ms.activities.0.get_mut(&id);
+    if let Some(activity) = activity.filter(|activity| activity.is_started()) {
+        activity.last_deployment_version = worker.map(Box::new);
+    }
+}
+
 /// Pauses the activity if a rule wants it, and says whether it did.
 pub(super) fn pause_by_rule(decision: &mut Decision<'_>, id: EventId) -> bool {
     let activity = decision.ms.activities.get(&id);
@@ -173,17 +198,23 @@ pub(super) fn retry(
 ) -> Result<(), RetryState> {
     let (now, version) = (decision.now(), decision.version());
     let most = decision.ctx.limits.activity_failure_size_error;
-    if let Some(activity) = decision.ms.activities.get(&id) {
+    let starts_over = starts_over(decision.ms, id, failure);
+    if let Some(activity) = decision.ms.activities.get(&id).filter(|_| !starts_over) {
         policy_after(activity, failure)?;
         pause_by_rule(decision, id);
     }
     let Some(activity) = decision.ms.activities.0.get_mut(&id) else {
         return Err(RetryState::InternalServerError);
     };
-    let backoff = may_retry(activity, failure, now)?;
-    let due = now.plus(backoff);
+    let (attempt, due) = match starts_over {
+        true => (1, now),
+        false => (
+            activity.counted_attempt().saturating_add(1),
+            now.plus(may_retry(activity, failure, now)?),
+        ),
+    };
     activity.version = version;
-    activity.attempt = activity.counted_attempt().saturating_add(1);
+    activity.attempt = attempt;
     // Attempts are counted anew from here, and none may be taken for one of before.
     activity.stamp += i32::from(std::mem::take(&mut activity.reset));
     activity.attempt_scheduled_time = due;
@@ -209,6 +240,17 @@ pub(super) fn retry(
     }
     changed(decision, id);
     Ok(())
+}
+
+/// Whether the attempt that ends belongs to a standalone activity and began before a reset. The
+/// first attempt then follows immediately, whatever the retry policy allows.
+fn starts_over(ms: &MutableState, id: EventId, failure: Option<&Failure>) -> bool {
+    let is_reset = |a: &ActivityInfo| {
+        a.reset && a.retry_policy.is_some() && a.cancel_requested_event_id == EventId::default()
+    };
+    ms.standalone.is_some()
+        && ms.activities.get(&id).is_some_and(is_reset)
+        && !retry::ends_all_attempts(failure)
 }
 
 /// The part of a failure that is kept while the activity is retried: state must stay small. The last attempt's

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use cluster_deployments::version;
 use proto_ids::Timestamp;
 use proto_messages::{
     temporal::api::{
@@ -31,7 +32,9 @@ pub(super) fn describe(
     to.pending_activities = pending.map(|a| activity(a, now)).collect();
 }
 
+#[expect(deprecated, reason = "older clients read the version as a string")]
 fn activity(a: &ActivityInfo, now: Timestamp) -> view::PendingActivityInfo {
+    let worker = a.last_deployment_version.as_deref();
     let state = activity_state(a);
     let backing_off = state == PendingActivityState::Scheduled && a.attempt_scheduled_time > now;
     let interval = a.attempt_scheduled_time.since(a.last_attempt_complete_time);
@@ -60,6 +63,10 @@ fn activity(a: &ActivityInfo, now: Timestamp) -> view::PendingActivityInfo {
         paused: a.pause.is_some(),
         pause_info: a.pause.as_ref().map(shown),
         activity_options: Some(a.options()),
+        last_deployment_version: worker.cloned(),
+        last_worker_deployment_version: worker
+            .map(|worker| version::legacy_id(Some(worker)))
+            .unwrap_or_default(),
         ..Default::default()
     }
 }

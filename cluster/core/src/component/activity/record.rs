@@ -57,6 +57,8 @@ fn to_record(s: &ActivityInfo) -> stored::Activity {
         reset: s.reset,
         reset_heartbeat: s.reset_heartbeat,
         original_options: s.original_options.as_deref().cloned(),
+        request_ids: s.request_ids.as_deref().cloned(),
+        last_deployment_version: s.last_deployment_version.as_deref().cloned(),
     }
 }
 
@@ -102,6 +104,8 @@ fn decode(data: &[u8]) -> Result<ActivityInfo, RecordError> {
         reset: s.reset,
         reset_heartbeat: s.reset_heartbeat,
         original_options: s.original_options.map(Box::new),
+        request_ids: s.request_ids.map(Box::new),
+        last_deployment_version: s.last_deployment_version.map(Box::new),
         ..ActivityInfo::default()
     })
 }

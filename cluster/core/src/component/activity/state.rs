@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
+use cluster_deployments::Version;
 use proto_ids::{EventId, FailoverVersion, Timestamp, maps::HashSet};
+use proto_messages::meridian::record::v1::OperatorRequestIds;
 use proto_messages::temporal::api::{
     activity::v1::ActivityOptions,
     common::v1::{ActivityType, Header, Payloads, Priority, RetryPolicy},
@@ -94,6 +96,11 @@ pub struct ActivityInfo {
     pub reset_heartbeat: bool,
     /// Its options as the workflow scheduled it; none while they are still the same.
     pub original_options: Option<Box<ActivityOptions>>,
+    /// The ids of the last operator requests to a standalone activity. They replicate with the
+    /// state that the requests changed, so a request that a failover loses is applied on retry.
+    pub request_ids: Option<Box<OperatorRequestIds>>,
+    /// The version of the worker that started the last attempt.
+    pub last_deployment_version: Option<Box<Version>>,
 }
 
 /// A pause, as it was asked for.

@@ -53,6 +53,7 @@ impl MutableState {
         }
         local.request_id = incoming.request_id;
         local.identity = incoming.identity;
+        local.last_deployment_version = incoming.last_deployment_version;
         local.last_heartbeat_time = incoming.last_heartbeat_time;
         local.heartbeat_details = incoming.heartbeat_details;
         local.last_failure = incoming.last_failure;
@@ -108,6 +109,7 @@ impl ActivityInfo {
     fn take_changes(&mut self, incoming: &Self) {
         self.stamp = incoming.stamp;
         self.changes = incoming.changes;
+        self.request_ids.clone_from(&incoming.request_ids);
         self.reset = incoming.reset && incoming.is_started();
         self.reset_heartbeat = incoming.reset_heartbeat;
         if !incoming.task_queue.is_empty() {

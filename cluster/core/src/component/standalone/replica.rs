@@ -198,7 +198,7 @@ impl MutableState {
         let termination = Termination {
             request_id: last.terminate_request_id.clone(),
         };
-        let pause = pending.and_then(|activity| activity.pause.clone());
+        let ids = last.request_ids.clone().unwrap_or_default();
         let delay = self.start.execution_time.since(self.start.start_time);
         wire::ActivityRoot {
             activity_type: Some(ActivityType {
@@ -219,14 +219,12 @@ impl MutableState {
             termination: (own.status() == ActivityExecutionStatus::Terminated)
                 .then_some(termination),
             schedule_to_close_stamp: pending.map_or(0, |a| self.stamp(a)),
-            reset_pauses: pause.is_some() && pending.is_some_and(|a| a.reset),
+            reset_pauses: pending.is_some_and(|a| a.reset && a.pause.is_some()),
             reset_clears_heartbeat: pending.is_some_and(|a| a.reset_heartbeat),
-            last_pause: pause.map(|pause| Pause {
-                time: at(pause.time),
-                identity: pause.identity,
-                reason: pause.reason,
-                request_id: pause.request_id,
-            }),
+            last_pause: last_pause(pending, ids.pause),
+            last_unpause_request_id: ids.unpause,
+            last_reset_request_id: ids.reset,
+            last_update_options_request_id: ids.update_options,
             // Only whether there was one counts.
             first_started_time: last.earlier_complete_time.or(last.started_time),
         }
@@ -274,6 +272,22 @@ fn transition(version: FailoverVersion, transition_count: i64) -> VersionedTrans
     VersionedTransition {
         namespace_failover_version: version.get(),
         transition_count,
+    }
+}
+
+/// Returns the current pause, or only the request id of an earlier pause.
+fn last_pause(pending: Option<&ActivityInfo>, request_id: String) -> Option<Pause> {
+    match pending.and_then(|activity| activity.pause.clone()) {
+        Some(pause) => Some(Pause {
+            time: at(pause.time),
+            identity: pause.identity,
+            reason: pause.reason,
+            request_id: pause.request_id,
+        }),
+        None => (!request_id.is_empty()).then(|| Pause {
+            request_id,
+            ..Default::default()
+        }),
     }
 }
 

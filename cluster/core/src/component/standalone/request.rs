@@ -3,9 +3,9 @@
 use proto_ids::EventId;
 use proto_messages::{camel, meridian::record::v1::LastAttempt};
 
-use super::events;
+use super::{events, request_ids::RequestKind};
 use crate::{
-    DecisionContext, Durability, MutableState, Refusal, Reply, Transition,
+    DecisionContext, Durability, MutableState, Refusal, Transition,
     component::{cancel::RequestCancel, close},
     decision::Decision,
     payload,
@@ -35,27 +35,16 @@ impl MutableState {
         let Some(own) = self.standalone.as_deref() else {
             return Err(Refusal::ActivityNotFound);
         };
-        let terminated = own
-            .last_attempt
-            .as_ref()
-            .map(|last| &last.terminate_request_id);
-        let (earlier, already) = match request.terminates {
-            true => (terminated.filter(|id| !id.is_empty()), "already terminated"),
-            false => (
-                self.execution_info.cancel_request.as_ref(),
-                "cancellation already requested",
-            ),
+        let (kind, already) = match request.terminates {
+            true => (RequestKind::Terminate, "already terminated"),
+            false => (RequestKind::Cancel, "cancellation already requested"),
         };
+        if let Some(retry) = self.deduplicate(kind, &request.request_id) {
+            return Ok(retry);
+        }
         let status = own.status().as_str_name();
         let status = camel(status.trim_start_matches("ACTIVITY_EXECUTION_STATUS_"));
-        let refusal = match earlier {
-            Some(id) if *id == request.request_id => {
-                return Ok(Transition {
-                    reply: Reply::Duplicate,
-                    durability: Durability::None,
-                    ..Transition::default()
-                });
-            }
+        let refusal = match self.last_request_id(kind) {
             Some(id) if self.is_running() || request.terminates => {
                 format!("{already} with request ID {id}")
             }

@@ -11,7 +11,7 @@ use prost::Message;
 use proto_ids::{EventId, FailoverVersion, RunKey, Timestamp};
 use proto_messages::{
     attributes::Aliases,
-    meridian::record::v1::LastAttempt,
+    meridian::record::v1::{LastAttempt, OperatorRequestIds},
     standalone::{self, SCHEDULED_EVENT},
     temporal::{
         api::{
@@ -297,7 +297,20 @@ impl ToldActivity {
             heartbeat_details: self.heartbeat.details.clone(),
             options: Some(self.options()),
             terminate_request_id: self.root.termination.clone().unwrap_or_default().request_id,
+            // Every release must derive the same events from a state, or their digests differ.
+            request_ids: None,
         }
+    }
+
+    fn request_ids(&self) -> Option<Box<OperatorRequestIds>> {
+        let root = &self.root;
+        let ids = OperatorRequestIds {
+            pause: root.last_pause.clone().unwrap_or_default().request_id,
+            unpause: root.last_unpause_request_id.clone(),
+            reset: root.last_reset_request_id.clone(),
+            update_options: root.last_update_options_request_id.clone(),
+        };
+        (ids != OperatorRequestIds::default()).then(|| Box::new(ids))
     }
 
     fn options(&self) -> ActivityOptions {
@@ -320,7 +333,9 @@ impl ToldActivity {
         let (root, attempt, status) = (&self.root, &self.attempt, self.root.status());
         let is_paused = matches!(status, Status::Paused | Status::PauseRequested)
             || status == Status::ResetRequested && root.reset_pauses;
-        let is_changed = root.last_pause.is_some() || status == Status::ResetRequested;
+        let request_ids = self.request_ids();
+        let is_changed =
+            root.last_pause.is_some() || status == Status::ResetRequested || request_ids.is_some();
         let pause = root.last_pause.clone().unwrap_or_default();
         let lasting = |timeout: Option<_>| duration_from_proto(timeout.as_ref());
         let first = moment(root.schedule_time).plus(lasting(root.start_delay));
@@ -359,6 +374,7 @@ impl ToldActivity {
             }),
             reset: status == Status::ResetRequested,
             reset_heartbeat: root.reset_clears_heartbeat,
+            request_ids,
             task_queue: root.task_queue.clone().unwrap_or_default().name,
             schedule_to_close_timeout: lasting(root.schedule_to_close_timeout),
             schedule_to_start_timeout: lasting(root.schedule_to_start_timeout),

@@ -33,7 +33,7 @@ impl MutableState {
     pub(crate) fn standalone_attempt(&self) -> Option<Box<LastAttempt>> {
         let activity = self.own_activity()?;
         Some(Box::new(LastAttempt {
-            number: activity.counted_attempt(),
+            number: activity.attempt,
             started_time: at(activity.started_time),
             worker_identity: match activity.is_started() {
                 true => activity.identity.clone(),
@@ -45,6 +45,7 @@ impl MutableState {
             heartbeat_details: activity.heartbeat_details.clone(),
             options: Some(activity.options()),
             terminate_request_id: String::new(),
+            request_ids: activity.request_ids.as_deref().cloned(),
         }))
     }
 

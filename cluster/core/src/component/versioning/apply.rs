@@ -65,6 +65,8 @@ impl MutableState {
         if let Some(worker) = &worker {
             add_used_version(&mut state.used_versions, version::id(worker));
         }
+        let named = worker.is_none().then_some(&a.worker_deployment_name);
+        self.execution_info.0.unversioned_deployment = named.cloned().unwrap_or_default();
         state.version = worker;
         self.change_versioning(event, state, tasks);
     }

@@ -36,7 +36,9 @@ impl MutableState {
 
     pub(crate) fn deployment_name(&self) -> &str {
         self.effective_version()
-            .map_or("", |version| &version.deployment_name)
+            .map_or(&self.execution_info.unversioned_deployment, |version| {
+                &version.deployment_name
+            })
     }
 
     /// Returns the values of the `BuildIds` attribute.

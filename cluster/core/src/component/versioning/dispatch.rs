@@ -15,7 +15,7 @@ use proto_messages::{
 use crate::{
     MutableState, Refusal,
     component::{
-        activity::StartActivity,
+        activity::{StartActivity, set_worker_version},
         workflow_task::{MoveToNormalQueue, StartWorkflowTask},
     },
     decision::Decision,
@@ -106,7 +106,9 @@ impl Decide for Dispatched<StartActivity> {
             let moves = ms.is_move_to(self.worker.as_ref())
                 && ms.workflow_destination(deployments) == self.worker;
             if !moves {
-                return self.start.decide(decision);
+                self.start.decide(decision)?;
+                set_worker_version(decision, scheduled_event_id, self.worker);
+                return Ok(());
             }
             decision
                 .ms

@@ -24,6 +24,7 @@ pub async fn connected() -> (Cluster, Cluster) {
     let values = [
         ("history.workflowIdReuseMinimalInterval", "0s"),
         ("frontend.WorkflowPauseEnabled", "true"),
+        ("history.enableStandaloneActivityOperatorCommands", "true"),
         crate::time_skipping::SWITCH,
     ];
     let dynamic = settings(folder.path(), &values);

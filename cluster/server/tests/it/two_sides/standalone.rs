@@ -216,3 +216,52 @@ async fn a_standalone_activity_is_paused_only_where_that_is_on() {
         stop([west]).await;
     }
 }
+
+#[tokio::test]
+async fn operator_requests_to_a_standalone_activity_are_deduplicated_after_a_failover() {
+    let (west, east) = replicating().await;
+    west.give("held").await;
+    let pause = api::PauseActivityExecutionRequest {
+        namespace: "orders".into(),
+        activity_id: "held".into(),
+        request_id: "first".into(),
+        ..Default::default()
+    };
+    let unpause = api::UnpauseActivityExecutionRequest {
+        namespace: "orders".into(),
+        activity_id: "held".into(),
+        request_id: "first".into(),
+        ..Default::default()
+    };
+    let east_has = async |status: Status| {
+        let described = east.chore("held").await;
+        described.is_ok_and(|described| described.info.unwrap().status() == status)
+    };
+    west.workflows()
+        .pause_activity_execution(pause.clone())
+        .await
+        .unwrap();
+    until("east has the pause", async || {
+        east_has(Status::Paused).await
+    })
+    .await;
+    west.workflows()
+        .unpause_activity_execution(unpause.clone())
+        .await
+        .unwrap();
+    until("east has the unpause", async || {
+        east_has(Status::Running).await
+    })
+    .await;
+    fail_over(&west, &east, &["temporal-sys-activity:held"]).await;
+    east.workflows()
+        .unpause_activity_execution(unpause)
+        .await
+        .unwrap();
+    east.workflows()
+        .pause_activity_execution(pause)
+        .await
+        .unwrap();
+    assert!(east_has(Status::Running).await);
+    stop([west, east]).await;
+}

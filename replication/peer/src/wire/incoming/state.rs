@@ -269,6 +269,7 @@ fn activity_attributes(
         paused: activity.paused,
         start_version: activity.start_version,
         changes: Some(changes_of(activity)),
+        last_deployment_version: activity.last_deployment_version.clone(),
         ..SyncActivityTaskAttributes::default()
     }
 }
@@ -287,6 +288,7 @@ fn changes_of(activity: &ActivityInfo) -> ActivityChanges {
         pause_info: activity.pause_info.clone(),
         activity_reset: activity.activity_reset,
         reset_heartbeats: activity.reset_heartbeats,
+        request_ids: activity.request_ids.clone(),
         options: Some(ActivityOptions {
             task_queue: Some(TaskQueue {
                 name: activity.task_queue.clone(),

@@ -148,6 +148,7 @@ impl Job<'_> {
         operation: OnActivities,
     ) -> Result<(), Status> {
         let call = OperateActivitiesRequest {
+            request_id: String::new(),
             namespace_id: self.namespace.id.to_string(),
             execution: Some(execution.clone()),
             operation: Some(operation),
