@@ -16,7 +16,9 @@ ATTRIBUTES = {"Word": "KEYWORD", "Number": "INT", "Tags": "KEYWORD_LIST"}
 # What is off by default on both servers, and has cases.
 SWITCHES = [
     "frontend.workflowRulesAPIsEnabled", "history.enableWorkflowTaskCompletionPagination", "frontend.WorkflowPauseEnabled",
-    "nexusoperation.enableStandalone", "history.enableSignalWithStartFromWorkflow"]
+    "nexusoperation.enableStandalone", "history.enableSignalWithStartFromWorkflow", "history.enableStandaloneActivityOperatorCommands"]
+# Long enough for cases that expect a draining version, and short enough for a case that waits until one is drained.
+SETTINGS = dict.fromkeys(SWITCHES, True) | {"matching.wv.VersionDrainageStatusVisibilityGracePeriod": "30s"}
 
 
 async def record(address: str, only: str) -> dict:
@@ -28,6 +30,7 @@ async def record(address: str, only: str) -> dict:
     from cases import batches, filters, finding, nexus, operations, pausing, versioning  # noqa: F401
     from cases import activities, cli, ending, families, looking, schedules, sdk, starting, tasks  # noqa: F401
     from cases import attempts, chains, edges, resetting, standalone, updating  # noqa: F401
+    from cases import reported, standalone_operators  # noqa: F401
 
     # The SDK's worker tells about every failure, and here they are wanted.
     logging.disable()
@@ -49,7 +52,7 @@ def served(name: str, port: int, only: str) -> Path:
     print(f"{name} on port {port}", flush=True)
     log = CACHE / f"{name}.log"
     log.unlink(missing_ok=True)
-    server = servers.started(servers.command(name, dict.fromkeys(SWITCHES, True), port), log, port)
+    server = servers.started(servers.command(name, SETTINGS, port), log, port)
     try:
         return write(CACHE / f"{name}.json", f"127.0.0.1:{port}", only)
     finally:
