@@ -47,7 +47,10 @@ impl MemoryBudget {
         budget
     }
 
-    /// Sizes the caches and commit lanes.
+    /// Sizes the caches, commit lanes and task workers.
+    ///
+    /// Each worker can hold a run beyond the cache's limit. Timers that are due together belong to
+    /// different runs more often than transfer tasks do.
     pub(super) fn shards(self, options: ShardsOptions) -> ShardsOptions {
         ShardsOptions {
             cache_bytes: self.0.map_or(options.cache_bytes, |budget| budget / 8),
@@ -55,6 +58,8 @@ impl MemoryBudget {
                 .0
                 .map_or(options.event_cache_bytes, |budget| budget / 32),
             lane_capacity_bytes: self.share(16 * options.lanes.max(1), options.lane_capacity_bytes),
+            transfer_workers: self.share(4 * MIB, options.transfer_workers),
+            timer_workers: self.share(16 * MIB, options.timer_workers),
             ..options
         }
     }
@@ -141,6 +146,18 @@ mod tests {
         assert_eq!(
             limit(v1, &[("memory/docker/1f/memory.limit_in_bytes", "600")]),
             Some(600)
+        );
+    }
+
+    #[test]
+    fn a_small_budget_has_fewer_task_workers() {
+        let workers = |mib| {
+            let shards = MemoryBudget::detect(Some(mib)).shards(ShardsOptions::default());
+            (shards.transfer_workers, shards.timer_workers)
+        };
+        assert_eq!(
+            [256, 1024, 65_536].map(workers),
+            [(64, 16), (128, 64), (128, 64)]
         );
     }
 
