@@ -103,22 +103,33 @@ async fn visibility_lies_where_the_configuration_says() {
     let sqlite = json!({ "pluginName": "sqlite", "databaseName": file.to_string_lossy() });
 
     let frontend = port();
-    let steps = [
-        (&sqlite, &first, "a", 1),
-        (&sqlite, &second, "b", 2),
-        (&first, &second, "c", 1),
-    ];
-    for (runs, visibility, workflow, counted) in steps {
-        let config = configuration(frontend, runs, visibility);
+    let listed = async |database| -> String {
+        let rows = "SELECT coalesce(string_agg(workflow_id, '' ORDER BY workflow_id), '')
+                    FROM visibility WHERE task_queue = 'queue'";
+        let mut connection = connect(database).await;
+        let rows = sqlx::query_scalar(rows).fetch_one(&mut connection).await;
+        rows.expect("read")
+    };
+    for (visibility, workflow, counted) in [(&first, "a", 1), (&second, "b", 2)] {
+        let config = configuration(frontend, &sqlite, visibility);
         start_one(dir.path(), frontend, &config, workflow, counted).await;
     }
-    for (database, wanted) in [("meridian", "a"), ("second", "abc")] {
-        let rows =
-            "SELECT coalesce(string_agg(workflow_id, '' ORDER BY workflow_id), '') FROM visibility";
-        let rows = sqlx::query_scalar(rows)
-            .fetch_one(&mut connect(database).await)
-            .await;
-        let rows: String = rows.expect("read");
-        assert_eq!(rows, wanted, "{database}");
+
+    // Another main database gets the store only after it was emptied.
+    let config = configuration(frontend, &first, &second);
+    let file = dir.path().join("other.yaml");
+    std::fs::write(&file, config.to_string()).expect("write");
+    let file = file.to_string_lossy();
+    let (good, _, errors) = run(&["server", "--config", &file]).await;
+    assert!(
+        !good && errors.contains("belongs to another database"),
+        "{errors}"
+    );
+    assert_eq!(listed("second").await, "ab");
+    let (good, output, errors) = run(&["schema", "restored", "--config", &file]).await;
+    assert!(good && output.contains("emptied"), "{output}{errors}");
+    start_one(dir.path(), frontend, &config, "c", 1).await;
+    for (database, wanted) in [("meridian", "a"), ("second", "c")] {
+        assert_eq!(listed(database).await, wanted, "{database}");
     }
 }
