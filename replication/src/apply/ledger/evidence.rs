@@ -242,6 +242,16 @@ impl Evidence {
             .revise(stored, &self.winners)
     }
 
+    /// Whether a branch of the run is missing the entry's event.
+    pub(super) fn follows_fork(&self, entry: &LedgerEntry) -> bool {
+        let event = VersionItem {
+            event_id: entry.event_id.into(),
+            version: entry.version.into(),
+        };
+        let mut branches = self.run.versions.histories.iter();
+        branches.any(|history| !branch::contains(&history.items, event))
+    }
+
     fn late<'a>(&'a self, event: &'a HistoryEvent) -> LateEvent<'a> {
         let scheduled = ended_activity(event).and_then(|id| self.scheduled.get(&id));
         let delivery = self.deliveries.get(&event.event_id).copied();

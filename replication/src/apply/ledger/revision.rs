@@ -8,7 +8,7 @@ use cluster_core::{Task, TaskKind, VersionItem};
 use cluster_shard::{Shard, Txn};
 use proto_failover::meridian::failover::v1::{Disposition, LedgerEntry};
 use proto_ids::{EventId, FormatLevel, RunId, RunKey};
-use replication_ndc::ledger::is_for_erased_events;
+use replication_ndc::ledger::{is_for_erased_events, is_write};
 use replication_peer::dlq::unavailable;
 use tonic::Status;
 
@@ -106,6 +106,9 @@ impl RunPlacement {
 impl Applier {
     /// Stores a revision of each entry of the workflow id that the histories contradict. Returns
     /// them with this cluster's earlier revisions, whose copies may have failed.
+    ///
+    /// It also returns the entries of repeated tasks whose events may have lost before. Such an entry
+    /// is not copied when it is stored, although it can replace one that the writer has.
     pub(super) async fn revise_entries(
         &self,
         at: &ApplyTarget,
@@ -118,16 +121,24 @@ impl Applier {
         let (here, mut entries) = (self.here(), Vec::new());
         for group in stored.chunk_by(|a, b| (a.version, &a.run_id) == (b.version, &b.run_id)) {
             let evidence = self.read_evidence(&at.shard, key, group).await?;
-            let mut revised = Vec::new();
+            let (mut revised, mut uncopied) = (Vec::new(), Vec::new());
             for entry in group {
                 match evidence.as_ref().and_then(|found| found.revise(entry)) {
                     Some(revision) => revised.push(revision),
                     None if entry.revision != 0 && entry.recorder == here.name.as_str() => {
                         entries.push(entry.clone());
                     }
+                    None if is_of_repeated_task(entry) && entry.recorder == here.name.as_str() => {
+                        uncopied.push(entry);
+                    }
                     None => {}
                 }
             }
+            let has_revisions = !revised.is_empty() || group.iter().any(|e| e.revision != 0);
+            uncopied.retain(|entry| {
+                has_revisions || (evidence.as_ref()).is_some_and(|found| found.follows_fork(entry))
+            });
+            entries.extend(uncopied.into_iter().cloned());
             entries.extend(self.store_entries(&at.namespace, key, revised).await?);
         }
         Ok(entries)
@@ -173,4 +184,8 @@ impl Applier {
         }
         Ok(evidence)
     }
+}
+
+fn is_of_repeated_task(entry: &LedgerEntry) -> bool {
+    entry.disposition() == Disposition::Kept && !is_write(entry.event_type())
 }
