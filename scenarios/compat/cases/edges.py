@@ -4,12 +4,13 @@ import asyncio
 import time
 from datetime import datetime
 
+from steps import Steps, application_failure, case, command, complete
+
 from cases.activities import schedule
 from cases.attempts import be_seen, sticky
 from cases.chains import CONTINUE
 from cases.families import child
 from cases.pausing import pause, unpause
-from steps import Steps, application_failure, case, command, complete
 
 
 async def event_types(t: Steps) -> list[str]:

@@ -1,7 +1,8 @@
 """What descriptions and errors report about workers, their versions and their backlogs."""
 
-from cases.versioning import Json, deploy, pinned, set_current, turn, version, worker
 from steps import Steps, case, command, complete
+
+from cases.versioning import Json, deploy, pinned, set_current, turn, version, worker
 
 WORKFLOW = "TASK_QUEUE_TYPE_WORKFLOW"
 

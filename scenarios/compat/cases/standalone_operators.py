@@ -2,8 +2,9 @@
 
 from typing import Any
 
-from cases.standalone import start
 from steps import Steps, application_failure, case
+
+from cases.standalone import start
 
 SLOW_RETRIES = {"initialInterval": "300s"}
 KINDS = ["Pause", "Update", "Unpause", "Reset"]

@@ -4,11 +4,12 @@ import asyncio
 import contextlib
 from typing import Any
 
-from cases.cli import PROGRAM, _say
-from cases.sdk import w
 from steps import Steps, application_failure, case, command, complete, payload, payloads
 from temporalio.common import VersioningBehavior, WorkerDeploymentVersion
 from temporalio.worker import Worker, WorkerDeploymentConfig
+
+from cases.cli import PROGRAM, _say
+from cases.sdk import w
 
 Json = dict[str, Any]
 
