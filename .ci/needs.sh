@@ -116,6 +116,12 @@ need_linters() {
 cost temporal-server 0 5
 need_temporal_server() { PYTHONPATH=scenarios/compat python3 -c 'import servers; servers.temporal_server()'; }
 
+cost opensearch 0 1
+need_opensearch() {
+  command -v java >/dev/null || apt_install default-jre-headless
+  conda_install opensearch 2.19.1 opensearch
+}
+
 cost search-engines 0 2
 need_search_engines() {
   local version

@@ -40,7 +40,7 @@ class Pages:
     namespace = "/namespaces/default"
     workflows = f"{namespace}/workflows"
 
-    def __init__(self, browser: Browser, work: Work, standby: str | None):
+    def __init__(self, browser: Browser, work: Work | None, standby: str | None):
         self.browser = browser
         self.work = work
         # The same pages, served for the other cluster.
