@@ -2,7 +2,7 @@
 //!
 //! A row is a name and a kind (`kinds`), which states how such an RPC is treated. What the descriptors tell is not
 //! repeated: request and answer, and where the namespace, the task token and the workflow id stand. Code generation
-//! (`proto-descriptors`, `proto-services`), the frontend and the list in `docs/compatibility.md` follow the rows, so that
+//! (`proto-codegen`), the frontend and the list in `docs/reference/compatibility.md` follow the rows, so that
 //! a further RPC is its row and the file that serves it.
 
 mod admin;
