@@ -117,7 +117,7 @@ async def bench(cluster: Cluster, workload: str, seconds: float, *options: str) 
     """Runs the load generator and returns its report. Any failed call invalidates the run."""
     command = [servers.meridian(), "bench", "--address", cluster.address, "--namespace", NAMESPACE, "--output", "json"]
     command += ["--workload", workload, "--warmup", "0s", "--duration", f"{round(seconds * 1000)}ms", *options]
-    result = await asyncio.to_thread(subprocess.run, command, capture_output=True, text=True, check=False)
+    result = await asyncio.to_thread(subprocess.run, command, capture_output=True, text=True, check=False, env=cluster.environment)
     # The generator warns on standard error about workflows that stayed open. Its exit code is also 1 if all
     # workflows finished after the duration, but the totals are valid then.
     if result.stderr or not result.stdout:
@@ -147,20 +147,21 @@ def sync_commits(temporal: Cluster) -> None:
 def on_postgres(cluster: Cluster, postgres: Postgres, binary: Path | None) -> Iterator[None]:
     """Creates the cluster's databases. Drops them afterwards, so that no later run pays for their vacuum."""
     names = ["temporal", "visibility"] if cluster.is_temporal else ["meridian"]
-    datastores = {name: {"sql": postgres.create(name)} for name in names}
+    datastores = {name: {"sql": postgres.create(f"{cluster.name}_{name}")} for name in names}
     cluster.configuration["persistence"] |= {"datastores": datastores, "defaultStore": names[0], "visibilityStore": names[-1]}
     try:
         if cluster.is_temporal:
             for name, datastore in datastores.items():
                 datastore["sql"] |= {"pluginName": "postgres12_pgx", "connectProtocol": "tcp", "maxConns": 16, "maxIdleConns": 16}
                 source, version = servers.temporal_schema(f"postgresql/v12/{name}")
-                postgres.execute(name, f"""{(source / "schema.sql").read_text()};
-                    CREATE TABLE schema_version AS SELECT 0 AS version_partition, '{name}' AS db_name, '{version}' AS curr_version""")
+                database = datastore["sql"]["databaseName"]
+                postgres.execute(database, f"""{(source / "schema.sql").read_text()};
+                    CREATE TABLE schema_version AS SELECT 0 AS version_partition, '{database}' AS db_name, '{version}' AS curr_version""")
         else:
             file = cluster.folder / "schema.yaml"
             file.write_text(json.dumps(cluster.configuration))
             subprocess.run([str(binary), "schema", "setup", "--config", file], check=True, stdout=subprocess.DEVNULL)
         yield
     finally:
-        for name in names:
-            postgres.drop(name)
+        for datastore in datastores.values():
+            postgres.drop(datastore["sql"]["databaseName"])

@@ -39,5 +39,5 @@ class CpuMeter:
         exited = resource.getrusage(resource.RUSAGE_CHILDREN)
         return {name: cpu_seconds(pid) for name, pid in self.pids.items()} | {"generator": exited.ru_utime + exited.ru_stime}
 
-    def per_workflow(self, workflows: int) -> dict[str, float]:
+    def per_workflow(self, workflows: float) -> dict[str, float]:
         return {f"{name}_cpu_ms": 1000 * (now - self.start[name]) / workflows for name, now in self._read().items()}

@@ -106,6 +106,10 @@ class Postgres:
     def execute(self, cluster: str, sql: str) -> None:
         self._run("psql", "-c", f"SET client_min_messages = warning; {sql}", cluster)
 
+    def query(self, cluster: str, sql: str) -> str:
+        """Returns a line for each row, with `|` between the columns."""
+        return self._run("psql", "-qAt", "-c", sql, cluster).strip()
+
     def dump(self, cluster: str) -> dict[str, str]:
         self.execute(
             cluster,
@@ -124,7 +128,7 @@ class Postgres:
 
 
 @contextmanager
-def postgres_server(folder: Path, port: int) -> Iterator[Postgres]:
+def postgres_server(folder: Path, port: int, options: str = "") -> Iterator[Postgres]:
     """Runs the newest installed PostgreSQL server with its data in `folder`."""
     versions = sorted(Path("/usr/lib/postgresql").glob("*/bin"), key=lambda p: int(p.parent.name))
     if not versions:
@@ -138,7 +142,7 @@ def postgres_server(folder: Path, port: int) -> Iterator[Postgres]:
         subprocess.run(command, check=True, user=user, cwd="/", stdout=subprocess.DEVNULL)
 
     run("initdb", "-A", "trust", "-U", "meridian", "--no-sync", "-E", "UTF8", "--no-locale")
-    run("pg_ctl", "start", "-o", f"-p {port} -k {folder} -c listen_addresses=127.0.0.1")
+    run("pg_ctl", "start", "-o", f"-p {port} -k {folder} -c listen_addresses=127.0.0.1 {options}")
     try:
         pid = int((folder / "postgres/postmaster.pid").read_text().split()[0])
         yield Postgres(versions[-1], port, pid)

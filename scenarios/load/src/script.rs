@@ -41,6 +41,8 @@ pub const ENDPOINT: &str = "load";
 pub enum Step {
     /// This many activities, one after the other.
     Activities(u32),
+    /// This many concurrent activities.
+    FanOut(u32),
     /// This many local activities. They finish within the workflow task, which continues with the
     /// next step.
     LocalActivities(u32),
@@ -287,8 +289,15 @@ impl Progress {
                         return Some(if self.activities_scheduled > ended {
                             Vec::new()
                         } else {
-                            vec![self.activity(step)]
+                            vec![self.activity(step, self.activities_scheduled + 1)]
                         });
+                    }
+                }
+                Step::FanOut(count) => {
+                    activities += count;
+                    if self.activities_completed < activities {
+                        let ids = self.activities_scheduled..activities + self.activities_broken;
+                        return Some(ids.map(|id| self.activity(step, id + 1)).collect());
                     }
                 }
                 Step::LocalActivities(count) => *local_activities += count,

@@ -63,7 +63,7 @@ pub struct BenchArgs {
     /// Size of each workflow's result in bytes.
     #[arg(long, default_value_t = 64)]
     pub result_bytes: usize,
-    /// W3: sequential activities per workflow.
+    /// W3 and W4: activities per workflow.
     #[arg(long, default_value_t = 10)]
     pub activities: u32,
     /// W5: signals sent to each workflow.
@@ -154,6 +154,9 @@ pub enum Workload {
     /// W3 with local activities, all in one workflow task.
     #[value(name = "w3-local")]
     LocalSequence,
+    /// W4: concurrent activities, all scheduled by one workflow task.
+    #[value(name = "w4", alias = "fan-out")]
+    FanOut,
     /// W5: signals to a waiting workflow.
     #[value(name = "w5", alias = "signals")]
     Signals,
@@ -192,6 +195,7 @@ impl Workload {
             Self::Sequence => "W3 sequence",
             Self::EagerSequence => "W3 eager",
             Self::LocalSequence => "W3 local",
+            Self::FanOut => "W4 fan-out",
             Self::Signals => "W5 signals",
             Self::Updates => "W6 updates",
             Self::Queries => "W6 queries",
@@ -213,6 +217,7 @@ impl Workload {
             Self::OneActivity | Self::Breadth => vec![Step::Activities(1)],
             Self::Sequence | Self::EagerSequence => vec![Step::Activities(args.activities)],
             Self::LocalSequence => vec![Step::LocalActivities(args.activities)],
+            Self::FanOut => vec![Step::FanOut(args.activities)],
             Self::Signals => vec![Step::Signals(args.signals)],
             Self::Updates => vec![Step::Updates(args.updates)],
             Self::Timers => vec![Step::Timers(args.timer_lengths())],

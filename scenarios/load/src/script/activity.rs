@@ -33,13 +33,12 @@ fn text(input: Option<&Payloads>) -> Option<&str> {
 }
 
 impl Progress {
-    pub(super) fn activity(&self, step: &Step) -> Command {
+    pub(super) fn activity(&self, step: &Step, id: u32) -> Command {
         let (fails, input) = match step {
             Step::Retried(fails) => (*fails, fails.to_string()),
             Step::Lasting(millis) => (0, format!("\"{millis}ms\"")),
             _ => (0, "0".to_owned()),
         };
-        let id = self.activities_scheduled + 1;
         command(
             CommandType::ScheduleActivityTask,
             Of::ScheduleActivityTaskCommandAttributes(ScheduleActivityTaskCommandAttributes {

@@ -1,0 +1,106 @@
+"""The workloads of a production pair. A workflow's cost includes its replication and its expiry in both clusters."""
+
+import asyncio
+import functools
+import json
+import subprocess
+from collections.abc import Awaitable, Callable
+from pathlib import Path
+from statistics import median
+
+import servers
+import usage
+from cases import CaseFailed
+from clusters import accepted
+from frontends import NAMESPACE, bench
+from production_pair import Pair
+
+Figures = dict[str, float]
+
+IN_FLIGHT = 64
+IDLE_SECONDS = 10
+FAN_OUT_WIDTHS = [190, 1900]
+FAN_OUT_ACTIVITIES = 3800
+
+
+def meter_of(pair: Pair) -> usage.CpuMeter:
+    return usage.CpuMeter(**pair.pids, PostgreSQL=pair.postgres.pid)
+
+
+def cpu_ms(meter: usage.CpuMeter, count: float) -> Figures:
+    """Returns each server's CPU time since the meter started, divided by `count`."""
+    used = meter.per_workflow(count)
+    return {name: used[f"{name}_cpu_ms"] for name in meter.pids}
+
+
+async def idle(pair: Pair, _duration: float) -> Figures:
+    # Shards load and streams open during the first period.
+    await asyncio.sleep(IDLE_SECONDS)
+    meter = meter_of(pair)
+    await asyncio.sleep(IDLE_SECONDS)
+    return {
+        "CPU, % of a core": sum(cpu_ms(meter, IDLE_SECONDS).values()) / 10,
+        "memory, MB": sum(usage.memory_mb(pid) for pid in pair.pids.values()),
+    }
+
+
+async def one_activity(pair: Pair, duration: float) -> Figures:
+    before, meter = pair.runs(), meter_of(pair)
+    section = await bench(pair.active, "w2", duration, "--in-flight", str(IN_FLIGHT))
+    await pair.wait_until_expired(before, section["total_workflows"])
+    costs = cpu_ms(meter, section["total_workflows"])
+    return {
+        "workflows/s": section["total_workflows"] / section["total_seconds"],
+        "CPU, ms": sum(costs.values()),
+        **{f"CPU of {name}, ms": cost for name, cost in costs.items()},
+        "peak memory, MB": sum(usage.peak_memory_mb(pid) for pid in pair.pids.values()),
+    }
+
+
+@functools.cache
+def go_program() -> Path:
+    program = servers.CACHE / "go-sdk-load"
+    subprocess.run(["go", "build", "-buildvcs=false", "-o", program, "."], cwd=Path(__file__).with_name("go"), check=True)
+    return Path(program)
+
+
+async def go_sdk(pair: Pair, duration: float) -> Figures:
+    before, meter = pair.runs(), meter_of(pair)
+    command = [str(go_program()), pair.active.address, NAMESPACE, str(IN_FLIGHT), f"{duration}s"]
+    output = await asyncio.to_thread(subprocess.check_output, command, env=pair.active.environment)
+    totals = json.loads(output)
+    await pair.wait_until_expired(before, totals["workflows"])
+    return {"workflows/s": totals["workflows"] / totals["seconds"], "CPU, ms": sum(cpu_ms(meter, totals["workflows"]).values())}
+
+
+async def fan_out(pair: Pair, _duration: float) -> Figures:
+    """Temporal is left out, because it needs minutes for each wide workflow on a small machine."""
+    figures: Figures = {}
+    for width in [] if pair.active.is_temporal else FAN_OUT_WIDTHS:
+        before, meter = pair.runs(), meter_of(pair)
+        workflows = 0
+        while workflows * width < FAN_OUT_ACTIVITIES:
+            # A rate this low starts exactly one workflow.
+            section = await bench(pair.active, "w4", 300, "--activities", str(width), "--rate", "0.001", "--workflows", "1")
+            workflows += section["total_workflows"]
+        await pair.wait_until_expired(before, workflows)
+        figures[f"CPU for an activity among {width:,}, ms"] = sum(cpu_ms(meter, workflows * width).values())
+    return figures
+
+
+async def switchover(pair: Pair, _duration: float) -> Figures:
+    """Moves the namespace there and back twice. Temporal has no such command."""
+    if pair.active.is_temporal:
+        return {}
+    pauses = []
+    for source, target in [(pair.active, pair.standby), (pair.standby, pair.active)] * 2:
+        result = await accepted(source, "namespace", "switchover", "-n", NAMESPACE, "--to", target.name)
+        if not result["pause_ms"]:
+            raise CaseFailed(f"the switchover reported no write pause: {result}")
+        pauses.append(result["pause_ms"])
+    return {"write pause, ms": median(pauses)}
+
+
+WORKLOADS: dict[str, Callable[[Pair, float], Awaitable[Figures]]] = {
+    "idle": idle, "w2": one_activity, "go-sdk": go_sdk, "fan-out": fan_out, "switchover": switchover,
+}
