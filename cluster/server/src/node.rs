@@ -9,6 +9,7 @@ mod failover;
 mod format_level;
 mod ground;
 mod health;
+mod lanes;
 mod memory;
 mod observing;
 mod probe;

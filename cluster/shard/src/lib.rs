@@ -77,7 +77,7 @@ pub use dlq::{TaskDlq, dlq_name};
 pub use error::{ReadError, ShardError, TxnError, UpdateError};
 pub use history::HistoryPage;
 pub use host::ShardsDeps;
-pub use limits::{EXTERNAL_PAYLOADS, SETTINGS};
+pub use limits::{COMMIT_LANES, EXTERNAL_PAYLOADS, SETTINGS};
 pub use options::ShardsOptions;
 pub use probe::{CommitHealth, CommitProbe};
 pub use queue::{Executor, Executors, Removal};

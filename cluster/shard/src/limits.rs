@@ -21,7 +21,7 @@ macro_rules! keys {
         $(static $key: Key<$t> = Key::new($name, $default, $doc)$(.$zero($($meant)?))?;)*
 
         /// The live settings that shards obey.
-        pub static SETTINGS: &[&dyn AnyKey] = &[$(&$key,)* &EXTERNAL_PAYLOADS];
+        pub static SETTINGS: &[&dyn AnyKey] = &[$(&$key,)* &EXTERNAL_PAYLOADS, &COMMIT_LANES];
     };
 }
 
@@ -30,6 +30,13 @@ pub static EXTERNAL_PAYLOADS: Key<bool> = Key::new(
     "history.externalPayloadsEnabled",
     true,
     "Whether describe and list responses report the count and size of payloads that SDKs store externally.",
+);
+
+/// Overrides the number of commit lanes.
+pub static COMMIT_LANES: Key<usize> = Key::new(
+    "history.commitLanes",
+    0,
+    "Concurrent commits of a history host on PostgreSQL and MySQL, at most 64. 0 means one for every four cores, limited to a fifth of `maxConns`. Read when the host starts.",
 );
 
 keys! {

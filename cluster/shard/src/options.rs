@@ -10,7 +10,7 @@ use schema_store::Atomicity;
 pub struct ShardsOptions {
     /// Shards of the cluster; fixed when the cluster is created.
     pub shard_count: i32,
-    /// Commit lanes: 1 for a store with one writer or where two cores do everything; 2 fill the time of a
+    /// Commit lanes: 1 for a store with one writer or where two cores do everything; more fill the time of a
     /// database's flush elsewhere.
     pub lanes: usize,
     /// Most run updates in one batch.
@@ -90,6 +90,9 @@ impl ShardsOptions {
             self.reschedule_after = Duration::from_secs(2);
         }
         // Derived from the draws above, so that a seed's other random choices do not depend on these.
+        if self.replication_ring == 8 {
+            self.lanes = 8;
+        }
         if self.batch_updates == 2 {
             (self.due_tasks, self.armed_timers) = (0, 0);
         }

@@ -21,6 +21,7 @@ mod pointers;
 mod pool;
 mod postgres;
 mod search_attributes;
+mod sizes;
 mod sqlite;
 mod stats;
 mod text;

@@ -13,7 +13,8 @@ use schema_store::{Store, StoreError, cluster::MemberRecord};
 use crate::{
     migrate::{SchemaStatus, Wish},
     options::{Options, ServerOptions},
-    pool::{self, Purpose, Sizes},
+    pool::{self, Purpose},
+    sizes::Sizes,
     visibility_sql::Dialect,
 };
 

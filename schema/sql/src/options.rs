@@ -2,7 +2,7 @@
 
 use std::{fmt, path::PathBuf, sync::Arc, time::Duration};
 
-use crate::{password::PasswordSource, stats::Stats};
+use crate::{password::PasswordSource, sizes::Sizes, stats::Stats};
 
 /// The database to open.
 #[derive(Clone, Debug)]
@@ -66,6 +66,13 @@ pub struct ServerOptions {
     pub tls: ServerTls,
     /// Settings of every session, by name.
     pub settings: Vec<(String, String)>,
+}
+
+impl ServerOptions {
+    /// The connections that are reserved for commits.
+    pub fn commit_connections(&self) -> u32 {
+        Sizes::of(self.pool_size).commits
+    }
 }
 
 /// How connections to a database server are encrypted.

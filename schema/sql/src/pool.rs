@@ -29,13 +29,11 @@ mod deadlines;
 mod dial;
 mod primary;
 mod purpose;
-mod sizes;
 mod timeline;
 
 use deadlines::{Deadlines, while_waiting};
 pub(crate) use primary::Primary;
 pub(crate) use purpose::{CANCEL_AFTER, Purpose, QUERY_WITHIN};
-pub(crate) use sizes::Sizes;
 pub(crate) use timeline::Timeline;
 
 /// A connection that was unused for this long is checked before its next use.

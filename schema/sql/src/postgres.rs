@@ -18,7 +18,8 @@ use sqlx::postgres::{PgDatabaseError, PgSeverity};
 use crate::{
     migrate::{SchemaStatus, Wish},
     options::{Options as AllOptions, ServerOptions as Options},
-    pool::{self, Purpose, Sizes},
+    pool::{self, Purpose},
+    sizes::Sizes,
     stats::Stats,
     visibility_sql::Dialect,
 };

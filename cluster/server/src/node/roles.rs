@@ -50,7 +50,7 @@ use replication_verify::{results::VerificationStore, resync::ResyncDeps};
 use tonic::service::RoutesBuilder;
 
 use crate::{
-    config::{DatastoreConfig, NodeConfig, RedirectionPolicy},
+    config::{NodeConfig, RedirectionPolicy},
     node::{
         context::NodeContext,
         failover::{self, FailoverState},
@@ -169,7 +169,7 @@ fn history(
     let tasks = tasks.child("history");
     let options = ShardsOptions {
         shard_count: context.clusters.current().shard_count,
-        lanes: lanes(&config.datastore),
+        lanes: super::lanes::count(&config.datastore, &context.settings),
         ..Default::default()
     };
     let options = match context.env.is_simulated {
@@ -453,14 +453,4 @@ fn frontend(
     replication_peer::releases::start(context.remotes(), tasks);
     failover.mount(context, membership, &clients.replication, &mut mount, tasks);
     running.routes.insert(Role::Frontend, mount);
-}
-
-/// A second lane builds a batch while the first waits for the database's flush, at the price of batches half as
-/// large. That pays where a core would be idle meanwhile. SQLite has one writer.
-fn lanes(datastore: &DatastoreConfig) -> usize {
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    match datastore {
-        DatastoreConfig::Postgres(_) | DatastoreConfig::MySql(_) if cores > 2 => 2,
-        _ => 1,
-    }
 }
