@@ -47,6 +47,7 @@ pub static SETTINGS: &[&dyn cluster_runtime::AnyKey] = &[
     &recovery::peer_check::TIMEOUT,
     &puller::COMPRESSION,
     &puller::LIFETIME,
+    &puller::MULTIPLEXING,
     &puller::RETRY_EVERY,
     &puller::OUTSTANDING_MAX,
     &puller::APPLY_AT_ONCE,

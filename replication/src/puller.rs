@@ -29,16 +29,19 @@ mod received;
 mod reconnects;
 mod settings;
 mod stream;
+mod transport;
 
 pub use context::{PullStatus, PullerDeps};
 pub use dead_letters::RETRY_EVERY;
 pub(crate) use dead_letters::was_denied;
 pub use lanes::{Lanes, Mode};
 pub use settings::{
-    APPLY_AT_ONCE, APPLY_ATTEMPTS_MAX, APPLY_TIMEOUT, COMPRESSION, LIFETIME, OUTSTANDING_MAX,
+    APPLY_AT_ONCE, APPLY_ATTEMPTS_MAX, APPLY_TIMEOUT, COMPRESSION, LIFETIME, MULTIPLEXING,
+    OUTSTANDING_MAX,
 };
 
 use reconnects::Reconnects;
+use transport::Transport;
 
 /// How often wanted and actual streams are compared, without a reason to.
 const RECONCILE_EVERY: Duration = Duration::from_secs(2);
@@ -57,6 +60,7 @@ struct PullersInner {
     deps: PullerDeps,
     meters: Received,
     reconnects: Reconnects,
+    transport: Arc<Transport>,
     streams: Mutex<HashMap<Wanted, Running>>,
 }
 
@@ -87,6 +91,7 @@ impl Pullers {
             deps,
             reconnects: Reconnects::new(meters.reconnects.clone()),
             meters,
+            transport: Arc::new(Transport::new()),
             streams: Mutex::default(),
         }));
         let deps = &pullers.0.deps;
@@ -152,6 +157,8 @@ impl Pullers {
 
     fn reconcile(&self) {
         let wanted = self.wanted();
+        let clusters: BTreeSet<_> = wanted.iter().map(|stream| &stream.cluster).collect();
+        (self.0.transport).retain(|cluster| clusters.contains(cluster));
         let mut streams = self.0.streams.lock();
         streams.retain(|key, running| {
             let keep = wanted.contains(key) && !running.task.is_finished();
@@ -222,6 +229,7 @@ impl Pullers {
             cluster: wanted.cluster.clone(),
             key: wanted.key,
             deps: self.0.deps.clone(),
+            transport: self.0.transport.clone(),
             status: status.clone(),
             meters: self.0.meters.clone(),
             failures: Mutex::default(),

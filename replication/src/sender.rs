@@ -72,7 +72,8 @@ struct SenderInner {
     meters: Sending,
     tasks: Tasks,
     batch_timer: Arc<batch::BatchTimer>,
-    open: Mutex<HashMap<StreamKey, Open>>,
+    /// By own shard.
+    open: Mutex<HashMap<ShardId, HashMap<StreamKey, Open>>>,
 }
 
 struct Open {
@@ -155,24 +156,22 @@ impl Senders {
     /// Remote shards of a cluster with an open stream from this shard.
     pub fn connected(&self, shard: ShardId, cluster: &ClusterName) -> Vec<ShardId> {
         let open = self.0.open.lock();
-        let of_cluster = open
-            .iter()
-            .filter(|(key, open)| key.server.shard == shard && open.peer == *cluster);
+        let of_shard = open.get(&shard).into_iter().flatten();
+        let of_cluster = of_shard.filter(|(_, open)| open.peer == *cluster);
         of_cluster.map(|(key, _)| key.client.shard).collect()
     }
 
     /// Ends the streams of a shard, which this host has lost.
     pub fn close_shard(&self, shard: ShardId) {
-        for (key, open) in self.0.open.lock().iter() {
-            if key.server.shard == shard {
-                open.replaced.cancel();
-            }
+        for (_, open) in self.0.open.lock().get(&shard).into_iter().flatten() {
+            open.replaced.cancel();
         }
     }
 
     fn register(&self, key: StreamKey, peer: &Peer) -> (Registered, CancellationToken) {
         let replaced = CancellationToken::new();
         let mut open = self.0.open.lock();
+        let open = open.entry(key.server.shard).or_default();
         let nth = open.get(&key).map_or(0, |before| {
             before.replaced.cancel();
             before.nth + 1
@@ -197,6 +196,7 @@ impl Senders {
 impl Drop for Registered {
     fn drop(&mut self) {
         let mut open = self.senders.0.open.lock();
+        let open = open.entry(self.key.server.shard).or_default();
         if open.get(&self.key).is_some_and(|open| open.nth == self.nth) {
             open.remove(&self.key);
         }

@@ -62,6 +62,21 @@ impl Admin {
         Self { host, delegates }
     }
 
+    /// Each stream is checked again, because it names its cluster itself.
+    fn relay_streams(
+        &self,
+        link: Request<Streaming<StreamWorkflowReplicationMessagesRequest>>,
+    ) -> Response<BoxStream<StreamWorkflowReplicationMessagesResponse>> {
+        let host = self.host.clone();
+        self.delegates
+            .replication
+            .relay_streams(link, move |stream| {
+                host.readiness.check()?;
+                host.check_stream_peer(stream)?;
+                server_shard(stream)
+            })
+    }
+
     fn dead_letters(&self) -> Result<&Arc<dyn AdminService>, Status> {
         let keeper = self.delegates.dead_letters.as_ref();
         keeper
@@ -79,6 +94,9 @@ macro_rules! admin_service {
             ) -> Result<Response<BoxStream<StreamWorkflowReplicationMessagesResponse>>, Status> {
                 self.host.readiness.check()?;
                 self.host.check_stream_peer(&request)?;
+                if request.metadata().contains_key(cluster_rpc::multiplex::HEADER) {
+                    return Ok(self.relay_streams(request));
+                }
                 let shard = server_shard(&request)?;
                 self.delegates.replication.stream(shard, request).await
             }

@@ -2,9 +2,10 @@
 //! part of the admin service that is bound to a shard. A call goes to the owner of the shard; the key in
 //! the history ring is the shard's number as text, as for the history service.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use cluster_membership::{Member, Membership, Role};
+use futures::future::try_join_all;
 use proto_ids::{NamespaceId, ShardId, WorkflowId};
 use proto_messages::temporal::api::common::v1::WorkflowExecution;
 use proto_replication::{meridian::replication::v1::*, temporal::server::api::adminservice::v1::*};
@@ -27,6 +28,8 @@ use crate::{
     route::{Route, Target},
     status,
 };
+
+mod relay;
 
 /// Calls a shard's owner for replication, wherever it is. Cheap to clone.
 #[derive(Clone)]
@@ -72,6 +75,40 @@ impl ReplicationClient {
     pub fn shard_of(&self, namespace_id: &str, workflow_id: &str) -> ShardId {
         let (namespace, workflow) = (NamespaceId::new(namespace_id), WorkflowId::new(workflow_id));
         ShardId::for_workflow(&namespace, &workflow, self.0.shard_count)
+    }
+
+    /// Groups items by the host that owns their shard now. No group is empty.
+    pub fn group_by_host<T>(&self, items: Vec<T>, shard_id: impl Fn(&T) -> i32) -> Vec<Vec<T>> {
+        let key = |item: &T| shard_key(ShardId::new(shard_id(item)));
+        self.0.apply.group(items, key)
+    }
+
+    /// Freezes the request's namespace on all shards, with one call for each host. Returns the first
+    /// shard that failed.
+    pub async fn freeze_all(&self, request: &FreezeNamespaceRequest) -> Result<(), (i32, Status)> {
+        let freeze = |shard_id: i32, other_shard_ids: Vec<i32>| async move {
+            let request = FreezeNamespaceRequest {
+                shard_id,
+                other_shard_ids,
+                ..request.clone()
+            };
+            let response = self.freeze_namespace(request).await;
+            response.map_err(|status| (shard_id, status))
+        };
+        let hosts = self.shards_by_host().into_iter().map(|shards| async move {
+            let response = freeze(shards[0], shards[1..].to_vec()).await?;
+            // The other shards have moved, or the host is of an earlier release.
+            let frozen = BTreeSet::from_iter(response.other_shard_ids);
+            let others = shards[1..].iter().filter(|id| !frozen.contains(id));
+            let others: Vec<_> = others.map(|id| freeze(*id, Vec::new())).collect();
+            try_join_all(others).await
+        });
+        try_join_all(hosts).await.map(drop)
+    }
+
+    /// Returns the ids of all shards, grouped by their host.
+    pub fn shards_by_host(&self) -> Vec<Vec<i32>> {
+        self.group_by_host((1..=self.0.shard_count).collect(), |id| *id)
     }
 
     /// Passes a stream of another cluster on to the shard's owner. The caller's headers go along.

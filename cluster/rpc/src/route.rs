@@ -3,6 +3,7 @@
 //! for a short while, each time with the ring of the moment.
 
 use std::{
+    collections::BTreeMap,
     future::Future,
     pin::pin,
     sync::{Arc, OnceLock},
@@ -12,9 +13,16 @@ use std::{
 use cluster_membership::{Member, Membership, Ring, Role};
 use cluster_runtime::retry::{Policy, retry};
 use proto_messages::temporal::api::errordetails::v1::NamespaceUnavailableFailure;
+use proto_services::PreferredTransport;
 use tonic::{Code, Request, Response, Status, transport::Channel};
 
-use crate::{channel::Channels, deadline, status, trace};
+use crate::{
+    channel::{Channels, Traffic},
+    deadline,
+    links::Links,
+    multiplex::Multiplexer,
+    status, trace,
+};
 
 /// Covers the time in which a dead member is noticed and its keys find a new owner.
 const RETRY: Policy = Policy::exponential(Duration::from_millis(20), Duration::from_millis(400));
@@ -27,9 +35,9 @@ const RETRY_ALONE_WITHIN: Duration = Duration::from_secs(1);
 const LEAVER_GRACE: Duration = Duration::from_secs(1);
 
 /// Where a call goes.
-pub(crate) enum Target<S: ?Sized> {
+pub(crate) enum Target<S: ?Sized, R = Channel> {
     Local(Arc<S>),
-    Remote(Channel),
+    Remote(R),
 }
 
 /// One service's routing.
@@ -42,6 +50,9 @@ pub(crate) struct Route<S: ?Sized> {
 struct Peers {
     membership: Membership,
     channels: Channels,
+    call_links: Links,
+    /// On their own connections, so that a catch-up delays no call.
+    stream_links: Links,
 }
 
 impl<S: ?Sized> Route<S> {
@@ -58,6 +69,8 @@ impl<S: ?Sized> Route<S> {
     pub(crate) fn routed(role: Role, membership: Membership, channels: Channels) -> Self {
         let peers = Some(Peers {
             membership,
+            call_links: Links::new(channels.clone(), Traffic::Control),
+            stream_links: Links::new(channels.clone(), Traffic::Streams),
             channels,
         });
         Self {
@@ -108,7 +121,7 @@ impl<S: ?Sized> Route<S> {
         let once = || async {
             let (owner, target) = self.target(|| key(request.get_ref()))?;
             // The clone keeps the request for another attempt.
-            let made = pin!(op(target, again(request)));
+            let made = pin!(op(target, again(request, self.call_link(owner.as_deref()))));
             match owner {
                 None => made.await,
                 Some(owner) => tokio::select! {
@@ -129,6 +142,28 @@ impl<S: ?Sized> Route<S> {
     /// Where calls for the key go at this moment, for streams, which are not made again.
     pub(crate) fn find(&self, key: &str) -> Result<Target<S>, Status> {
         self.target(|| Ok(key.to_owned())).map(|(_, target)| target)
+    }
+
+    /// Returns the link for streams to the key's owner, or the service if this process is the owner.
+    pub(crate) fn find_link(&self, key: &str) -> Result<Target<S, Arc<Multiplexer>>, Status> {
+        let (owner, _) = self.target(|| Ok(key.to_owned()))?;
+        match (&self.peers, owner.and_then(|owner| owner.rpc(self.role))) {
+            (Some(peers), Some(at)) => peers.stream_links.get(at).map(Target::Remote),
+            _ => (self.local.get().cloned().map(Target::Local)).ok_or_else(|| self.starting()),
+        }
+    }
+
+    /// Groups items by the member that owns their key.
+    pub(crate) fn group<T>(&self, items: Vec<T>, key: impl Fn(&T) -> String) -> Vec<Vec<T>> {
+        let ring = (self.peers.as_ref()).map(|peers| peers.membership.ring(self.role));
+        let ring = ring.filter(|ring| 1 < ring.len());
+        let mut groups: BTreeMap<Option<&str>, Vec<T>> = BTreeMap::new();
+        for item in items {
+            let owner = ring.as_ref().and_then(|ring| ring.owner(&key(&item)));
+            let owner = owner.map(|owner| owner.id.as_str());
+            groups.entry(owner).or_default().push(item);
+        }
+        groups.into_values().collect()
     }
 
     /// Where calls for this very member go.
@@ -228,7 +263,16 @@ impl<S: ?Sized> Route<S> {
 
     fn here(&self) -> Result<Target<S>, Status> {
         let service = self.local.get().cloned().map(Target::Local);
-        service.ok_or_else(|| status::unavailable(format!("the {} service is starting", self.role)))
+        service.ok_or_else(|| self.starting())
+    }
+
+    fn starting(&self) -> Status {
+        status::unavailable(format!("the {} service is starting", self.role))
+    }
+
+    fn call_link(&self, owner: Option<&Member>) -> Option<Arc<Multiplexer>> {
+        let links = &self.peers.as_ref()?.call_links;
+        links.established(owner?.rpc(self.role)?)
     }
 
     /// Returns some time after the member left the ring.
@@ -247,19 +291,19 @@ impl<S: ?Sized> Route<S> {
         tokio::time::sleep(LEAVER_GRACE).await;
         if let Some(at) = member.rpc(self.role) {
             peers.channels.forget(at);
+            peers.call_links.forget(at);
         }
     }
 }
 
 /// The same request once more.
-fn again<T: Clone>(request: &Request<T>) -> Request<T> {
-    let mut metadata = request.metadata().clone();
+fn again<T: Clone>(request: &Request<T>, link: Option<Arc<Multiplexer>>) -> Request<T> {
+    let (mut metadata, mut extensions) = (request.metadata().clone(), request.extensions().clone());
     trace::inject(&mut metadata);
-    Request::from_parts(
-        metadata,
-        request.extensions().clone(),
-        request.get_ref().clone(),
-    )
+    if let Some(link) = link {
+        extensions.insert(PreferredTransport(link));
+    }
+    Request::from_parts(metadata, extensions, request.get_ref().clone())
 }
 
 fn is_retryable(error: &Status) -> bool {

@@ -17,6 +17,7 @@ mod body;
 mod connection;
 mod edge;
 mod held;
+mod multiplexed;
 mod options;
 mod paced;
 mod places;
@@ -44,6 +45,10 @@ pub trait Gate: Send + Sync + 'static {
 /// The mark of a call that a [`Gate`] has let in.
 #[derive(Clone, Copy, Debug)]
 pub struct Gated;
+
+/// Among the extensions of a multiplexed replication stream: cancelled when its listener stops.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Stopping(pub(crate) CancellationToken);
 
 /// The certificates that the client showed in the TLS handshake, its own first. Every request of such a connection has
 /// them among its extensions.

@@ -124,6 +124,11 @@ impl Changes {
         self.update(|readers| readers.watches.since(id, name, after, limit, now))
     }
 
+    pub(crate) fn is_unchanged(&self, id: &NamespaceId, name: &str, after: u64) -> bool {
+        let now = Instant::now().into_std();
+        self.update(|readers| readers.watches.is_unchanged(id, name, after, now))
+    }
+
     pub(crate) fn read_log(
         &self,
         cluster: &ClusterName,

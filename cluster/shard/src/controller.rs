@@ -227,6 +227,11 @@ impl Shards {
         let _ = closing.await;
     }
 
+    /// Returns the shard if [`Self::shard`] would return it without acquiring it.
+    pub fn serving(&self, id: ShardId) -> Option<Shard> {
+        Some(self.live(id).ok()??.revealing(self.1))
+    }
+
     /// The shards that the ring gives to this process, and that it does not serve at the moment.
     pub fn missing(&self) -> Vec<ShardId> {
         let all = (1..=self.count()).map(ShardId::new);

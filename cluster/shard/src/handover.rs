@@ -7,7 +7,7 @@
 //! is stored about namespaces before accepting anything.
 //! A hold that runs out before it took effect is an error of [`Shards::freeze`].
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use futures::future::join_all;
 use proto_ids::{NamespaceId, ShardId, TaskId};
@@ -33,29 +33,40 @@ impl Shards {
         hold: Duration,
     ) -> Result<TaskId, ShardError> {
         let until = Instant::now() + hold;
-        let host = self.host();
         let shard = self.shard(shard).await?;
+        self.freeze_shards(namespace_id, std::slice::from_ref(&shard), until)
+            .await?;
+        Ok(TaskId::new(
+            shard.replication_watermark().borrow().get() - 1,
+        ))
+    }
+
+    /// Does [`Self::freeze`] for several shards of this process, at the store calls of one.
+    pub async fn freeze_shards(
+        &self,
+        namespace_id: &NamespaceId,
+        shards: &[Shard],
+        until: Instant,
+    ) -> Result<(), ShardError> {
+        let host = self.host();
         // So that the hold goes on here when the barrier is lifted before the registry would have looked.
         host.deps.registry.catch_up().await?;
         // The lock is held for reading while a write is handed to a lane: afterwards none can follow.
         host.frozen.insert(namespace_id, until);
-        shard.store_all_of(Some(namespace_id), until).await?;
-        let below = *shard.replication_watermark().borrow();
-        shard.still_owned().await?;
+        store_all_of(shards, Some(namespace_id), until).await?;
+        self.still_owned(shards).await?;
         // What was promised has to be true at the moment it is told.
-        if !self.is_frozen(namespace_id) {
-            return Err(ran_out(shard.id()));
+        match self.is_frozen(namespace_id) {
+            true => Ok(()),
+            false => Err(ran_out()),
         }
-        Ok(TaskId::new(below.get() - 1))
     }
 
     /// Goes the way of [`Self::freeze`] without stopping anything, to learn how long it takes.
-    pub async fn freeze_probe(&self, shard: ShardId, within: Duration) -> Result<(), ShardError> {
-        let until = Instant::now() + within;
-        let shard = self.shard(shard).await?;
+    pub async fn freeze_probe(&self, shards: &[Shard], until: Instant) -> Result<(), ShardError> {
         self.host().deps.registry.catch_up().await?;
-        shard.store_all_of(None, until).await?;
-        shard.still_owned().await
+        store_all_of(shards, None, until).await?;
+        self.still_owned(shards).await
     }
 
     /// Waits until the standby of a synchronous namespace has confirmed every write that the shard
@@ -73,14 +84,13 @@ impl Shards {
             let text = format!("namespace {namespace_id} has no synchronous standby");
             return Err(ShardError::Rejected(text));
         };
-        shard
-            .store_all_of(None, Instant::now() + FLUSH_TIMEOUT)
-            .await?;
+        let shards = std::slice::from_ref(&shard);
+        store_all_of(shards, None, Instant::now() + FLUSH_TIMEOUT).await?;
         shard
             .confirmation_gate()
             .await_all(namespace, standby)
             .await?;
-        shard.still_owned().await
+        self.still_owned(shards).await
     }
 
     /// Whether writes of the namespace are refused by a barrier of this process.
@@ -129,55 +139,57 @@ impl Shards {
     pub async fn barrier(&self) {
         join_all(self.lanes().iter().map(|lane| lane.barrier())).await;
     }
-}
 
-impl Shard {
-    /// Stores everything of a namespace that is accepted and not stored yet. A full lane, or a read that fails,
-    /// is no reason to leave something behind: it is tried again until the time is over. Without a namespace
-    /// whatever is behind is stored once.
-    async fn store_all_of(
-        &self,
-        namespace_id: Option<&NamespaceId>,
-        until: Instant,
-    ) -> Result<(), ShardError> {
-        loop {
-            let left = self
-                .flush_write_behind_of(namespace_id, Duration::ZERO)
-                .await;
-            let ended = tokio::time::timeout_at(until, self.0.lane.barrier()).await;
-            self.check()?;
-            match ended {
-                Ok(true) => {}
-                Ok(false) => {
-                    let text = "the process is stopping".to_owned();
-                    return Err(ShardError::Unavailable(text));
-                }
-                Err(_) => return Err(ran_out(self.id())),
-            }
-            if left == 0 || namespace_id.is_none() {
-                return Ok(());
-            }
-            if Instant::now() + AGAIN >= until {
-                return Err(ran_out(self.id()));
-            }
-            tokio::time::sleep(AGAIN).await;
+    /// Fails when another process has acquired one of the shards: it may have accepted writes
+    /// before it was notified of a hold.
+    async fn still_owned(&self, shards: &[Shard]) -> Result<(), ShardError> {
+        let ids = shards.iter().map(Shard::id).collect();
+        let ranges = self.host().deps.store.shard.shard_ranges(&ids).await?;
+        let is_lost = |shard: &&Shard| ranges.get(&shard.id()) != Some(&shard.range());
+        let mut result = Ok(());
+        for shard in shards.iter().filter(is_lost) {
+            shard.lose("another process has acquired it");
+            result = Err(ShardError::Lost(shard.id()));
         }
-    }
-
-    /// Fails when another process has acquired the shard: it may have accepted writes before it was notified of a hold.
-    async fn still_owned(&self) -> Result<(), ShardError> {
-        let store = &self.0.host.deps.store.shard;
-        let stored = store.shard_get(self.id()).await?;
-        if stored.is_none_or(|s| s.range != self.range()) {
-            self.lose("another process has acquired it");
-            return Err(ShardError::Lost(self.id()));
-        }
-        Ok(())
+        result
     }
 }
 
-fn ran_out(shard: ShardId) -> ShardError {
-    ShardError::Unavailable(format!(
-        "the write pause expired before all accepted writes of shard {shard} were durable"
-    ))
+/// Stores everything of a namespace that is accepted and not stored yet. A full lane, or a read that fails,
+/// is no reason to leave something behind: it is tried again until the time is over. Without a namespace
+/// whatever is behind is stored once.
+async fn store_all_of(
+    shards: &[Shard],
+    namespace_id: Option<&NamespaceId>,
+    until: Instant,
+) -> Result<(), ShardError> {
+    let lanes = shards
+        .iter()
+        .map(|shard| (shard.0.lane.name(), &shard.0.lane));
+    let lanes: BTreeMap<_, _> = lanes.collect();
+    loop {
+        let mut left = 0;
+        for shard in shards {
+            left += (shard.flush_write_behind_of(namespace_id, Duration::ZERO)).await;
+        }
+        let barriers: Vec<_> = lanes.values().map(|lane| lane.barrier()).collect();
+        let ended = tokio::time::timeout_at(until, join_all(barriers)).await;
+        shards.iter().try_for_each(Shard::check)?;
+        if ended.map_err(|_| ran_out())?.contains(&false) {
+            let text = "the process is stopping".to_owned();
+            return Err(ShardError::Unavailable(text));
+        }
+        if left == 0 || namespace_id.is_none() {
+            return Ok(());
+        }
+        if Instant::now() + AGAIN >= until {
+            return Err(ran_out());
+        }
+        tokio::time::sleep(AGAIN).await;
+    }
+}
+
+fn ran_out() -> ShardError {
+    let text = "the write pause expired before all accepted writes were durable";
+    ShardError::Unavailable(text.to_owned())
 }

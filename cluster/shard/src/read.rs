@@ -133,6 +133,11 @@ impl Shard {
             .since(namespace_id, watch, after, limit.max(1))
     }
 
+    /// Whether the watch exists, and [`Self::changed_runs`] would return no run.
+    pub fn is_unchanged(&self, namespace_id: &NamespaceId, watch: &str, after: u64) -> bool {
+        self.0.changes.is_unchanged(namespace_id, watch, after)
+    }
+
     /// No watcher asks for these changes any more. When the watch began, if it lasted until now.
     pub fn changed_runs_end(&self, watch: &str) -> Option<Instant> {
         self.0.changes.end(watch)

@@ -9,4 +9,5 @@ include!(concat!(env!("OUT_DIR"), "/api.rs"));
 wire!(meridian::replication::v1::DeadLetter);
 wire!(meridian::replication::v1::EncodedReplicationResponse);
 wire!(meridian::replication::v1::EncodedReplicationTask);
+wire!(meridian::replication::v1::FrameBatch);
 wire!(temporal::server::api::replication::v1::ReplicationTask);

@@ -10,7 +10,7 @@ pub mod call;
 mod rpc;
 pub mod transport;
 
-pub use call::client::Caller;
+pub use call::client::{Caller, PreferredTransport, UnaryTransport};
 pub use rpc::Rpc;
 
 /// The header of an answer that tells operators what they should know beside, a line each.
@@ -35,6 +35,10 @@ macro_rules! include_services {
 
 include_services!();
 
+/// The path of replication streams.
+pub const REPLICATION_STREAM_PATH: &str =
+    "/temporal.server.api.adminservice.v1.AdminService/StreamWorkflowReplicationMessages";
+
 /// Opens a replication stream as its receiver reads it: tasks stay encoded, and each is decoded by itself.
 pub async fn stream_encoded_replication_messages(
     channel: tonic::transport::Channel,
@@ -52,11 +56,9 @@ pub async fn stream_encoded_replication_messages(
     >,
     tonic::Status,
 > {
-    let path =
-        "/temporal.server.api.adminservice.v1.AdminService/StreamWorkflowReplicationMessages";
     let mut caller = call::client::Caller::new(channel).max_decoding_message_size(bytes_max);
     if accept_gzip {
         caller = caller.accept_compressed(tonic::codec::CompressionEncoding::Gzip);
     }
-    caller.streaming(path, request).await
+    caller.streaming(REPLICATION_STREAM_PATH, request).await
 }

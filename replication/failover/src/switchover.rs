@@ -352,11 +352,11 @@ impl Run {
         }
     }
 
-    /// Lifts the barrier on every shard. A shard that is missed lifts it by itself.
+    /// Lifts the barrier on every host. A host that is missed lifts it by itself.
     async fn unfreeze(&self) {
-        let lifts = (1..=self.deps.shards.shard_count()).map(|shard_id| {
+        let lifts = self.deps.shards.shards_by_host().into_iter().map(|shards| {
             let request = UnfreezeNamespaceRequest {
-                shard_id,
+                shard_id: shards[0],
                 namespace_id: self.namespace.id.to_string(),
             };
             self.deps.shards.unfreeze_namespace(request)

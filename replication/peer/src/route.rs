@@ -58,22 +58,17 @@ impl StreamKey {
 
     /// Writes the headers of a call.
     pub fn to_headers(&self, headers: &mut MetadataMap) {
-        headers.insert(
-            CLIENT_CLUSTER,
-            AsciiMetadataValue::from(self.client.cluster),
-        );
-        headers.insert(
-            CLIENT_SHARD,
-            AsciiMetadataValue::from(self.client.shard.get()),
-        );
-        headers.insert(
-            SERVER_CLUSTER,
-            AsciiMetadataValue::from(self.server.cluster),
-        );
-        headers.insert(
-            SERVER_SHARD,
-            AsciiMetadataValue::from(self.server.shard.get()),
-        );
+        self.clusters_to_headers(headers);
+        for (name, end) in [(CLIENT_SHARD, self.client), (SERVER_SHARD, self.server)] {
+            headers.insert(name, AsciiMetadataValue::from(end.shard.get()));
+        }
+    }
+
+    /// Writes only the headers that all streams between the two clusters share.
+    pub fn clusters_to_headers(&self, headers: &mut MetadataMap) {
+        for (name, end) in [(CLIENT_CLUSTER, self.client), (SERVER_CLUSTER, self.server)] {
+            headers.insert(name, AsciiMetadataValue::from(end.cluster));
+        }
     }
 
     /// The name under which the server keeps how far this client has got: its cluster's number in the high

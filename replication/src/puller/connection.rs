@@ -3,14 +3,14 @@
 
 use std::time::Duration;
 
-use cluster_rpc::{INTERNAL_MESSAGE_BYTES_MAX, Traffic};
+use futures::TryStreamExt;
 use prost::Message;
 use proto_ids::{
     TaskId,
     mutant::{self, Mutant},
 };
 use proto_replication::{
-    meridian::replication::v1::{EncodedReplicationMessages, EncodedReplicationResponse},
+    meridian::replication::v1::EncodedReplicationMessages,
     temporal::server::api::{
         adminservice::v1::{
             StreamWorkflowReplicationMessagesRequest,
@@ -19,25 +19,21 @@ use proto_replication::{
         replication::v1::SyncReplicationState,
     },
 };
-use proto_services::stream_encoded_replication_messages;
-use replication_peer::{
-    remotes::{add_store, add_version_headers},
-    tally,
-};
+use replication_peer::tally;
 use tokio::{
     sync::mpsc,
     time::{Instant, MissedTickBehavior},
 };
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Request, Status};
+use tonic::{Status, metadata::MetadataMap};
 
 use super::{
     Lanes,
     applying::Applying,
     confirmations::{Confirmations, Urgency},
     received,
-    settings::{COMPRESSION, LIFETIME, OUTSTANDING_MAX},
+    settings::{LIFETIME, OUTSTANDING_MAX},
     stream::{Ended, PullStream, Waiting},
+    transport::{Messages, Opened, Options},
 };
 use crate::{sender, watermark::Reception};
 
@@ -66,24 +62,29 @@ impl PullStream {
     pub async fn run(&self) -> Ended {
         match self.connect_and_work().await {
             Ok(never) => match never {},
-            Err(ended) => ended,
+            Err(ended) => {
+                if matches!(ended, Ended::Silent) {
+                    // The link may lead to a proxy that no longer forwards it.
+                    self.transport.forget(&self.cluster);
+                }
+                ended
+            }
         }
     }
 
     async fn connect_and_work(&self) -> Result<std::convert::Infallible, Ended> {
-        let lease = self.deps.remotes.lease(&self.cluster, Traffic::Streams)?;
-        let channel = lease.channel();
         let (acks, outbound) = mpsc::channel(8);
-        let mut request = Request::new(ReceiverStream::new(outbound));
-        *request.metadata_mut() = self.deps.remotes.token()?;
-        self.key.to_headers(request.metadata_mut());
-        add_version_headers(&mut request);
-        add_store(&mut request, self.deps.remotes.clusters());
-        self.last_task.lock().to_headers(request.metadata_mut());
-        let accept_gzip = self.deps.settings.get(&COMPRESSION);
-        let bytes_max = INTERNAL_MESSAGE_BYTES_MAX;
-        let opened = stream_encoded_replication_messages(channel, bytes_max, accept_gzip, request);
-        let (headers, messages, _) = opened.await?.into_parts();
+        let options = Options::current(&self.deps, &self.cluster);
+        let mut headers = MetadataMap::new();
+        self.last_task.lock().to_headers(&mut headers);
+        let ends = (&self.cluster, &self.key);
+        let opening = (self.transport).open(&self.deps, ends, options, headers, outbound);
+        let opened = tokio::time::timeout(self.silence_max(), Box::pin(opening)).await;
+        let Opened {
+            headers,
+            messages,
+            driver,
+        } = opened.map_err(|_| Ended::Silent)??;
         // An old copy may write a second history under a version of the first. Asked only now, so that it is about who answered.
         let admitted = Box::pin(tally::check_together(&self.deps.remotes, &self.cluster));
         admitted.await.map_err(Status::from)?;
@@ -98,8 +99,13 @@ impl PullStream {
         tokio::select! {
             biased;
             doubt = rejected => Err(Status::from(doubt).into()),
-            ended = Connection::new(self, acks).work(messages, accept_gzip) => ended,
+            ended = Connection::new(self, acks).work(messages, options) => ended,
+            never = driver => match never {},
         }
+    }
+
+    fn silence_max(&self) -> Duration {
+        self.deps.settings.get(&sender::IDLE_MESSAGE_EVERY) * MISSED_MESSAGES_MAX
     }
 }
 
@@ -121,8 +127,8 @@ impl<'a> Connection<'a> {
 
     pub async fn work(
         mut self,
-        mut messages: tonic::Streaming<EncodedReplicationResponse>,
-        accepts_gzip: bool,
+        mut messages: Messages,
+        options: Options,
     ) -> Result<std::convert::Infallible, Ended> {
         let settings = &self.stream.deps.settings;
         let mut tick = tokio::time::interval(settings.get(&sender::ACK_EVERY));
@@ -139,25 +145,24 @@ impl<'a> Connection<'a> {
                 return Err(Box::pin(self.recycle(messages)).await);
             }
             let has_room = self.lanes.has_room(settings.get(&OUTSTANDING_MAX));
-            let silence = settings.get(&sender::IDLE_MESSAGE_EVERY) * MISSED_MESSAGES_MAX;
+            let silence = self.stream.silence_max();
             let prompt = self.prompt_ack_at();
             // Acknowledgements first: messages that keep coming do not hold them up.
             tokio::select! {
                 biased;
                 _ = tick.tick() => {
-                    // Compression is negotiated when a stream opens.
-                    if settings.get(&COMPRESSION) != accepts_gzip {
+                    if Options::current(&self.stream.deps, &self.stream.cluster) != options {
                         drop(acks);
                         return Err(Box::pin(self.recycle(messages)).await);
                     }
                     self.ack()?;
                     if self.applying.len() == 0 {
-                        tick.reset_after(tick.period() * IDLE_ACK_PERIODS);
+                        tick.reset_at(self.stream.transport.next_beat(tick.period() * IDLE_ACK_PERIODS));
                     }
                 }
                 () = sleep_until(prompt) => self.ack()?,
                 Some(done) = self.applying.next_done() => self.finish(&done),
-                message = messages.message(), if has_room => {
+                message = messages.try_next(), if has_room => {
                     heard = Instant::now();
                     if let Some(message) = message?.ok_or(Ended::Closed)?.messages {
                         self.receive(message)?;
@@ -181,10 +186,7 @@ impl<'a> Connection<'a> {
 
     /// Ends so that the next connection begins with the first task that was not applied: the sender ends its side when it has read the
     /// last acknowledgement.
-    async fn recycle(
-        mut self,
-        mut messages: tonic::Streaming<EncodedReplicationResponse>,
-    ) -> Ended {
+    async fn recycle(mut self, mut messages: Messages) -> Ended {
         let until = Instant::now() + DRAINS_WITHIN;
         while let Ok(Some(done)) = tokio::time::timeout_at(until, self.applying.next_done()).await {
             self.finish(&done);
@@ -194,7 +196,7 @@ impl<'a> Connection<'a> {
         }
         drop(self);
         let until = Instant::now() + DRAINS_WITHIN;
-        while let Ok(Ok(Some(_))) = tokio::time::timeout_at(until, messages.message()).await {}
+        while let Ok(Ok(Some(_))) = tokio::time::timeout_at(until, messages.try_next()).await {}
         Ended::Recycled
     }
 
@@ -254,6 +256,7 @@ impl<'a> Connection<'a> {
             confirmation: confirmation
                 .map(|c| c.encode_to_vec().into())
                 .unwrap_or_default(),
+            ..Default::default()
         };
         match self.acks.try_send(request) {
             Ok(()) => {

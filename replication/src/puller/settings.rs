@@ -46,3 +46,10 @@ pub static COMPRESSION: Key<bool> = Key::new(
     true,
     "Whether this cluster accepts gzip on the replication streams that it opens. A change reopens them within seconds.",
 );
+
+/// Whether the streams to one Meridian cluster share a gRPC stream.
+pub static MULTIPLEXING: Key<bool> = Key::new(
+    "history.replicationMultiplexing",
+    true,
+    "Whether each worker host receives all its replication streams from a Meridian cluster within one gRPC stream. Turn it off if a proxy routes streams by shard. A change reopens them within seconds.",
+);

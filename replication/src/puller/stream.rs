@@ -24,6 +24,7 @@ use super::{
     lanes::Lane,
     received::{Undecoded, Unusable},
     settings::APPLY_TIMEOUT,
+    transport::Transport,
 };
 use crate::metrics::Received;
 
@@ -39,6 +40,7 @@ pub(super) struct PullStream {
     pub cluster: ClusterName,
     pub key: StreamKey,
     pub deps: PullerDeps,
+    pub transport: Arc<Transport>,
     pub status: Arc<Mutex<PullStatus>>,
     pub meters: Received,
     pub failures: Mutex<Failures>,

@@ -397,6 +397,7 @@ impl SendStream {
         sent.lane.note_sent(high.id);
         let response = StreamWorkflowReplicationMessagesResponse {
             attributes: Some(Attributes::Messages(messages)),
+            ..Default::default()
         };
         self.out.send(Ok(response)).await.map_err(|_| End::Gone)?;
         (sent.reported, sent.at) = (Some(high.id), Instant::now());

@@ -312,7 +312,7 @@ impl Client {
         let attributes = Some(Ack::SyncReplicationState(state));
         let request = StreamWorkflowReplicationMessagesRequest {
             attributes,
-            confirmation: Default::default(),
+            ..Default::default()
         };
         self.acks.send(Ok(request)).await.unwrap();
     }

@@ -101,7 +101,18 @@ impl ReplicationHost {
             more: changed.more,
             resumed: None,
             sent_again_per_second: self.sent_again.per_second(shard.id(), &namespace_id),
+            unchanged_shard_ids: self.unchanged_shards(&namespace_id, &request),
         })
+    }
+
+    /// Returns the request's other shards that this host serves, and that have no changes.
+    fn unchanged_shards(&self, id: &NamespaceId, request: &ListChangedRunsRequest) -> Vec<i32> {
+        let unchanged = request.other_shards.iter().filter(|position| {
+            let shard = self.deps.shards.serving(position.shard_id.into());
+            let watched = shard.zip(u64::try_from(position.after).ok());
+            watched.is_some_and(|(shard, after)| shard.is_unchanged(id, &request.watch, after))
+        });
+        unchanged.map(|position| position.shard_id).collect()
     }
 
     /// A cluster lacks nothing of a namespace. Once that is so of all that both share, it counts no longer as one

@@ -171,16 +171,25 @@ impl ReplicationApplyService for ReplicationHost {
     ) -> Result<Response<FreezeNamespaceResponse>, Status> {
         let request = request.into_inner();
         let namespace_id = NamespaceId::new(&request.namespace_id);
-        let shard = ShardId::new(request.shard_id);
         let hold = time::duration_from_proto(request.hold.as_ref()).min(HOLD_MAX);
-        let shards = &self.deps.shards;
+        let (shards, until) = (&self.deps.shards, tokio::time::Instant::now() + hold);
+        let first = self.shard(request.shard_id).await?;
+        let others = request.other_shard_ids.iter();
+        let mut frozen: Vec<_> = others
+            .filter_map(|id| shards.serving((*id).into()))
+            .collect();
+        let mut response = FreezeNamespaceResponse {
+            other_shard_ids: frozen.iter().map(|shard| shard.id().get()).collect(),
+            ..Default::default()
+        };
+        frozen.push(first.clone());
         if request.probe {
-            let probed = shards.freeze_probe(shard, hold).await;
+            let probed = shards.freeze_probe(&frozen, until).await;
             probed.map_err(status::shard)?;
-            return Ok(Response::new(FreezeNamespaceResponse::default()));
+            return Ok(Response::new(response));
         }
-        let last = shards.freeze(&namespace_id, shard, hold).await;
-        let last = last.map_err(status::shard)?;
+        let result = shards.freeze_shards(&namespace_id, &frozen, until).await;
+        result.map_err(status::shard)?;
         // Frozen implies held: without the stored hold nothing would keep a later owner from writing.
         let held = self.deps.registry.by_id(&namespace_id);
         if !held.is_some_and(|namespace| namespace.handover) {
@@ -189,9 +198,8 @@ impl ReplicationApplyService for ReplicationHost {
                 "cannot pause writes: namespace {namespace_id} is not in the handover state"
             )));
         }
-        Ok(Response::new(FreezeNamespaceResponse {
-            last_task_id: last.get(),
-        }))
+        response.last_task_id = first.replication_watermark().borrow().get() - 1;
+        Ok(Response::new(response))
     }
 
     async fn await_confirmation(

@@ -326,7 +326,7 @@ async fn what_belongs_to_a_hold_needs_one() {
         shard_id: 1,
         namespace_id: NAMESPACE.to_owned(),
         hold: Some(time::duration_to_proto(Duration::from_secs(60))),
-        probe: false,
+        ..Default::default()
     };
     let refused = world.west.client.freeze_namespace(request).await;
     assert_eq!(refused.unwrap_err().code(), tonic::Code::FailedPrecondition);

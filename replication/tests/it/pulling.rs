@@ -135,7 +135,10 @@ impl Opened {
             ..Default::default()
         };
         let attributes = Some(Attributes::Messages(messages));
-        let message = StreamWorkflowReplicationMessagesResponse { attributes };
+        let message = StreamWorkflowReplicationMessagesResponse {
+            attributes,
+            ..Default::default()
+        };
         self.out.send(Ok(message)).await.unwrap();
     }
 

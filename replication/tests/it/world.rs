@@ -353,15 +353,12 @@ impl World {
             ..namespace("west", 1)
         };
         self.west.registry.set(vec![held]);
-        for shard_id in 1..=self.west.client.shard_count() {
-            let request = FreezeNamespaceRequest {
-                shard_id,
-                namespace_id: NAMESPACE.to_owned(),
-                hold: Some(time::duration_to_proto(Duration::from_secs(60))),
-                probe: false,
-            };
-            self.west.client.freeze_namespace(request).await.unwrap();
-        }
+        let request = FreezeNamespaceRequest {
+            namespace_id: NAMESPACE.to_owned(),
+            hold: Some(time::duration_to_proto(Duration::from_secs(60))),
+            ..Default::default()
+        };
+        self.west.client.freeze_all(&request).await.unwrap();
     }
 
     /// Streams both ways, and the first of their messages.
@@ -431,8 +428,9 @@ impl Cluster {
             .shard_acquire(shard, "another", proto_ids::Timestamp::from_nanos(now))
             .await;
         taken.unwrap();
-        let lost = self.shards.freeze_probe(shard, Duration::from_secs(30));
-        lost.await.unwrap_err();
+        let shard = self.shards.shard(shard).await.unwrap();
+        let until = tokio::time::Instant::now() + Duration::from_secs(30);
+        self.shards.freeze_probe(&[shard], until).await.unwrap_err();
     }
 
     pub async fn shard(&self, workflow: &str) -> Shard {

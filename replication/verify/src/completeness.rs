@@ -378,17 +378,7 @@ impl Check {
 
     /// Looks at what changed, and again at what was lacking. Returns how many runs changed.
     async fn changes(&mut self) -> Result<usize, ComparisonError> {
-        let shards: Vec<_> = self
-            .seen
-            .iter()
-            .map(|(shard, seen)| (*shard, *seen))
-            .collect();
-        let this = &*self;
-        let looks: Vec<(i32, Look)> = stream::iter(shards)
-            .map(|(shard, seen)| async move { Ok((shard, this.changed(shard, seen).await?)) })
-            .buffer_unordered(AT_ONCE)
-            .try_collect()
-            .await?;
+        let looks = self.changed_shards().await?;
         let mut runs = Vec::new();
         for (shard, look) in looks {
             self.seen.insert(shard, look.through);

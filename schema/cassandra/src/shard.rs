@@ -3,6 +3,8 @@
 //! Every write to the partition is conditional on the range id, so Paxos orders it with the
 //! acquisitions. An acquisition also completes or discards any earlier write that is in flight.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use async_trait::async_trait;
 use proto_ids::{NamespaceId, RangeId, RunKey, ShardId, Timestamp, WorkflowId};
 use schema_store::{
@@ -91,6 +93,15 @@ impl ShardStore for Cassandra {
             state: rows.remove(&Tuple::of(QUEUE_STATE)).unwrap_or_default(),
             acquired_at: Timestamp::from_nanos(owner.int()?),
         }))
+    }
+
+    async fn shard_ranges(
+        &self,
+        shards: &BTreeSet<ShardId>,
+    ) -> Result<BTreeMap<ShardId, RangeId>, StoreError> {
+        let reads = shards.iter().map(|shard| self.shard_get(*shard));
+        let records = futures::future::try_join_all(reads).await?.into_iter();
+        Ok((records.flatten().map(|record| (record.shard, record.range))).collect())
     }
 }
 

@@ -29,6 +29,10 @@ pub(super) async fn ranges_rise(store: Store) {
         store.shard.shard_get(SHARD).await.expect("get"),
         Some(second)
     );
+    acquire(&store, ShardId::new(8)).await;
+    let ranges = [SHARD, ShardId::new(9)].into();
+    let ranges = store.shard.shard_ranges(&ranges).await.expect("ranges");
+    assert_eq!(ranges, [(SHARD, RangeId::new(2))].into());
 }
 
 pub(super) async fn an_old_owner_never_commits(store: Store) {

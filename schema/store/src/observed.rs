@@ -2,7 +2,7 @@
 //! how a store fails on purpose. It adds nothing else: what a call means is said by the traits.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -225,6 +225,7 @@ observe!(HistoryStore, Main, {
 observe!(ShardStore, Main, {
     shard_acquire(shard: ShardId, owner: &str, now: Timestamp) -> ShardRecord, StoreError, "UpdateShard";
     shard_get(shard: ShardId) -> Option<ShardRecord>, StoreError, "GetOrCreateShard";
+    shard_ranges(shards: &BTreeSet<ShardId>) -> BTreeMap<ShardId, RangeId>, StoreError, "GetOrCreateShard";
 });
 
 observe!(TaskQueueStore, Main, {

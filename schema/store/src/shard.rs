@@ -1,5 +1,7 @@
 //! Shard ownership.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use async_trait::async_trait;
 use bytes::Bytes;
 use proto_ids::{RangeId, ShardId, Timestamp};
@@ -35,4 +37,10 @@ pub trait ShardStore: Send + Sync + 'static {
 
     /// The row, without taking it.
     async fn shard_get(&self, shard: ShardId) -> Result<Option<ShardRecord>, StoreError>;
+
+    /// Returns the range ids of those of these shards that exist.
+    async fn shard_ranges(
+        &self,
+        shards: &BTreeSet<ShardId>,
+    ) -> Result<BTreeMap<ShardId, RangeId>, StoreError>;
 }

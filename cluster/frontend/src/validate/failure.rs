@@ -178,6 +178,7 @@ mod tests {
             };
             let answer = StreamWorkflowReplicationMessagesResponse {
                 attributes: Some(Streamed::Messages(messages)),
+                ..Default::default()
             };
             let bytes = answer.encode_to_vec();
             StreamWorkflowReplicationMessagesResponse::decode(bytes.as_slice()).is_ok()

@@ -25,18 +25,19 @@ use tokio::{
     time::Instant,
 };
 use tokio_rustls::{LazyConfigAcceptor, rustls::server::Acceptor};
-use tonic::{Status, body::Body, service::Routes};
+use tonic::{body::Body, service::Routes};
 use tower::Service;
 
 use super::{
-    Gate, Gated, ServeOptions, ShownCertificates, Watched,
+    Gate, Gated, ServeOptions, ShownCertificates, Stopping, Watched,
     body::{RequestBody, ResponseBody},
-    edge::Edge,
+    edge::{Edge, within},
     held::{Call, Connection, Half, Pool, Unread},
+    multiplexed,
     paced::Paced,
     plain,
 };
-use crate::deadline;
+use crate::{deadline, multiplex};
 
 /// Enough for the first bytes of a client; whatever reads more goes around it.
 const FIRST_BYTES: usize = 64;
@@ -111,7 +112,8 @@ impl Served {
         let connection = Connection::new(peer, options, &self.pool);
         let socket = Paced::new(socket, &connection);
         let (routes, shared) = (self.routes.clone(), connection.clone());
-        let gate = self.gate.clone();
+        let (gate, stop) = (self.gate.clone(), self.token.clone());
+        let serves_links = options.serves_links;
         let service = service_fn(move |request: http::Request<Incoming>| {
             let call = Call::begin(&shared);
             let admitted = shared.check_share().and_then(|()| match &gate {
@@ -130,6 +132,12 @@ impl Served {
                 extensions.insert(shared.clone());
                 if gate.is_some() {
                     extensions.insert(Gated);
+                }
+                if serves_links && request.uri().path() == multiplex::PATH {
+                    return multiplexed::accept(request, routes.clone(), stop.clone());
+                }
+                if request.headers().contains_key(multiplex::HEADER) {
+                    request.extensions_mut().insert(Stopping(stop.clone()));
                 }
                 Edge::new(routes.clone()).call(request)
             });
@@ -254,19 +262,6 @@ fn protocol(options: &ServeOptions) -> auto::Builder<TokioExecutor> {
         .timer(TokioTimer::new())
         .header_read_timeout(options.idle_max);
     builder
-}
-
-/// The answer, or the status of one that took longer than the caller waits.
-async fn within(
-    timeout: Option<Duration>,
-    answer: impl Future<Output = Result<http::Response<Body>, Infallible>>,
-) -> Result<http::Response<Body>, Infallible> {
-    let Some(timeout) = timeout else {
-        return answer.await;
-    };
-    let answered = tokio::time::timeout(timeout, answer).await;
-    answered
-        .unwrap_or_else(|_| Ok(Status::deadline_exceeded("context deadline exceeded").into_http()))
 }
 
 /// A connection that can be asked to go: it takes no new calls, and ends with those under way.

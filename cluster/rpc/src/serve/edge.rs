@@ -8,6 +8,7 @@ use std::{
     panic::AssertUnwindSafe,
     pin::Pin,
     task::{Context, Poll},
+    time::Duration,
 };
 
 use futures::FutureExt;
@@ -84,6 +85,19 @@ where
             None => call,
         }
     }
+}
+
+/// The answer, or the status of one that took longer than the caller waits.
+pub(super) async fn within(
+    timeout: Option<Duration>,
+    answer: impl Future<Output = Result<Response<Body>, Infallible>>,
+) -> Result<Response<Body>, Infallible> {
+    let Some(timeout) = timeout else {
+        return answer.await;
+    };
+    let answered = tokio::time::timeout(timeout, answer).await;
+    answered
+        .unwrap_or_else(|_| Ok(Status::deadline_exceeded("context deadline exceeded").into_http()))
 }
 
 /// Bytes of a status in the headers. Clients end a call whose headers are longer than 8 KiB, and learn nothing.

@@ -113,6 +113,8 @@ pub struct ServeOptions {
     pub header_bytes_max: u32,
     /// Whether HTTP/1 is spoken, too.
     pub speaks_http1: bool,
+    /// Whether clients may multiplex their calls. Such calls bypass the limits of a connection.
+    pub serves_links: bool,
 }
 
 impl ServeOptions {
@@ -137,6 +139,7 @@ impl ServeOptions {
             // Tokens that list many groups reach tens of kilobytes.
             header_bytes_max: 64 * 1024,
             speaks_http1: false,
+            serves_links: false,
         }
     }
 
@@ -177,6 +180,7 @@ impl ServeOptions {
             reads_max: 4_096,
             unread_bytes_max: 1024 * 1024 * 1024,
             held_bytes_max: 4 << 30,
+            serves_links: true,
             ..Self::public()
         }
     }

@@ -267,7 +267,7 @@ async fn a_stream_may_receive_more_than_a_request() {
         };
         let message = StreamWorkflowReplicationMessagesRequest {
             attributes: Some(Attributes::SyncReplicationState(state)),
-            confirmation: Default::default(),
+            ..Default::default()
         };
         send.send(message).await.unwrap();
         answers.message().await.unwrap().unwrap();

@@ -29,6 +29,8 @@ pub struct Named {
     pub name: &'static str,
     pub losses: AtomicU32,
     pub hangs: AtomicBool,
+    /// Calls that had no HTTP/2 stream of their own.
+    pub without_http2: AtomicU32,
 }
 
 /// Members of one test.
@@ -64,16 +66,15 @@ struct Process {
 
 impl Process {
     async fn start(name: &'static str, known: Arc<Known>) -> Self {
+        Self::start_with(name, known, ServeOptions::internal()).await
+    }
+
+    async fn start_with(name: &'static str, known: Arc<Known>, options: ServeOptions) -> Self {
         let any = ([127, 0, 0, 1], 0).into();
         let tasks = Tasks::new(name);
-        let listener = Listener::bind(
-            &SystemNetwork::shared(),
-            any,
-            None,
-            ServeOptions::internal(),
-        )
-        .await
-        .unwrap();
+        let listener = Listener::bind(&SystemNetwork::shared(), any, None, options)
+            .await
+            .unwrap();
         let join = Join {
             member: Member {
                 id: name.into(),
@@ -135,8 +136,11 @@ impl Process {
 impl HistoryService for Named {
     async fn start_workflow_execution(
         &self,
-        _: Request<StartWorkflowExecutionRequest>,
+        request: Request<StartWorkflowExecutionRequest>,
     ) -> Result<Response<StartWorkflowExecutionResponse>, Status> {
+        if !request.metadata().contains_key("te") {
+            self.without_http2.fetch_add(1, Ordering::SeqCst);
+        }
         if self.hangs.load(Ordering::SeqCst) {
             std::future::pending::<()>().await;
         }
@@ -235,4 +239,28 @@ async fn calls_go_to_the_owner_and_to_the_next_one_when_it_dies() {
     b.tasks.kill().await;
     assert_eq!(call.await.unwrap().unwrap().run_id, "a");
     assert!(a.tasks.shutdown(Duration::from_secs(10)).await);
+}
+
+#[tokio::test]
+async fn calls_are_multiplexed_unless_the_host_is_of_an_earlier_release() {
+    let known = Arc::new(Known::default());
+    let earlier = ServeOptions {
+        serves_links: false,
+        ..ServeOptions::internal()
+    };
+    let old = Process::start_with("old", known.clone(), earlier).await;
+    let new = Process::start("new", known).await;
+    for (from, to) in [(&old, &new), (&new, &old)] {
+        let joined = (from.membership).wait_for(Role::History, 2, Duration::from_secs(10));
+        joined.await.unwrap();
+        let workflow_id = from.workflow_of(to.service.name);
+        for _ in 0..100 {
+            let response = from.client.start_workflow_execution(start(&workflow_id));
+            assert_eq!(response.await.unwrap().run_id, to.service.name);
+        }
+    }
+    assert!(new.service.without_http2.load(Ordering::SeqCst) > 50);
+    assert_eq!(old.service.without_http2.load(Ordering::SeqCst), 0);
+    // An idle link does not delay a shutdown.
+    assert!(new.tasks.shutdown(Duration::from_secs(10)).await);
 }

@@ -554,7 +554,7 @@ async fn acknowledge(to: &Channel, mark: i64) -> Result<(), Status> {
     };
     let ack = admin::StreamWorkflowReplicationMessagesRequest {
         attributes: Some(Ack::SyncReplicationState(state)),
-        confirmation: Default::default(),
+        ..Default::default()
     };
     let acks = tokio_stream::StreamExt::chain(tokio_stream::iter([ack]), tokio_stream::pending());
     let mut request = Request::new(acks);

@@ -188,6 +188,7 @@ impl AdminService for Impostor {
                 };
                 let message = StreamWorkflowReplicationMessagesResponse {
                     attributes: Some(Sent::Messages(messages)),
+                    ..Default::default()
                 };
                 if send.send(Ok(message)).await.is_err() {
                     return;

@@ -23,6 +23,7 @@ mod http;
 mod impostor;
 mod key_sets;
 mod monitoring;
+mod multiplexing;
 mod nexus_access;
 mod old_copies;
 mod operating;

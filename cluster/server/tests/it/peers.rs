@@ -19,6 +19,7 @@ use proto_services::temporal::{
     api::workflowservice::v1::workflow_service_client::WorkflowServiceClient,
     server::api::adminservice::v1::admin_service_client::AdminServiceClient,
 };
+use proto_services::{Caller, REPLICATION_STREAM_PATH};
 use tonic::{Code, Request, Status, transport::Channel};
 
 use crate::cluster::{self, Cluster, register, start_request, stop, within};
@@ -129,6 +130,20 @@ async fn stream(channel: &Channel, number: i64) -> Result<(), Status> {
     opened.map(|_| ())
 }
 
+/// Opens a link that names no cluster, and on it a stream that claims to be the cluster of a number.
+async fn stream_on_link(channel: &Channel, number: i32) -> Result<(), Status> {
+    let mut link = tonic::metadata::MetadataMap::new();
+    link.insert(cluster_rpc::multiplex::HEADER, 1.into());
+    let (caller, path) = (Caller::new(channel.clone()), REPLICATION_STREAM_PATH);
+    let link = cluster_rpc::multiplex::Multiplexer::connect(caller, path, link);
+    let mut headers = http::HeaderMap::new();
+    headers.insert("temporal-client-cluster-id", number.into());
+    headers.insert("temporal-client-shard-id", 1.into());
+    headers.insert("temporal-server-cluster-id", 1.into());
+    headers.insert("temporal-server-shard-id", 1.into());
+    link.open(path, &headers, 1_000).await.map(|_| ())
+}
+
 #[track_caller]
 fn denied(refused: Result<(), Status>, words: &[&str]) {
     let refused = refused.unwrap_err();
@@ -172,6 +187,11 @@ async fn a_certificate_opens_what_its_cluster_shares_and_no_more() {
     denied(pull(&as_app, "east").await, &["cluster east", "app"]);
     stream(&as_east, 2).await.unwrap();
     denied(stream(&as_north, 2).await, &["cluster east", "north"]);
+    stream_on_link(&as_east, 2).await.unwrap();
+    denied(
+        stream_on_link(&as_north, 2).await,
+        &["cluster east", "north"],
+    );
 
     // Nobody gets in without a certificate, or with one that somebody else issued.
     let mut nameless = issue(dir, &Leaf::new("app")).unwrap().mutual();

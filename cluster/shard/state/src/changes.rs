@@ -95,6 +95,13 @@ impl Changes {
         ended.map(|watch| watch.began)
     }
 
+    /// Whether the watch exists and has no change after `after`. Unlike [`Self::since`], this never
+    /// begins a watch, which would hide that the earlier one was lost.
+    pub fn is_unchanged(&mut self, id: &NamespaceId, name: &str, after: u64, now: Instant) -> bool {
+        let exists = (self.0.get(id)).is_some_and(|watches| watches.contains_key(name));
+        exists && self.since(id, name, after, 1, now).runs.is_empty()
+    }
+
     /// Returns the runs of the namespace that changed after the look numbered `after`. The first call of a watch only
     /// begins it.
     pub fn since(
@@ -153,5 +160,25 @@ impl Watch {
             self.runs.remove(&before);
         }
         self.runs.insert(self.last, key.clone());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_watch_that_exists_can_be_unchanged() {
+        let (mut changes, now) = (Changes::default(), Instant::now());
+        let key = RunKey::new("namespace", "workflow", "run");
+        let id = &key.namespace_id;
+        assert!(!changes.is_unchanged(id, "watch", 0, now));
+        assert!(changes.since(id, "watch", 0, 10, now).began);
+        assert!(changes.is_unchanged(id, "watch", 0, now));
+        changes.note(&key, now);
+        assert!(!changes.is_unchanged(id, "watch", 0, now));
+        let changed = changes.since(id, "watch", 0, 10, now);
+        assert_eq!(changed.runs, std::slice::from_ref(&key));
+        assert!(changes.is_unchanged(id, "watch", changed.through, now));
     }
 }

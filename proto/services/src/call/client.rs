@@ -16,6 +16,23 @@ use tonic::{Request, client::Grpc, metadata::KeyAndValueRef};
 use super::{Raw, Streamed, unreadable};
 use crate::transport;
 
+/// A way to make unary calls that is cheaper than one HTTP/2 stream for each.
+pub trait UnaryTransport: Send + Sync {
+    /// Whether it carries a request of this size.
+    fn accepts(&self, request_bytes: usize) -> bool;
+
+    /// Makes the call. Dropping the future cancels it at the server.
+    fn call(
+        &self,
+        path: &'static str,
+        request: Request<Bytes>,
+    ) -> BoxFuture<'_, Result<Response<Bytes>, Status>>;
+}
+
+/// Among the extensions of a unary request: the transport to use instead of the caller's channel.
+#[derive(Clone)]
+pub struct PreferredTransport(pub Arc<dyn UnaryTransport>);
+
 /// Calls any method over a channel.
 #[derive(Clone, Debug)]
 pub struct Caller {
@@ -124,12 +141,27 @@ impl Caller {
         request: Request<Bytes>,
     ) -> BoxFuture<'_, Result<Response<Bytes>, Status>> {
         Box::pin(async move {
-            self.ready().await?;
-            let path = PathAndQuery::from_static(path);
-            let request = self.complete(request);
-            let result = self.grpc.unary(request, path, Raw).await;
+            let mut request = self.complete(request);
+            let result = match request.extensions_mut().remove() {
+                Some(PreferredTransport(transport))
+                    if transport.accepts(request.get_ref().len()) =>
+                {
+                    transport.call(path, request).await
+                }
+                _ => Box::pin(self.send_over_channel(path, request)).await,
+            };
             result.map_err(|status| self.name_peer(status))
         })
+    }
+
+    async fn send_over_channel(
+        &mut self,
+        path: &'static str,
+        request: Request<Bytes>,
+    ) -> Result<Response<Bytes>, Status> {
+        self.ready().await?;
+        let path = PathAndQuery::from_static(path);
+        self.grpc.unary(request, path, Raw).await
     }
 
     async fn ready(&mut self) -> Result<(), Status> {

@@ -74,25 +74,19 @@ impl Run {
     }
 
     async fn freeze(&self, until: Instant) -> Result<(), String> {
-        let shards = 1..=self.deps.shards.shard_count();
-        let freezes = shards.map(|shard_id| {
-            let request = FreezeNamespaceRequest {
-                shard_id,
-                namespace_id: self.namespace.id.to_string(),
-                hold: Some(time::duration_to_proto(self.max_pause + DEADLINE_SLACK)),
-                probe: false,
-            };
-            let shards = self.deps.shards.clone();
-            async move {
-                let frozen = shards.freeze_namespace(request).await;
-                frozen.map_err(|s| {
-                    format!("cannot pause writes on shard {shard_id}: {}", s.message())
-                })
-            }
-        });
-        let frozen = tokio::time::timeout_at(until, futures::future::try_join_all(freezes)).await;
-        frozen.map_err(|_| "timed out pausing writes on the shards".to_owned())??;
-        Ok(())
+        let request = FreezeNamespaceRequest {
+            namespace_id: self.namespace.id.to_string(),
+            hold: Some(time::duration_to_proto(self.max_pause + DEADLINE_SLACK)),
+            ..Default::default()
+        };
+        let frozen = tokio::time::timeout_at(until, self.deps.shards.freeze_all(&request)).await;
+        let frozen = frozen.map_err(|_| "timed out pausing writes on the shards".to_owned())?;
+        frozen.map_err(|(shard_id, status)| {
+            format!(
+                "cannot pause writes on shard {shard_id}: {}",
+                status.message()
+            )
+        })
     }
 
     /// Waits until no task of a kind is unacknowledged on any shard. Other namespaces do not count, but

@@ -209,17 +209,16 @@ impl Run {
     /// How long it takes until everything accepted is durable on all shards.
     async fn rehearse_freeze(&self) -> Result<Duration, Stop> {
         let began = Instant::now();
-        let shards = 1..=self.deps.shards.shard_count();
-        let probes = shards.map(|shard_id| {
-            self.deps.shards.freeze_namespace(FreezeNamespaceRequest {
-                shard_id,
-                namespace_id: self.namespace.id.to_string(),
-                hold: Some(time::duration_to_proto(FREEZE_WITHIN)),
-                probe: true,
-            })
-        });
-        let probed = futures::future::try_join_all(probes).await;
-        probed.map_err(|s| refused(format!("cannot pause writes on a shard: {}", s.message())))?;
+        let request = FreezeNamespaceRequest {
+            namespace_id: self.namespace.id.to_string(),
+            hold: Some(time::duration_to_proto(FREEZE_WITHIN)),
+            probe: true,
+            ..Default::default()
+        };
+        let probed = self.deps.shards.freeze_all(&request).await;
+        probed.map_err(|(_, s)| {
+            refused(format!("cannot pause writes on a shard: {}", s.message()))
+        })?;
         Ok(began.elapsed())
     }
 

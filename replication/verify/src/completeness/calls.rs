@@ -1,16 +1,20 @@
 //! Calls of a comparison to the shards here and to the other cluster.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use cluster_runtime::rate::{Pacer, Rate};
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::{StreamExt, TryStreamExt, future::try_join_all, stream};
 use proto_ids::FormatLevel;
 use proto_messages::temporal::api::common::v1::WorkflowExecution;
 use proto_replication::{
     meridian::replication::v1::{
         CompareRunsRequest, CompareRunsResponse, FlushBufferedEventsRequest,
-        GetShardReplicationStatusRequest, ListChangedRunsRequest, RepeatDeletionsRequest,
-        RunDifference, RunStanding, ShardProgress, ShardStatus, run_difference::Kind,
+        GetShardReplicationStatusRequest, ListChangedRunsRequest, ListChangedRunsResponse,
+        RepeatDeletionsRequest, RunDifference, RunStanding, ShardProgress, ShardStatus,
+        WatchPosition, run_difference::Kind,
     },
     temporal::server::api::adminservice::v1::GenerateLastHistoryReplicationTasksRequest,
 };
@@ -26,13 +30,43 @@ use super::{
 };
 use crate::results::kind_name;
 
+/// Shards that are called concurrently.
+const SHARDS_AT_ONCE: usize = 32;
 /// Runs that are sent again at a time.
 const SENT_AT_ONCE: usize = 16;
 /// How long the target may acknowledge nothing more of what is on its way.
 const ACKNOWLEDGED_WITHIN: Duration = Duration::from_secs(60);
 
 impl Check {
-    pub(super) async fn changed(&self, shard_id: i32, after: i64) -> Result<Look, ComparisonError> {
+    /// Reads the changes of all watched shards. Shards without changes need only one call for each host.
+    pub(super) async fn changed_shards(&self) -> Result<Vec<(i32, Look)>, ComparisonError> {
+        let positions = self.seen.iter();
+        let positions = positions.map(|(&shard_id, &after)| WatchPosition { shard_id, after });
+        let hosts = (self.shards).group_by_host(positions.collect(), |at| at.shard_id);
+        let looks = hosts.into_iter().map(|host| self.changed_on_host(host));
+        Ok(try_join_all(looks).await?.into_iter().flatten().collect())
+    }
+
+    async fn changed_on_host(
+        &self,
+        mut positions: Vec<WatchPosition>,
+    ) -> Result<Vec<(i32, Look)>, ComparisonError> {
+        if let [first, others @ ..] = positions.as_slice()
+            && !others.is_empty()
+        {
+            // Reading a page does not consume it, so the first shard is read again below.
+            let response = self.list_changed(*first, others.to_vec()).await?;
+            let unchanged = BTreeSet::from_iter(response.unchanged_shard_ids);
+            positions.retain(|position| !unchanged.contains(&position.shard_id));
+        }
+        stream::iter(positions)
+            .map(|at| async move { Ok((at.shard_id, self.changed(at.shard_id, at.after).await?)) })
+            .buffer_unordered(SHARDS_AT_ONCE)
+            .try_collect()
+            .await
+    }
+
+    async fn changed(&self, shard_id: i32, after: i64) -> Result<Look, ComparisonError> {
         let (mut look, mut more) = self.changed_page(shard_id, after).await?;
         while more {
             let (page, is_more) = self.changed_page(shard_id, look.through).await?;
@@ -48,11 +82,27 @@ impl Check {
         shard_id: i32,
         after: i64,
     ) -> Result<(Look, bool), ComparisonError> {
+        let position = WatchPosition { shard_id, after };
+        let changed = self.list_changed(position, Vec::new()).await?;
+        let look = Look {
+            through: changed.through,
+            runs: changed.runs,
+            sent_again_per_second: changed.sent_again_per_second,
+        };
+        Ok((look, changed.more))
+    }
+
+    async fn list_changed(
+        &self,
+        WatchPosition { shard_id, after }: WatchPosition,
+        other_shards: Vec<WatchPosition>,
+    ) -> Result<ListChangedRunsResponse, ComparisonError> {
         let request = ListChangedRunsRequest {
             shard_id,
             namespace_id: self.namespace_id.to_string(),
             watch: self.watch.clone(),
             after,
+            other_shards,
             ..Default::default()
         };
         let changed = self.shards.list_changed_runs(request).await;
@@ -62,12 +112,7 @@ impl Check {
                 format!("shard {shard_id} changed owner during the comparison; retry the command");
             return Err(ComparisonError::Interrupted(text));
         }
-        let look = Look {
-            through: changed.through,
-            runs: changed.runs,
-            sent_again_per_second: changed.sent_again_per_second,
-        };
-        Ok((look, changed.more))
+        Ok(changed)
     }
 
     /// Reads the target's summary. Ignores its damaged copies of runs that this cluster does not
@@ -378,17 +423,19 @@ impl Check {
             true => self.to.to_string(),
             false => String::new(),
         };
-        for shard_id in self.seen.keys() {
+        let shard_ids: Vec<i32> = self.seen.keys().copied().collect();
+        let ends = stream::iter(shard_ids).map(|shard_id| {
             let request = ListChangedRunsRequest {
-                shard_id: *shard_id,
+                shard_id,
                 namespace_id: self.namespace_id.to_string(),
                 watch: self.watch.clone(),
                 after: -1,
                 complete_in: complete_in.clone(),
                 ..Default::default()
             };
-            // A shard that cannot be reached forgets by itself.
-            let _ = self.shards.list_changed_runs(request).await;
-        }
+            self.shards.list_changed_runs(request)
+        });
+        // A shard that cannot be reached forgets by itself.
+        ends.buffer_unordered(SHARDS_AT_ONCE).count().await;
     }
 }

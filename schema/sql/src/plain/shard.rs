@@ -1,5 +1,7 @@
 //! Shard rows.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use async_trait::async_trait;
 use bytes::Bytes;
 use proto_ids::{RangeId, ShardId, Timestamp};
@@ -61,5 +63,19 @@ impl ShardStore for Backend {
                 acquired_at: Timestamp::from_nanos(acquired_at),
             }),
         )
+    }
+
+    async fn shard_ranges(
+        &self,
+        shards: &BTreeSet<ShardId>,
+    ) -> Result<BTreeMap<ShardId, RangeId>, StoreError> {
+        let mut conn = self.db.read().await?;
+        let rows = sqlx::query_as("SELECT shard_id, range_id FROM shard").fetch_all(&mut *conn);
+        let rows: Vec<(i64, i64)> = rows.await.map_err(fail)?;
+        let ranges = rows.into_iter().filter_map(|(shard, range)| {
+            let shard = shards.get(&ShardId::new(i32::try_from(shard).ok()?))?;
+            Some((*shard, RangeId::new(range)))
+        });
+        Ok(ranges.collect())
     }
 }

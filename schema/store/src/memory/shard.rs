@@ -1,5 +1,7 @@
 //! Shard rows in memory. The one lock of the store makes an acquisition wait out every commit under way.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use async_trait::async_trait;
 use bytes::Bytes;
 use proto_ids::{RangeId, ShardId, Timestamp};
@@ -34,5 +36,14 @@ impl ShardStore for MemoryStore {
 
     async fn shard_get(&self, shard: ShardId) -> Result<Option<ShardRecord>, StoreError> {
         Ok(self.state().shards.get(&shard).cloned())
+    }
+
+    async fn shard_ranges(
+        &self,
+        shards: &BTreeSet<ShardId>,
+    ) -> Result<BTreeMap<ShardId, RangeId>, StoreError> {
+        let state = self.state();
+        let records = shards.iter().filter_map(|shard| state.shards.get(shard));
+        Ok(records.map(|record| (record.shard, record.range)).collect())
     }
 }
