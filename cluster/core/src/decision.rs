@@ -40,6 +40,8 @@ pub struct Decision<'a> {
     /// The run had a speculative workflow task when the decision began, and it has no events yet.
     speculative: bool,
     ids: u32,
+    /// Added to the context's time.
+    elapsed: Duration,
 }
 
 impl<'a> Decision<'a> {
@@ -62,12 +64,18 @@ impl<'a> Decision<'a> {
             changed_in_memory: false,
             speculative,
             ids: 0,
+            elapsed: Duration::ZERO,
         }
     }
 
     /// The time of the decision by the run's clock.
     pub(crate) fn now(&self) -> Timestamp {
-        self.ms.own_time(self.ctx.now)
+        self.ms.own_time(self.ctx.now).plus(self.elapsed)
+    }
+
+    /// Gives the following events a later time than the ones written so far.
+    pub(crate) fn tick(&mut self) {
+        self.elapsed += Duration::from_nanos(1);
     }
 
     /// A new id.

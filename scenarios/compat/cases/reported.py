@@ -1,5 +1,6 @@
 """What descriptions and errors report about workers, their versions and their backlogs."""
 
+from google.protobuf.timestamp_pb2 import Timestamp
 from steps import Steps, case, command, complete
 
 from cases.versioning import Json, deploy, pinned, set_current, turn, version, worker
@@ -99,3 +100,18 @@ async def reported_drained_version_in_a_query(t: Steps) -> None:
         if step["error"]["code"] == "FAILED_PRECONDITION":
             break
     t.record.append(step)
+
+
+@case
+async def reported_time_of_a_task_that_a_completion_returns(t: Steps) -> None:
+    await t.start()
+    task = await t.quietly()
+    await t.signal("buffered")
+    timer = command("StartTimer", timerId="1", startToFireTimeout="300s")
+    answer = await t.done(task, timer, returnNewWorkflowTask=True, quiet=True)
+    times = {}
+    for event in answer["workflowTask"]["history"]["events"]:
+        time = Timestamp()
+        time.FromJsonString(event["eventTime"])
+        times[event["eventType"]] = time.ToNanoseconds()
+    t.note("is later than the command", times["EVENT_TYPE_TIMER_STARTED"] < times["EVENT_TYPE_WORKFLOW_TASK_STARTED"])

@@ -5,6 +5,7 @@ mod builds;
 mod callbacks;
 mod copies;
 mod fixtures;
+mod inline_task;
 mod laws;
 mod limits;
 mod operations;

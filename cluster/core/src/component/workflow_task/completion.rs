@@ -138,6 +138,8 @@ fn complete(decision: &mut Decision<'_>, completion: CompleteWorkflowTask) -> Re
         }
         if new_task_started {
             let again = !request.force_create_new_workflow_task;
+            // The started event sets the workflow's clock, which must follow its earlier commands.
+            decision.tick();
             messages = attempt::start_pending(decision, INLINE_START, &request.identity, again)?;
         }
     }
