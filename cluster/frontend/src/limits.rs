@@ -80,6 +80,11 @@ pub(crate) static STANDALONE: Key<bool> = Key::new(
     true,
     "Whether clients may start and query activities that have no workflow.",
 );
+pub(crate) static STANDALONE_CALLBACKS: Key<bool> = Key::new(
+    "activity.enableCallbacks",
+    false,
+    "Whether standalone activities can have completion callbacks. Nexus operations that are backed by an activity need them.",
+);
 pub(crate) static STANDALONE_NEXUS: Key<bool> = Key::new(
     "nexusoperation.enableStandalone",
     false,
@@ -215,6 +220,12 @@ pub(crate) static DRAINAGE_GRACE: Key<Duration> = Key::new(
     Duration::from_secs(180),
     "Minimum time that a Worker Deployment Version is draining, so that visibility can list its last pinned workflows.",
 );
+pub(crate) static DRAINAGE_REFRESH: Key<Duration> = Key::new(
+    "matching.wv.VersionDrainageStatusRefreshInterval",
+    Duration::from_secs(180),
+    "How often the drainage status of the Worker Deployment Versions of all namespaces is checked. 0 means the default.",
+)
+.default_if_zero();
 /// All that are declared here.
 pub(crate) static KEYS: &[&dyn AnyKey] = &[
     &SUMMARY_SIZE,
@@ -234,6 +245,7 @@ pub(crate) static KEYS: &[&dyn AnyKey] = &[
     &CONTEXT_METADATA,
     &WORKFLOW_PAUSE,
     &STANDALONE,
+    &STANDALONE_CALLBACKS,
     &STANDALONE_NEXUS,
     &STANDALONE_OPERATED,
     &TIME_SKIPPING,
@@ -252,6 +264,7 @@ pub(crate) static KEYS: &[&dyn AnyKey] = &[
     &DEPLOYMENT_VERSIONS,
     &VERSION_TASK_QUEUES,
     &DRAINAGE_GRACE,
+    &DRAINAGE_REFRESH,
     &ENDPOINT_NAME,
     &ENDPOINT_URL,
     &ENDPOINT_DESCRIPTION,

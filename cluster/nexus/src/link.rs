@@ -62,6 +62,16 @@ pub fn to_operation(namespace: &str, run: &RunKey, scheduled_event_id: i64) -> L
     }
 }
 
+/// Returns the link to the standalone activity that a run stands for.
+pub fn to_activity(namespace: &str, run: &RunKey) -> Link {
+    let id = run.workflow_id.activity_id().unwrap_or_default();
+    let [namespace, id, run] = [namespace, id, run.run_id.as_str()].map(escaped);
+    Link {
+        url: format!("temporal:///namespaces/{namespace}/activities/{id}/{run}/details"),
+        r#type: TO_ACTIVITY.to_owned(),
+    }
+}
+
 fn to_history(namespace: &str, run: &RunKey, query: &str) -> Link {
     let [namespace, workflow, run] =
         [namespace, run.workflow_id.as_str(), run.run_id.as_str()].map(escaped);

@@ -53,6 +53,14 @@ impl Clusters {
         level <= self.format_level() && peers.is_none_or(|lowest| level <= lowest)
     }
 
+    /// Like [`Self::all_reached`], but false if a peer runs Temporal or has not responded yet.
+    pub fn all_meridian_at(&self, namespace: &Namespace, level: FormatLevel) -> bool {
+        let is_meridian = |name: &ClusterName| {
+            *name == self.current_name() || self.get(name).is_some_and(|c| c.release.is_some())
+        };
+        self.all_reached(namespace, level) && namespace.clusters.iter().all(is_meridian)
+    }
+
     /// Stores the release that a remote cluster announced, if it differs from the known one.
     ///
     /// A write that conflicts with another host's is dropped; the caller polls again.

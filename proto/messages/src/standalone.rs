@@ -52,12 +52,14 @@ pub fn start(
     attributes
         .indexed_fields
         .insert(DIVISION_ATTRIBUTE.to_owned(), division);
-    let attaches = request.on_conflict_options.is_some_and(|o| o.attach_links);
+    let wanted = request.on_conflict_options.unwrap_or_default();
     let attach = OnConflictOptions {
         attach_request_id: true,
-        attach_links: true,
-        attach_completion_callbacks: false,
+        attach_links: wanted.attach_links && !request.links.is_empty(),
+        attach_completion_callbacks: wanted.attach_completion_callbacks
+            && !request.completion_callbacks.is_empty(),
     };
+    let attaches = attach.attach_links || attach.attach_completion_callbacks;
     let run = StartWorkflowExecutionRequest {
         namespace: request.namespace,
         workflow_id: WorkflowId::of_activity(&request.activity_id).into(),
@@ -75,7 +77,8 @@ pub fn start(
         search_attributes: Some(attributes),
         workflow_start_delay: request.start_delay,
         user_metadata: request.user_metadata,
-        on_conflict_options: (attaches && !request.links.is_empty()).then_some(attach),
+        on_conflict_options: attaches.then_some(attach),
+        completion_callbacks: request.completion_callbacks,
         links: request.links,
         ..Default::default()
     };

@@ -11,7 +11,9 @@ use proto_messages::{
 };
 use tonic::Status;
 
-use super::{Checked, blob, fits, links, policy, queue, refuse, start, storable, user_metadata};
+use super::{
+    Checked, blob, callbacks, fits, links, policy, queue, refuse, start, storable, user_metadata,
+};
 use crate::limits::{self, Limits};
 
 pub(crate) fn standalone_enabled(limits: Limits<'_>) -> Checked {
@@ -93,17 +95,23 @@ pub(crate) fn standalone_start(
     blob(request.header.as_ref(), limits)?;
     user_metadata(request.user_metadata.as_ref(), limits)?;
     start::search_attributes(&mut request.search_attributes, aliases, limits)?;
-    if !request.completion_callbacks.is_empty() {
+    let has_callbacks = !request.completion_callbacks.is_empty();
+    if has_callbacks && !limits.is_on(&limits::STANDALONE_CALLBACKS) {
         return refuse("completion callbacks are not enabled for this namespace");
     }
+    callbacks(&mut request.completion_callbacks, limits)?;
     links(&request.links, limits)?;
+    let of_callbacks = request.completion_callbacks.iter().flat_map(|c| &c.links);
+    links(&of_callbacks.cloned().collect::<Vec<_>>(), limits)?;
     match request.on_conflict_options {
         Some(wanted) if wanted.attach_completion_callbacks && !wanted.attach_request_id => refuse(
             "on_conflict_options: attach_completion_callbacks requires attach_request_id to be set",
         ),
-        Some(wanted) if wanted.attach_request_id && request.links.is_empty() => refuse(
-            "on_conflict_options: attach_request_id requires at least one completion callback or link",
-        ),
+        Some(wanted) if wanted.attach_request_id && request.links.is_empty() && !has_callbacks => {
+            refuse(
+                "on_conflict_options: attach_request_id requires at least one completion callback or link",
+            )
+        }
         _ => Ok(()),
     }
 }

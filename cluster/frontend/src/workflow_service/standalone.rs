@@ -1,5 +1,7 @@
 //! Standalone activities. Behind each is a run whose workflow id is made of the activity's.
 
+use cluster_rpc::status;
+use proto_ids::FormatLevel;
 use proto_messages::{
     meridian::history::v1 as history,
     standalone,
@@ -18,6 +20,7 @@ use proto_messages::{
 use tonic::Status;
 
 use crate::{
+    callback_access,
     edge::{Call, Serve},
     frontend::{Host, Ids},
     validate,
@@ -51,6 +54,10 @@ impl Serve for StartActivityExecutionRequest {
         let limits = host.limits(call.namespace.name.as_str());
         let aliases = &call.namespace.custom_search_attribute_aliases;
         validate::standalone_start(&mut self, aliases, limits)?;
+        if !self.completion_callbacks.is_empty() {
+            check_callback_support(host, call)?;
+            callback_access::check(host, call, &self.completion_callbacks).await?;
+        }
         let activity_id = self.activity_id.clone();
         let (run, activity) = standalone::start(self);
         let request = history::StartWorkflowExecutionRequest {
@@ -76,6 +83,20 @@ impl Serve for StartActivityExecutionRequest {
             }),
         })
     }
+}
+
+/// After a failover, an older release would report an empty result, and Temporal none at all.
+fn check_callback_support(host: &Host, call: &Call) -> Result<(), Status> {
+    if host
+        .clusters
+        .all_meridian_at(&call.namespace, FormatLevel::V5)
+    {
+        return Ok(());
+    }
+    Err(status::failed_precondition(
+        "completion callbacks of standalone activities need Meridian 0.5.0 or later (format level 5) \
+         in every cluster of the namespace; check `meridian cluster list`",
+    ))
 }
 
 impl Serve for DescribeActivityExecutionRequest {

@@ -2,7 +2,7 @@
 
 use cluster_nexus::token::key_id;
 use cluster_rpc::status;
-use proto_ids::{ClusterName, FormatLevel};
+use proto_ids::FormatLevel;
 use proto_messages::{
     meridian::history::v1 as history,
     nexus, standalone_operation,
@@ -59,15 +59,9 @@ impl Serve for StartNexusOperationExecutionRequest {
 
 /// Temporal and older Meridian releases would treat the run as a workflow and never close it.
 fn check_clusters(host: &Host, call: &Call) -> Result<(), Status> {
-    let clusters = &host.clusters;
-    let is_meridian = |name: &ClusterName| {
-        *name == clusters.current_name()
-            || clusters
-                .get(name)
-                .is_some_and(|peer| peer.release.is_some())
-    };
-    if clusters.all_reached(&call.namespace, FormatLevel::V4)
-        && call.namespace.clusters.iter().all(is_meridian)
+    if host
+        .clusters
+        .all_meridian_at(&call.namespace, FormatLevel::V4)
     {
         return Ok(());
     }

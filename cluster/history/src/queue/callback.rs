@@ -22,6 +22,7 @@ use proto_messages::{
         nexus::v1::{CompleteNexusOperationRequest, Completion},
     },
     temporal::api::{
+        activity::v1::ActivityExecutionOutcome,
         common::v1::callback::{Nexus, Variant},
         failure::v1::Failure,
     },
@@ -59,6 +60,8 @@ struct Call {
     closed_by: EventId,
     closed_by_batch: EventId,
     may_have_lost: bool,
+    /// The outcome of a standalone activity, which the close event of its run does not have.
+    activity_outcome: Option<Box<ActivityExecutionOutcome>>,
 }
 
 /// Executes the task.
@@ -264,5 +267,7 @@ fn call(ms: &MutableState, id: &str) -> Option<Call> {
         closed_by,
         closed_by_batch,
         may_have_lost: displaced::may_have_lost(ms),
+        activity_outcome: (ms.standalone.as_ref())
+            .and_then(|own| own.outcome.clone().map(Box::new)),
     })
 }

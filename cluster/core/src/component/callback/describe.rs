@@ -1,7 +1,9 @@
-//! Callbacks as DescribeWorkflowExecution shows them.
+//! Callbacks as the descriptions of workflows and standalone activities show them.
 
 use proto_ids::Timestamp;
 use proto_messages::temporal::api::{
+    activity::v1 as activity,
+    callback::v1 as generic,
     enums::v1::CallbackState,
     failure::v1::{ApplicationFailureInfo, Failure, failure::FailureInfo},
     workflow::v1::{
@@ -23,6 +25,35 @@ pub(super) fn describe(
 ) {
     let callbacks = ms.callbacks.values();
     response.callbacks = callbacks.map(|callback| told(ms, callback, now)).collect();
+}
+
+impl MutableState {
+    /// Returns the callbacks of a standalone activity.
+    pub(crate) fn describe_activity_callbacks(
+        &self,
+        now: Timestamp,
+    ) -> Vec<activity::CallbackInfo> {
+        use activity::callback_info::{ActivityClosed, Trigger, trigger::Variant};
+        let describe = |callback| {
+            let info = told(self, callback, now);
+            activity::CallbackInfo {
+                trigger: Some(Trigger {
+                    variant: Some(Variant::ActivityClosed(ActivityClosed {})),
+                }),
+                info: Some(generic::CallbackInfo {
+                    callback: info.callback,
+                    registration_time: info.registration_time,
+                    state: info.state,
+                    attempt: info.attempt,
+                    last_attempt_complete_time: info.last_attempt_complete_time,
+                    last_attempt_failure: info.last_attempt_failure,
+                    next_attempt_schedule_time: info.next_attempt_schedule_time,
+                    ..Default::default()
+                }),
+            }
+        };
+        self.callbacks.values().map(describe).collect()
+    }
 }
 
 pub(super) fn told(

@@ -109,6 +109,7 @@ impl MutableState {
             info: Some(info),
             input: self.start.input.clone().filter(|_| wanted.include_input),
             outcome: own.outcome.clone().filter(|_| wanted.include_outcome),
+            callbacks: self.describe_activity_callbacks(now),
             ..Default::default()
         })
     }

@@ -1,4 +1,4 @@
-//! How a run or an update has ended, as the completion of a Nexus operation. Why a run was terminated is nobody's business outside.
+//! How a workflow, an update or a standalone activity has ended, as the completion of a Nexus operation. Why a workflow was terminated is nobody's business outside.
 
 use cluster_core::component::update::UpdateStage;
 use cluster_nexus::{failure::in_state, link};
@@ -6,6 +6,7 @@ use proto_ids::RunKey;
 use proto_messages::{
     meridian::nexus::v1::Completion,
     temporal::api::{
+        activity::v1::{ActivityExecutionOutcome, activity_execution_outcome},
         common::v1::Payloads,
         enums::v1::EventType,
         failure::v1::{CanceledFailureInfo, Failure, failure::FailureInfo},
@@ -30,6 +31,7 @@ pub(super) fn of(
 ) -> Option<Completion> {
     // Where history tells of the operation's beginning: the run's first event, or the event with the request id.
     let begun = match (call.request_id.as_str(), &call.update) {
+        _ if call.activity_outcome.is_some() => link::to_activity(namespace, run),
         ("", _) => link::to_event(namespace, run, EventType::WorkflowExecutionStarted, 1),
         (id, Some(_)) => link::to_request(
             namespace,
@@ -50,9 +52,10 @@ pub(super) fn of(
         links: vec![begun],
         ..Completion::default()
     };
-    let end = match &call.update {
-        Some(stage) => end_of_update(stage, closed),
-        None => end_of(closed)?,
+    let end = match (&call.activity_outcome, &call.update) {
+        (Some(outcome), _) => end_of_activity(outcome, &closed),
+        (None, Some(stage)) => end_of_update(stage, closed),
+        (None, None) => end_of(closed)?,
     };
     match end {
         // An operation has one result.
@@ -90,6 +93,17 @@ fn end_of(closed: HistoryEvent) -> Option<End> {
         failure_info: Some(info),
         ..Default::default()
     })))
+}
+
+fn end_of_activity(outcome: &ActivityExecutionOutcome, closed: &HistoryEvent) -> End {
+    use activity_execution_outcome::Value;
+    let is_canceled = closed.event_type() == EventType::WorkflowExecutionCanceled;
+    match outcome.value.clone() {
+        Some(Value::Failure(failure)) if is_canceled => Err(Box::new(failure)),
+        Some(Value::Failure(failure)) => failed(failure),
+        Some(Value::Result(result)) => Ok(Some(result)),
+        None => Ok(None),
+    }
 }
 
 fn end_of_update(stage: &UpdateStage, event: HistoryEvent) -> End {
