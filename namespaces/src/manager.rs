@@ -20,16 +20,12 @@ use proto_messages::temporal::api::{
 use proto_replication::temporal::server::api::replication::v1::{
     NamespaceTaskAttributes, TaskQueueUserDataAttributes,
 };
-use schema_store::{
-    StoreError,
-    namespace::{NamespaceRecord, NamespaceStore},
-};
+use schema_store::{StoreError, namespace::NamespaceStore};
 
 use crate::{
     SYSTEM_NAMESPACE, SYSTEM_NAMESPACE_ID,
     clusters::Clusters,
     error::Refusal,
-    message,
     namespace::Namespace,
     registry::Registry,
     rules::{self, Change, EndpointChange, Registration, Stamp, Update},
@@ -43,6 +39,7 @@ mod durability;
 mod endpoints;
 mod master;
 mod merging;
+mod rows;
 mod turns;
 mod update;
 
@@ -228,10 +225,11 @@ impl Manager {
 
     /// Removes the record of a namespace.
     pub async fn remove(&self, id: &NamespaceId) -> Result<(), Refusal> {
-        let Some(gone) = read(self.0.store.namespace_get(id).await?)? else {
+        let Some(gone) = self.find(id).await? else {
             return Ok(());
         };
         self.remember_deletion(&gone).await?;
+        self.sweep_deployment_records(id).await?;
         let begun = self.begin(&gone, Some(&gone)).await?;
         let removed = self.0.store.namespace_delete(id).await;
         let removed = removed.map_err(Refusal::from);
@@ -248,7 +246,8 @@ impl Manager {
 
     /// The namespace as stored now, by id.
     pub async fn get_by_id(&self, id: &NamespaceId) -> Result<Arc<Namespace>, Refusal> {
-        read(self.0.store.namespace_get(id).await?)?
+        self.find(id)
+            .await?
             .map(Arc::new)
             .ok_or_else(|| Refusal::NamespaceNotFound(id.to_string()))
     }
@@ -260,10 +259,11 @@ impl Manager {
         limit: usize,
     ) -> Result<Vec<Namespace>, Refusal> {
         let records = self.0.store.namespace_list(after, limit).await?;
-        records
-            .into_iter()
-            .filter_map(|r| read(Some(r)).transpose())
-            .collect()
+        let mut all = Vec::new();
+        for record in records {
+            all.push(self.0.registry.load(record).await?);
+        }
+        Ok(all)
     }
 
     async fn create(
@@ -277,7 +277,8 @@ impl Manager {
     }
 
     async fn stored(&self, name: &NamespaceName) -> Result<Namespace, Refusal> {
-        read(self.0.store.namespace_get_by_name(name).await?)?
+        self.find_by_name(name)
+            .await?
             .ok_or_else(|| Refusal::NamespaceNotFound(name.to_string()))
     }
 
@@ -314,30 +315,12 @@ impl Manager {
                 && begun.is_none()
                 && let Some(wanted) = write.wanted()
             {
-                let before = read(store.namespace_get(&wanted.id).await?)?;
+                let before = self.find(&wanted.id).await?;
                 *begun = self.begin(wanted, before.as_ref()).await?;
             }
-            let (written, change) = match write {
-                Write::Nothing(changed) => return Ok(self.not_written(changed).await),
-                Write::Create(change) => {
-                    let (record, message) = change.encode(now);
-                    (
-                        store.namespace_create(record, version, message).await,
-                        change,
-                    )
-                }
-                Write::Update(change) => {
-                    let (record, message) = change.encode(now);
-                    (
-                        store.namespace_update(record, version, message).await,
-                        change,
-                    )
-                }
-            };
-            match written {
-                Ok(()) => return Ok(self.written(change.namespace, version).await),
+            match self.commit(request, write, stamp).await {
                 Err(StoreError::Conflict(_)) => {}
-                Err(error) => return Err(error.into()),
+                outcome => return Ok(outcome?),
             }
         }
         Err(Refusal::Contended)
@@ -413,50 +396,11 @@ impl Manager {
         }
     }
 
-    async fn written(&self, namespace: Namespace, version: i64) -> Changed {
-        tracing::info!(namespace = %namespace.name, active_cluster = %namespace.active_cluster,
-            failover_version = %namespace.failover_version, config_version = namespace.config_version,
-            handover = namespace.handover, "namespace stored");
-        let record = NamespaceRecord {
-            notification_version: version,
-            ..namespace.to_record()
-        };
-        if let Err(error) = self.0.registry.apply_write(&record, version).await {
-            tracing::warn!(%error, "cannot refresh the namespace registry after a write");
-        }
-        Changed::Written(Arc::new(namespace))
-    }
-
-    /// An earlier call may have been cut off between its write and the refresh. Who is told that all is so has to find it so here.
-    async fn not_written(&self, changed: Changed) -> Changed {
-        if let Changed::Unchanged(stored) = &changed
-            && self.0.registry.by_id(&stored.id).as_ref() != Some(stored)
-        {
-            self.refresh().await;
-        }
-        changed
-    }
-
     async fn refresh(&self) {
         if let Err(error) = self.0.registry.refresh().await {
             // The periodic look will see it.
             tracing::warn!(%error, "cannot refresh the namespace registry after a write");
         }
-    }
-}
-
-impl Change {
-    fn encode(
-        &self,
-        now: Timestamp,
-    ) -> (
-        NamespaceRecord,
-        Option<schema_store::namespace::QueueMessage>,
-    ) {
-        let message = self
-            .publish
-            .map(|operation| message::encode(&self.namespace, operation, now));
-        (self.namespace.to_record(), message)
     }
 }
 
@@ -490,11 +434,4 @@ impl fmt::Debug for Manager {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Manager of {:?}", self.0.registry)
     }
-}
-
-fn read(record: Option<NamespaceRecord>) -> Result<Option<Namespace>, Refusal> {
-    record
-        .map(|r| Namespace::from_record(&r))
-        .transpose()
-        .map_err(|e| StoreError::Corrupt(e.to_string()).into())
 }

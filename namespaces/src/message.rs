@@ -39,6 +39,9 @@ const DATABASES: &str = "namespace-replication-databases";
 /// Messages of one answer.
 const BATCH: usize = 100;
 
+/// A response ends with the message that exceeds this size.
+const BATCH_BYTES: usize = 16 << 20;
+
 /// On the wire: no position.
 const UNKNOWN: i64 = -1;
 
@@ -83,9 +86,10 @@ struct State {
 }
 
 /// The namespace as it is sent to other clusters. Handover stays a matter of this cluster.
-pub(crate) fn attributes(
+fn attributes(
     namespace: &Namespace,
     operation: NamespaceOperation,
+    task_queues: ConfiguredTaskQueues,
 ) -> NamespaceTaskAttributes {
     if namespace.is_deleted()
         && let Some(deletion) = namespace.replicated_deletions.first()
@@ -108,7 +112,7 @@ pub(crate) fn attributes(
         config_version: namespace.config_version,
         failover_version: namespace.failover_version.get(),
         failover_history: namespace.failover_statuses(),
-        task_queues: Some(namespace.task_queues_message()),
+        task_queues: Some(task_queues),
         workflow_rules: Some(namespace.workflow_rules_message()),
         nexus_endpoints: Some(namespace.nexus_endpoints_message()),
         setting_stamps: namespace.setting_stamps_message(),
@@ -121,13 +125,13 @@ pub(crate) fn attributes(
 pub(crate) fn encode(
     namespace: &Namespace,
     operation: NamespaceOperation,
+    task_queues: ConfiguredTaskQueues,
     now: Timestamp,
 ) -> QueueMessage {
+    let attributes = attributes(namespace, operation, task_queues);
     let task = ReplicationTask {
         task_type: ReplicationTaskType::NamespaceTask as i32,
-        attributes: Some(Attributes::NamespaceTaskAttributes(attributes(
-            namespace, operation,
-        ))),
+        attributes: Some(Attributes::NamespaceTaskAttributes(attributes)),
         visibility_time: Some(time::to_proto(now)),
         ..Default::default()
     };
@@ -187,12 +191,12 @@ fn cluster_configs(namespace: &Namespace) -> Vec<ClusterReplicationConfig> {
 impl Namespace {
     /// The namespace as an update for another cluster.
     pub fn update_message(&self) -> NamespaceTaskAttributes {
-        attributes(self, NamespaceOperation::Update)
+        attributes(self, NamespaceOperation::Update, self.task_queues_message())
     }
 
-    /// The configuration of its task queues, for other clusters.
+    /// The configuration of its task queues and all its deployments, for other clusters.
     pub fn task_queues_message(&self) -> ConfiguredTaskQueues {
-        task_queue::to_message(self)
+        task_queue::to_message(self, self.deployments.to_wire())
     }
 
     /// Its workflow rules, for other clusters.
@@ -290,7 +294,7 @@ impl Outbox {
         };
         let mut last = acked.unwrap_or(UNKNOWN);
         let messages = self.store.queue_read(QUEUE, last, BATCH).await?;
-        let has_more = messages.len() == BATCH;
+        let (mut has_more, mut bytes) = (messages.len() == BATCH, 0);
         let mut tasks = match (acked, messages.first()) {
             // Nothing went yet, so the messages tell all.
             (None, Some(first)) if first.id <= 1 => Vec::new(),
@@ -302,6 +306,11 @@ impl Outbox {
             None => 0,
         };
         for message in messages {
+            if BATCH_BYTES < bytes {
+                has_more = true;
+                break;
+            }
+            bytes += message.data.len();
             let mut task = ReplicationTask::from_wire(message.data).map_err(|source| {
                 MessageError::Corrupt {
                     id: message.id,
@@ -393,7 +402,7 @@ impl Outbox {
         let shared =
             shared.filter(|n| n.is_replicated() && !n.is_deleted() && n.lives_in(consumer));
         // A namespace that is missing is created by an update, too.
-        let updates = shared.map(|n| attributes(n, NamespaceOperation::Update));
+        let updates = shared.map(|n| n.update_message());
         let messages = deletions.map(|d| d.to_message()).chain(updates);
         let tasks = messages.map(|message| ReplicationTask {
             task_type: ReplicationTaskType::NamespaceTask as i32,

@@ -18,7 +18,7 @@ use proto_messages::{
 };
 
 use crate::{
-    CallbackKeys, SuspectVersions,
+    CallbackKeys, DeploymentRecords, SuspectVersions,
     rules::{ReplicatedDeletion, ShadowedEndpoints},
 };
 
@@ -82,6 +82,8 @@ pub struct Namespace {
     pub worker_versioning: BTreeMap<String, TaskQueueUserData>,
     /// Its Worker Deployments.
     pub deployments: Deployments,
+    /// Where this cluster stores them.
+    pub deployment_records: DeploymentRecords,
     /// Its workflow rules, oldest first.
     pub workflow_rules: Vec<WorkflowRule>,
     /// The Nexus endpoints that it keeps, and tombstones of those that have left, by id; see [`crate::rules::Endpoints`].

@@ -17,6 +17,7 @@ use proto_messages::{
 use schema_store::namespace::NamespaceRecord;
 
 use crate::{
+    deployment_records::{DeploymentRecords, RecordId},
     namespace::{Archival, Deletion, Namespace},
     rules::{ReplicatedDeletion, ShadowedEndpoints, settings, task_queue},
 };
@@ -84,6 +85,8 @@ struct Row {
     suspect_versions: BTreeMap<String, i64>,
     #[prost(int64, tag = "31")]
     rewind_version: i64,
+    #[prost(btree_map = "string, message", tag = "32")]
+    deployment_records: BTreeMap<String, RecordId>,
 }
 
 /// Times in nanoseconds since the epoch.
@@ -160,6 +163,7 @@ impl Namespace {
 
     /// The row to store.
     pub fn to_record(&self) -> NamespaceRecord {
+        let deployments = self.deployment_records.without_record(&self.deployments);
         let row = Row {
             info: Some(self.info()),
             config: Some(self.config()),
@@ -174,7 +178,8 @@ impl Namespace {
             held_by_rollback: self.held_by_rollback,
             suspect_versions: self.suspect_versions.to_wire(),
             rewind_version: self.rewind_version.get(),
-            task_queues: Some(task_queue::to_message(self))
+            deployment_records: self.deployment_records.to_row(),
+            task_queues: Some(task_queue::to_message(self, deployments))
                 .filter(|all| *all != Default::default()),
             workflow_rules: self.workflow_rules.clone(),
             nexus_endpoints: self.nexus_endpoints.clone(),
@@ -208,6 +213,8 @@ impl Namespace {
     }
 
     /// The namespace of a stored row. Id, name and row version are the row's own.
+    ///
+    /// Deployments with records of their own are missing from the result; the registry loads them.
     pub fn from_record(record: &NamespaceRecord) -> Result<Self, RecordError> {
         let row = Row::decode(record.data.clone()).map_err(|source| RecordError {
             name: record.name.to_string(),
@@ -229,6 +236,7 @@ impl Namespace {
             rewind_version: FailoverVersion::new(row.rewind_version),
             worker_versioning: std::mem::take(&mut task_queues.versioning),
             deployments: std::mem::take(&mut task_queues.deployments).into(),
+            deployment_records: DeploymentRecords::from_row(row.deployment_records),
             task_queues: task_queue::from_message(task_queues),
             workflow_rules: row.workflow_rules,
             nexus_endpoints: row.nexus_endpoints,
@@ -306,6 +314,9 @@ mod tests {
             task_queues: [(("q".to_owned(), 2), Default::default())].into(),
             worker_versioning: [("q".to_owned(), Default::default())].into(),
             deployments: BTreeMap::from([("shop".to_owned(), Default::default())]).into(),
+            deployment_records: DeploymentRecords::from_row(
+                [("bank".to_owned(), RecordId::default())].into(),
+            ),
             workflow_rules: vec![WorkflowRule::default()],
             nexus_endpoints: [("e".to_owned(), KeptEndpoint::default())].into(),
             shadowed_endpoints: ShadowedEndpoints {

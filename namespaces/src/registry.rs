@@ -11,13 +11,19 @@ use parking_lot::RwLock;
 use proto_ids::{ClusterName, NamespaceId, NamespaceName, maps::HashMap};
 use proto_messages::temporal::api::nexus::v1::EndpointSpec;
 use schema_store::{
-    StoreError,
+    Store, StoreError,
     namespace::{NamespaceRecord, NamespaceStore},
 };
 use tokio::sync::{Mutex, watch};
 
 pub use self::paced::PacedWatch;
-use crate::{again::Again, clusters::rollback::HostEpoch, namespace::Namespace, rules::Endpoints};
+use crate::{
+    again::Again,
+    clusters::rollback::HostEpoch,
+    deployment_store::{DeploymentStore, decode},
+    namespace::Namespace,
+    rules::Endpoints,
+};
 
 /// How often the counter is looked at.
 pub static REFRESH_INTERVAL: Key<Duration> = Key::new(
@@ -39,6 +45,7 @@ pub struct Registry(Arc<RegistryInner>);
 
 struct RegistryInner {
     store: Option<Arc<dyn NamespaceStore>>,
+    deployments: Option<DeploymentStore>,
     current: RwLock<Snapshot>,
     changed: watch::Sender<u64>,
     /// Like `changed`, but silent when namespaces were only added.
@@ -59,7 +66,7 @@ struct Snapshot {
 impl Registry {
     /// A registry over the store, filled once, and kept fresh by a task of the group.
     pub async fn start(
-        store: Arc<dyn NamespaceStore>,
+        store: &Store,
         settings: Settings,
         tasks: &Tasks,
     ) -> Result<Self, StoreError> {
@@ -78,9 +85,10 @@ impl Registry {
         Self::of(None, Snapshot::of(namespaces.into_iter().map(Arc::new)))
     }
 
-    fn of(store: Option<Arc<dyn NamespaceStore>>, snapshot: Snapshot) -> Self {
+    fn of(store: Option<&Store>, snapshot: Snapshot) -> Self {
         Self(Arc::new(RegistryInner {
-            store,
+            store: store.map(|store| store.namespace.clone()),
+            deployments: store.map(DeploymentStore::new),
             current: RwLock::new(snapshot),
             updated: watch::Sender::new(()),
             changed: watch::Sender::new(0),
@@ -164,22 +172,49 @@ impl Registry {
         self.0.current.read().by_id.len()
     }
 
-    /// Adds a record that this host has just stored under the counter's value `version`.
+    /// Returns the store of deployments; `None` for a fixed registry.
+    pub(crate) fn deployment_store(&self) -> Option<&DeploymentStore> {
+        self.0.deployments.as_ref()
+    }
+
+    /// Returns the namespace of a stored row with its deployments. Reuses the cached ones.
+    pub(crate) async fn load(&self, record: NamespaceRecord) -> Result<Namespace, StoreError> {
+        let known = self.by_id(&record.id);
+        self.load_with(record, known.as_deref()).await
+    }
+
+    async fn load_with(
+        &self,
+        record: NamespaceRecord,
+        known: Option<&Namespace>,
+    ) -> Result<Namespace, StoreError> {
+        match self.deployment_store() {
+            // Boxed, because the future of every call that resolves a namespace contains this one.
+            Some(store) => Box::pin(store.load(record, known)).await,
+            None => decode(&record),
+        }
+    }
+
+    /// Adds a namespace that this host has just stored under the counter's value `version`.
     ///
     /// Reads all rows only if this is an update and other writes are missing, since an update can
     /// depend on them. The periodic check finds the writes that precede a new namespace.
     pub(crate) async fn apply_write(
         &self,
-        record: &NamespaceRecord,
+        written: &Namespace,
         version: i64,
     ) -> Result<(), StoreError> {
         let mut seen = self.0.refreshing.lock().await;
-        if *seen < version && self.by_id(&record.id).is_some() {
+        if *seen < version && self.by_id(&written.id).is_some() {
             drop(seen);
             return self.refresh().await;
         }
         if *seen <= version {
-            self.put_if_newer(decode(record)?);
+            let record = NamespaceRecord {
+                notification_version: version,
+                ..written.to_record()
+            };
+            self.put_if_newer(Arc::new(self.load_with(record, Some(written)).await?));
         }
         if *seen == version {
             *seen += 1;
@@ -214,7 +249,17 @@ impl Registry {
             let page = store.namespace_list(after, PAGE).await?;
             after = page.last().map(|r| r.name.clone());
             let done = page.len() < PAGE;
-            namespaces.extend(page.iter().filter_map(readable));
+            for record in page {
+                let name = record.name.clone();
+                match self.load(record).await {
+                    Ok(namespace) => namespaces.push(Arc::new(namespace)),
+                    // One unreadable row must not hide the others.
+                    Err(StoreError::Corrupt(error)) => {
+                        tracing::error!(namespace = %name, %error, "cannot decode a stored namespace");
+                    }
+                    Err(error) => return Err(error),
+                }
+            }
             if done {
                 break;
             }
@@ -295,7 +340,7 @@ impl Registry {
         let Some(record) = found else {
             return Ok(None);
         };
-        let namespace = decode(&record)?;
+        let namespace = Arc::new(self.load(record).await?);
         let _order = self.0.refreshing.lock().await;
         Ok(Some(self.put_if_newer(namespace)))
     }
@@ -361,21 +406,4 @@ impl fmt::Debug for Registry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Registry({} namespaces)", self.count())
     }
-}
-
-fn decode(record: &NamespaceRecord) -> Result<Arc<Namespace>, StoreError> {
-    let namespace = Namespace::from_record(record);
-    namespace
-        .map(Arc::new)
-        .map_err(|error| StoreError::Corrupt(error.to_string()))
-}
-
-/// One unreadable row must not hide the others.
-fn readable(record: &NamespaceRecord) -> Option<Arc<Namespace>> {
-    Namespace::from_record(record)
-        .inspect_err(|error| {
-            tracing::error!(namespace = %record.name, %error, "cannot decode a stored namespace");
-        })
-        .ok()
-        .map(Arc::new)
 }

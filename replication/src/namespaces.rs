@@ -34,6 +34,7 @@ use crate::puller::is_worth_a_line;
 
 mod catch_up;
 mod collisions;
+mod deployment_gaps;
 
 /// Pause between two pulls that brought nothing.
 const PULL_EVERY: Duration = Duration::from_millis(300);
@@ -207,6 +208,7 @@ async fn pull(
 ) -> Result<Page, Status> {
     let messages = fetch(&deps.remotes, source, retrieved, processed).await?;
     let mut last = retrieved.max(messages.last_retrieved_message_id);
+    let digests = deployment_gaps::last_digests(&messages.replication_tasks);
     for task in messages.replication_tasks {
         let id = task.source_task_id;
         take(deps, source, task)
@@ -214,6 +216,8 @@ async fn pull(
             .map_err(|e| Status::unavailable(e.to_string()))?;
         last = last.max(id);
     }
+    let refresher = Refresher::new(deps.remotes.clone(), deps.manager.clone());
+    refresher.fill_deployment_gaps(source, digests).await?;
     Ok(Page {
         last,
         has_more: messages.has_more,

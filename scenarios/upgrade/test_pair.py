@@ -4,6 +4,7 @@ import asyncio
 import json
 import uuid
 
+from deployments import Rollouts
 from load import Load
 from servers import NAMESPACE, SERVICES, Host, command, connect, succeed, until
 from temporalio.client import Schedule, ScheduleActionStartWorkflow, ScheduleSpec
@@ -17,6 +18,7 @@ class Pair:
     def __init__(self, hosts, loads, new, release):
         self.hosts, self.loads, self.new, self.release = hosts, loads, new, release
         self.active = "west"
+        self.rollouts = Rollouts(release.format_level)
 
     async def status(self, cluster):
         address = self.hosts[cluster].address
@@ -40,6 +42,7 @@ class Pair:
             return result.returncode == 0
 
         west, east = self.loads.values()
+        await self.rollouts.release(self.loads[self.active].client)
         async with west.running(2), east.running(2):
             await self.advance()
             async with west.activity_in_flight(), east.activity_in_flight():
@@ -85,6 +88,9 @@ class Pair:
         west, east = self.loads.values()
         for workflow_id in west.completed + east.completed:
             assert await events(west, workflow_id) == await events(east, workflow_id), workflow_id
+        await self.rollouts.release(self.loads[self.active].client)
+        for load in self.loads.values():
+            await self.rollouts.check_versions(load.client)
         for host in self.hosts.values():
             letters = json.loads(await succeed(self.new, "dlq", "list", "--address", host.address, "--output", "json"))
             assert not any(queue["messages"] for queue in letters), letters

@@ -5,6 +5,7 @@ import itertools
 import json
 import subprocess
 
+from deployments import Rollouts
 from load import Load
 from servers import (
     NAMESPACE,
@@ -27,6 +28,7 @@ async def replace_every_process(release, new, level, folder, port):
         hosts = [Host(folder, "west", port + 10 * (n + 1), datastore, services) for n, services in enumerate(roles)]
         frontends = [host.port for host in hosts if "frontend" in host.services]
         address = f"127.0.0.1:{port}"
+        rollouts = Rollouts(release.format_level)
 
         async def releases():
             line = ["replication", "status", "--streams-only", "--address", address, "--output", "json"]
@@ -49,10 +51,12 @@ async def replace_every_process(release, new, level, folder, port):
             load = Load("orders", await connect(address), with_queries=True)
             async with load.worker(), load.running(3), load.activity_in_flight():
                 await load.advance(6)
+                await rollouts.release(load.client)
                 await succeed(new, "schema", "upgrade", "--config", hosts[0].config)
                 # Frontends first, as the upgrade guide says.
                 for host in [hosts[2], hosts[5], hosts[1], hosts[3], hosts[4]]:
                     await replace(host, new)
+                await rollouts.release(load.client)
                 mixed = await releases()
                 assert mixed["clusters"][0]["format_level"] == release.format_level, mixed
                 assert [host["format_level"] == level for host in mixed["hosts"]] == [False] + [True] * 5, mixed
@@ -62,6 +66,7 @@ async def replace_every_process(release, new, level, folder, port):
                         await replace(host, binary)
                 await replace(hosts[0], new)
                 await until("the cluster raises its format level", is_raised)
+                await rollouts.release(load.client)
                 await load.advance(6)
             print(f"  {len(load.completed)} workflows completed, and no call failed")
         finally:

@@ -3,8 +3,8 @@
 //! Checks that need I/O, such as whether a version has pollers, are left to the caller.
 
 mod routing;
+mod size;
 
-use prost::Message;
 use proto_ids::{FailoverVersion, Timestamp};
 use proto_messages::{
     meridian::record::v1::{
@@ -18,15 +18,13 @@ use proto_messages::{
 
 pub use self::routing::Caller;
 use crate::{
-    deployments::{self, Deployments, Records},
+    deployments::{self, Deployments},
     error::Error,
     merge::{advance, prune},
+    records::Records,
     version::{self, Version},
     view::{DeploymentView, VersionView, type_bit},
 };
-
-/// The size up to which a namespace's deployments may grow. Every namespace message carries them.
-const BYTES_MAX: usize = 1 << 20;
 
 /// The limits of a namespace.
 #[derive(Clone, Copy, Debug)]
@@ -37,11 +35,14 @@ pub struct Limits {
     pub versions: usize,
     /// Task queue names per version.
     pub task_queues: usize,
+    /// The encoded size of all deployments.
+    pub bytes: usize,
 }
 
 /// A change in progress.
 #[derive(Clone, Debug)]
 pub struct Editor {
+    before: Deployments,
     records: Records,
     now: DeploymentStamp,
     limits: Limits,
@@ -56,6 +57,7 @@ impl Editor {
         limits: Limits,
     ) -> Self {
         Self {
+            before: before.clone(),
             records: before.records().clone(),
             now: DeploymentStamp {
                 failover_version: version.get(),
@@ -68,7 +70,7 @@ impl Editor {
     /// Returns the changed deployments.
     pub fn finish(mut self) -> Deployments {
         prune(&mut self.records);
-        self.records.into()
+        self.before.with_records(self.records)
     }
 
     /// Returns a deployment with the changes so far.
@@ -142,7 +144,7 @@ impl Editor {
             last_modifier: identity.to_owned(),
             ..Default::default()
         };
-        self.check_size()
+        self.check_size(name)
     }
 
     /// Creates a version and its deployment unless they exist.
@@ -181,7 +183,7 @@ impl Editor {
             }),
             ..Default::default()
         };
-        self.check_size()
+        self.check_size(&version.deployment_name)
     }
 
     /// Records that a worker of the version polls a task queue.
@@ -200,7 +202,7 @@ impl Editor {
             )));
         }
         *task_queues.entry(task_queue.to_owned()).or_default() |= type_bit(kind);
-        self.check_size()
+        self.check_size(&version.deployment_name)
     }
 
     /// Upserts and then removes entries of a version's metadata.
@@ -218,7 +220,7 @@ impl Editor {
         state.last_modifier.clone_from(&request.identity);
         match request.upsert_entries.is_empty() {
             true => Ok(()),
-            false => self.check_size(),
+            false => self.check_size(&version.deployment_name),
         }
     }
 
@@ -263,7 +265,10 @@ impl Editor {
         if found.status() == Status::Draining && !skip_drainage {
             return refuse("draining");
         }
+        let siblings = found.deployment.versions_and_tombstones();
+        let stamp = self.stamp_after(siblings.map(|sibling| sibling.state.stamp));
         let state = self.version_state_mut(version);
+        advance(&mut state.stamp, stamp);
         *state = DeploymentVersionState {
             stamp: state.stamp,
             deleted: true,
@@ -283,28 +288,31 @@ impl Editor {
                 "deployment has versions, can't be deleted".into(),
             ));
         }
-        self.state_mut(name).deleted = true;
+        let all = self.records.iter().filter_map(DeploymentView::new);
+        let stamp = self.stamp_after(all.map(|deployment| deployment.state.stamp));
+        let state = self.state_mut(name);
+        advance(&mut state.stamp, stamp);
+        state.deleted = true;
         Ok(())
     }
 
-    /// Only additions check the size, so a full namespace can still be rolled back and cleaned up.
-    fn check_size(&self) -> Result<(), Error> {
-        let sizes = self
-            .records
-            .iter()
-            .map(|(name, record)| name.len() + record.encoded_len());
-        if sizes.sum::<usize>() <= BYTES_MAX {
-            return Ok(());
+    /// Returns the stamp for a new tombstone. If a clock that went back made it the oldest one, it
+    /// would be dropped before any other cluster receives it.
+    fn stamp_after(
+        &self,
+        others: impl Iterator<Item = Option<DeploymentStamp>>,
+    ) -> DeploymentStamp {
+        let latest = others.flatten().map(|stamp| stamp.time).max();
+        DeploymentStamp {
+            time: latest.unwrap_or_default().saturating_add(1),
+            ..self.now
         }
-        Err(Error::Limit(format!(
-            "the namespace's Worker Deployments would exceed {BYTES_MAX} bytes; delete unused versions or metadata"
-        )))
     }
 
     /// Stamps a deployment's state for a change.
     fn state_mut(&mut self, name: &str) -> &mut DeploymentState {
         let record = self.records.entry(name.to_owned()).or_default();
-        let state = record.state.get_or_insert_default();
+        let state = record.edit().state.get_or_insert_default();
         advance(&mut state.stamp, self.now);
         state.deleted = false;
         state
@@ -315,7 +323,8 @@ impl Editor {
             .records
             .entry(version.deployment_name.clone())
             .or_default();
-        record.versions.entry(version.build_id.clone()).or_default()
+        let versions = &mut record.edit().versions;
+        versions.entry(version.build_id.clone()).or_default().edit()
     }
 
     /// Stamps a version's state for a change.

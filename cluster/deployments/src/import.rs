@@ -20,8 +20,9 @@ use proto_messages::{
 };
 
 use crate::{
-    deployments::{Deployments, Records},
+    deployments::Deployments,
     merge::{advance, prune},
+    records::Records,
     version::Version,
     view::type_bit,
 };
@@ -46,13 +47,13 @@ impl Deployments {
             }
         }
         prune(&mut records);
-        Ok(records.into())
+        Ok(self.with_records(records))
     }
 }
 
 fn import(records: &mut Records, task_queue: &str, kind: TaskQueueType, data: DeploymentData) {
     for (name, data) in data.deployments_data {
-        let record = records.entry(name).or_default();
+        let record = records.entry(name).or_default().edit();
         let times = data
             .versions
             .values()
@@ -64,7 +65,7 @@ fn import(records: &mut Records, task_queue: &str, kind: TaskQueueType, data: De
         });
         import_routing(state, data.routing_config.unwrap_or_default());
         for (build_id, data) in data.versions {
-            let version = record.versions.entry(build_id).or_default();
+            let version = record.versions.entry(build_id).or_default().edit();
             import_version(version.state.get_or_insert_default(), &data);
             *version
                 .task_queues

@@ -1,7 +1,7 @@
 //! The Worker Deployments of a namespace: their state, changes, merge rule and task routing.
 //!
-//! [`Deployments`] is part of the namespace record. So every host has it in memory, and the message
-//! that makes another cluster active also carries the routing. There is no I/O or clock here.
+//! Every host caches the [`Deployments`] with their namespace, and `namespaces` stores and
+//! replicates them. There is no I/O or clock here.
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
@@ -13,12 +13,14 @@ mod editor;
 mod error;
 mod import;
 mod merge;
+mod records;
 mod route;
 mod view;
 
 pub use deployments::Deployments;
 pub use editor::{Caller, Editor, Limits};
 pub use error::Error;
+pub use records::{DeploymentRecord, Records, Shared};
 pub use route::Route;
 pub use version::Version;
 pub use view::{DeploymentView, VersionView};

@@ -9,23 +9,21 @@ use std::{
 };
 
 use prost::Message;
+use proto_ids::mutant::{self, Mutant};
 use proto_messages::meridian::record::v1::{Deployment, DeploymentStamp, DeploymentVersion};
 
-use crate::{
-    deployments::{Deployments, Records},
-    view::DeploymentView,
-};
+use crate::{deployments::Deployments, records::Records, view::DeploymentView};
 
 /// Tombstones kept for the versions of a deployment, and for the deployments of a namespace. A
 /// cluster that has missed more deletions than this can bring the oldest deleted entries back.
 pub(crate) const TOMBSTONES_MAX: usize = 20;
 
 impl Deployments {
-    /// Returns the merge with another cluster's records.
+    /// Returns the merge with another cluster's records, or with any part of them.
     pub fn merged(&self, remote: &BTreeMap<String, Deployment>) -> Self {
         let mut records = self.records().clone();
         for (name, remote) in remote {
-            let local = records.entry(name.clone()).or_default();
+            let local = records.entry(name.clone()).or_default().edit();
             // NaN differs from itself, so every later merge would count as a change.
             let state = remote
                 .state
@@ -33,11 +31,12 @@ impl Deployments {
                 .filter(|state| !state.ramp_percentage.is_nan());
             keep_later(&mut local.state, state, |state| state.stamp);
             for (build_id, remote) in &remote.versions {
-                merge_version(local.versions.entry(build_id.clone()).or_default(), remote);
+                let version = local.versions.entry(build_id.clone()).or_default();
+                merge_version(version.edit(), remote);
             }
         }
         prune(&mut records);
-        records.into()
+        self.with_records(records)
     }
 }
 
@@ -61,12 +60,13 @@ fn keep_later<T: Message + Clone>(
     stamp: fn(&T) -> Option<DeploymentStamp>,
 ) {
     let key = |state: &T| (order(stamp(state)), state.encode_to_vec());
-    if local.as_ref().map(key) < remote.map(key) {
+    let is_later = local.as_ref().map(key) < remote.map(key);
+    if is_later || (remote.is_some() && mutant::is(Mutant::DeploymentStampsIgnored)) {
         *local = remote.cloned();
     }
 }
 
-fn order(stamp: Option<DeploymentStamp>) -> Option<(i64, i64)> {
+pub(crate) fn order(stamp: Option<DeploymentStamp>) -> Option<(i64, i64)> {
     stamp.map(|stamp| (stamp.failover_version, stamp.time))
 }
 
@@ -84,7 +84,7 @@ pub(crate) fn prune(records: &mut Records) {
         let versions = deployment.flat_map(DeploymentView::versions_and_tombstones);
         let tombstones = versions.filter(|version| !version.exists());
         for build_id in surplus(tombstones.map(|v| (v.build_id, v.state.stamp))) {
-            record.versions.remove(&build_id);
+            record.edit().versions.remove(&build_id);
         }
     }
     let deployments = records.iter().filter_map(DeploymentView::new);

@@ -50,6 +50,14 @@ impl Route {
         }
     }
 
+    /// Whether the two routes differ at most in the versions that have no traffic.
+    pub fn has_same_targets(&self, other: &Self) -> bool {
+        self.current == other.current
+            && self.ramping == other.ramping
+            && self.percentage == other.percentage
+            && self.deleted_versions == other.deleted_versions
+    }
+
     /// Returns the version for a workflow that is not pinned.
     pub(crate) fn target(
         &self,

@@ -13,6 +13,7 @@ const LIMITS: Limits = Limits {
     deployments: 1,
     versions: 3,
     task_queues: 2,
+    bytes: 2 << 20,
 };
 
 fn build(id: &str) -> Version {
@@ -25,8 +26,17 @@ fn edit(
     failover_version: i64,
     change: impl FnOnce(&mut Editor) -> Result<(), Error>,
 ) -> Result<Deployments, Error> {
+    edit_within(LIMITS, before, failover_version, change)
+}
+
+fn edit_within(
+    limits: Limits,
+    before: &Deployments,
+    failover_version: i64,
+    change: impl FnOnce(&mut Editor) -> Result<(), Error>,
+) -> Result<Deployments, Error> {
     let now = Timestamp::from_millis(1_000 - failover_version);
-    let mut editor = Editor::new(before, FailoverVersion::new(failover_version), now, LIMITS);
+    let mut editor = Editor::new(before, FailoverVersion::new(failover_version), now, limits);
     change(&mut editor)?;
     Ok(editor.finish())
 }
@@ -103,7 +113,7 @@ fn a_poller_after_a_forced_failover_does_not_erase_unreplicated_routing() {
     })
     .unwrap();
     assert_eq!(
-        target(&east.merged(shop().records()), "w"),
+        target(&east.merged(&shop().to_wire()), "w"),
         Some(build("a"))
     );
 }
@@ -115,7 +125,7 @@ fn the_later_failover_decides_the_routing() {
         e.set_current("shop", "b", Caller::default())
     })
     .unwrap();
-    assert_eq!(target(&west.merged(east.records()), "w"), Some(build("b")));
+    assert_eq!(target(&west.merged(&east.to_wire()), "w"), Some(build("b")));
 }
 
 #[test]
@@ -126,9 +136,9 @@ fn setting_the_same_version_after_a_failover_overrides_an_unreplicated_change() 
         })
         .unwrap()
     };
-    assert_eq!(set("a", 1).records(), shop().records());
+    assert_eq!(set("a", 1), shop());
     assert_eq!(
-        target(&set("a", 2).merged(set("b", 1).records()), "w"),
+        target(&set("a", 2).merged(&set("b", 1).to_wire()), "w"),
         Some(build("a"))
     );
 }
@@ -136,12 +146,12 @@ fn setting_the_same_version_after_a_failover_overrides_an_unreplicated_change() 
 #[test]
 fn a_deletion_holds_unless_the_version_became_current() {
     let east = edit(&shop(), 2, |e| e.delete_version(&build("b"), None, false)).unwrap();
-    assert!(east.merged(shop().records()).version(&build("b")).is_err());
+    assert!(east.merged(&shop().to_wire()).version(&build("b")).is_err());
     let west = edit(&shop(), 1, |e| {
         e.set_current("shop", "b", Caller::default())
     })
     .unwrap();
-    assert_eq!(target(&east.merged(west.records()), "w"), Some(build("b")));
+    assert_eq!(target(&east.merged(&west.to_wire()), "w"), Some(build("b")));
 }
 
 #[test]
@@ -150,34 +160,92 @@ fn tombstones_are_bounded_on_both_clusters() {
     for n in 1..50 {
         let version = build(&n.to_string());
         active = edit(&active, n, |e| e.ensure_version(&version)).unwrap();
-        standby = standby.merged(active.records());
+        standby = standby.merged(&active.to_wire());
         active = edit(&active, n, |e| e.delete_version(&version, None, false)).unwrap();
-        standby = standby.merged(active.records());
+        standby = standby.merged(&active.to_wire());
     }
     assert_eq!(active, standby);
     assert_eq!(active.records()["shop"].versions.len(), 2 + TOMBSTONES_MAX);
 }
 
+#[test]
+fn deletions_replicate_although_the_clock_stands_still() {
+    let (mut active, mut standby) = (Deployments::default(), Deployments::default());
+    for n in 100..150 {
+        let name = n.to_string();
+        active = edit(&active, 1, |e| e.ensure(&name, "")).unwrap();
+        standby = standby.merged(&active.to_wire());
+        active = edit(&active, 1, |e| e.delete(&name)).unwrap();
+        standby = standby.merged(&active.to_wire());
+    }
+    assert_eq!(active, standby);
+}
+
+#[test]
+fn deleted_versions_make_room_on_both_clusters() {
+    let (mut active, mut standby) = (shop(), shop());
+    let large = "q".repeat(400_000);
+    for n in 1..10 {
+        let (version, stale) = (build(&n.to_string()), active.to_wire());
+        active = edit(&active, n, |e| e.register(&version, &large, Workflow)).unwrap();
+        active = edit(&active, n, |e| e.delete_version(&version, None, false)).unwrap();
+        standby = standby.merged(&active.to_wire()).merged(&stale);
+    }
+    assert_eq!(active, standby);
+    let route = active.route(&large, Workflow).unwrap();
+    assert_eq!(route.deleted_versions, [build("8"), build("9")]);
+}
+
+#[test]
+fn a_full_deployment_leaves_room_for_others_until_the_namespace_is_full() {
+    let limits = Limits {
+        deployments: 3,
+        ..LIMITS
+    };
+    let mut editor = Editor::new(&shop(), Default::default(), Default::default(), limits);
+    let large = "q".repeat(1_000_000);
+    let mut register = |name| editor.register(&version::new(name, "a"), &large, Workflow);
+    assert_eq!((register("shop"), register("second")), (Ok(()), Ok(())));
+    assert!(matches!(register("third"), Err(Error::Limit(text)) if text.contains("namespace")));
+}
+
+#[test]
+fn a_change_shares_the_routes_of_other_task_queues_and_changes_the_digest() {
+    let before = shop();
+    let after = edit(&before, 1, |e| e.register(&build("b"), "r", Workflow)).unwrap();
+    let [old, new] = [&before, &after].map(|all| all.route("q", Workflow).unwrap());
+    assert!(std::sync::Arc::ptr_eq(old, new));
+    assert_ne!(before.digest(), after.digest());
+}
+
 proptest! {
     #[test]
-    fn clusters_converge_in_any_order(steps in prop::collection::vec((0..3usize, 0..7, 0..3usize), 0..40)) {
+    fn clusters_converge_in_any_order(steps in prop::collection::vec((0..3usize, 0..8, 0..3usize), 0..40)) {
         let mut clusters = [shop(), shop(), Deployments::default()];
         for (at, action, n) in steps {
             let id = ["a", "b", "c"][n];
-            let changed = edit(&clusters[at], at as i64 + 1, |e| match action {
+            // Room for two large task queues, so that deleted versions lose theirs.
+            let limits = Limits { bytes: 900, ..LIMITS };
+            let changed = edit_within(limits, &clusters[at], at as i64 + 1, |e| match action {
                 0 => e.register(&build(id), ["q", "r", "s"][at], Workflow),
+                6 => e.register(&build(id), &"large".repeat(60), Workflow),
                 1 => e.set_current("shop", ["a", "b", ""][n], Caller::default()),
                 2 => e.set_ramp("shop", id, 10.0, Caller::default()),
                 3 | 4 => e.delete_version(&build(id), None, true),
                 _ => e.delete("shop"),
             });
-            clusters[at] = changed.unwrap_or_else(|_| clusters[at].merged(clusters[n].records()));
+            clusters[at] = changed.unwrap_or_else(|_| clusters[at].merged(&clusters[n].to_wire()));
+            let rebuilt = Deployments::from(clusters[at].to_wire());
+            prop_assert_eq!(rebuilt.digest(), clusters[at].digest());
+            for queue in ["q", "r", "s"] {
+                prop_assert_eq!(rebuilt.route(queue, Workflow), clusters[at].route(queue, Workflow));
+            }
         }
         let [x, y, z] = &clusters;
-        let merged = x.merged(y.records()).merged(z.records());
-        prop_assert_eq!(&merged, &z.merged(y.merged(x.records()).records()));
-        prop_assert_eq!(&merged, &y.merged(z.records()).merged(x.records()));
-        prop_assert_eq!(&merged, &merged.merged(x.records()));
+        let merged = x.merged(&y.to_wire()).merged(&z.to_wire());
+        prop_assert_eq!(&merged, &z.merged(&y.merged(&x.to_wire()).to_wire()));
+        prop_assert_eq!(&merged, &y.merged(&z.to_wire()).merged(&x.to_wire()));
+        prop_assert_eq!(&merged, &merged.merged(&x.to_wire()));
         for current in merged.iter().filter_map(DeploymentView::current) {
             prop_assert!(merged.version(&current).is_ok());
         }

@@ -9,9 +9,7 @@ use std::cmp::Reverse;
 use prost::Message;
 use proto_ids::Timestamp;
 use proto_messages::{
-    meridian::record::v1::{
-        Deployment, DeploymentState, DeploymentVersion, DeploymentVersionState,
-    },
+    meridian::record::v1::{DeploymentState, DeploymentVersion, DeploymentVersionState},
     temporal::api::{
         deployment::v1::{
             RoutingConfig, VersionDrainageInfo, VersionMetadata, WorkerDeploymentInfo,
@@ -29,6 +27,7 @@ use proto_messages::{
 
 use crate::{
     error::Error,
+    records::{DeploymentRecord, Shared},
     version::{self, Version},
 };
 
@@ -39,7 +38,7 @@ pub struct DeploymentView<'a> {
     pub name: &'a str,
     /// Its routing and ownership.
     pub state: &'a DeploymentState,
-    record: &'a Deployment,
+    record: &'a DeploymentRecord,
 }
 
 /// A version of a deployment.
@@ -53,7 +52,7 @@ pub struct VersionView<'a> {
 }
 
 impl<'a> DeploymentView<'a> {
-    pub(crate) fn new((name, record): (&'a String, &'a Deployment)) -> Option<Self> {
+    pub(crate) fn new((name, record): (&'a String, &'a Shared<DeploymentRecord>)) -> Option<Self> {
         let state = record.state.as_ref()?;
         Some(Self {
             name,
@@ -68,17 +67,25 @@ impl<'a> DeploymentView<'a> {
     }
 
     pub(crate) fn versions_and_tombstones(self) -> impl Iterator<Item = VersionView<'a>> {
-        self.record
-            .versions
-            .iter()
-            .filter_map(move |(build_id, record)| {
-                Some(VersionView {
-                    state: record.state.as_ref()?,
-                    deployment: self,
-                    build_id,
-                    record,
-                })
-            })
+        let all = self.record.versions.iter();
+        all.filter_map(move |entry| self.member(entry))
+    }
+
+    fn member(
+        self,
+        (build_id, record): (&'a String, &'a Shared<DeploymentVersion>),
+    ) -> Option<VersionView<'a>> {
+        Some(VersionView {
+            state: record.state.as_ref()?,
+            deployment: self,
+            build_id,
+            record,
+        })
+    }
+
+    pub(crate) fn find_version(self, build_id: &str) -> Option<VersionView<'a>> {
+        let found = self.member(self.record.versions.get_key_value(build_id)?);
+        found.filter(|version| version.exists())
     }
 
     /// Returns its versions in the order of their build IDs.
@@ -89,8 +96,7 @@ impl<'a> DeploymentView<'a> {
 
     /// Returns one of its versions.
     pub fn version(self, build_id: &str) -> Result<VersionView<'a>, Error> {
-        let found = self.versions().find(|version| version.build_id == build_id);
-        found.ok_or_else(|| {
+        self.find_version(build_id).ok_or_else(|| {
             let name = self.name;
             Error::NotFound(format!(
                 "build ID '{build_id}' not found in Worker Deployment '{name}'"
@@ -191,16 +197,12 @@ impl<'a> VersionView<'a> {
 
     /// Returns the task queues that its workers have polled.
     pub fn task_queues(self) -> impl Iterator<Item = (&'a str, TaskQueueType)> {
-        self.record.task_queues.iter().flat_map(|(name, bits)| {
-            [
-                TaskQueueType::Workflow,
-                TaskQueueType::Activity,
-                TaskQueueType::Nexus,
-            ]
-            .into_iter()
-            .filter(move |kind| bits & type_bit(*kind) != 0)
-            .map(move |kind| (name.as_str(), kind))
-        })
+        task_queues(self.record)
+    }
+
+    pub(crate) fn polls(self, task_queue: &str, kind: TaskQueueType) -> bool {
+        let bits = self.record.task_queues.get(task_queue);
+        bits.is_some_and(|bits| bits & type_bit(kind) != 0)
     }
 
     /// Returns its stage in a rollout.
@@ -281,6 +283,21 @@ impl<'a> VersionView<'a> {
             ..Default::default()
         }
     }
+}
+
+pub(crate) fn task_queues(
+    version: &DeploymentVersion,
+) -> impl Iterator<Item = (&str, TaskQueueType)> {
+    version.task_queues.iter().flat_map(|(name, bits)| {
+        [
+            TaskQueueType::Workflow,
+            TaskQueueType::Activity,
+            TaskQueueType::Nexus,
+        ]
+        .into_iter()
+        .filter(move |kind| bits & type_bit(*kind) != 0)
+        .map(move |kind| (name.as_str(), kind))
+    })
 }
 
 /// The bit of a task type in `DeploymentVersion::task_queues`.

@@ -37,6 +37,7 @@ pub(crate) use pollers::Worker;
 use rates::SYSTEM_LIMIT;
 use traffic::Traffic;
 pub(crate) use traffic::total;
+pub(crate) use versions::ScanScope;
 use versions::Versioning;
 use window::Backlog;
 #[cfg(test)]

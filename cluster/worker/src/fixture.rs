@@ -15,7 +15,7 @@ pub(crate) async fn deps(clock: &Arc<ManualClock>, tasks: &Tasks) -> (WorkerDeps
     let all = MemoryStore::new().store();
     let store = all.namespace.clone();
     let clusters = Clusters::fixed(cluster("west", 1), vec![cluster("east", 2)]);
-    let registry = Registry::start(store.clone(), Settings::new(), tasks)
+    let registry = Registry::start(&all, Settings::new(), tasks)
         .await
         .expect("registry");
     let env = Env::system().with_clock(clock.clone());

@@ -7,6 +7,7 @@
 
 mod callback_keys;
 mod deletion;
+mod deployment_sweep;
 mod endpoints;
 #[cfg(test)]
 mod fixture;
@@ -67,6 +68,10 @@ pub fn start(deps: WorkerDeps, tasks: &Tasks) {
     let own = deps.clone();
     tasks.spawn_restarting(TaskKind::Background, "callback-keys", move || {
         callback_keys::run(own.clone())
+    });
+    let own = deps.clone();
+    tasks.spawn_restarting(TaskKind::Background, "deployment-sweep", move || {
+        deployment_sweep::run(own.clone())
     });
     if deps.store.execution.capabilities().atomicity == Atomicity::Partition {
         let own = deps.clone();

@@ -3,7 +3,7 @@
 use proto_ids::{ClusterName, NamespaceName};
 use proto_replication::temporal::server::api::replication::v1::NamespaceTaskAttributes;
 
-use super::{Changed, Manager, Request, Write, read};
+use super::{Changed, Manager, Request, Write};
 use crate::{
     Namespace, SYSTEM_NAMESPACE_ID,
     error::Refusal,
@@ -28,7 +28,7 @@ impl Manager {
         task: &NamespaceTaskAttributes,
         stamp: Stamp,
     ) -> Result<Write, Refusal> {
-        let Some(known) = read(self.0.store.namespace_get(&task.id.as_str().into()).await?)? else {
+        let Some(known) = self.find(&task.id.as_str().into()).await? else {
             return Ok(Write::Nothing(Changed::Ignored));
         };
         let (topology, name) = (self.0.clusters.topology(), self.free_name(&known).await?);
@@ -72,11 +72,6 @@ impl Manager {
     }
 
     async fn system_namespace(&self) -> Result<Option<Namespace>, Refusal> {
-        read(
-            self.0
-                .store
-                .namespace_get(&SYSTEM_NAMESPACE_ID.into())
-                .await?,
-        )
+        self.find(&SYSTEM_NAMESPACE_ID.into()).await
     }
 }

@@ -36,6 +36,22 @@ impl Manager {
         outcome.into_inner().ok_or(Refusal::Contended)
     }
 
+    /// Deletes the records of a namespace's deployments that no longer have any effect.
+    pub async fn sweep_deployment_records(&self, id: &NamespaceId) -> Result<(), Refusal> {
+        let Some(store) = self.0.registry.deployment_store() else {
+            return Ok(());
+        };
+        let known = self.0.registry.by_id(id);
+        Ok(store.sweep(id, known.as_deref()).await?)
+    }
+
+    /// Whether the namespace is replicated to this cluster, and its deployments differ from those
+    /// of the peer that sent `digest`.
+    pub fn deployments_differ(&self, id: &NamespaceId, digest: u64) -> bool {
+        let (known, here) = (self.0.registry.by_id(id), self.0.clusters.current_name());
+        known.is_some_and(|known| known.is_shared_by(&here) && known.deployments.digest() != digest)
+    }
+
     /// Fails unless every Meridian cluster of the namespace supports Worker Versioning.
     pub fn check_versioning(&self, namespace: &Namespace) -> Result<(), Refusal> {
         let mut clusters = namespace.clusters.iter();

@@ -8,7 +8,7 @@ use proto_replication::temporal::server::api::replication::v1::{
     NamespaceTaskAttributes, TaskQueueUserDataAttributes,
 };
 
-use super::{Changed, Manager, Request, Write, read};
+use super::{Changed, Manager, Request, Write};
 use crate::{
     error::Refusal,
     rules::{self, Change, Merge, Stamp, endpoint, settings},
@@ -76,13 +76,7 @@ impl Manager {
         told: &TaskQueueUserDataAttributes,
         stamp: Stamp,
     ) -> Result<Write, Refusal> {
-        let Some(before) = read(
-            self.0
-                .store
-                .namespace_get(&told.namespace_id.as_str().into())
-                .await?,
-        )?
-        else {
+        let Some(before) = self.find(&told.namespace_id.as_str().into()).await? else {
             return Ok(Write::Nothing(Changed::Ignored));
         };
         let mut change = rules::merge_task_queue(&before, source, told, stamp)?;
@@ -108,11 +102,11 @@ impl Manager {
             .as_ref()
             .map(|i| i.name.as_str())
             .unwrap_or_default();
-        let by_id = read(self.0.store.namespace_get(&task.id.as_str().into()).await?)?;
+        let by_id = self.find(&task.id.as_str().into()).await?;
         if by_id.is_none() && self.is_obsolete(&task).await? {
             return Ok(Write::Nothing(Changed::Ignored));
         }
-        let by_name = read(self.0.store.namespace_get_by_name(&name.into()).await?)?;
+        let by_name = self.find_by_name(&name.into()).await?;
         // A failover has to get through whatever is wrong with the endpoints beside it.
         let mut trial = by_id.clone().unwrap_or_default();
         trial.name = name.into();
@@ -187,7 +181,7 @@ impl Manager {
             Request::MergeTaskQueue(source, _) => *source,
             _ => &topology.current,
         };
-        let before = read(self.0.store.namespace_get(&after.id).await?)?;
+        let before = self.find(&after.id).await?;
         settings::stamp_changes(before.as_ref(), after, author);
         Ok(())
     }

@@ -104,6 +104,7 @@ pub fn wiped(before: &Namespace, stamp: Stamp) -> Option<Change> {
         wiped: stamp.now,
         ..deletion
     });
+    after.deployments = Default::default();
     after.notification_version = stamp.notification_version;
     Some(Change::of(Some(before), after))
 }

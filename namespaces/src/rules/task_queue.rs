@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use prost::Message;
 use proto_ids::{ClusterName, Timestamp};
 use proto_messages::{
-    meridian::record::v1::{ConfiguredTaskQueue, ConfiguredTaskQueues},
+    meridian::record::v1::{ConfiguredTaskQueue, ConfiguredTaskQueues, Deployment},
     temporal::{
         api::{
             taskqueue::v1::{ConfigMetadata, RateLimitConfig, TaskQueueConfig},
@@ -197,7 +197,10 @@ fn check_count(before: &Namespace, namespace: &Namespace) -> Result<(), Refusal>
     )))
 }
 
-pub(crate) fn to_message(namespace: &Namespace) -> ConfiguredTaskQueues {
+pub(crate) fn to_message(
+    namespace: &Namespace,
+    deployments: BTreeMap<String, Deployment>,
+) -> ConfiguredTaskQueues {
     let queue = |((name, kind), config): (&(String, i32), &TaskQueueConfig)| ConfiguredTaskQueue {
         name: name.clone(),
         kind: *kind,
@@ -206,7 +209,8 @@ pub(crate) fn to_message(namespace: &Namespace) -> ConfiguredTaskQueues {
     ConfiguredTaskQueues {
         queues: namespace.task_queues.iter().map(queue).collect(),
         versioning: namespace.worker_versioning.clone(),
-        deployments: namespace.deployments.records().clone(),
+        deployments,
+        deployments_digest: None,
     }
 }
 
@@ -264,7 +268,7 @@ mod tests {
         assert!(configure_task_queue(&namespace, &wanted, 1, stamp).is_err());
         wanted.unset_fairness_weight_overrides = vec!["big".into()];
         assert!(configure_task_queue(&namespace, &wanted, 1, stamp).is_ok());
-        let kept = from_message(to_message(&namespace));
+        let kept = from_message(namespace.task_queues_message());
         assert_eq!(kept, namespace.task_queues);
     }
 
@@ -358,13 +362,13 @@ mod tests {
         assert_eq!(hears("west", versions(4, "late")).unwrap(), "passive");
 
         let mut newcomer = Namespace::default();
-        merge_versioning(&mut newcomer, Some(&to_message(&namespace)));
+        merge_versioning(&mut newcomer, Some(&namespace.task_queues_message()));
         assert_eq!(newcomer.worker_versioning, namespace.worker_versioning);
 
         let handed_back = |namespace: &Namespace, here: &str| {
             let message = NamespaceTaskAttributes {
                 replication_config: Some(namespace.replication_config()),
-                task_queues: Some(to_message(namespace)),
+                task_queues: Some(namespace.task_queues_message()),
                 ..Default::default()
             };
             task_queues_for_temporal(&message, &here.into(), None)

@@ -16,6 +16,7 @@ async fn an_older_cluster_blocks_deployments_and_cannot_become_active() {
             deployments: 1,
             versions: 1,
             task_queues: 1,
+            bytes: 1 << 20,
         };
         let mut editor = Editor::new(&before.deployments, before.failover_version, now, limits);
         editor.ensure("shop", "").map(|()| (editor.finish(), ()))

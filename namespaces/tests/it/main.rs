@@ -1,6 +1,7 @@
 //! Two clusters on memory stores: what one writes and tells, the other reads and merges.
 
 mod deletion;
+mod deployment_records;
 mod deployments;
 mod dying;
 mod nexus;
@@ -65,9 +66,7 @@ async fn start_on(store: Store, name: &str, initial: i64) -> Cluster {
     )
     .await
     .unwrap();
-    let registry = Registry::start(store.namespace.clone(), settings, &tasks)
-        .await
-        .unwrap();
+    let registry = Registry::start(&store, settings, &tasks).await.unwrap();
     let options = ManagerOptions {
         master_cluster: "west".into(),
     };

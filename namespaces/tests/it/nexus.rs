@@ -75,8 +75,7 @@ impl Cluster {
     /// The namespace that gets the calls, as a newly started process resolves it.
     async fn target(&self, id: &str, name: &str) -> Option<String> {
         self.manager.settle_endpoints().await.unwrap();
-        let store = self.store.namespace.clone();
-        let registry = Registry::start(store, Settings::new(), &self.tasks)
+        let registry = Registry::start(&self.store, Settings::new(), &self.tasks)
             .await
             .unwrap();
         let found = registry

@@ -102,6 +102,8 @@ mutants! {
     WindowIgnoresBacklog = "window-ignores-backlog",
     /// The namespace settings with the higher config version replace all others, whichever cluster is active.
     SettingsReplacedWhole = "settings-replaced-whole",
+    /// The state of a Worker Deployment that arrives last wins, whatever its stamp.
+    DeploymentStampsIgnored = "deployment-stamps-ignored",
     /// Replicated events whose ids and versions are already stored are not compared.
     DuplicatesNotChecked = "duplicates-not-checked",
     /// New replicated events are not checked against their source's digest.

@@ -31,6 +31,7 @@ fn set_current(run: &mut Run, current: &str) {
         deployments: 1,
         versions: 2,
         task_queues: 1,
+        bytes: 1 << 20,
     };
     let mut editor = Editor::new(&run.limits.deployments, Default::default(), run.now, limits);
     for build_id in ["a", "b"] {

@@ -23,7 +23,7 @@ use tonic::Status;
 
 use super::{Engine, decode};
 use crate::{
-    queue::{Class, Part, Queue},
+    queue::{Class, Part, Queue, ScanScope},
     task::Waiting,
 };
 
@@ -71,7 +71,7 @@ impl Engine {
         self.destination(&task.namespace_id, queue, kind, workflow_id, directive)
     }
 
-    pub(crate) fn route(&self, base: &TaskQueueKey) -> Option<Route> {
+    pub(crate) fn route(&self, base: &TaskQueueKey) -> Option<Arc<Route>> {
         let namespace = self.registry.by_id(&base.namespace_id)?;
         namespace
             .deployments
@@ -161,8 +161,8 @@ impl Engine {
         let Some(route) = self.route(base) else {
             return Ok(());
         };
-        let versions = [route.versions, route.deleted_versions].concat();
-        let versions: Vec<_> = versions.iter().map(Some).chain([None]).collect();
+        let versions = route.versions.iter().chain(&route.deleted_versions);
+        let versions: Vec<_> = versions.map(Some).chain([None]).collect();
         for version in versions {
             let key = stored_key(base, version);
             if self.loaded(&key).is_none()
@@ -176,16 +176,18 @@ impl Engine {
 
     /// Scans the queue's backlog in the background if the routing has changed since the last scan.
     pub(super) fn reroute(self: &Arc<Self>, queue: &Arc<Queue>) {
-        if queue.part != Part::Root
-            || !self
-                .route(queue.base())
-                .is_some_and(|route| queue.begin_scan(&route))
-        {
+        let route = self.route(queue.base());
+        let route = route.filter(|_| queue.part == Part::Root);
+        let Some(scope) = route.and_then(|route| queue.begin_scan(route)) else {
             return;
+        };
+        let (acknowledged, stored) = queue.ids();
+        if scope == ScanScope::OwnBacklog && stored <= acknowledged {
+            return queue.end_scan();
         }
         let (engine, queue) = (self.clone(), queue.clone());
         self.tasks.spawn(TaskKind::Background, "backlog-reroute", async move {
-            if let Some(Err(error)) = engine.stopping().run_until_cancelled(engine.scan(&queue)).await {
+            if let Some(Err(error)) = engine.stopping().run_until_cancelled(engine.scan(&queue, scope)).await {
                 tracing::warn!(task_queue = %queue.key.name, %error, "cannot reroute the backlog; retrying");
                 queue.request_scan();
             }
@@ -193,8 +195,10 @@ impl Engine {
         });
     }
 
-    async fn scan(&self, queue: &Arc<Queue>) -> Result<(), Status> {
-        self.load_backlogs(queue.base()).await?;
+    async fn scan(&self, queue: &Arc<Queue>, scope: ScanScope) -> Result<(), Status> {
+        if scope == ScanScope::AllBacklogs {
+            self.load_backlogs(queue.base()).await?;
+        }
         let (mut after, end) = queue.ids();
         while after < end {
             let rows = self.read(&queue.key, after, SCAN_PAGE).await?;

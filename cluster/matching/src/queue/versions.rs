@@ -1,6 +1,6 @@
 //! The worker version that a queue serves, and the removal of tasks that moved to another version.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use cluster_deployments::{Route, Version};
 use parking_lot::Mutex;
@@ -24,8 +24,17 @@ pub(super) struct Versioning {
 #[derive(Debug, Default)]
 struct Scan {
     /// The routing that the backlog was last checked against.
-    route: Option<Box<Route>>,
+    route: Option<Arc<Route>>,
     is_running: bool,
+}
+
+/// What a change of the routing requires.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ScanScope {
+    /// Versions were only added. Their own queues load the backlogs of the others.
+    OwnBacklog,
+    /// Unloaded queues of the same task queue may have misplaced tasks too.
+    AllBacklogs,
 }
 
 impl Queue {
@@ -58,17 +67,19 @@ impl Queue {
         })
     }
 
-    /// Whether the caller must check the backlog against `route` and then call [`Self::end_scan`].
-    pub(crate) fn begin_scan(&self, route: &Route) -> bool {
+    /// Returns the scan that `route` makes due, if any. The caller then calls [`Self::end_scan`].
+    pub(crate) fn begin_scan(&self, route: Arc<Route>) -> Option<ScanScope> {
         let mut scan = self.versioning.scan.lock();
-        let is_due = !scan.is_running && scan.route.as_deref() != Some(route);
-        if is_due {
-            *scan = Scan {
-                route: Some(Box::new(route.clone())),
-                is_running: true,
-            };
+        if scan.is_running {
+            return None;
         }
-        is_due
+        let scope = match scan.route.replace(route.clone()) {
+            Some(old) if Arc::ptr_eq(&old, &route) || old == route => return None,
+            Some(old) if old.has_same_targets(&route) => ScanScope::OwnBacklog,
+            _ => ScanScope::AllBacklogs,
+        };
+        scan.is_running = true;
+        Some(scope)
     }
 
     pub(crate) fn end_scan(&self) {

@@ -75,7 +75,7 @@ impl MatchingService {
         let routes = kinds(request)
             .iter()
             .filter_map(|kind| self.engine.route(&key(kind)));
-        let versions = routes.flat_map(|route| route.versions);
+        let versions = routes.flat_map(|route| route.versions.clone());
         versions.map(|own| (version::id(&own), own)).collect()
     }
 

@@ -115,7 +115,7 @@ impl NodeContext {
                     .await?;
             store = opened.observed();
         }
-        let registry = Registry::start(store.namespace.clone(), settings.clone(), tasks)
+        let registry = Registry::start(&store, settings.clone(), tasks)
             .await
             .context("cannot load the namespaces")?;
         let options = ManagerOptions {

@@ -1,6 +1,7 @@
 //! Workflows that are begun in one cluster and go on in the other. Both have all roles, and neither passes calls on.
 
 mod clusters;
+mod deployments;
 mod endpoints;
 mod large_runs;
 mod ledger;

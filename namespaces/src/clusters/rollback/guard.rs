@@ -246,7 +246,7 @@ impl RollbackGuard {
             let Some(record) = record.filter(|_| stored.as_ref() == Some(rollback)) else {
                 return Ok(());
             };
-            let before = decode(&record)?;
+            let before = self.registry.load(record).await?;
             let mut namespace = before.clone();
             let now = Timestamp::from_nanos(self.env.clock.now_nanos());
             let is_sent = change(
@@ -260,8 +260,10 @@ impl RollbackGuard {
                 return Ok(());
             }
             namespace.notification_version = version;
-            let message =
-                is_sent.then(|| message::encode(&namespace, NamespaceOperation::Update, now));
+            let message = is_sent.then(|| {
+                let task_queues = namespace.task_queues_message();
+                message::encode(&namespace, NamespaceOperation::Update, task_queues, now)
+            });
             match store
                 .namespace_update(namespace.to_record(), version, message)
                 .await

@@ -1,21 +1,15 @@
 use proptest::prelude::*;
 use proto_ids::Timestamp;
-use proto_messages::temporal::{
-    api::{
-        common::v1::Payload,
-        nexus::v1::{EndpointTarget, endpoint_target::Worker},
-    },
-    server::api::enums::v1::NamespaceOperation,
+use proto_messages::temporal::api::{
+    common::v1::Payload,
+    nexus::v1::{EndpointTarget, endpoint_target::Worker},
 };
 
 use super::{
     EndpointChange::{Create, Delete, Update},
     *,
 };
-use crate::{
-    message,
-    rules::{self, Merge, samples},
-};
+use crate::rules::{self, Merge, samples};
 
 /// A cluster with the namespaces `a` and `b`, and all that it has told.
 struct Side {
@@ -96,7 +90,7 @@ impl Side {
     }
 
     fn hear(&mut self, told: &Namespace) -> Result<(), Refusal> {
-        let task = message::attributes(told, NamespaceOperation::Update);
+        let task = told.update_message();
         let known = self.namespaces.iter().find(|n| n.id == told.id);
         let (topology, known) = (samples::topology(self.name), known.map(Arc::as_ref));
         if let Merge::Update(merged) = rules::merge(&topology, None, known, known, &task, at(0))? {
@@ -187,7 +181,7 @@ fn a_peer_wipes_nothing_and_tells_only_of_what_leads_to_its_namespaces() {
         config_version: 9,
         ..(*east.namespaces[0]).clone()
     };
-    let mut of_temporal = message::attributes(&newer, NamespaceOperation::Update);
+    let mut of_temporal = newer.update_message();
     of_temporal.nexus_endpoints = None;
     let (topology, known) = (samples::topology("west"), Some(&*west.namespaces[0]));
     let merged = rules::merge(&topology, None, known, known, &of_temporal, at(2));

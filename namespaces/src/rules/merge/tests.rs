@@ -2,10 +2,7 @@ use proptest::prelude::*;
 use proto_messages::temporal::server::api::enums::v1::NamespaceOperation::{Create, Update};
 
 use super::*;
-use crate::{
-    message,
-    rules::{ReplicationChange, Update as Wanted, filled, samples, update},
-};
+use crate::rules::{ReplicationChange, Update as Wanted, filled, samples, update};
 
 const STAMP: Stamp = Stamp {
     now: proto_ids::Timestamp::from_millis(9_000),
@@ -13,7 +10,10 @@ const STAMP: Stamp = Stamp {
 };
 
 fn task(namespace: &Namespace, operation: NamespaceOperation) -> NamespaceTaskAttributes {
-    message::attributes(namespace, operation)
+    NamespaceTaskAttributes {
+        namespace_operation: operation.into(),
+        ..namespace.update_message()
+    }
 }
 
 fn receive(known: Option<&Namespace>, task: &NamespaceTaskAttributes) -> Merge {

@@ -3,14 +3,11 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 use proptest::prelude::*;
 use proto_ids::Timestamp;
 use proto_messages::{
-    temporal::{
-        api::{
-            enums::v1::IndexedValueType::{self, Int, Keyword},
-            namespace::v1::{BadBinaries, NamespaceConfig},
-            rules::v1::{WorkflowRule, WorkflowRuleSpec},
-            workflowservice::v1::UpdateTaskQueueConfigRequest,
-        },
-        server::api::enums::v1::NamespaceOperation,
+    temporal::api::{
+        enums::v1::IndexedValueType::{self, Int, Keyword},
+        namespace::v1::{BadBinaries, NamespaceConfig},
+        rules::v1::{WorkflowRule, WorkflowRuleSpec},
+        workflowservice::v1::UpdateTaskQueueConfigRequest,
     },
     time,
 };
@@ -18,7 +15,7 @@ use proto_replication::temporal::server::api::replication::v1::NamespaceTaskAttr
 
 use super::*;
 use crate::{
-    ClusterInfo, message,
+    ClusterInfo,
     rules::{self, Merge, Stamp, Update, samples},
 };
 
@@ -156,7 +153,7 @@ impl Side {
     }
 
     fn message(&self) -> NamespaceTaskAttributes {
-        message::attributes(&self.namespace, NamespaceOperation::Update)
+        self.namespace.update_message()
     }
 
     /// Returns true if the manager would publish the result.

@@ -3,10 +3,17 @@
 use cluster_deployments::{Deployments, Editor, Error, Limits};
 use cluster_rpc::status;
 use namespaces::{HostView, Namespace, WriteRight};
+use proto_ids::FormatLevel;
 use proto_messages::temporal::api::enums::v1::{ResourceExhaustedCause, ResourceExhaustedScope};
 use tonic::Status;
 
 use crate::{edge::Call, frontend::Host, limits, refusal};
+
+/// The size of a namespace's deployments. The message of a failover carries them all.
+const BYTES_MAX: usize = 4 << 20;
+
+/// The same below format level 5, where the namespace row and every message carry them.
+const ROW_BYTES_MAX: usize = 1 << 20;
 
 /// Fails while a cluster of the namespace runs a release without Worker Versioning.
 pub(crate) fn check_available(host: &Host, call: &Call) -> Result<(), Status> {
@@ -63,6 +70,10 @@ pub(super) fn limits(host: &Host, call: &Call) -> Limits {
         deployments: settings.get(&limits::DEPLOYMENTS),
         versions: settings.get(&limits::DEPLOYMENT_VERSIONS),
         task_queues: settings.get(&limits::VERSION_TASK_QUEUES),
+        bytes: match host.clusters.all_reached(&call.namespace, FormatLevel::V5) {
+            true => BYTES_MAX,
+            false => ROW_BYTES_MAX,
+        },
     }
 }
 

@@ -14,6 +14,7 @@ fn with_current(current: &str) -> Vec<Namespace> {
         deployments: 1,
         versions: 2,
         task_queues: 1,
+        bytes: 1 << 20,
     };
     let mut editor = Editor::new(
         &Default::default(),
