@@ -16,9 +16,11 @@ ATTRIBUTES = {"Word": "KEYWORD", "Number": "INT", "Tags": "KEYWORD_LIST"}
 # What is off by default on both servers, and has cases.
 SWITCHES = [
     "frontend.workflowRulesAPIsEnabled", "history.enableWorkflowTaskCompletionPagination", "frontend.WorkflowPauseEnabled",
-    "nexusoperation.enableStandalone", "history.enableSignalWithStartFromWorkflow", "history.enableStandaloneActivityOperatorCommands"]
+    "nexusoperation.enableStandalone", "history.enableSignalWithStartFromWorkflow", "history.enableStandaloneActivityOperatorCommands",
+    "activity.enableCallbacks"]
 # Long enough for cases that expect a draining version, and short enough for a case that waits until one is drained.
-SETTINGS = dict.fromkeys(SWITCHES, True) | {"matching.wv.VersionDrainageStatusVisibilityGracePeriod": "30s"}
+SETTINGS = dict.fromkeys(SWITCHES, True) | {
+    "matching.wv.VersionDrainageStatusVisibilityGracePeriod": "30s", "matching.wv.VersionDrainageStatusRefreshInterval": "5s"}
 
 
 async def record(address: str, only: str) -> dict:
@@ -30,7 +32,7 @@ async def record(address: str, only: str) -> dict:
     from cases import batches, filters, finding, nexus, operations, pausing, versioning  # noqa: F401
     from cases import activities, cli, ending, families, looking, schedules, sdk, starting, tasks  # noqa: F401
     from cases import attempts, chains, edges, resetting, standalone, updating  # noqa: F401
-    from cases import reported, standalone_operators  # noqa: F401
+    from cases import releases, reported, standalone_callbacks, standalone_operators  # noqa: F401
 
     # The SDK's worker tells about every failure, and here they are wanted.
     logging.disable()

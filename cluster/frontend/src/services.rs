@@ -6,7 +6,7 @@ use cluster_archive::Archives;
 use cluster_audit::{AuditLog, Copies};
 use cluster_membership::Membership;
 use cluster_rpc::{Gate, HistoryClient, MatchingClient};
-use cluster_runtime::{Env, Metrics, Overload, Settings};
+use cluster_runtime::{Env, Metrics, Overload, Settings, TaskKind, Tasks};
 use namespaces::{Clusters, Manager, Outbox, Registry};
 use proto_services::{
     meridian::{
@@ -36,7 +36,7 @@ use crate::{
     quota::Quota,
     redirect::ForwardingPolicy,
     remotes::RemoteFrontends,
-    workflow_service::Workflows,
+    workflow_service::{Workflows, refresh_drainage_periodically},
 };
 
 /// The dependencies of the frontend.
@@ -134,6 +134,14 @@ impl Frontend {
             host: Arc::new(host),
             delegates: deps.delegates,
         }
+    }
+
+    /// Starts the background work, which ends with the task group.
+    pub fn start_jobs(&self, tasks: &Tasks) {
+        let host = self.host.clone();
+        tasks.spawn_restarting(TaskKind::Background, "drainage-refresh", move || {
+            refresh_drainage_periodically(host.clone())
+        });
     }
 
     /// The public API.

@@ -53,6 +53,7 @@ mod update;
 mod workers;
 mod workflow_rules;
 
+pub(crate) use deployments::refresh_drainage_periodically;
 #[cfg(test)]
 pub(crate) use start::check as check_start;
 pub(crate) use system::{supported_clients, version_info};

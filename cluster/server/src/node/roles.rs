@@ -428,6 +428,7 @@ fn frontend(
         env: context.env.clone(),
         metrics: context.metrics.clone(),
     });
+    frontend.start_jobs(tasks);
     running.gate = Some(frontend.gate());
     let mut mount = RoutesBuilder::default();
     mount.add_service(tuned!(

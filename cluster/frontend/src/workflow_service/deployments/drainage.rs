@@ -1,8 +1,8 @@
 //! Determines whether versions are drained, by counting their open pinned workflows.
 //!
-//! The count runs when a caller needs the status. So a drained version is draining again once an
-//! override, a reset or late replication gives it a workflow. A count of zero is trusted only after
-//! every shard has confirmed that visibility is current.
+//! The count runs periodically, and when a caller needs the status. So a drained version is draining
+//! again once an override, a reset or late replication gives it a workflow. A count of zero is
+//! trusted only after every shard has confirmed that visibility is current.
 
 use cluster_deployments::{Deployments, Editor, Version, VersionView, version};
 use proto_ids::Timestamp;
