@@ -18,6 +18,7 @@ mod encoding;
 mod error;
 mod execution;
 mod history;
+mod listed_hosts;
 mod locks;
 mod mutation;
 mod namespace;

@@ -1,13 +1,18 @@
 //! The driver's session, with a deadline on every request.
 
-use std::{future::Future, sync::Arc, time::Duration};
+use std::{
+    future::Future,
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use schema_store::StoreError;
 use scylla::{
     client::{PoolSize, execution_profile::ExecutionProfile, session_builder::SessionBuilder},
+    cluster::{NodeAddr, metadata::Peer},
     deserialize::row::DeserializeRow,
     errors::ExecutionError,
-    policies::{host_filter::AllowListHostFilter, load_balancing::DefaultPolicy},
+    policies::{host_filter::HostFilter, load_balancing::DefaultPolicy},
     response::query_result::QueryResult,
     serialize::row::SerializeRow,
     statement::{Consistency, SerialConsistency, Statement, prepared::PreparedStatement},
@@ -15,6 +20,7 @@ use scylla::{
 
 use crate::{
     error,
+    listed_hosts::ListedHosts,
     options::{Options, Quorum},
 };
 
@@ -22,9 +28,13 @@ use crate::{
 pub(crate) const CLUSTER_TIMEOUT: Duration = Duration::from_secs(90);
 /// An idle connection is probed this often, and closed if the probe takes as long again.
 const KEEPALIVE: Duration = Duration::from_secs(10);
+/// How often the hosts are resolved if requests go only to them.
+const RESOLVE_INTERVAL: Duration = Duration::from_secs(5);
+
+type Driver = scylla::client::session::Session;
 
 pub(crate) struct Session {
-    pub(crate) driver: scylla::client::session::Session,
+    pub(crate) driver: Arc<Driver>,
     pub(crate) options: Options,
 }
 
@@ -46,15 +56,19 @@ impl Session {
         if let Some((user, password)) = &options.credentials {
             builder = builder.user(user, password);
         }
-        if !options.discovers_nodes {
-            let listed = AllowListHostFilter::new(&options.hosts);
-            let listed = listed.map_err(|error| unreachable(error.to_string()))?;
-            builder = builder.host_filter(Arc::new(listed));
+        let listed = (!options.discovers_nodes).then(|| Arc::new(ListedHosts::new(&options.hosts)));
+        if let Some(listed) = &listed {
+            let resolved = listed.resolve(tokio::net::lookup_host).await;
+            resolved.map_err(|error| unreachable(error.to_string()))?;
+            builder = builder.host_filter(listed.clone());
         }
         // Boxed, because the driver's future is large.
         let built = tokio::time::timeout(CLUSTER_TIMEOUT, Box::pin(builder.build())).await;
         let built = built.map_err(|_| unreachable("no response".to_owned()))?;
-        let driver = built.map_err(|error| error::of_connect(&hosts, &error))?;
+        let driver = Arc::new(built.map_err(|error| error::of_connect(&hosts, &error))?);
+        if let Some(listed) = listed {
+            tokio::spawn(follow_addresses(listed, Arc::downgrade(&driver)));
+        }
         Ok(Self { driver, options })
     }
 
@@ -104,6 +118,28 @@ impl Session {
         match self.options.quorum {
             Quorum::Local => Consistency::LocalSerial,
             Quorum::Global => Consistency::Serial,
+        }
+    }
+}
+
+impl HostFilter for ListedHosts {
+    fn accept(&self, peer: &Peer) -> bool {
+        match peer.address {
+            NodeAddr::Translatable(address) => self.contains(&address),
+            // The node of the control connection, at the address that the driver has dialled.
+            _ => true,
+        }
+    }
+}
+
+/// Makes the driver apply its filter again when a host's address changes. Ends with the session.
+async fn follow_addresses(listed: Arc<ListedHosts>, driver: Weak<Driver>) {
+    while 0 < driver.strong_count() {
+        tokio::time::sleep(RESOLVE_INTERVAL).await;
+        let has_changed = matches!(listed.resolve(tokio::net::lookup_host).await, Ok(true));
+        if let Some(driver) = driver.upgrade().filter(|_| has_changed) {
+            // After a failure, the driver refreshes when it reconnects, and every minute.
+            let _ = tokio::time::timeout(CLUSTER_TIMEOUT, driver.refresh_metadata()).await;
         }
     }
 }

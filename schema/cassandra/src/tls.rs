@@ -52,7 +52,7 @@ impl Tls {
         if roots.is_empty() {
             return Err("found no valid CA certificate".into());
         }
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = certs::provider();
         let verifier = NodeVerifier {
             roots,
             algorithms: provider.signature_verification_algorithms,
