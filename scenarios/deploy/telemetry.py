@@ -1,6 +1,7 @@
 """A real StatsD server, and OTLP receivers built on the official messages, get the expected data.
 
 West is two processes and exports over gRPC. East is one process and exports over HTTP.
+Each receiver is unavailable for its first request, and reports one rejected span for its second.
 """
 
 import asyncio
@@ -29,6 +30,7 @@ TRACING = {"OTEL_TRACES_EXPORTER": "otlp", "OTEL_EXPORTER_OTLP_HEADERS": "api-ke
 BACKEND = "exports.init = (_, __, events) => events.on('flush', (_, metrics) => console.log(JSON.stringify(metrics)));"
 
 spans: dict[str, dict[str, str]] = {}
+requests: dict[str, list[Any]] = {"grpc": [], "http": []}
 
 
 def record(request: Any, headers: Any) -> None:
@@ -40,18 +42,30 @@ def record(request: Any, headers: Any) -> None:
             spans[span.span_id.hex()] = {**attributes, "trace": span.trace_id.hex(), "parent": span.parent_span_id.hex()}
 
 
+def receive(protocol: str, request: Any, headers: Any) -> Any:
+    """Returns the response, or None for an outage."""
+    requests[protocol].append(request)
+    if len(requests[protocol]) == 1:
+        return None
+    record(request, headers)
+    rejection = otlp.ExportTracePartialSuccess(rejected_spans=1, error_message="over quota")
+    return otlp.ExportTraceServiceResponse(partial_success=rejection if len(requests[protocol]) == 2 else None)
+
+
 class GrpcReceiver:
     def Export(self, request: Any, context: Any) -> Any:
-        record(request, dict(context.invocation_metadata()))
-        return otlp.ExportTraceServiceResponse()
+        response = receive("grpc", request, dict(context.invocation_metadata()))
+        return context.abort(grpc.StatusCode.UNAVAILABLE, "starting") if response is None else response
 
 
 class HttpReceiver(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         assert self.path == "/v1/traces"
-        record(otlp.ExportTraceServiceRequest.FromString(self.rfile.read(int(self.headers["content-length"]))), self.headers)
-        self.send_response_only(200)
+        request = otlp.ExportTraceServiceRequest.FromString(self.rfile.read(int(self.headers["content-length"])))
+        response = receive("http", request, self.headers)
+        self.send_response_only(503 if response is None else 200)
         self.end_headers()
+        self.wfile.write(b"" if response is None else response.SerializeToString())
 
 
 def start_receivers(box: Sandbox) -> None:
@@ -126,11 +140,15 @@ def main() -> None:
             stop(server)
         assert {span.get("temporalWorkflowID") for span in spans.values()} == {None, "traced", "malformed"}
         assert all(span["trace"] != UNSAMPLED for span in spans.values())
-        assert not any("cannot export" in (LOGS / f"{name}.log").read_text() for name in pair.HOSTS)
+        for protocol, name in {"grpc": "west", "http": "east"}.items():
+            assert requests[protocol][0] in requests[protocol][1:], f"the first {protocol} request was not retried"
+            [warning] = [line for line in (LOGS / f"{name}.log").read_text().splitlines() if "cannot export" in line]
+            assert "rejected 1 spans" in warning and "over quota" in warning, warning
 
         labels = "cluster.east.namespace.default.operation.StartWorkflowExecution.service_name.frontend"
         wait_for("a counter", lambda: sum(flushed("counters", f"temporal.service_requests.{labels}")) == 3)
         wait_for("a timer", lambda: sum(flushed("timer_counters", f"temporal.service_latency.{labels}")) == 3)
+        assert sum(flushed("counters", "temporal.meridian_trace_spans_dropped_total.cluster.east")) == 1
         assert 1 in flushed("gauges", "temporal.numshards_gauge.cluster.east")
         assert not any(flushed("counters", "statsd.bad_lines_seen"))
 

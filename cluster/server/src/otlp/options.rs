@@ -1,19 +1,13 @@
-//! Reads the standard `OTEL_*` variables. Errors never repeat a value, which may be a credential.
+//! Reads the standard `OTEL_*` variables, and rejects the invalid values that `opentelemetry-otlp`
+//! would ignore. Errors never repeat a value, which may be a credential.
 
 use std::{collections::BTreeMap, num::NonZeroU32, path::PathBuf, time::Duration};
 
 use anyhow::{Context, bail, ensure};
 use http::{HeaderMap, HeaderName, Uri};
-
-const GRPC_METHOD: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
+use opentelemetry_otlp::Protocol;
 
 type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
-
-#[derive(Clone, Copy)]
-pub(super) enum Protocol {
-    Grpc,
-    Http,
-}
 
 pub(super) struct Options {
     pub(super) protocol: Protocol,
@@ -45,7 +39,7 @@ impl Options {
         };
         let protocol = match variable(&name("PROTOCOL")).as_deref() {
             None | Some("grpc") => Protocol::Grpc,
-            Some("http/protobuf") => Protocol::Http,
+            Some("http/protobuf") => Protocol::HttpBinary,
             Some(_) => bail!("{} must be grpc or http/protobuf", name("PROTOCOL")),
         };
         ensure!(
@@ -90,21 +84,22 @@ fn exporter_variable(variable: Variables<'_>, suffix: &str) -> String {
 
 fn url(variable: Variables<'_>, protocol: Protocol) -> anyhow::Result<Uri> {
     let name = exporter_variable(variable, "ENDPOINT");
-    let (default, path) = match protocol {
-        Protocol::Grpc => ("http://localhost:4317", GRPC_METHOD),
-        Protocol::Http => ("http://localhost:4318", "/v1/traces"),
+    let is_grpc = protocol == Protocol::Grpc;
+    let default = match is_grpc {
+        true => "http://localhost:4317",
+        false => "http://localhost:4318",
     };
     let mut text = variable(&name).unwrap_or(default.into());
     if !text.contains("://") && is_true(variable(&exporter_variable(variable, "INSECURE"))) {
         text.insert_str(0, "http://");
     }
-    if matches!(protocol, Protocol::Grpc) || !name.contains("TRACES") {
-        text = format!("{}{path}", text.trim_end_matches('/'));
+    if !is_grpc && !name.contains("TRACES") {
+        text = format!("{}/v1/traces", text.trim_end_matches('/'));
     }
     let url: Uri = text.parse().unwrap_or_default();
-    match (url.scheme_str(), protocol) {
-        (Some("http"), _) | (Some("https"), Protocol::Http) => Ok(url),
-        (Some("https"), Protocol::Grpc) => {
+    match (url.scheme_str(), is_grpc) {
+        (Some("http"), _) | (Some("https"), false) => Ok(url),
+        (Some("https"), true) => {
             bail!("{name} uses https, which needs OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf")
         }
         _ => bail!("{name} must be a URL like {default}"),
