@@ -13,7 +13,6 @@ use schema_store::{
 
 /// Keys are `NAMESPACE/SHARD/RUN/TRIGGER/VERSION`.
 const COLLECTION: &str = "archival-backlog";
-const PAGE: usize = 64;
 
 /// A cluster's backlog.
 #[derive(Clone)]
@@ -60,6 +59,9 @@ struct StoredEntry {
 }
 
 impl Backlog {
+    /// The size of the first page of a pass.
+    pub const FIRST_PAGE: usize = 64;
+
     /// The backlog in this store.
     pub fn new(store: Arc<dyn RecordStore>) -> Self {
         Self(store)
@@ -139,10 +141,11 @@ impl Backlog {
         &self,
         namespace: &NamespaceId,
         after: Option<&str>,
+        size: usize,
     ) -> Result<Vec<BacklogEntry>, StoreError> {
         let records = self
             .0
-            .record_list(COLLECTION, &format!("{namespace}/"), after, PAGE)
+            .record_list(COLLECTION, &format!("{namespace}/"), after, size)
             .await?;
         // An unreadable entry must not block the others. Its run stays in the database.
         Ok(records
@@ -157,8 +160,9 @@ impl Backlog {
         &self,
         namespace: &NamespaceId,
     ) -> Result<Option<(RunKey, String)>, StoreError> {
-        let entries = self.page(namespace, None).await?.into_iter();
+        let entries = self.page(namespace, None, Self::FIRST_PAGE).await?;
         Ok(entries
+            .into_iter()
             .map(|entry| (entry.run, entry.stored.last_error))
             .find(|(_, error)| !error.is_empty()))
     }

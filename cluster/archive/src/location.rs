@@ -104,6 +104,16 @@ fn configured<T: Clone>(provider: &Provider<T>, key: &str) -> Result<T> {
 }
 
 impl Location {
+    /// Returns the same place, which also uses Temporal's names if this workflow's id is hashed.
+    #[must_use]
+    pub fn for_workflow(&self, workflow_id: &str) -> Self {
+        let mut location = self.clone();
+        if let Storage::Bucket(bucket) = &mut location.storage {
+            bucket.workflow_id = Some(workflow_id.to_owned());
+        }
+        location
+    }
+
     /// Writes a small object and reads it back. It is left in place for concurrent probes.
     /// A probe never creates the archive.
     pub(crate) async fn probe(&self, name: &str) -> Result<()> {
@@ -165,7 +175,7 @@ impl Location {
 
     pub(crate) async fn list(&self, prefix: &str, after: Option<&str>) -> Result<Listing> {
         match &self.storage {
-            Storage::Directory(files) => files.list(prefix, after).await,
+            Storage::Directory(files) => files.list(prefix, after, |_| true).await,
             Storage::Bucket(bucket) => bucket.list(prefix, after).await,
         }
     }

@@ -1,7 +1,7 @@
 //! Temporal's object names, which differ for each provider.
 //!
 //! S3 names contain ids as text. An id that a server could resolve to another path, or refuse, is
-//! replaced by its hash.
+//! replaced by its hash. Temporal never hashes, so such a name has a second, [exact](exact_name) form.
 
 use proto_ids::{FailoverVersion, NamespaceId, RunKey, Timestamp};
 use proto_messages::time;
@@ -202,6 +202,23 @@ pub(crate) fn is_safe_path(path: &str) -> bool {
         && path
             .split('/')
             .all(|segment| is_safe(segment) && segment.split('\\').all(is_safe))
+}
+
+/// Returns Temporal's form of an S3 name or prefix that contains the hash of this workflow id.
+///
+/// An id with a `.` or `..` segment has none, because a server could resolve it to another namespace.
+pub(crate) fn exact_name(name: &str, workflow_id: &str) -> Option<String> {
+    let hash = safe(workflow_id);
+    let mut segments = workflow_id.split(['/', '\\']);
+    if hash == workflow_id || segments.any(|segment| matches!(segment.trim(), "." | "..")) {
+        return None;
+    }
+    let (namespace, path) = name.split_once('/')?;
+    let mut folders = ["history/", "visibility/workflowID/"].into_iter();
+    folders.find_map(|folder| {
+        let rest = path.strip_prefix(folder)?.strip_prefix(&hash)?;
+        Some(format!("{namespace}/{folder}{workflow_id}{rest}"))
+    })
 }
 
 fn safe(id: &str) -> String {

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use futures::{StreamExt, future::try_join_all, stream};
 use namespaces::Namespace;
 use proto_ids::Timestamp;
-use schema_store::visibility::VisibilityRecord;
+use schema_store::visibility::{VisibilityRecord, query::Column};
 use tokio::time::Instant;
 
 use self::{filter::Filter, scan::Scan};
@@ -47,13 +47,9 @@ impl VisibilityArchive<'_> {
     pub async fn put(&self, record: &VisibilityRecord) -> Result<()> {
         let data = record::encode(record, self.namespace)?;
         let names = self.location.layout.visibility(record);
-        try_join_all(
-            names
-                .iter()
-                .map(|name| self.location.put(name, data.clone())),
-        )
-        .await
-        .map(drop)
+        let location = self.location.for_workflow(record.workflow_id.as_str());
+        let puts = names.iter().map(|name| location.put(name, data.clone()));
+        try_join_all(puts).await.map(drop)
     }
 
     /// Deletes the record of a losing branch of the same run, which closed at `close_time`.
@@ -62,14 +58,15 @@ impl VisibilityArchive<'_> {
         winner: &VisibilityRecord,
         close_time: Timestamp,
     ) -> Result<()> {
-        let layout = self.location.layout;
+        let location = self.location.for_workflow(winner.workflow_id.as_str());
+        let layout = location.layout;
         let kept = layout.visibility(winner);
         for name in layout.visibility(&VisibilityRecord {
             close_time,
             ..winner.clone()
         }) {
             if !kept.contains(&name) {
-                self.location.delete(&name).await?;
+                location.delete(&name).await?;
             }
         }
         Ok(())
@@ -80,6 +77,10 @@ impl VisibilityArchive<'_> {
         let aliases = &self.namespace.custom_search_attribute_aliases;
         let filter = Filter::parse(query, aliases)?;
         let scan = Scan::new(self.location.layout, &self.namespace.id, &filter);
+        let location = &match filter.required(Column::WorkflowId) {
+            Some(id) => self.location.for_workflow(id),
+            None => self.location.clone(),
+        };
         let mut after = match std::str::from_utf8(token) {
             Ok("") => scan.start(),
             Ok(name) if name.starts_with(&scan.prefix) => Some(name.to_owned()),
@@ -87,11 +88,11 @@ impl VisibilityArchive<'_> {
         };
         let (mut page, mut bytes, began) = (ArchivedRuns::default(), 0, Instant::now());
         loop {
-            let mut listing = self.location.list(&scan.prefix, after.as_deref()).await?;
+            let mut listing = scan.list(location, after.as_deref()).await?;
             let last = listing.names.last().filter(|_| listing.is_truncated);
             after = last.and_then(|name| scan.resume(name));
             listing.names.retain(|name| scan.admits(name));
-            let read = |name: String| async move { (self.location.get(&name).await, name) };
+            let read = |name: String| async move { (location.get(&name).await, name) };
             let mut objects = stream::iter(listing.names)
                 .map(read)
                 .buffered(CONCURRENT_READS);

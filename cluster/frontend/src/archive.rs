@@ -42,7 +42,8 @@ impl ArchivedRun {
             location: host
                 .archives
                 .for_reading(Kind::History, &namespace.archival)
-                .transpose()?,
+                .transpose()?
+                .map(|location| location.for_workflow(&execution.workflow_id)),
             run: RunKey::new(
                 namespace.id.clone(),
                 execution.workflow_id.as_str(),

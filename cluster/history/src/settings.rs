@@ -162,6 +162,14 @@ pub static STORE_MILLIS_MAX: Key<f64> = Key::new(
     "Milliseconds that a read and the queued writes of a history host may take before DeepHealthCheck reports it as not serving.",
 );
 
+/// Runs that are archived concurrently.
+pub static ARCHIVAL_CONCURRENCY: Key<usize> = Key::new(
+    "history.archivalProcessorSchedulerWorkerCount",
+    128,
+    "Number of runs per namespace that a host archives concurrently; fewer if their histories are large. 0 counts as 1.",
+)
+.if_not_positive(1);
+
 /// All of them.
 pub static SETTINGS: &[&dyn AnyKey] = &[
     &HOST_RATE,
@@ -186,4 +194,5 @@ pub static SETTINGS: &[&dyn AnyKey] = &[
     &NEXUS_RETRY_MAX,
     &NEXUS_CALLBACK_TEMPLATE,
     &STORE_MILLIS_MAX,
+    &ARCHIVAL_CONCURRENCY,
 ];

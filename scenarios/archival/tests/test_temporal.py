@@ -47,8 +47,9 @@ async def run(rig):
     for name in PROVIDERS:
         clients = [await runs.connect(host, name) for host in (ours, theirs)]
         for number, (writer, reader) in enumerate([clients, clients[::-1]]):
-            # FarmHash treats short and long ids differently.
-            for workflow_id, megabytes in [(f"eu/large é+{number}", 3), (f"{number}", 0), (f"{number}" * 100, 0)]:
+            # FarmHash treats short and long ids differently, and Meridian hashes the longest in S3 names.
+            longest = "/".join([f"{number}" * 200] * 4)
+            for workflow_id, megabytes in [(f"eu/large é+{number}", 3), (f"{number}", 0), (f"{number}" * 100, 0), (longest, 0)]:
                 run = await runs.start(writer, workflow_id, megabytes)
                 await compare(writer, reader, run, await runs.close(writer, run))
         print(f"  {name} passed in both directions")

@@ -99,7 +99,10 @@ impl<'a> HistoryWriter<'a> {
         }
         match location.directory() {
             Some(directory) => self.file = Some(directory.append(self.file.take(), data).await?),
-            None => location.put(&self.target.name(self.part), data).await?,
+            None => {
+                let location = location.for_workflow(self.target.run.workflow_id.as_str());
+                location.put(&self.target.name(self.part), data).await?;
+            }
         }
         self.part += 1;
         Ok(())

@@ -3,6 +3,9 @@
 //! Temporal appends a slash to the path even if it ends in one, so `s3://bucket/runs/` has keys
 //! that start with `runs//`. Objects are written there. Releases up to 0.5 wrote below `runs/`, and
 //! MinIO accepts only that, so reads and deletions cover both prefixes.
+//!
+//! An object whose name has a hashed workflow id is also stored under Temporal's name, if the
+//! server accepts that name. Reads fall back to it.
 
 use std::sync::Arc;
 
@@ -11,7 +14,7 @@ use bytes::Bytes;
 use super::object_store::{Listing, ObjectStore};
 use crate::{
     error::{ArchiveError, Result},
-    names::Layout,
+    names::{Layout, exact_name},
 };
 
 #[derive(Clone)]
@@ -22,6 +25,8 @@ pub(crate) struct Bucket {
     literal_prefix: Option<String>,
     /// Empty, or ends with one slash.
     prefix: String,
+    /// The workflow whose names are also used in Temporal's form.
+    pub(crate) workflow_id: Option<String>,
 }
 
 impl Bucket {
@@ -39,10 +44,15 @@ impl Bucket {
             name: name.to_owned(),
             literal_prefix: (literal != prefix).then(|| literal.to_owned()),
             prefix,
+            workflow_id: None,
         }
     }
 
     pub(crate) async fn put(&self, name: &str, data: Bytes) -> Result<()> {
+        // This copy comes first, because a retry skips a history that is complete under its hash.
+        if let Some(key) = self.exact_key(name) {
+            if_usable(self.store.put(&self.name, &key, data.clone()).await)?;
+        }
         if let Some(key) = self.literal_key(name)
             && if_accepted(self.store.put(&self.name, &key, data.clone()).await)?.is_some()
         {
@@ -57,10 +67,17 @@ impl Bucket {
         {
             return Ok(Some(data));
         }
-        self.store.get(&self.name, &self.key(name)).await
+        let found = self.store.get(&self.name, &self.key(name)).await?;
+        match self.exact_key(name).filter(|_| found.is_none()) {
+            Some(key) => Ok(if_usable(self.store.get(&self.name, &key).await)?.flatten()),
+            None => Ok(found),
+        }
     }
 
     pub(crate) async fn delete(&self, name: &str) -> Result<()> {
+        if let Some(key) = self.exact_key(name) {
+            if_usable(self.store.delete(&self.name, &key).await)?;
+        }
         if let Some(key) = self.literal_key(name) {
             if_accepted(self.store.delete(&self.name, &key).await)?;
         }
@@ -68,25 +85,31 @@ impl Bucket {
     }
 
     pub(crate) async fn list(&self, prefix: &str, after: Option<&str>) -> Result<Listing> {
-        let listing = self.list_below(&self.prefix, prefix, after).await?;
-        if let Some(root) = &self.literal_prefix
-            && let Some(literal) = if_accepted(self.list_below(root, prefix, after).await)?
-        {
-            return Ok(merge([listing, literal]));
-        }
-        Ok(listing)
+        let key = |name: &str| Some(self.key(name));
+        let mut listing = self.list_as(key, prefix, after).await?;
+        let literal = self.list_as(|name| self.literal_key(name), prefix, after);
+        listing = merge(listing, if_accepted(literal.await)?.unwrap_or_default());
+        let exact = self.list_as(|name| self.exact_key(name), prefix, after);
+        Ok(merge(listing, if_usable(exact.await)?.unwrap_or_default()))
     }
 
-    async fn list_below(&self, root: &str, prefix: &str, after: Option<&str>) -> Result<Listing> {
-        let prefix = format!("{root}{prefix}");
-        let after = after.map(|name| format!("{root}{name}"));
-        let listing = self.store.list(&self.name, &prefix, after.as_deref());
+    /// Lists the names whose keys have this form. The listing is empty if `prefix` has no such key.
+    async fn list_as(
+        &self,
+        key_of: impl Fn(&str) -> Option<String>,
+        prefix: &str,
+        after: Option<&str>,
+    ) -> Result<Listing> {
+        let (Some(start), after) = (key_of(prefix), after.and_then(&key_of)) else {
+            return Ok(Listing::default());
+        };
+        let listing = self.store.list(&self.name, &start, after.as_deref());
         let mut listing = listing.await?;
-        let names = listing
+        let rests = listing
             .names
             .iter()
-            .filter_map(|key| key.strip_prefix(root));
-        listing.names = names.map(str::to_owned).collect();
+            .filter_map(|key| key.strip_prefix(&start));
+        listing.names = rests.map(|rest| format!("{prefix}{rest}")).collect();
         Ok(listing)
     }
 
@@ -96,6 +119,11 @@ impl Bucket {
 
     fn literal_key(&self, name: &str) -> Option<String> {
         Some(format!("{}{name}", self.literal_prefix.as_ref()?))
+    }
+
+    fn exact_key(&self, name: &str) -> Option<String> {
+        let name = exact_name(name, self.workflow_id.as_ref()?)?;
+        Some(self.literal_key(&name).unwrap_or_else(|| self.key(&name)))
     }
 }
 
@@ -107,8 +135,21 @@ fn if_accepted<T>(result: Result<T>) -> Result<Option<T>> {
     }
 }
 
+/// Returns `None` if a call for Temporal's form of a name was refused. Servers and proxies refuse
+/// such names with many errors, and the call for the hashed name reports an outage.
+fn if_usable<T>(result: Result<T>) -> Result<Option<T>> {
+    match result {
+        Err(ArchiveError::Unavailable(_)) => Ok(None),
+        result => if_accepted(result),
+    }
+}
+
 /// The result ends where the first truncated listing ends, because later names may be missing.
-fn merge(listings: [Listing; 2]) -> Listing {
+fn merge(listing: Listing, other: Listing) -> Listing {
+    if other.names.is_empty() {
+        return listing;
+    }
+    let listings = [listing, other];
     let truncated = listings.iter().filter(|listing| listing.is_truncated);
     let end = truncated.filter_map(|listing| listing.names.last()).min();
     let end = end.cloned();

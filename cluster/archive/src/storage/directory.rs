@@ -150,7 +150,14 @@ impl Directory {
     }
 
     /// Lists the files of one folder in descending order, which puts the newest visibility records first.
-    pub(crate) async fn list(&self, prefix: &str, after: Option<&str>) -> Result<Listing> {
+    ///
+    /// Each call reads the whole folder, so `admits` keeps unwanted names from filling pages.
+    pub(crate) async fn list(
+        &self,
+        prefix: &str,
+        after: Option<&str>,
+        admits: impl Fn(&str) -> bool + Send + 'static,
+    ) -> Result<Listing> {
         let folder = &prefix[..prefix.rfind('/').map_or(0, |at| at + 1)];
         let (parent, prefix, after) = (
             folder.to_owned(),
@@ -164,6 +171,7 @@ impl Directory {
                 let name = format!("{parent}{}", entry.file_name().display());
                 if name.starts_with(&prefix)
                     && after.as_ref().is_none_or(|after| name < *after)
+                    && admits(&name)
                     && !entry.file_type().is_ok_and(|kind| kind.is_dir())
                 {
                     names.insert(name);

@@ -2,6 +2,8 @@
 //!
 //! A bucket has indexes by start and by close time, whose names sort by that time. S3 has a pair
 //! for each workflow type and id. A scan uses one kind, and skips to its time range in each index.
+//!
+//! Files have only close times. A run closes after its start, so a start time bounds them from below.
 
 use std::ops::RangeInclusive;
 
@@ -9,11 +11,19 @@ use proto_ids::{NamespaceId, Timestamp};
 use schema_store::visibility::query::Column;
 
 use super::filter::Filter;
-use crate::names::{Layout, TimeIndex, time_in_name};
+use crate::{
+    error::Result,
+    location::Location,
+    names::{Layout, TimeIndex, time_in_name},
+    storage::Listing,
+};
 
 /// Sorts after every time.
 const AFTER_TIMES: char = ':';
+/// The host that closes a run may have a clock that is behind, by up to this much.
+const CLOCK_SKEW_NANOS: i64 = 3_600 * 1_000_000_000;
 
+#[derive(Clone)]
 pub(super) struct Scan {
     /// The prefix of all names.
     pub(super) prefix: String,
@@ -31,9 +41,13 @@ impl Scan {
         let [start, close] = [Column::StartTime, Column::CloseTime].map(|at| filter.range(at));
         let length =
             |range: &RangeInclusive<i64>| i128::from(*range.end()) - i128::from(*range.start());
-        let (index, range) = match layout != Layout::File && length(&start) < length(&close) {
-            true => (TimeIndex::Start, start),
-            false => (TimeIndex::Close, close),
+        let (index, range) = if layout == Layout::File {
+            let low = start.start().saturating_sub(CLOCK_SKEW_NANOS);
+            (TimeIndex::Close, low.max(*close.start())..=*close.end())
+        } else if length(&start) < length(&close) {
+            (TimeIndex::Start, start)
+        } else {
+            (TimeIndex::Close, close)
         };
         let workflow_id = filter.required(Column::WorkflowId);
         let workflow_type = filter.required(Column::WorkflowType);
@@ -51,6 +65,16 @@ impl Scan {
             index,
             range: low..=*range.end(),
         }
+    }
+
+    /// Returns the next names. In a bucket, they include names that the scan does not admit.
+    pub(super) async fn list(&self, location: &Location, after: Option<&str>) -> Result<Listing> {
+        let Some(files) = location.directory() else {
+            return location.list(&self.prefix, after).await;
+        };
+        let scan = self.clone();
+        let admits = move |name: &str| scan.admits(name);
+        files.list(&self.prefix, after, admits).await
     }
 
     /// Whether the record with this name can match.

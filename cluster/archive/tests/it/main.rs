@@ -1,6 +1,7 @@
 //! Archives in buckets, against mock servers on the loopback interface.
 
 mod bucket;
+mod exact_names;
 mod failures;
 mod gcs;
 #[path = "../../../../schema/http/tests/it/mock.rs"]

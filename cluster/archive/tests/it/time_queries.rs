@@ -1,5 +1,8 @@
 //! What a list of a time range reads.
 
+use cluster_archive::{FileModes, Providers};
+use proto_ids::Timestamp;
+
 use crate::{
     bucket::Bucket,
     records::{Records, record},
@@ -63,4 +66,33 @@ async fn a_time_range_reads_only_its_own_records() {
             assert_eq!(requests.len() - lists, reads, "{query}");
         }
     }
+}
+
+#[tokio::test]
+async fn a_start_time_skips_the_files_of_runs_that_closed_earlier() {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(folder.path().join(".meridian-archive"), "").unwrap();
+    let providers = Providers {
+        file: Some(Ok(FileModes {
+            file: 0o600,
+            directory: 0o700,
+        })),
+        ..Providers::default()
+    };
+    let uri = format!("file://{}", folder.path().display());
+    let records = Records::at(providers.open(&uri).unwrap());
+    let mut skewed = record("skewed", 120);
+    skewed.close_time = Timestamp::from_millis(60_000 * 61);
+    for record in [record("a", 119), record("a", 120), record("a", 180), skewed] {
+        records.archive().put(&record).await.unwrap();
+    }
+    // Reading a link to itself fails the list.
+    let old = folder.path().join("ns/1_1.visibility");
+    std::os::unix::fs::symlink(&old, &old).unwrap();
+    assert!(records.archive().list("", 10, &[]).await.is_err());
+
+    let query = "StartTime = '1970-01-01T02:00:00Z' AND SearchPrecision = 'Hour'";
+    let mut found = records.list(query, 1).await;
+    found.sort();
+    assert_eq!(found, ["a-120", "skewed-120"]);
 }

@@ -10,7 +10,7 @@ mod run;
 use std::sync::Arc;
 
 use cluster_archive::{Archives, Backlog, Trigger};
-use cluster_runtime::{Metrics, TaskKind, Tasks};
+use cluster_runtime::{Metrics, Settings, TaskKind, Tasks};
 use cluster_shard::{Outcome, Shard, Shards};
 use namespaces::Registry;
 use proto_ids::RunKey;
@@ -24,6 +24,7 @@ pub struct Archiver {
     archives: Arc<Archives>,
     backlog: Backlog,
     registry: Registry,
+    settings: Settings,
     meters: ArchivalMeters,
 }
 
@@ -34,6 +35,7 @@ impl Archiver {
         backlog: Backlog,
         registry: Registry,
         shards: Shards,
+        settings: Settings,
         metrics: &Metrics,
         tasks: &Tasks,
     ) -> Self {
@@ -41,6 +43,7 @@ impl Archiver {
             archives,
             backlog,
             registry,
+            settings,
             meters: ArchivalMeters::new(metrics),
         };
         let draining = archiver.clone();

@@ -33,6 +33,9 @@ struct Bucket {
     /// The fault, and the number of calls that succeed before it.
     fault: Mutex<Option<(Fault, usize)>>,
     failed: Notify,
+    read_latency: Mutex<Option<Duration>>,
+    /// The number of slow reads in flight, and its maximum.
+    reads: Mutex<(usize, usize)>,
 }
 
 impl Bucket {
@@ -65,6 +68,16 @@ impl ObjectStore for Bucket {
     }
 
     async fn get(&self, _: &str, key: &str) -> Result<Option<Bytes>, ArchiveError> {
+        let latency = *self.read_latency.lock();
+        if let Some(latency) = latency {
+            {
+                let (in_flight, peak) = &mut *self.reads.lock();
+                *in_flight += 1;
+                *peak = (*peak).max(*in_flight);
+            }
+            sleep(latency).await;
+            self.reads.lock().0 -= 1;
+        }
         self.call(|objects| objects.get(key).cloned()).await
     }
 
@@ -310,4 +323,32 @@ async fn a_damaged_record_does_not_hide_the_others() {
         .map(|name| (other_run(name), "{".into()));
     case.bucket.objects.lock().extend(damaged);
     case.expect_moved().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn concurrency_is_limited_by_the_setting_by_memory_and_during_an_outage() {
+    let outage = Some((Fault::Refused, 0));
+    for (runs, input_bytes, fault, expected) in [
+        (400, 1, None, 128..=128),
+        (400, 1, outage, 64..=64),
+        // 64 MiB hold 41 of them, and the case's own small run may be in flight too.
+        (50, Case::TWO_PARTS, outage, 41..=42),
+    ] {
+        let case = Case::new(URIS[0], 1, outage).await;
+        let world = &case.world;
+        for number in 0..runs {
+            let mut request = start_request(&format!("w{number}"));
+            request.input = payloads(&"x".repeat(input_bytes));
+            world.start_with(request).await.unwrap();
+            let task = world.poll().await;
+            world.complete(&task, complete_workflow("")).await.unwrap();
+        }
+        *case.bucket.read_latency.lock() = Some(Duration::from_millis(50));
+        *case.bucket.fault.lock() = fault;
+        sleep(RETENTION / 2).await;
+        let peak = case.bucket.reads.lock().1;
+        assert!(expected.contains(&peak), "{peak} of {runs}, {fault:?}");
+        let is_drained = case.backlog().namespaces().await.unwrap().is_empty();
+        assert_eq!(is_drained, fault.is_none());
+    }
 }

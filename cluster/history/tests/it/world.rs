@@ -266,6 +266,7 @@ impl World {
                 Backlog::new(store.store().record),
                 registry.clone(),
                 shards.clone(),
+                settings.clone(),
                 &metrics,
                 &tasks,
             ),

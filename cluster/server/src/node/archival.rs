@@ -120,6 +120,7 @@ impl NodeContext {
             backlog,
             self.registry.clone(),
             shards.clone(),
+            self.settings.clone(),
             &self.metrics,
             tasks,
         )

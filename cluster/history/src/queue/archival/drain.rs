@@ -4,22 +4,27 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use anyhow::bail;
-use cluster_archive::{BacklogEntry, Trigger};
+use cluster_archive::{Backlog, BacklogEntry, Trigger};
 use cluster_core::MutableState;
 use cluster_shard::{Outcome, ReadError, Shard, Shards};
 use futures::{StreamExt, stream, stream::FuturesUnordered};
 use namespaces::Namespace;
 use proto_ids::NamespaceId;
 use schema_store::StoreError;
+use tokio::sync::Semaphore;
 
 use super::{Archiver, run::ClosedRun};
-use crate::queue::transfer::delete::{Cause, remove};
+use crate::{
+    queue::transfer::delete::{Cause, remove},
+    settings::ARCHIVAL_CONCURRENCY,
+};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause after a page of the backlog in which every run failed.
 const BACKOFF: Duration = Duration::from_secs(5);
-/// For each namespace on each host.
-const CONCURRENT_RUNS: usize = 16;
+/// Bounds the histories in memory, for each namespace on each host.
+const BUFFERED_BYTES_MAX: usize = 64 << 20;
+const PAGE_MAX: usize = 4_096;
 
 impl Archiver {
     pub(super) async fn drain(self, shards: Shards) {
@@ -52,9 +57,10 @@ impl Archiver {
     }
 
     async fn attempt_all(&self, shards: &Shards, id: &NamespaceId) -> Result<(), StoreError> {
-        let mut after = None;
+        let (mut after, mut size) = (None, Backlog::FIRST_PAGE);
+        let memory = Semaphore::new(BUFFERED_BYTES_MAX);
         loop {
-            let mut entries = self.backlog.page(id, after.as_deref()).await?;
+            let mut entries = self.backlog.page(id, after.as_deref(), size).await?;
             let owned = shards.owned();
             let shard_of = |entry: &BacklogEntry| {
                 owned
@@ -71,12 +77,18 @@ impl Archiver {
             entries.dedup_by(|a, b| a.run == b.run);
             let attempts = entries
                 .into_iter()
-                .filter_map(|entry| Some(self.attempt(shard_of(&entry)?, entry)));
+                .filter_map(|entry| Some(self.attempt(shard_of(&entry)?, entry, &memory)));
             let attempts: Vec<_> = attempts.collect();
+            let concurrency = self.settings.get(&ARCHIVAL_CONCURRENCY).min(PAGE_MAX);
             let results: Vec<_> = stream::iter(attempts)
-                .buffer_unordered(CONCURRENT_RUNS)
+                .buffer_unordered(concurrency)
                 .collect()
                 .await;
+            // Pages stay small while every run fails, which limits the calls during an outage.
+            size = match results.iter().any(Result::is_ok) {
+                true => (4 * concurrency).clamp(Backlog::FIRST_PAGE, PAGE_MAX),
+                false => Backlog::FIRST_PAGE,
+            };
             if let Some(Err(error)) = results.iter().find(|result| result.is_err()) {
                 tracing::warn!(namespace = %id, %error, "archival failed; keeping the runs and retrying");
                 if results.iter().all(Result::is_err) {
@@ -86,13 +98,18 @@ impl Archiver {
         }
     }
 
-    async fn attempt(&self, shard: Shard, entry: BacklogEntry) -> anyhow::Result<()> {
+    async fn attempt(
+        &self,
+        shard: Shard,
+        entry: BacklogEntry,
+        memory: &Semaphore,
+    ) -> anyhow::Result<()> {
         let namespace = self.registry.resolve_id(&entry.run.namespace_id).await?;
         // Deleting a namespace deletes all its runs.
         if let Some(namespace) = namespace.filter(|namespace| !namespace.is_deleted()) {
             let labels = [namespace.name.as_str()];
             self.meters.attempts.with_label_values(&labels).inc();
-            if let Err(error) = Box::pin(self.process(&shard, &namespace, &entry)).await {
+            if let Err(error) = Box::pin(self.process(&shard, &namespace, &entry, memory)).await {
                 // The next owner retries, and the archive is not at fault.
                 if shard.confirm().await.is_err() {
                     return Ok(());
@@ -110,6 +127,7 @@ impl Archiver {
         shard: &Shard,
         namespace: &Namespace,
         entry: &BacklogEntry,
+        memory: &Semaphore,
     ) -> anyhow::Result<()> {
         // A later branch has its own close and retention tasks.
         let view = |ms: &MutableState| {
@@ -121,6 +139,7 @@ impl Archiver {
             Ok(None) | Err(ReadError::NotFound) => return Ok(shard.confirm().await?),
             Err(error) => return Err(error.into()),
         };
+        let _reserved = memory.acquire_many(run.buffered_bytes()).await?;
         run.archive(shard, &self.archives, namespace, entry.trigger)
             .await?;
         if entry.trigger == Trigger::Closed {

@@ -55,6 +55,11 @@ impl ClosedRun {
         })
     }
 
+    /// Approximates the bytes of its history that archiving the run holds in memory.
+    pub(super) fn buffered_bytes(&self) -> u32 {
+        self.record.history_size.clamp(0, LARGE_HISTORY_BYTES) as u32
+    }
+
     /// Whether the run still ends as it did.
     pub(super) fn is_current(&self, ms: &MutableState) -> bool {
         (self.version, self.close) == (ms.last_version(), close_of(ms))
