@@ -13,7 +13,7 @@ use schema_store::{
     visibility::{
         Position, VisibilityRecord,
         query::{Column, Kind, Value},
-        text::phrase,
+        text::words,
     },
 };
 use serde::{Deserialize, Serialize};
@@ -21,6 +21,8 @@ use serde_json::{Value as Json, json};
 
 /// Lucene rejects longer terms, so only this much of a keyword is indexed.
 const TERM_BYTES_MAX: usize = 32_000;
+/// The servers split a word after this many UTF-16 code units.
+const WORD_LENGTH_MAX: usize = 255;
 
 #[derive(Serialize, Deserialize)]
 struct Row {
@@ -73,7 +75,7 @@ pub(crate) fn encode(record: &VisibilityRecord) -> Json {
     let mut attributes = Vec::new();
     for column in Column::all_of(record) {
         let indexed = |value: &Value| match (column.kind(), value) {
-            (Kind::Text, Value::Text(text)) => phrase(text).into(),
+            (Kind::Text, Value::Text(text)) => indexed_words(text).into(),
             _ => term(value),
         };
         let values = column.values(record);
@@ -93,6 +95,21 @@ pub(crate) fn decode(hit: &Json) -> Result<VisibilityRecord, StoreError> {
     let row = Row::deserialize(&hit["_source"]["row"]).ok();
     row.and_then(Row::into_record)
         .ok_or_else(|| StoreError::Corrupt(format!("the visibility document {}", hit["_id"])))
+}
+
+/// Whether a word of a text is too long to be indexed.
+pub(crate) fn is_long_word(word: &str) -> bool {
+    WORD_LENGTH_MAX < word.encode_utf16().count()
+}
+
+/// Replaces a long word by a token that no filter contains, so that its pieces match nothing.
+fn indexed_words(text: &str) -> String {
+    let words = words(text);
+    let tokens = words.iter().map(|word| match is_long_word(word) {
+        true => "-",
+        false => word.as_str(),
+    });
+    Vec::from_iter(tokens).join(" ")
 }
 
 fn section(column: Column) -> &'static str {

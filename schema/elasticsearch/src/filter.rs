@@ -13,7 +13,7 @@ use schema_store::visibility::{
 };
 use serde_json::{Value as Json, json};
 
-use crate::document::{field, term};
+use crate::document::{field, is_long_word, term};
 
 /// The lowest default limit is 1,024, and a condition expands to at most four clauses.
 const CONDITIONS_MAX: usize = 250;
@@ -149,7 +149,11 @@ impl Translator {
             Expr::Contains { column, terms } => {
                 self.conditions_left = self.conditions_left.checked_sub(terms.len())?;
                 let matches = terms.iter().map(|text| {
-                    let words = operand(&Value::Text(phrase(text)))?;
+                    let words = phrase(text);
+                    if words.split(' ').any(is_long_word) {
+                        return None;
+                    }
+                    let words = operand(&Value::Text(words))?;
                     Some(json!({ "match_phrase": { field(*column): words } }))
                 });
                 (*column, Junction::Any.join(matches.collect::<Option<_>>()?))

@@ -190,3 +190,39 @@ async fn random_filters_match_sqlite() {
     }
     assert!(250 < selective, "only {selective} filters were selective");
 }
+
+#[tokio::test]
+#[ignore = "needs a server; see scenarios/visibility/run.py"]
+async fn a_long_word_matches_only_as_a_whole() {
+    let index = Index::create(&Env::system()).await;
+    let limit = "x".repeat(255);
+    let texts = [format!("{limit}tail"), format!("{limit} tail")];
+    let rows = texts.iter().enumerate().map(|(number, text)| {
+        let value = SearchAttributeValue::from_json(
+            attributes::type_of("Text01").unwrap(),
+            text.as_str().into(),
+        );
+        let record = VisibilityRecord {
+            namespace_id: "ns".into(),
+            run_id: number.to_string().into(),
+            search_attributes: [("Text01".to_owned(), value.unwrap())].into(),
+            ..Default::default()
+        };
+        VisibilityWrite::Put(record.into())
+    });
+    index.visibility_write(rows.collect()).await.unwrap();
+    let aliases = [("Text01".to_owned(), "Text01".to_owned())];
+    let aliases = aliases.into_iter().collect();
+    for (word, run) in [
+        ("tail", "1"),
+        (limit.as_str(), "1"),
+        (texts[0].as_str(), "0"),
+    ] {
+        let query = Query::parse(&format!("Text01 = '{word}'"), &aliases).unwrap();
+        assert_eq!(
+            result(&index, &query).await,
+            (vec![run.to_owned()], 1),
+            "{word}"
+        );
+    }
+}
