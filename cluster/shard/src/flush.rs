@@ -129,10 +129,13 @@ impl Shard {
             return self.mark_dirty();
         }
         self.bound_replication(remotes);
-        let due = self.0.last_flush.lock().elapsed() >= host.options.progress_every;
+        let (flushed_at, flushed_end) = *self.0.last_flush.lock();
+        let end = *self.0.queues.watermark().borrow();
+        let due =
+            flushed_at.elapsed() >= (host.options).progress_interval(end.get() - flushed_end.get());
         let moved = self.0.queues.has_moved(remotes);
         if due && moved {
-            *self.0.last_flush.lock() = Instant::now();
+            *self.0.last_flush.lock() = (Instant::now(), end);
             self.store_progress(remotes).await;
         }
         if (moved && !due) || !self.0.write_behind.lock().is_empty() {

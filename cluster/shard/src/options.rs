@@ -103,6 +103,15 @@ impl ShardsOptions {
         self
     }
 
+    /// Returns how long a shard that has written `tasks` tasks waits before it stores its queue
+    /// positions again. With many shards, that would otherwise add a write to nearly every task.
+    pub(crate) fn progress_interval(&self, tasks: i64) -> Duration {
+        match tasks {
+            ..1_000 => self.progress_every * (self.shard_count.unsigned_abs() / 64).clamp(1, 10),
+            _ => self.progress_every,
+        }
+    }
+
     /// Gives each shard a lane of its own where the store commits shard by shard: no batch spans two then, and no
     /// shard waits for another. The bytes that may wait stay what they are for the process.
     pub(crate) fn for_store(mut self, atomicity: Atomicity) -> Self {
@@ -148,5 +157,26 @@ impl Default for ShardsOptions {
             reschedule_after: Duration::from_secs(120),
             confirm_every: Duration::from_secs(30),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_quiet_ones_of_many_shards_store_their_positions_less_often() {
+        let seconds = |shard_count, tasks| {
+            let options = ShardsOptions {
+                shard_count,
+                ..ShardsOptions::default()
+            };
+            options.progress_interval(tasks).as_secs()
+        };
+        assert_eq!(
+            [4, 512, 4_096].map(|shards| seconds(shards, 999)),
+            [1, 8, 10]
+        );
+        assert_eq!(seconds(4_096, 1_000), 1);
     }
 }

@@ -15,7 +15,8 @@ use cluster_shard_state::{
 };
 use parking_lot::Mutex;
 use proto_ids::{
-    FailoverVersion, FormatLevel, NamespaceId, RangeId, RunId, ShardId, WorkflowId, maps::HashMap,
+    FailoverVersion, FormatLevel, NamespaceId, RangeId, RunId, ShardId, TaskId, WorkflowId,
+    maps::HashMap,
 };
 use tokio::time::Instant;
 
@@ -72,7 +73,8 @@ pub(crate) struct ShardInner {
     spilled_tasks: AtomicI64,
     /// Whether the flusher knows of it.
     pub(crate) dirty: AtomicBool,
-    pub(crate) last_flush: Mutex<Instant>,
+    /// When the queue positions were last written, and the next task id at that time.
+    pub(crate) last_flush: Mutex<(Instant, TaskId)>,
     /// The host's database epoch when it was acquired.
     pub(crate) epoch: i64,
     /// The timeline of the database that is known to have all its commits.
@@ -126,7 +128,7 @@ impl Shard {
                 write_behind: Mutex::default(),
                 spilled_tasks: AtomicI64::new(0),
                 dirty: AtomicBool::new(false),
-                last_flush: Mutex::new(Instant::now()),
+                last_flush: Mutex::new((Instant::now(), TaskId::default())),
                 epoch,
                 timeline: Mutex::default(),
                 lost: CancellationToken::new(),
