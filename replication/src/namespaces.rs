@@ -216,8 +216,15 @@ async fn pull(
             .map_err(|e| Status::unavailable(e.to_string()))?;
         last = last.max(id);
     }
-    let refresher = Refresher::new(deps.remotes.clone(), deps.manager.clone());
-    refresher.fill_deployment_gaps(source, digests).await?;
+    // The page is acknowledged only once this cluster has all the deployments that its sender had.
+    for (id, digest) in digests {
+        if deps.manager.deployments_differ(&id, digest) {
+            let refresher = Refresher::new(deps.remotes.clone(), deps.manager.clone());
+            if let Err(status) = refresher.refresh(source, &id).await {
+                deployment_gaps::ignore_rejection(source, &id, status)?;
+            }
+        }
+    }
     Ok(Page {
         last,
         has_more: messages.has_more,

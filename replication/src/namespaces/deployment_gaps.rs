@@ -1,4 +1,4 @@
-//! Fetches the Worker Deployments that the messages of a peer leave out.
+//! Detects the Worker Deployments that the messages of a peer leave out.
 //!
 //! An edit of deployments replicates only its changes. This cluster can be missing earlier ones,
 //! for example those of a third cluster that is lost. The digest in the message reveals that.
@@ -10,8 +10,6 @@ use proto_replication::temporal::server::api::replication::v1::{
     ReplicationTask, replication_task::Attributes,
 };
 use tonic::{Code, Status};
-
-use super::Refresher;
 
 /// Returns the digest of each namespace whose last message has only a part of its deployments.
 pub(super) fn last_digests(tasks: &[ReplicationTask]) -> BTreeMap<NamespaceId, u64> {
@@ -28,39 +26,19 @@ pub(super) fn last_digests(tasks: &[ReplicationTask]) -> BTreeMap<NamespaceId, u
     digests
 }
 
-impl Refresher {
-    /// Refreshes the namespaces whose deployments differ from the source's. Call it after merging
-    /// the messages, and acknowledge them only if it succeeds.
-    pub(super) async fn fill_deployment_gaps(
-        &self,
-        source: &ClusterName,
-        digests: BTreeMap<NamespaceId, u64>,
-    ) -> Result<(), Status> {
-        for (id, digest) in digests {
-            if !self.manager.deployments_differ(&id, digest) {
-                continue;
-            }
-            match self.refresh(source, &id).await {
-                Ok(_) => {}
-                // A rejection must not block the other namespaces. The next message causes a retry.
-                Err(status) if is_rejection(&status) => {
-                    tracing::warn!(remote_cluster = %source, namespace_id = %id, error = status.message(),
-                        "cannot fetch the missing Worker Deployments of a namespace");
-                }
-                Err(status) => return Err(status),
-            }
-        }
-        Ok(())
+/// Returns the error of a failed fetch if a retry can succeed. A rejection must not block the other
+/// namespaces, so it is only logged; the namespace's next message causes another fetch.
+pub(super) fn ignore_rejection(
+    source: &ClusterName,
+    id: &NamespaceId,
+    status: Status,
+) -> Result<(), Status> {
+    use Code::{Cancelled, DeadlineExceeded, ResourceExhausted, Unavailable, Unknown};
+    if let Unavailable | DeadlineExceeded | Cancelled | ResourceExhausted | Unknown = status.code()
+    {
+        return Err(status);
     }
-}
-
-fn is_rejection(status: &Status) -> bool {
-    !matches!(
-        status.code(),
-        Code::Unavailable
-            | Code::DeadlineExceeded
-            | Code::Cancelled
-            | Code::ResourceExhausted
-            | Code::Unknown
-    )
+    tracing::warn!(remote_cluster = %source, namespace_id = %id, error = status.message(),
+        "cannot fetch the missing Worker Deployments of a namespace");
+    Ok(())
 }

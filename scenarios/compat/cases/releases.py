@@ -2,7 +2,15 @@
 
 from steps import Steps, case, command, payload
 
-from cases.versioning import Json, deploy, set_current, task_queue_count, turn, version, worker
+from cases.versioning import (
+    Json,
+    deploy,
+    set_current,
+    task_queue_count,
+    turn,
+    version,
+    worker,
+)
 
 
 @case
