@@ -3,7 +3,7 @@
 import asyncio
 import sys
 import threading
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from temporalio.api.enums.v1 import IndexedValueType
@@ -168,7 +168,11 @@ class Work:
                 name,
                 Schedule(
                     action=ScheduleActionStartWorkflow(w.Hello.run, name, id=f"by-{name}", task_queue=QUEUE),
-                    spec=ScheduleSpec(intervals=[ScheduleIntervalSpec(every=timedelta(seconds=seconds))]),
+                    spec=ScheduleSpec(
+                        intervals=[ScheduleIntervalSpec(every=timedelta(seconds=seconds))],
+                        # The cases count the runs, so no scheduled time may fall within the test.
+                        start_at=datetime.now(UTC) + timedelta(days=1),
+                    ),
                     state=ScheduleState(paused=paused, note="holidays" if paused else "fills the shelves"),
                 ),
                 trigger_immediately=not paused,
