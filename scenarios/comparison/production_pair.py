@@ -43,7 +43,10 @@ class Pair:
     async def wait_until_expired(self, before: list[tuple[int, int]], workflows: int) -> None:
         """Waits until both clusters have stored the new workflows and deleted them again."""
         async def have_expired() -> bool:
-            return all(now[0] >= then[0] + workflows and now[1] <= then[1] for now, then in zip(self.runs(), before))
+            for cluster, now, then in zip((self.active, self.standby), self.runs(), before):
+                if now[0] < then[0] + workflows or now[1] > then[1]:
+                    raise RuntimeError(f"cluster {cluster.name} has stored {now[0] - then[0]}, and still has {now[1] - then[1]}")
+            return True
 
         await asyncio.sleep(RETENTION_SECONDS)
         await until(have_expired, f"{workflows} workflows to be replicated and to expire", 180, every=1)
@@ -65,7 +68,9 @@ async def production_pair(binary: Path | None, postgres: Postgres, shards: int, 
         await accepted(active, "namespace", "register", "-n", NAMESPACE, "--retention-days", "1", "--clusters", ",".join(NAMES), "--active-cluster", NAMES[0])
         for cluster in (active, standby):
             await cluster.client(NAMESPACE)
-            shorten_retention(pair, cluster)
+        # A replication message from before the edit can undo it.
+        while shorten_retention(pair, active) | shorten_retention(pair, standby):
+            await asyncio.sleep(4)
         yield pair
 
 
@@ -87,13 +92,16 @@ def start(cluster: Cluster, binary: Path | None, stack: contextlib.ExitStack) ->
     return {name: process.pid for name, process in processes.items()}
 
 
-def shorten_retention(pair: Pair, cluster: Cluster) -> None:
-    """Edits the stored namespace, because the servers accept no retention below a day."""
+def shorten_retention(pair: Pair, cluster: Cluster) -> bool:
+    """Edits the stored namespace, because the servers accept no retention below a day. Returns whether it had to."""
     table, counter, column = ("namespaces", "namespace_metadata", "notification_version") if cluster.is_temporal else ("namespace", "namespace_counter", "version")
     stored = bytes.fromhex(pair.query(cluster, f"SELECT encode(data, 'hex') FROM {table} WHERE name = '{NAMESPACE}'"))
+    if SHORT in stored:
+        return False
     if stored.count(ONE_DAY) != 1:
         raise CaseFailed(f"cannot find the retention in the stored namespace of {cluster.name}")
     pair.query(cluster, f"""
         UPDATE {table} SET data = decode('{stored.replace(ONE_DAY, SHORT).hex()}', 'hex'), notification_version = (SELECT {column} FROM {counter})
         WHERE name = '{NAMESPACE}';
         UPDATE {counter} SET {column} = {column} + 1""")
+    return True

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use cluster_shard::QueuedTask;
 use parking_lot::Mutex;
+use proto_ids::TaskId;
 use proto_messages::Wire;
 use proto_replication::temporal::server::api::replication::v1::ReplicationTask;
 use tokio::time::Instant;
@@ -64,6 +65,13 @@ impl Batch {
             id: row.task_id.next(),
             time: row.at,
         });
+    }
+
+    /// Raises the high watermark over the rows below `end`, which have nothing more to send.
+    pub fn extend_to(&mut self, end: TaskId) {
+        if let Some(high) = &mut self.high {
+            high.id = high.id.max(end);
+        }
     }
 
     /// Removes the tasks, if there are any, and returns them with their high watermark.

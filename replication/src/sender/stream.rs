@@ -306,6 +306,10 @@ impl SendStream {
                 }
                 batch.push(row, task);
             }
+            if left.is_empty() && !self.peer.is_temporal {
+                // Saves a message with only the mark, and its acknowledgement.
+                batch.extend_to(next);
+            }
             self.flush(sent, &mut batch).await?;
         }
         sent.end = next;

@@ -332,8 +332,7 @@ async fn a_new_client_gets_what_is_left_and_then_everything() {
     world.queue.push(9, "a");
     world.queue.push(12, "gone");
     world.queue.push(13, "stuck");
-    assert_eq!(client.next().await, (vec![9], 10));
-    assert_eq!(client.next().await, (vec![], 14));
+    assert_eq!(client.next().await, (vec![9], 14));
     assert_eq!(
         *world.queue.aside.lock(),
         [(13, "no history".to_owned())],
@@ -543,7 +542,7 @@ async fn a_paused_lane_holds_its_own_tasks_and_the_mark_that_is_kept() {
             .is_err()
     );
     client.ack(lanes(7, Resume.into())).await;
-    assert_eq!(client.next().await, (vec![5], 6));
+    assert_eq!(client.next().await, (vec![5], 7));
     assert_eq!(world.queue.acked(), Some(5.into()));
     client.ack_below(5).await;
     assert_eq!(client.end().await.code(), tonic::Code::InvalidArgument);

@@ -26,6 +26,8 @@ pub(crate) struct Locked {
     pub(super) entry: Arc<Entry>,
     pub(super) cached: OwnedMutexGuard<Cached>,
     since: Instant,
+    /// A run that the store does not have. Only the holder of the lock could create it.
+    absent: Option<RunId>,
 }
 
 /// A lock held for longer than this is worth a line in the log: nothing but the store is awaited under it.
@@ -45,6 +47,7 @@ impl Locked {
             entry,
             cached,
             since: Instant::now(),
+            absent: None,
         };
         locked.refresh().await;
         shard.check()?;
@@ -136,7 +139,8 @@ impl Locked {
             return Ok(Some(at));
         }
         self.cached.deleted.retain(|(_, write)| !write.is_done());
-        if self.cached.deleted.iter().any(|(id, _)| id == run_id) {
+        let is_deleted = self.cached.deleted.iter().any(|(id, _)| id == run_id);
+        if is_deleted || self.absent.as_ref() == Some(run_id) {
             return Ok(None);
         }
         let key = self.entry.run_key(run_id);
@@ -149,6 +153,7 @@ impl Locked {
             .run_load(self.shard.id(), &key)
             .await?
         else {
+            self.absent = Some(run_id.clone());
             return Ok(None);
         };
         let (execution_info_bytes, start_bytes) = (stored.hot.len(), stored.start.len());

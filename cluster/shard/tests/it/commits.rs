@@ -400,6 +400,29 @@ async fn caches_have_a_limit() {
     assert_eq!(value("numshards_gauge"), 4);
 }
 
+/// Applying the first task of a replicated run checks for that run five times.
+#[tokio::test]
+async fn a_transaction_reads_a_missing_run_only_once() {
+    let world = World::with(quick(), namespace(), false);
+    let run = RunKey::new(NS, "new", "missing");
+    let shard = world
+        .shards
+        .for_workflow(&run.namespace_id, &run.workflow_id);
+    let peek_twice = async |txn: &mut cluster_shard::Txn| {
+        assert!(txn.peek(&run.run_id).await?.is_none());
+        assert!(txn.peek(&run.run_id).await?.is_none());
+        Ok::<_, ShardError>(())
+    };
+    let shard = shard.await.unwrap();
+    let peeked = shard.replicate(&run.namespace_id, &run.workflow_id, peek_twice);
+    peeked.await.unwrap();
+    let metrics = world.metrics.text();
+    assert!(
+        metrics.contains("meridian_workflow_loads_total 1\n"),
+        "{metrics}"
+    );
+}
+
 /// Closed runs do not fill the cache: those closed long ago are read again when somebody asks, the last ones and
 /// open ones are there.
 #[tokio::test]

@@ -44,7 +44,7 @@ pub async fn process(id: &str, base: &Store, fixed: Option<Namespace>) -> World 
         Some(namespace) => Registry::fixed(vec![namespace]),
         None => {
             let never = ("system.namespaceCacheRefreshInterval", "10h");
-            Registry::start(&base, Settings::of([never]), &tasks)
+            Registry::start(base, Settings::of([never]), &tasks)
                 .await
                 .expect("reads the store")
         }
