@@ -44,6 +44,7 @@ pub(crate) mod status;
 mod timers;
 mod transaction;
 mod unwritten;
+mod vacant;
 mod zombie;
 
 pub use context::{Applier, ApplyDeps};

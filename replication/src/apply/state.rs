@@ -56,6 +56,9 @@ impl Applier {
             .replicate(&key.namespace_id, &key.workflow_id, take);
         taken.await.map_err(|error| status::txn(error, key))?;
         let mut is_new = progress.events > 0;
+        if !is_new {
+            Box::pin(self.fill_vacancy(at, key)).await?;
+        }
         for attributes in &state.activities {
             is_new |= self.activity(at, key, attributes, progress).await? == Outcome::Applied;
         }

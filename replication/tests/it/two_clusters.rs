@@ -462,6 +462,34 @@ async fn chains_activities_and_deletes(world: World) {
 }
 
 #[tokio::test]
+async fn a_resent_run_becomes_current_only_if_it_is_current_in_the_active_cluster() {
+    let world = World::new(1, 1).await;
+    let pulling = world.connect().await;
+    for workflow in ["vacant", "current"] {
+        world.west.start(workflow, RUN).await;
+        let run = key(workflow, RUN);
+        world.west.ask(&run, Terminate::default()).await;
+        equal(&world, workflow, RUN).await;
+        // As after the deletion of a run that had displaced this one.
+        let vacate = async |txn: &mut cluster_shard::Txn| {
+            txn.peek(&run.run_id).await?;
+            txn.vacate_current(&run.run_id)
+        };
+        let both = [&world.east, &world.west];
+        for cluster in &both[..if workflow == "vacant" { 2 } else { 1 }] {
+            let shard = cluster.shard(workflow).await;
+            let vacated = shard.replicate(&run.namespace_id, &run.workflow_id, vacate);
+            vacated.await.unwrap();
+        }
+        world.west.send_again(workflow, RUN).await;
+    }
+    let is_current = || async { world.east.current("current").await.is_some() };
+    until("the run is current again", is_current).await;
+    assert_eq!(world.east.current("vacant").await, None);
+    drop(pulling);
+}
+
+#[tokio::test]
 async fn a_closed_run_is_brought_by_force() {
     let world = World::new(1, 1).await;
     world.west.start("wf", RUN).await;
