@@ -422,6 +422,7 @@ impl Engine {
         let mut all = self.all();
         all.retain(|queue| round == Round::All || !queue.is_at_rest());
         self.metrics.backlogs(all.iter().map(Arc::as_ref), round);
+        let mut loading = HashMap::default();
         for queue in all {
             // A task can arrive, or come back from a canceled poll, just after a shutdown.
             self.return_sticky_tasks(&queue);
@@ -451,7 +452,7 @@ impl Engine {
             } else if queue.is_idle(IDLE) {
                 self.unload(&queue, "idle");
             } else {
-                self.reroute(&queue);
+                self.reroute(&queue, &mut loading);
             }
         }
     }

@@ -10,7 +10,7 @@ use cluster_deployments::{Route, Version, version};
 use cluster_rpc::status;
 use cluster_runtime::TaskKind;
 use futures::future::join_all;
-use proto_ids::{NamespaceId, TaskId};
+use proto_ids::{NamespaceId, TaskId, maps::HashMap};
 use proto_messages::{
     meridian::{matching::v1::AddTaskRequest, record::v1::VersionDirective},
     temporal::api::{
@@ -175,12 +175,25 @@ impl Engine {
     }
 
     /// Scans the queue's backlog in the background if the routing has changed since the last scan.
-    pub(super) fn reroute(self: &Arc<Self>, queue: &Arc<Queue>) {
+    ///
+    /// `loading` has the routes for which a queue of this sweep already loads the backlogs of all versions.
+    pub(super) fn reroute(
+        self: &Arc<Self>,
+        queue: &Arc<Queue>,
+        loading: &mut HashMap<TaskQueueKey, Arc<Route>>,
+    ) {
         let route = self.route(queue.base());
         let route = route.filter(|_| queue.part == Part::Root);
-        let Some(scope) = route.and_then(|route| queue.begin_scan(route)) else {
+        let begin = |route: Arc<Route>| Some((queue.begin_scan(route.clone())?, route));
+        let Some((mut scope, route)) = route.and_then(begin) else {
             return;
         };
+        if scope == ScanScope::AllBacklogs
+            && let Some(loaded) = loading.insert(queue.base().clone(), route.clone())
+            && Arc::ptr_eq(&loaded, &route)
+        {
+            scope = ScanScope::OwnBacklog;
+        }
         let (acknowledged, stored) = queue.ids();
         if scope == ScanScope::OwnBacklog && stored <= acknowledged {
             return queue.end_scan();
