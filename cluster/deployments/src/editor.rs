@@ -213,6 +213,7 @@ impl Editor {
     ) -> Result<(), Error> {
         self.version(version)?;
         let state = self.version_state_mut(version);
+        state.metadata_stamp = None;
         state.metadata.extend(request.upsert_entries.clone());
         for key in &request.remove_entries {
             state.metadata.remove(key);
@@ -327,10 +328,11 @@ impl Editor {
         versions.entry(version.build_id.clone()).or_default().edit()
     }
 
-    /// Stamps a version's state for a change.
+    /// Stamps a version's state for a change. The metadata keeps its stamp.
     fn version_state_mut(&mut self, version: &Version) -> &mut DeploymentVersionState {
         let now = self.now;
         let state = self.version_mut(version).state.get_or_insert_default();
+        (state.metadata_stamp).get_or_insert(state.stamp.unwrap_or_default());
         advance(&mut state.stamp, now);
         state.deleted = false;
         state

@@ -1,7 +1,7 @@
 //! Merges another cluster's deployments into this cluster's, in any order with the same result.
 //!
-//! The state of each deployment and of each version is a last-writer-wins register, ordered by
-//! failover version first. A version's task queues are a grow-only set within a generation.
+//! A deployment's state, a version's state and a version's metadata are each a last-writer-wins
+//! register, ordered by failover version first. A version's task queues are a grow-only set within a generation.
 
 use std::{
     cmp::{Ordering, Reverse},
@@ -10,7 +10,9 @@ use std::{
 
 use prost::Message;
 use proto_ids::mutant::{self, Mutant};
-use proto_messages::meridian::record::v1::{Deployment, DeploymentStamp, DeploymentVersion};
+use proto_messages::meridian::record::v1::{
+    Deployment, DeploymentStamp, DeploymentVersion, DeploymentVersionState,
+};
 
 use crate::{deployments::Deployments, records::Records, view::DeploymentView};
 
@@ -45,11 +47,37 @@ fn merge_version(local: &mut DeploymentVersion, remote: &DeploymentVersion) {
         Ordering::Less => *local = remote.clone(),
         Ordering::Greater => {}
         Ordering::Equal => {
-            keep_later(&mut local.state, remote.state.as_ref(), |state| state.stamp);
+            merge_version_state(&mut local.state, remote.state.clone());
             for (name, bits) in &remote.task_queues {
                 *local.task_queues.entry(name.clone()).or_default() |= bits;
             }
         }
+    }
+}
+
+/// Merges the metadata separately, so that a change of status does not override it.
+fn merge_version_state(
+    local: &mut Option<DeploymentVersionState>,
+    mut remote: Option<DeploymentVersionState>,
+) {
+    let take_metadata = |state: &mut DeploymentVersionState| {
+        let stamp = state.metadata_stamp.take().or(state.stamp);
+        (
+            stamp.unwrap_or_default(),
+            std::mem::take(&mut state.metadata),
+        )
+    };
+    let both = local.iter_mut().chain(&mut remote).map(take_metadata);
+    let latest = both.max_by_key(|(stamp, entries)| {
+        let content = entries
+            .iter()
+            .map(|(key, value)| (key.clone(), value.data.clone()));
+        (order(Some(*stamp)), Vec::from_iter(content))
+    });
+    keep_later(local, remote.as_ref(), |state| state.stamp);
+    if let (Some(state), Some((stamp, entries))) = (local, latest) {
+        state.metadata = entries;
+        state.metadata_stamp = (stamp != state.stamp.unwrap_or_default()).then_some(stamp);
     }
 }
 

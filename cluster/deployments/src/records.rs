@@ -85,7 +85,7 @@ impl Shared<DeploymentRecord> {
 impl Shared<DeploymentVersion> {
     fn summary(&self) -> Summary {
         *self.0.1.get_or_init(|| {
-            // A payload has no canonical encoding. The stamp covers every change of the metadata.
+            // A payload has no canonical encoding. The stamps cover every change of the metadata.
             let mut canonical = DeploymentVersion::clone(self);
             if let Some(state) = &mut canonical.state {
                 state.metadata.clear();

@@ -4,7 +4,10 @@ use proptest::prelude::*;
 use proto_ids::{FailoverVersion, Timestamp};
 use proto_messages::{
     meridian::record::v1::VersionDirective,
-    temporal::api::enums::v1::TaskQueueType::{Activity, Workflow},
+    temporal::api::{
+        enums::v1::TaskQueueType::{Activity, Workflow},
+        workflowservice::v1::UpdateWorkerDeploymentVersionMetadataRequest,
+    },
 };
 
 use crate::{merge::TOMBSTONES_MAX, *};
@@ -55,6 +58,28 @@ fn target(deployments: &Deployments, workflow_id: &str) -> Option<Version> {
     deployments
         .destination("q", Workflow, workflow_id, None)
         .cloned()
+}
+
+fn set_metadata(editor: &mut Editor, id: &str, key: &str) -> Result<(), Error> {
+    let request = UpdateWorkerDeploymentVersionMetadataRequest {
+        upsert_entries: [(key.to_owned(), Default::default())].into(),
+        ..Default::default()
+    };
+    editor.update_metadata(&build(id), &request)
+}
+
+#[test]
+fn a_change_of_status_keeps_the_metadata_that_another_cluster_set() {
+    let west = edit(&shop(), 1, |e| set_metadata(e, "a", "west")).unwrap();
+    let east = edit(&shop(), 2, |e| {
+        e.set_current("shop", "b", Caller::default())
+    })
+    .unwrap();
+    let merged = west.merged(&east.to_wire());
+    assert_eq!(merged, east.merged(&west.to_wire()));
+    let version = merged.version(&build("a")).unwrap();
+    assert!(version.state.metadata.contains_key("west") && !version.is_active());
+    assert_ne!(version.state.last_deactivation_time, 0);
 }
 
 #[test]
@@ -220,7 +245,7 @@ fn a_change_shares_the_routes_of_other_task_queues_and_changes_the_digest() {
 
 proptest! {
     #[test]
-    fn clusters_converge_in_any_order(steps in prop::collection::vec((0..3usize, 0..8, 0..3usize), 0..40)) {
+    fn clusters_converge_in_any_order(steps in prop::collection::vec((0..3usize, 0..9, 0..3usize), 0..40)) {
         let mut clusters = [shop(), shop(), Deployments::default()];
         for (at, action, n) in steps {
             let id = ["a", "b", "c"][n];
@@ -232,6 +257,7 @@ proptest! {
                 1 => e.set_current("shop", ["a", "b", ""][n], Caller::default()),
                 2 => e.set_ramp("shop", id, 10.0, Caller::default()),
                 3 | 4 => e.delete_version(&build(id), None, true),
+                8 => set_metadata(e, id, ["x", "y", "z"][at]),
                 _ => e.delete("shop"),
             });
             clusters[at] = changed.unwrap_or_else(|_| clusters[at].merged(&clusters[n].to_wire()));
