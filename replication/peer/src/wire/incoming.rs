@@ -16,6 +16,10 @@ mod state;
 pub use history::{IncomingHistory, NewRun};
 pub use state::{IncomingState, of_standalone};
 
+/// The archetype of Temporal's schedules that are not workflows. Temporal 1.32 also writes one to
+/// reserve the id of every other schedule. They have no events, and Meridian cannot run them.
+const SCHEDULER_ARCHETYPE: u32 = 403_648_407;
+
 /// A replication task from another cluster.
 #[derive(Clone, Debug)]
 pub struct IncomingTask {
@@ -62,6 +66,16 @@ impl IncomingTask {
                 if a.archetype_id == standalone::ARCHETYPE =>
             {
                 Kind::Standalone(None)
+            }
+            (_, Some(Attributes::SyncVersionedTransitionTaskAttributes(a)))
+                if a.archetype_id == SCHEDULER_ARCHETYPE =>
+            {
+                Kind::Nothing
+            }
+            (_, Some(Attributes::VerifyVersionedTransitionTaskAttributes(a)))
+                if a.archetype_id == SCHEDULER_ARCHETYPE =>
+            {
+                Kind::Nothing
             }
             (
                 Ok(ReplicationTaskType::HistoryV2Task),
