@@ -6,6 +6,7 @@ use cluster_audit_entry::{IDENTITY_HEADER, REASON_HEADER};
 use cluster_cli_connection::{ClientFlags, DEFAULT_ADDRESS, Flag, Profile};
 use proto_failover_service::meridian::failover::v1::failover_service_client::FailoverServiceClient;
 use proto_services::{
+    Caller,
     meridian::{
         audit::v1::audit_service_client::AuditServiceClient,
         replication::v1::replication_extension_service_client::ReplicationExtensionServiceClient,
@@ -175,6 +176,17 @@ impl Server {
     /// Error context that names the failed action and this server's address.
     pub(crate) fn cannot(&self, action: &str) -> String {
         format!("cannot {action} (server {})", self.address)
+    }
+
+    pub(crate) fn address(&self) -> &str {
+        &self.address
+    }
+
+    /// A client for any RPC of Temporal's services.
+    pub(crate) fn caller(&self) -> Caller {
+        Caller::new(self.channel.clone())
+            .metadata(self.metadata.clone())
+            .max_decoding_message_size(ANSWER_BYTES_MAX)
     }
 
     pub(crate) fn workflow(&self) -> WorkflowServiceClient {

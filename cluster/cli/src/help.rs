@@ -95,6 +95,20 @@ Exit codes:
 
 Reference: docs/reference/plans.md";
 
+pub(crate) const MIGRATE: &str = "\
+Examples:
+  meridian migrate --from old:7233 --to new:7233 --all --dry-run
+  meridian migrate --from old:7233 --to new:7233 -n orders --handover
+
+Exit codes (the highest one applies):
+  0  Every namespace is replicated or has moved, or the dry run found no blocker
+  1  A setting is missing, something cannot move, or a request failed
+  2  A handover was rolled back; retry with a longer --max-pause
+  4  A server is unreachable
+  5  A schedule is stopped until its last workflow closes; repeat the command
+
+Guide: docs/guides/migrate-from-temporal.md";
+
 pub(crate) const FAILOVER: &str = "\
 Examples (west is down, so --address is a frontend of east):
   # Print the expected loss without changing anything
@@ -227,7 +241,7 @@ mod tests {
     fn every_example_parses() {
         for help in [
             SWITCHOVER, EVACUATE, PLAN, FAILOVER, REJOIN, STATUS, VERIFY, REPLACED, LEDGER, REPAIR,
-            DLQ,
+            DLQ, MIGRATE,
         ] {
             let lines = help.lines().filter(|line| line.starts_with("  meridian "));
             let examples: Vec<&str> = lines.collect();

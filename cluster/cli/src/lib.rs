@@ -29,6 +29,7 @@ mod inside;
 mod last_contact;
 mod ledger;
 mod loss_window;
+mod migrate;
 mod namespaces;
 mod operations;
 mod output;
@@ -96,6 +97,13 @@ pub enum Command {
     /// Show what became of the writes that a forced failover left behind.
     #[command(subcommand, after_help = help::LEDGER)]
     Ledger(ledger::LedgerCommand),
+    /// Move namespaces from a Temporal cluster to a Meridian cluster, or back.
+    ///
+    /// Connects the clusters, replicates each namespace, and copies its existing runs, search
+    /// attributes and Nexus endpoints. Temporal stays active until you add --handover. After an
+    /// interruption, repeat the command. Run only one at a time for a namespace.
+    #[command(after_help = help::MIGRATE)]
+    Migrate(migrate::MigrateArgs),
     /// Manage connections to remote clusters, and evacuate a cluster.
     #[command(subcommand)]
     Cluster(clusters::ClusterCommand),
@@ -152,6 +160,7 @@ async fn run_command(command: Command) -> anyhow::Result<ExitCode> {
         Command::Auto(command) => automatic::run(command).await,
         Command::Plan(command) => plans::run(command).await,
         Command::Ledger(command) => ledger::run(command).await,
+        Command::Migrate(args) => Box::pin(migrate::run(args)).await,
         Command::Cluster(command) => clusters::run(command).await,
         Command::Replication(command) => status::run(command).await,
         Command::Verify(args) => verify::run(args).await,

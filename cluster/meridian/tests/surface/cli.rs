@@ -30,7 +30,7 @@ With `--output json`, an error is one line of JSON on standard error:
 | 1 | `replication status` | A cluster is missing data of a namespace, could not be compared, or is rejected as stale; or a namespace's active cluster is unreachable. | `meridian replication repair` resends missing runs. `--streams-only` skips the checks of namespaces. |
 | 1 | `verify` | Runs or settings differ, or a copy is damaged. | The output lists the findings and their remedies. |
 | 1 | `drill run`, `drill random` | A check failed, or a drill file is invalid. | The report names the check and shows evidence; the error names the line. |
-| 2 | `namespace switchover` | The target did not catch up in time, and the switchover was rolled back. Nothing changed. | Check `meridian replication status`, then retry with a longer `--max-pause`. |
+| 2 | `namespace switchover`, `migrate` | The target did not catch up in time, and the switchover was rolled back. Nothing changed. | Check `meridian replication status`, then retry with a longer `--max-pause`. |
 | 2 | `drill run`, `drill random` | The drill could not run. | The error names the step. |
 | 2 | `drill check` | A drill file is invalid. | The error names the line or step. |
 | 3 | `namespace switchover`, `namespace failover` | The possible loss is unknown, so nothing changed. | Fix the reported cause, or pass `--accept-unknown`. |
@@ -38,6 +38,7 @@ With `--output json`, an error is one line of JSON on standard error:
 | 3 | `verify` | A result is pending, stale or unknown, and no difference is known. | Wait, or pass `--full`. |
 | 4 | any that calls a server, including `bench` | The server is unreachable or not ready. | The error gives the address, the cause and the remedy. |
 | 5 | `namespace switchover`, `namespace failover` | The active cluster changed, but the target has not confirmed it. | The target receives the change when the clusters reconnect. Or run `namespace failover` against the target's frontend. |
+| 5 | `migrate` | A schedule is stopped until its last workflow closes. | Repeat the command, or add `--allow-overlap`. |
 | 64 | any | The arguments are invalid. | See `--help`. |
 | 141 | any that only prints | The reader closed standard output. | None. |
 

@@ -38,6 +38,7 @@ const DOCUMENTS: &[Document] = &[
     ("ledger branch",             "$",            "LosingBranches", "cluster/cli/src/ledger/branch.rs"),
     ("ledger export",             "$[]",          "LedgerRow", "cluster/cli/src/ledger/read.rs"),
     ("ledger show",               "$",            "LedgerReport", "cluster/cli/src/ledger/report.rs"),
+    ("migrate",                   "$",            "MigrationReport", "cluster/cli/src/migrate/report.rs"),
     ("namespace describe",        "$",            "Shown",    "cluster/cli/src/namespaces.rs"),
     ("namespace failover",        "$",            "Report",   "cluster/cli/src/namespaces/failover.rs"),
     ("namespace list",            "$[]",          "Shown",    "cluster/cli/src/namespaces.rs"),

@@ -1,0 +1,168 @@
+//! One of the two clusters of a migration. Its calls are never forwarded to the other cluster, have
+//! a deadline, and are retried while the error is temporary.
+
+use std::time::Duration;
+
+use anyhow::Context;
+use proto_messages::temporal::api::{
+    common::v1::WorkflowExecution,
+    history::v1::HistoryEvent,
+    workflow::v1::WorkflowExecutionInfo,
+    workflowservice::v1::{
+        DescribeNamespaceRequest, DescribeNamespaceResponse, DescribeWorkflowExecutionRequest,
+        GetWorkflowExecutionHistoryRequest,
+    },
+};
+use proto_replication::temporal::server::api::adminservice::v1::{
+    DescribeClusterRequest, DescribeClusterResponse,
+};
+use proto_services::Rpc;
+use tokio::time::{Instant, sleep};
+use tonic::{Code, Request, Status, metadata::MetadataValue};
+
+use crate::{ConnectArgs, connect::Server};
+
+pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(30);
+/// Longer than a write pause, and than a cluster needs to act on a handover.
+const RETRY_FOR: Duration = Duration::from_secs(60);
+const BACKOFF: Duration = Duration::from_millis(250);
+
+pub(super) struct Site {
+    pub server: Server,
+    pub name: String,
+    pub info: DescribeClusterResponse,
+}
+
+impl Site {
+    pub(super) async fn open(connect: &ConnectArgs) -> anyhow::Result<Self> {
+        let mut site = Self {
+            server: connect.connect().await?,
+            name: String::new(),
+            info: DescribeClusterResponse::default(),
+        };
+        let request = DescribeClusterRequest::default();
+        site.info = site.call("describe the cluster", request).await?;
+        site.name = site.info.cluster_name.clone();
+        Ok(site)
+    }
+
+    pub(super) fn is_meridian(&self) -> bool {
+        !self.info.meridian_version.is_empty()
+    }
+
+    /// The request must be safe to repeat.
+    pub(super) async fn try_call<R: Rpc>(&self, message: R) -> Result<R::Answer, Status> {
+        let deadline = Instant::now() + RETRY_FOR;
+        loop {
+            let mut request = Request::new(message.clone());
+            request.set_timeout(CALL_TIMEOUT);
+            let metadata = request.metadata_mut();
+            metadata.insert("xdc-redirection", MetadataValue::from_static("false"));
+            let mut caller = self.server.caller();
+            match self.server.within(CALL_TIMEOUT, caller.call(request)).await {
+                Err(status) if is_temporary(&status) && Instant::now() < deadline => {
+                    sleep(BACKOFF).await;
+                }
+                result => return result.map(tonic::Response::into_inner),
+            }
+        }
+    }
+
+    pub(super) async fn call<R: Rpc>(&self, action: &str, request: R) -> anyhow::Result<R::Answer> {
+        let result = self.try_call(request).await;
+        result.with_context(|| self.server.cannot(action))
+    }
+
+    /// Like [`Self::call`], but returns `None` for the status `expected`.
+    pub(super) async fn call_unless<R: Rpc>(
+        &self,
+        expected: Code,
+        action: &str,
+        request: R,
+    ) -> anyhow::Result<Option<R::Answer>> {
+        match self.try_call(request).await {
+            Err(status) if status.code() == expected => Ok(None),
+            result => result.map(Some).with_context(|| self.server.cannot(action)),
+        }
+    }
+
+    /// Like [`Self::call`], but returns `None` if the cluster has the feature turned off.
+    pub(super) async fn call_if_enabled<R: Rpc>(
+        &self,
+        action: &str,
+        request: R,
+    ) -> anyhow::Result<Option<R::Answer>> {
+        match self.try_call(request).await {
+            Err(status) if status.code() == Code::Unimplemented => Ok(None),
+            Err(status) if status.message().contains("disabled") => Ok(None),
+            result => result.map(Some).with_context(|| self.server.cannot(action)),
+        }
+    }
+
+    pub(super) async fn namespace(
+        &self,
+        name: &str,
+    ) -> anyhow::Result<Option<DescribeNamespaceResponse>> {
+        let request = DescribeNamespaceRequest {
+            namespace: name.to_owned(),
+            ..Default::default()
+        };
+        let action = format!("describe namespace {name}");
+        self.call_unless(Code::NotFound, &action, request).await
+    }
+
+    pub(super) async fn workflow(
+        &self,
+        namespace: &str,
+        execution: WorkflowExecution,
+    ) -> anyhow::Result<Option<WorkflowExecutionInfo>> {
+        let action = format!("describe workflow {}", execution.workflow_id);
+        let request = DescribeWorkflowExecutionRequest {
+            namespace: namespace.to_owned(),
+            execution: Some(execution),
+        };
+        let described = self.call_unless(Code::NotFound, &action, request).await?;
+        Ok(described.and_then(|described| described.workflow_execution_info))
+    }
+
+    pub(super) async fn history(
+        &self,
+        namespace: &str,
+        execution: WorkflowExecution,
+    ) -> anyhow::Result<Vec<HistoryEvent>> {
+        let action = format!("read the history of {}", execution.workflow_id);
+        let mut request = GetWorkflowExecutionHistoryRequest {
+            namespace: namespace.to_owned(),
+            execution: Some(execution),
+            ..Default::default()
+        };
+        let mut events = Vec::new();
+        loop {
+            let page = self.call(&action, request.clone()).await?;
+            events.extend(page.history.unwrap_or_default().events);
+            if page.next_page_token.is_empty() {
+                return Ok(events);
+            }
+            request.next_page_token = page.next_page_token;
+        }
+    }
+}
+
+/// The current run of a workflow id.
+pub(super) fn current_run(workflow_id: &str) -> WorkflowExecution {
+    WorkflowExecution {
+        workflow_id: workflow_id.to_owned(),
+        run_id: String::new(),
+    }
+}
+
+fn is_temporary(status: &Status) -> bool {
+    match status.code() {
+        Code::Unavailable | Code::DeadlineExceeded | Code::ResourceExhausted | Code::Cancelled => {
+            true
+        }
+        // After a handover, a cluster's hosts learn within seconds that it is active.
+        Code::FailedPrecondition => status.message().contains("is active in cluster"),
+        _ => false,
+    }
+}
