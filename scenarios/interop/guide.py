@@ -9,7 +9,7 @@ import textwrap
 import time
 from pathlib import Path
 
-from clusters import Refused, until
+from clusters import Refused
 
 # Indented lines that begin with a key are configuration; all others are commands.
 BLOCK, KEY = re.compile(r"(?m)(?:^    .*\n)+"), re.compile(r"[\w.]+:")
@@ -47,17 +47,6 @@ class Guide:
         for command in self.take(self.commands, section, pattern):
             await self.shell(command)
 
-    async def check(self, section: int, pattern: str, wanted: str) -> None:
-        """Types commands that only look, until they print what is wanted."""
-        async def prints_it(command: str) -> bool:
-            printed = await self.shell(command)
-            if not re.search(wanted, printed):
-                raise Refused(f"it prints\n{printed}")
-            return True
-
-        for command in self.take(self.commands, section, pattern):
-            await until(lambda: prints_it(command), f"{command} to print {wanted}", 30, 1)
-
     async def is_refused(self, section: int, pattern: str, reason: str) -> None:
         """Types a command too early, which does not count as having followed it."""
         for command in self.matching(self.commands, section, pattern):
@@ -85,12 +74,15 @@ class Guide:
             raise LookupError(f"section {section} of the guide prints nothing like '{pattern}'")
         return found
 
-    async def shell(self, command: str) -> str:
-        print(f"{time.monotonic() - self.began:6.1f}  $ {command}", file=sys.stderr, flush=True)
+    def log(self, text: str) -> None:
+        print(f"{time.monotonic() - self.began:6.1f}  {text}", file=sys.stderr, flush=True)
+
+    async def shell(self, command: str, exit_code: int = 0) -> str:
+        self.log(f"$ {command}")
         process = await asyncio.create_subprocess_shell(
             command, env=self.environment, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
         printed = (await process.communicate())[0].decode()
-        print(textwrap.indent("\n".join(printed.splitlines()[-12:]), " " * 10), file=sys.stderr, flush=True)
-        if process.returncode:
+        print(textwrap.indent("\n".join(printed.splitlines()[-30:]), " " * 10), file=sys.stderr, flush=True)
+        if process.returncode != exit_code:
             raise Refused(f"{command} ended with {process.returncode}: {printed}")
         return printed

@@ -1,12 +1,13 @@
-"""Follows docs/guides/migrate-from-temporal.md literally while workflows run and clients write; see README.md beside this file."""
+"""Follows docs/guides/migrate-from-temporal.md under load, and kills `meridian migrate` at each step; see README.md beside this file."""
 
 import argparse
 import asyncio
+import json
 import logging
-import os
-import shutil
+import re
 import sys
 import tempfile
+import textwrap
 from pathlib import Path
 
 sys.path[:0] = [str(Path(__file__).parents[1] / folder) for folder in ["compat", "python"]]
@@ -17,11 +18,14 @@ from program import run_and_exit
 servers.in_environment()
 
 import errands
-import versioned
+import pinned
+import timetable
 import workflows as basic
-from clusters import MERIDIAN, Cluster, Pairing, accepted, has_moved
+from clusters import MERIDIAN, SETTINGS, Cluster, Pairing, accepted, has_moved
 from guide import Guide
 from journey import QUEUE, TRAVELLERS, Traveller, Workers, go_on, worker
+from kills import Killer
+from operations import Shopping, add_endpoint
 from temporalio.client import Client
 from temporalio.runtime import LoggingConfig, Runtime, TelemetryConfig
 
@@ -32,34 +36,45 @@ PATIENCE = 150
 WITH_AN_UPDATE = 3
 # A workflow id with an earlier run, whose history goes over in several pages and after the current run.
 REUSED, SIGNALS_BEFORE = "reused", 120
+# Both clusters have their defaults, except for intervals that would only make the test wait.
+TUNING = {key: SETTINGS[key] for key in [
+    "system.clusterMetadataRefreshInterval", "matching.longPollExpirationInterval",
+    "component.nexusoperations.retryPolicy.maxInterval", "history.outboundQueue.circuitBreakerSettings"]}
+# The command must have been killed in each of these phases. A single step can be in flight at the previous kill, and is then never reported.
+REPLICATION_PHASES = ["connected", "added cluster|copied", "replicates new writes", "the backfill|verified"]
+HANDOVER_PHASES = ["opened the journal|saved deployment", "(paused|saved|deleted) schedule", "(created|backfilled|resumed) schedule"]
 
 
 class Migration:
-    """A team that has a Temporal Server with its default settings, and reads the guide. The numbers are its sections."""
+    """A team that has a Temporal cluster without replication, and follows the guide. The numbers are its sections."""
 
     def __init__(self, guide: Guide, old: Cluster, new: Cluster) -> None:
         self.guide, self.old, self.new = guide, old, new
         self.travellers: list[Traveller] = []
+        self.timetable = timetable.Timetable()
         self.parked = b""
+        [self.replicate], [self.hand_over], [self.back] = (
+            guide.take(guide.commands, *where) for where in [(3, "migrate"), (5, "--handover"), (5, "--back")])
 
     async def play(self) -> None:
         old = await self.before()
-        await self.guide.check(0, "cluster describe", r"\bactive\b")
-        await asyncio.to_thread(self.old.stop)
-        self.old.settings.write_text(self.guide.configuration(1, r"^\w+\."))
-        await asyncio.to_thread(self.old.start, is_global=False, printed=self.guide.configuration(1, r"^\w+:"))
-        await asyncio.to_thread(self.new.start, is_global=False, printed=self.guide.configuration(2, r"^\w+:"))
-        # This Temporal Server is a single process, and was away for its restart. From here on there is no break.
-        await self.old.client(NAMESPACE)
+        await asyncio.to_thread(self.new.start, is_global=False, printed=self.guide.configuration(1, r"^\w+:"))
+        await self.inspect()
         enough = asyncio.Event()
         async with Workers(self.old, old) as old_workers:
+            await old_workers.enter_async_context(timetable.worker(old))
+            old_workers.push(self.log_failure)
+            await self.timetable.create(old)
             writing = [asyncio.create_task(each.write(enough)) for each in self.travellers]
-            await self.connect()
             await self.add_cluster(old)
+            await self.stay(old)
             new = await self.new.client(NAMESPACE)
             async with Workers(self.new, new) as new_workers:
+                await new_workers.enter_async_context(timetable.worker(new))
+                new_workers.push(self.log_failure)
                 await self.write_at(new)
-                await self.move_about(old, new, [old_workers, new_workers])
+                await self.there_and_back(old, new)
+                await self.force(old, new, [old_workers, new_workers])
                 await old_workers.aclose()
                 await self.leave()
                 await go_on(self.travellers, WITH_AN_UPDATE)
@@ -67,6 +82,11 @@ class Migration:
                 await asyncio.gather(*writing)
                 await self.finish(new)
         self.guide.was_followed()
+
+    def log_failure(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        """Logs an error before the workers stop, which can take minutes."""
+        if error is not None:
+            self.guide.log(f"FAILURE {error!r}")
 
     async def before(self) -> Client:
         """A namespace with closed runs, an activity that a worker has, and journeys."""
@@ -83,48 +103,77 @@ class Migration:
             await client.execute_workflow(basic.Hello.run, "before", id="closed", task_queue=QUEUE)
             self.parked = await errands.take(client, "parked")
         await client.start_workflow(basic.Basket.run, id=REUSED, task_queue=QUEUE)
-        await start_versioned(client)
+        await pinned.begin(client)
+        await add_endpoint(client, QUEUE)
         self.travellers = [Traveller(name, [client], PATIENCE) for name in TRAVELLERS]
         await asyncio.gather(*(each.start() for each in self.travellers))
         return client
 
-    async def connect(self) -> None:
-        for is_final in [False, True]:
-            await self.guide.type(3, "cluster upsert")
-            await self.guide.type(3, "sleep")
-            await self.guide.check(3, "cluster list", r"(?m)^ *(active|meridian) .* on +on$")
-            if not is_final:
-                await self.guide.type(3, "cluster remove")
+    async def inspect(self) -> None:
+        """Restarts Temporal with the settings that the dry run prints. It is one process, so this is its only break."""
+        [dry_run] = self.guide.take(self.guide.commands, 2, "--dry-run")
+        settings = textwrap.dedent("".join(re.findall(r"(?m)^    .*\n", await self.guide.shell(dry_run, exit_code=1))))
+        await asyncio.to_thread(self.old.stop)
+        await asyncio.to_thread(self.old.start, is_global=False, printed=settings)
+        await self.old.client(NAMESPACE)
+        await self.guide.shell(dry_run)
+        if len(await accepted(self.old, "cluster", "list")) != 1:
+            raise RuntimeError("the dry run connected the clusters")
 
     async def add_cluster(self, old: Client) -> None:
         reused = old.get_workflow_handle(REUSED)
-        for is_final in [False, True]:
-            for words in ["--clusters active,meridian", "sleep"]:
-                await self.guide.type(4, words)
-            await reused.signal(basic.Basket.add, "now")
-            for words in ["search-attribute create", "force-replication"]:
-                await self.guide.type(4, words)
-            await self.guide.check(4, "dlq list", "no dead letters")
-            await self.guide.type(4, "mark-complete")
-            if "earlier" in await reused.query(basic.Basket.content):
-                raise RuntimeError(f"the current run of {REUSED} was given signals of the earlier one")
-            if not is_final:
-                await self.guide.type(4, "--clusters active$")
-                await go_on(self.travellers, WITH_AN_UPDATE)
+        await Killer(self.guide, self.replicate).kill_at_each_step(REPLICATION_PHASES)
+        await self.guide.type(3, "--clusters active$")
+        await go_on(self.travellers, WITH_AN_UPDATE)
+        await reused.signal(basic.Basket.add, "now")
+        if "started the backfill" not in await self.guide.shell(self.replicate):
+            raise RuntimeError("the command relied on the backfill from before the undo")
+        if "earlier" in await reused.query(basic.Basket.content):
+            raise RuntimeError(f"the current run of {REUSED} was given signals of the earlier one")
 
-    async def move_about(self, old: Client, new: Client, workers: list[Workers]) -> None:
-        async def move(words: str, to: Cluster) -> None:
-            await self.guide.type(6, words)
-            await self.guide.check(6, "namespace describe", rf"{NAMESPACE} +{to.name} .* normal ")
-            await has_moved(*([old, new] if to is self.old else [new, old]))
-            await go_on(self.travellers, WITH_AN_UPDATE)
+    async def stay(self, old: Client) -> None:
+        """A handover that is abandoned, and one that is rolled back, leave the schedules running in Temporal."""
+        await Killer(self.guide, self.hand_over).kill_at("paused schedule")
+        await self.guide.shell(self.replicate)
+        await accepted(self.new, "cluster", "upsert", "--frontend-address", self.old.link.address)
+        self.old.link.cut()
+        await self.guide.shell(f"{self.hand_over} --max-pause 1s --timeout 10s", exit_code=2)
+        self.old.link.heal()
+        await accepted(self.new, "cluster", "upsert", "--frontend-address", self.old.address)
+        await self.timetable.check(old)
 
-        await move("namespace-handover", self.new)
+    async def there_and_back(self, old: Client, new: Client) -> None:
+        busy, there, back = timetable.Busy(), Shopping("shopper-there", QUEUE), Shopping("shopper-back", QUEUE)
+        await asyncio.gather(busy.create(old), there.begin(old, NAMESPACE))
+        await Killer(self.guide, self.hand_over).kill_at_each_step(HANDOVER_PHASES, last="waiting for scheduled workflows")
+        await self.guide.shell(f"{self.hand_over} --timeout 1s", exit_code=5)
+        await busy.release(new)
+        await self.guide.shell(self.hand_over)
+        await self.has_moved(new, old)
+        await asyncio.gather(busy.end(new), there.end(new, new, self.old), self.timetable.check(new), pinned.advance(new))
+
+        await back.begin(new, NAMESPACE)
+        await Killer(self.guide, self.back).kill_at_each_step(HANDOVER_PHASES)
+        await self.has_moved(old, new)
+        await asyncio.gather(back.end(old, old, self.new), self.timetable.check(old), pinned.finish(old, "back"))
+
+        await self.guide.shell(self.hand_over)
+        await self.has_moved(new, old)
+        await self.timetable.end(new)
+
+    async def force(self, old: Client, new: Client, workers: list[Workers]) -> None:
         await asyncio.gather(*(each.drop_cache() for each in workers))
-        await move("namespace failover.*--to active", self.old)
-        await move("namespace failover.*--to meridian", self.new)
-        await move("namespace switchover", self.old)
-        await move("namespace-handover", self.new)
+        await self.guide.type(5, "namespace failover")
+        await self.has_moved(old, new)
+        printed = await self.guide.shell(self.hand_over.replace(f"-n {NAMESPACE}", "--all") + " --output json")
+        [moved] = json.loads(printed[printed.index("{\n"):])["namespaces"]
+        if (moved["outcome"], moved["active_cluster"]) != ("moved", self.new.name):
+            raise RuntimeError(f"the report is {moved}")
+        await self.has_moved(new, old)
+
+    async def has_moved(self, to: Client, away: Client) -> None:
+        await has_moved(to, away)
+        await go_on(self.travellers, WITH_AN_UPDATE)
 
     async def write_at(self, client: Client) -> None:
         for each in self.travellers:
@@ -132,19 +181,21 @@ class Migration:
         await go_on(self.travellers, WITH_AN_UPDATE)
 
     async def leave(self) -> None:
-        await self.guide.is_refused(7, "cluster remove", NAMESPACE)
-        await self.guide.type(7, "namespace update")
-        await self.guide.type(7, "cluster remove")
-        await self.guide.check(7, "replication status", "no other cluster")
+        for cluster in [self.old, self.new]:
+            if queues := await accepted(cluster, "dlq", "list"):
+                raise RuntimeError(f"{cluster.name} has dead letters: {queues}")
+        await self.guide.is_refused(6, "cluster remove", NAMESPACE)
+        await self.guide.type(6, "namespace update")
+        await self.guide.type(6, "cluster remove")
         self.old.kill()
 
     async def finish(self, client: Client) -> None:
         """All that was there, and all that was written since, is in Meridian alone."""
         await errands.complete(client, "parked", self.parked)
         await client.get_workflow_handle("closed").result()
-        # Both search attributes: the one that came with the namespace, and the one that the guide creates.
-        await client.count_workflows("Stage > 0 OR CustomerId = 'somebody'")
-        await finish_versioned(client)
+        if not (await client.count_workflows("Stage > 0")).count:
+            raise RuntimeError("no workflow has the search attribute")
+        await pinned.finish(client, "end")
         wrong = []
         for each in self.travellers:
             wrong += [f"{each.name}: {what}" for what in each.lost(await each.finish()) + each.refused]
@@ -154,32 +205,11 @@ class Migration:
             raise RuntimeError("\n".join(wrong))
 
 
-async def start_versioned(client: Client) -> None:
-    """Starts a pinned and an auto-upgrade workflow on v1, and makes v2 current."""
-    controller = versioned.Controller(client)
-    async with versioned.worker(client, "v1"), versioned.worker(client, "v2"):
-        await controller.wait_for("v1")
-        await controller.wait_for("v2")
-        await controller.set_current("v1")
-        for kind in ["Pinned", "Upgrading"]:
-            await versioned.start(client, kind, kind)
-            await versioned.build_of(client, kind)
-        await controller.set_current("v2")
-
-
-async def finish_versioned(client: Client) -> None:
-    async with asyncio.timeout(PATIENCE), versioned.worker(client, "v1"), versioned.worker(client, "v2"):
-        await versioned.start(client, "Pinned", "new")
-        builds = [await versioned.finish(client, name) for name in ["Pinned", "Upgrading", "new"]]
-    if builds != ["v1", "v2", "v2"]:
-        raise RuntimeError(f"the pinned, the auto-upgrade and a new workflow ran on {builds}")
-
-
-async def migrate(release: str, programs: dict[str, str], port: int, folder: Path) -> None:
-    async with Pairing((release, MERIDIAN), tuning={}).clusters(port, folder) as (old, new):
-        for name, program in programs.items():
-            (folder / name).symlink_to(Path(program).resolve())
-        guide = Guide(servers.ROOT / "docs/guides/migrate-from-temporal.md", {"old:7233": old.address, "new:7233": new.address}, folder)
+async def migrate(release: str, port: int, folder: Path) -> None:
+    async with Pairing((release, MERIDIAN), tuning=TUNING).clusters(port, folder) as (old, new):
+        (folder / "meridian").symlink_to(Path(servers.meridian()).resolve())
+        addresses = {"old:7233": old.address, "new:7233": new.address, "new:7243": new.http_url.removeprefix("http://")}
+        guide = Guide(servers.ROOT / "docs/guides/migrate-from-temporal.md", addresses, folder)
         await asyncio.wait_for(Migration(guide, old, new).play(), 20 * 60)
 
 
@@ -189,14 +219,11 @@ def main() -> None:
     parser.add_argument("--port", type=int, default=27980, help="the first of 20 ports")
     parser.add_argument("--keep", type=Path, help="a new folder for what the servers write")
     arguments = parser.parse_args()
-    stock = shutil.which(os.environ.get("TEMPORAL_CLI", "temporal"))
-    servers.lacks(stock is None, "the program `temporal`, on the path or in TEMPORAL_CLI")
-    programs = {"temporal": stock, "meridian": servers.meridian()}
-    servers.temporal_server(), servers.temporal_server(arguments.temporal)
+    servers.meridian(), servers.temporal_server(), servers.temporal_server(arguments.temporal)
     logging.basicConfig(level=logging.CRITICAL)
     Runtime.set_default(Runtime(telemetry=TelemetryConfig(logging=LoggingConfig(filter="off"))))
     with tempfile.TemporaryDirectory(prefix="migrate-") as temporary:
-        asyncio.run(migrate(arguments.temporal, programs, arguments.port, (arguments.keep or Path(temporary)).resolve()))
+        asyncio.run(migrate(arguments.temporal, arguments.port, (arguments.keep or Path(temporary)).resolve()))
     print("The guide was followed to its end.")
 
 
