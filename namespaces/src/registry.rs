@@ -2,6 +2,7 @@
 //! and that a local write updates at once. Reading never waits for the store. What it says may be old by one
 //! refresh interval; writers check again where it matters.
 
+mod changes;
 mod paced;
 
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
@@ -36,8 +37,10 @@ pub static REFRESH_INTERVAL: Key<Duration> = Key::new(
 /// Rows read at once.
 const PAGE: usize = 500;
 
-/// Every so many looks all rows are read even though the counter stands still: deletions do not raise it.
-const FULL_EVERY: u32 = 15;
+/// All rows are read after this many checks, which finds rows that changed without the counter.
+const FULL_EVERY: usize = 15;
+/// That interval applies to each group of this many namespaces, so that its cost is constant.
+const FULL_GROUP: usize = 100;
 
 /// The namespaces of this cluster. Cheap to clone; clones are the same registry.
 #[derive(Clone)]
@@ -197,7 +200,7 @@ impl Registry {
 
     /// Adds a namespace that this host has just stored under the counter's value `version`.
     ///
-    /// Reads all rows only if this is an update and other writes are missing, since an update can
+    /// Reads the store only if this is an update and other writes are missing, since an update can
     /// depend on them. The periodic check finds the writes that precede a new namespace.
     pub(crate) async fn apply_write(
         &self,
@@ -207,7 +210,7 @@ impl Registry {
         let mut seen = self.0.refreshing.lock().await;
         if *seen < version && self.by_id(&written.id).is_some() {
             drop(seen);
-            return self.refresh().await;
+            return self.catch_up().await;
         }
         if *seen <= version {
             let record = NamespaceRecord {
@@ -224,18 +227,15 @@ impl Registry {
 
     /// Reads all rows now.
     pub async fn refresh(&self) -> Result<(), StoreError> {
-        self.refresh_unless(|_| false).await
+        let mut seen = self.0.refreshing.lock().await;
+        self.read_all(&mut seen).await
     }
 
-    /// Reads all rows, unless `is_fresh` accepts the counter value that the cache has reached.
-    async fn refresh_unless(&self, is_fresh: impl FnOnce(i64) -> bool) -> Result<(), StoreError> {
+    /// `seen` is the locked `refreshing`.
+    async fn read_all(&self, seen: &mut i64) -> Result<(), StoreError> {
         let Some(store) = &self.0.store else {
             return Ok(());
         };
-        let mut seen = self.0.refreshing.lock().await;
-        if is_fresh(*seen) {
-            return Ok(());
-        }
         let epoch = self.0.epoch.get();
         // The counter first: a write between the two readings is then read again next time.
         let version = store.namespace_version().await?;
@@ -278,8 +278,12 @@ impl Registry {
         let mut looks = 0;
         loop {
             tokio::time::sleep(settings.get(&REFRESH_INTERVAL)).await;
-            looks = (looks + 1) % FULL_EVERY;
-            if let Err(error) = self.look(looks == 0).await {
+            looks = (looks + 1) % (FULL_EVERY * self.count().div_ceil(FULL_GROUP).max(1));
+            let read = match looks {
+                0 => self.refresh().await,
+                _ => self.catch_up().await,
+            };
+            if let Err(error) = read {
                 tracing::warn!(%error, "cannot read the namespaces; using cached data");
             }
         }
@@ -305,32 +309,10 @@ impl Registry {
         Ok(find())
     }
 
-    /// Everything that was written before this call is known here when it returns.
-    pub async fn catch_up(&self) -> Result<(), StoreError> {
-        self.look(false).await
-    }
-
     /// For a host that is about to refuse a write: another one may have changed the namespace a moment ago. However many
     /// ask, the store is asked once in a while.
     pub async fn look_again(&self) {
         self.0.again.look(self.catch_up()).await;
-    }
-
-    async fn look(&self, full: bool) -> Result<(), StoreError> {
-        let Some(store) = &self.0.store else {
-            return Ok(());
-        };
-        if full {
-            return self.refresh().await;
-        }
-        let before = *self.0.refreshing.lock().await;
-        let stored = store.namespace_version().await?;
-        if stored == before {
-            return Ok(());
-        }
-        // Concurrent callers share one refresh. A counter that fell is always read again.
-        self.refresh_unless(|seen| before < stored && stored <= seen)
-            .await
     }
 
     async fn learn(

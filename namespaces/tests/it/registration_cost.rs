@@ -81,3 +81,36 @@ async fn an_update_wakes_scans_immediately() {
     assert!(watch.changed().now_or_never().is_some());
     assert!(watch.changed().now_or_never().is_none());
 }
+
+#[tokio::test(start_paused = true)]
+async fn another_host_reloads_only_the_namespaces_that_changed() {
+    let writer = start("west", 1).await;
+    let reader = start_on(writer.store.clone(), "west", 1).await;
+    let same = register(&writer, "same").await;
+    let changed = register(&writer, "changed").await;
+    reader.registry.catch_up().await.unwrap();
+    let cached = reader.registry.by_id(&same.id).unwrap();
+
+    writer.manager.deprecate(&changed.name).await.unwrap();
+    register(&writer, "new").await;
+    reader.registry.catch_up().await.unwrap();
+
+    assert_eq!(reader.registry.all(), writer.registry.all());
+    let kept = reader.registry.by_id(&same.id).unwrap();
+    assert!(Arc::ptr_eq(&cached, &kept));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_namespace_does_not_hide_a_deletion() {
+    let writer = start("west", 1).await;
+    let gone = register(&writer, "gone").await;
+    let reader = start_on(writer.store.clone(), "west", 1).await;
+
+    let rows = &writer.store.namespace;
+    rows.namespace_delete(&gone.id).await.unwrap();
+    let new = register(&writer, "new").await;
+    reader.registry.catch_up().await.unwrap();
+
+    assert_eq!(reader.registry.by_id(&gone.id), None);
+    assert!(reader.registry.by_id(&new.id).is_some());
+}

@@ -91,6 +91,10 @@ pub(super) async fn counter_orders_writes(store: Store) {
         vec![(1, blob("one")), (2, blob("two"))],
         "a lost write sends nothing"
     );
+    for (since, written) in [(version + 2, vec![changed.clone()]), (version + 3, vec![])] {
+        let changes = namespaces.namespace_changes(since).await.expect("changes");
+        assert_eq!((changes.written, changes.total), (written, 2));
+    }
     let all = namespaces.namespace_list(None, 10).await.expect("list");
     let names: Vec<_> = all.iter().map(|record| record.name.as_str()).collect();
     assert_eq!(names, vec!["a", "b"]);

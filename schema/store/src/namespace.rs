@@ -28,6 +28,15 @@ pub struct QueueMessage {
     pub data: Bytes,
 }
 
+/// What a cache needs to catch up.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NamespaceChanges {
+    /// The rows that were written, in any order.
+    pub written: Vec<NamespaceRecord>,
+    /// The number of all rows, which reveals deletions.
+    pub total: usize,
+}
+
 /// Namespace rows.
 #[async_trait]
 pub trait NamespaceStore: Send + Sync + 'static {
@@ -66,6 +75,22 @@ pub trait NamespaceStore: Send + Sync + 'static {
         after: Option<NamespaceName>,
         limit: usize,
     ) -> Result<Vec<NamespaceRecord>, StoreError>;
+
+    /// Returns the rows whose `notification_version` is at least `since`. By default it scans all.
+    async fn namespace_changes(&self, since: i64) -> Result<NamespaceChanges, StoreError> {
+        const PAGE: usize = 500;
+        let (mut changes, mut after) = (NamespaceChanges::default(), None);
+        loop {
+            let mut page = self.namespace_list(after, PAGE).await?;
+            after = page.get(PAGE - 1).map(|last| last.name.clone());
+            changes.total += page.len();
+            page.retain(|record| since <= record.notification_version);
+            changes.written.append(&mut page);
+            if after.is_none() {
+                return Ok(changes);
+            }
+        }
+    }
 
     /// Removes it, raising the counter if it was there. Idempotent.
     async fn namespace_delete(&self, id: &NamespaceId) -> Result<(), StoreError>;

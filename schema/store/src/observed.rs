@@ -247,6 +247,7 @@ observe!(NamespaceStore, Main, {
     namespace_get_by_name(name: &NamespaceName) -> Option<NamespaceRecord>, StoreError, "GetNamespace";
     namespace_list(after: Option<NamespaceName>, limit: usize) -> Vec<NamespaceRecord>, StoreError,
         "ListNamespaces";
+    namespace_changes(since: i64) -> NamespaceChanges, StoreError, "ListNamespaces";
     namespace_delete(id: &NamespaceId) -> (), StoreError, "DeleteNamespace";
 });
 

@@ -5,7 +5,7 @@ use async_trait::async_trait;
 use proto_ids::{NamespaceId, NamespaceName};
 use schema_store::{
     StoreError,
-    namespace::{NamespaceRecord, NamespaceStore, QueueMessage, conflict},
+    namespace::{NamespaceChanges, NamespaceRecord, NamespaceStore, QueueMessage, conflict},
 };
 
 use super::{Backend, Connection, execution::limit_of, fail, queue::enqueue};
@@ -85,6 +85,23 @@ impl NamespaceStore for Backend {
         .fetch_all(&mut *conn);
         let rows: Vec<Row> = rows.await.map_err(fail)?;
         Ok(rows.into_iter().map(record).collect())
+    }
+
+    async fn namespace_changes(&self, since: i64) -> Result<NamespaceChanges, StoreError> {
+        let mut conn = self.db.read().await?;
+        // The count first: a row that is created in between must not hide a deletion.
+        let total = sqlx::query_as("SELECT COUNT(*) FROM namespace").fetch_one(&mut *conn);
+        let (total,): (i64,) = total.await.map_err(fail)?;
+        let rows = sqlx::query_as(
+            "SELECT id, name, data, notification_version FROM namespace WHERE notification_version >= $1",
+        )
+        .bind(since)
+        .fetch_all(&mut *conn);
+        let rows: Vec<Row> = rows.await.map_err(fail)?;
+        Ok(NamespaceChanges {
+            written: rows.into_iter().map(record).collect(),
+            total: usize::try_from(total).unwrap_or_default(),
+        })
     }
 
     async fn namespace_delete(&self, id: &NamespaceId) -> Result<(), StoreError> {
