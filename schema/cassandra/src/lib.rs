@@ -37,7 +37,7 @@ mod task_queue;
 mod tests;
 mod tls;
 
-use std::sync::Arc;
+use std::sync::{Arc, atomic::AtomicBool};
 
 use schema_store::{Store, StoreError, cluster::MemberRecord};
 
@@ -56,6 +56,8 @@ pub struct Cassandra {
     directory: Table,
     /// The durable queue whose partition also holds the namespaces.
     namespace_queue: String,
+    /// Whether this process has seen that records may be spread over buckets.
+    has_buckets: AtomicBool,
 }
 
 impl Cassandra {
@@ -81,6 +83,7 @@ impl Cassandra {
             queues,
             directory,
             namespace_queue: namespace_queue.to_owned(),
+            has_buckets: AtomicBool::new(false),
         })
     }
 

@@ -1,7 +1,9 @@
-//! Keyed records: one partition for each collection.
+//! Keyed records: one partition for each collection, and `buckets` for those that grow with the load.
 //!
 //! Some collections are work lists that are scanned from the start, so markers must not pile up. A
 //! deletion therefore also clears the whole gap between the neighbouring records.
+
+mod buckets;
 
 use std::ops::Range;
 
@@ -28,8 +30,8 @@ const GENERATION: u8 = 1;
 #[async_trait]
 impl RecordStore for Cassandra {
     async fn record_get(&self, collection: &str, key: &str) -> Result<Option<Bytes>, StoreError> {
-        let key = record_key(key.as_bytes());
-        self.collection(collection).get_serial(&key).await
+        let records = self.partition_of(collection, key).await?;
+        records.get_serial(&record_key(key.as_bytes())).await
     }
 
     async fn record_set(
@@ -46,10 +48,8 @@ impl RecordStore for Cassandra {
         if expected.is_none() {
             mutation.put(Tuple::of(GENERATION), Uuid::new_v4().as_bytes().to_vec());
         }
-        let failed = self
-            .collection(collection)
-            .compare_and_set(&mutation)
-            .await?;
+        let records = self.partition_of(collection, key).await?;
+        let failed = records.compare_and_set(&mutation).await?;
         match failed.is_empty() {
             true => Ok(()),
             false => Err(conflict(collection, key)),
@@ -65,7 +65,14 @@ impl RecordStore for Cassandra {
     ) -> Result<Vec<Record>, StoreError> {
         let keys = key_range(prefix, after);
         let range = record_key(&keys.start)..record_key(&keys.end);
-        let rows = self.collection(collection).rows(range, limit).await?;
+        let partitions = self.partitions_of(collection).await?;
+        let pages = partitions.iter().map(|p| p.rows(range.clone(), limit));
+        let pages = futures::future::try_join_all(pages).await?;
+        let mut rows = Vec::from_iter(pages.into_iter().flatten());
+        // The sort is stable, so the first partition wins, as it does for single records.
+        rows.sort_by(|a, b| a.key.cmp(&b.key));
+        rows.dedup_by(|a, b| a.key == b.key);
+        rows.truncate(limit);
         let decode = |row: Row| {
             let key = row.key.fields_after(&Tuple::of(RECORD)).tail();
             Ok(Record {
@@ -82,7 +89,8 @@ impl RecordStore for Cassandra {
         key: &str,
         expected: &[u8],
     ) -> Result<(), StoreError> {
-        let (records, row) = (self.collection(collection), record_key(key.as_bytes()));
+        let records = self.partition_of(collection, key).await?;
+        let row = record_key(key.as_bytes());
         let deletion = || {
             let mut mutation = Mutation::default();
             mutation.expect(row.clone(), Some(Bytes::copy_from_slice(expected)));
@@ -100,13 +108,6 @@ impl RecordStore for Cassandra {
             true => Ok(()),
             false => Err(conflict(collection, key)),
         }
-    }
-}
-
-impl Cassandra {
-    fn collection(&self, name: &str) -> Partition<'_> {
-        let id = Tuple::new().text("records").text(name);
-        self.directory.partition(id)
     }
 }
 

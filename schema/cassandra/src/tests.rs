@@ -310,3 +310,31 @@ async fn deleted_records_leave_few_markers_and_spare_their_neighbours() {
         "a marker, and the generation"
     );
 }
+
+#[tokio::test]
+#[ignore = "needs Cassandra"]
+async fn records_from_before_the_buckets_stay_in_their_collection() {
+    const LEDGER: &str = "ledger-entries";
+    let store = empty_store().await;
+    let keys: Vec<_> = (0..40).map(|n| format!("k{n:02}")).collect();
+    let create = async |key: &str| store.record_set(LEDGER, key, None, "v".into()).await;
+    for key in keys.iter().step_by(2) {
+        create(key).await.expect("old");
+    }
+    let allowed = schema_store::record::allow_buckets(&store);
+    allowed.await.expect("allow");
+    for key in keys.iter().skip(1).step_by(2) {
+        create(key).await.expect("new");
+    }
+    let page = store.record_list(LEDGER, "k", Some("k04"), 30).await;
+    let listed = page.expect("list").into_iter().map(|record| record.key);
+    assert_eq!(Vec::from_iter(listed), keys[5..35]);
+    for key in &keys {
+        assert!(matches!(create(key).await, Err(StoreError::Conflict(_))));
+        let changed = store.record_set(LEDGER, key, Some(b"v"), "w".into());
+        changed.await.expect("change");
+        let deleted = store.record_delete(LEDGER, key, b"w");
+        deleted.await.expect("delete");
+        assert_eq!(store.record_get(LEDGER, key).await.expect("get"), None);
+    }
+}

@@ -70,6 +70,20 @@ pub trait RecordStore: Send + Sync + 'static {
     ) -> Result<(), StoreError>;
 }
 
+/// The collection and key of the record that [`allow_buckets`] writes.
+pub const BUCKETS_ALLOWED: (&str, &str) = ("store-layout", "buckets");
+
+/// Lets a partitioned store spread new records over several partitions. Idempotent.
+///
+/// Call this only at format level 5, because earlier releases read one partition.
+pub async fn allow_buckets(store: &dyn RecordStore) -> Result<(), StoreError> {
+    let ((collection, key), value) = (BUCKETS_ALLOWED, Bytes::from_static(b"1"));
+    match store.record_set(collection, key, None, value).await {
+        Err(StoreError::Conflict(_)) => Ok(()),
+        written => written,
+    }
+}
+
 /// Checks the size limits. Every backend calls this before it writes.
 pub fn check_sizes(collection: &str, key: &str, value: &[u8]) -> Result<(), StoreError> {
     let sizes = [

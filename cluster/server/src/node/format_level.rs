@@ -9,6 +9,7 @@ use cluster_runtime::{AnyKey, Key, Settings, TaskKind, Tasks};
 use namespaces::Clusters;
 use prometheus::IntGauge;
 use proto_ids::FormatLevel;
+use schema_store::{Atomicity, Store, record};
 use tokio::time::{Instant, timeout};
 
 use super::{STOP_WITHIN, context::NodeContext};
@@ -77,6 +78,10 @@ pub(super) async fn start(
         }
         None => {}
     }
+    if context.store.execution.capabilities().atomicity != Atomicity::Database {
+        let allow = allow_buckets(context.clusters.clone(), context.store.clone());
+        tasks.spawn(TaskKind::Background, "record-buckets", allow);
+    }
     let group = tasks.clone();
     tasks.spawn_restarting(TaskKind::Background, "format-level", move || {
         let (follower, group) = (follower.clone(), group.clone());
@@ -86,6 +91,16 @@ pub(super) async fn start(
         }
     });
     Ok(())
+}
+
+/// Returns once the store may use the layout of level 5 for its records.
+async fn allow_buckets(clusters: Clusters, store: Store) {
+    // The health check reports an unavailable store.
+    while clusters.format_level() < FormatLevel::V5
+        || record::allow_buckets(store.record.as_ref()).await.is_err()
+    {
+        tokio::time::sleep(CHECK_EVERY).await;
+    }
 }
 
 impl Follower {
