@@ -262,7 +262,7 @@ mod crafted {
     use proto_messages::temporal::api::history::v1::{
         TimerFiredEventAttributes, TimerStartedEventAttributes,
         WorkflowExecutionCompletedEventAttributes, WorkflowExecutionSignaledEventAttributes,
-        WorkflowExecutionStartedEventAttributes, WorkflowTaskCompletedEventAttributes,
+        WorkflowTaskCompletedEventAttributes,
     };
 
     use super::*;
@@ -306,9 +306,7 @@ mod crafted {
     }
 
     pub(super) fn started() -> Attributes {
-        Attributes::WorkflowExecutionStartedEventAttributes(
-            WorkflowExecutionStartedEventAttributes::default(),
-        )
+        Attributes::WorkflowExecutionStartedEventAttributes(Box::default())
     }
 
     pub(super) fn signaled(name: &str) -> Attributes {

@@ -142,7 +142,9 @@ mod tests {
 
     fn event(start: Started) -> HistoryEvent {
         HistoryEvent {
-            attributes: Some(Attributes::WorkflowExecutionStartedEventAttributes(start)),
+            attributes: Some(Attributes::WorkflowExecutionStartedEventAttributes(
+                Box::new(start),
+            )),
             ..Default::default()
         }
     }

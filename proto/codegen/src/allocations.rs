@@ -8,7 +8,7 @@ use prost_types::{
     field_descriptor_proto::{Label, Type},
 };
 
-use crate::Layer;
+use crate::{Layer, messages::BOXED_EVENTS};
 
 /// The requests and the messages in them, by full name with a leading dot. The table has the same order.
 pub(crate) struct Allocations(BTreeMap<String, DescriptorProto>);
@@ -62,7 +62,9 @@ impl Allocations {
     fn field(&self, owner: &str, field: &FieldDescriptorProto) -> Option<String> {
         let name = field.type_name();
         // prost boxes a message that contains itself. Other single messages are part of their owner.
-        let is_allocated = field.label() == Label::Repeated || name == owner;
+        let is_allocated = field.label() == Label::Repeated
+            || name == owner
+            || BOXED_EVENTS.contains(&field.name());
         let options = self
             .0
             .get(name)

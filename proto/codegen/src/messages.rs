@@ -7,6 +7,14 @@ use prost_types::FileDescriptorSet;
 
 use crate::{Layer, Result, descriptors::Descriptors, env_path};
 
+/// The large and rare kinds of history events, by field name. Unboxed, they set every event's size.
+pub(crate) const BOXED_EVENTS: [&str; 4] = [
+    "workflow_execution_started_event_attributes",
+    "workflow_execution_continued_as_new_event_attributes",
+    "workflow_execution_update_rejected_event_attributes",
+    "start_child_workflow_execution_initiated_event_attributes",
+];
+
 /// Writes the layer's messages to `api.rs`, and the descriptors of this and all lower layers to
 /// `descriptors.bin`.
 pub fn generate_messages(layer: Layer) -> Result {
@@ -14,6 +22,11 @@ pub fn generate_messages(layer: Layer) -> Result {
     fs::write(env_path("OUT_DIR")?.join("descriptors.bin"), all)?;
     let mut config = Config::new();
     import_packages(&mut config, &pruned, |other| other < layer);
+    for field in BOXED_EVENTS {
+        config.boxed(format!(
+            ".temporal.api.history.v1.HistoryEvent.attributes.{field}"
+        ));
+    }
     config
         .enable_type_names()
         .bytes(["."])

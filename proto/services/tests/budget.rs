@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use futures::FutureExt;
-use proto_messages::temporal::api::command::v1::Command;
+use proto_messages::temporal::api::{command::v1::Command, history::v1::HistoryEvent};
 use proto_services::temporal::api::workflowservice::v1::workflow_service_server::{
     WorkflowService, WorkflowServiceServer,
 };
@@ -57,4 +57,10 @@ fn nested_lists_and_maps_are_charged_and_payload_data_is_not() {
     assert!(!start(with_metadata.repeat(300_000)));
     assert!(start(with_metadata.repeat(100_000)));
     assert!(start(field(1, field(2, empty.repeat(2_000_000)))));
+}
+
+#[test]
+fn the_rare_large_events_do_not_set_the_size_of_all() {
+    let bytes = size_of::<HistoryEvent>();
+    assert!(bytes <= 1_024, "{bytes}");
 }

@@ -448,7 +448,7 @@ mod tests {
                 ..Default::default()
             };
             let mut play = Self(Progress::default(), 0);
-            play.event(Event::WorkflowExecutionStartedEventAttributes(
+            play.event(Event::WorkflowExecutionStartedEventAttributes(Box::new(
                 WorkflowExecutionStartedEventAttributes {
                     input: Some(script.input(256)),
                     task_queue: Some(TaskQueue {
@@ -457,7 +457,7 @@ mod tests {
                     }),
                     ..Default::default()
                 },
-            ));
+            )));
             play
         }
 

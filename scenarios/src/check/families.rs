@@ -168,12 +168,12 @@ mod tests {
             },
         );
         let mut case = case(history(vec![started(), child, completed()]));
-        let begun = Attributes::WorkflowExecutionStartedEventAttributes(
+        let begun = Attributes::WorkflowExecutionStartedEventAttributes(Box::new(
             WorkflowExecutionStartedEventAttributes {
                 parent_workflow_execution: parent_of_child.map(execution),
                 ..Default::default()
             },
-        );
+        ));
         for cluster in &mut case.clusters {
             let key = ("child".to_owned(), "run-2".to_owned());
             cluster

@@ -61,12 +61,12 @@ mod tests {
 
     fn terminated(first_run: &str, reason: &str) -> Vec<HistoryEvent> {
         history(vec![
-            Attributes::WorkflowExecutionStartedEventAttributes(
+            Attributes::WorkflowExecutionStartedEventAttributes(Box::new(
                 WorkflowExecutionStartedEventAttributes {
                     first_execution_run_id: first_run.to_owned(),
                     ..Default::default()
                 },
-            ),
+            )),
             Attributes::WorkflowExecutionTerminatedEventAttributes(
                 WorkflowExecutionTerminatedEventAttributes {
                     reason: reason.to_owned(),

@@ -104,7 +104,7 @@ fn an_event_whose_reset_point_expiry_temporal_rewrote_is_the_same_event() {
         HistoryEvent {
             event_id: 1,
             attributes: Some(Attributes::WorkflowExecutionStartedEventAttributes(
-                attributes,
+                Box::new(attributes),
             )),
             ..Default::default()
         }

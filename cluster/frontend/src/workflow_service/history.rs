@@ -156,7 +156,7 @@ fn continue_as_new(event: &mut HistoryEvent) {
     };
     event.event_type = EventType::WorkflowExecutionContinuedAsNew as i32;
     event.attributes = Some(Attributes::WorkflowExecutionContinuedAsNewEventAttributes(
-        attributes,
+        Box::new(attributes),
     ));
 }
 

@@ -622,7 +622,7 @@ fn started(version: i64) -> HistoryEvent {
         attempt: 1,
         ..Default::default()
     };
-    let attributes = Event::WorkflowExecutionStartedEventAttributes(attributes);
+    let attributes = Event::WorkflowExecutionStartedEventAttributes(Box::new(attributes));
     event(1, version, EventType::WorkflowExecutionStarted, attributes)
 }
 

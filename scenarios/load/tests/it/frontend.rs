@@ -229,7 +229,7 @@ impl Service {
     }
 
     fn started(input: Option<Payloads>, queue: &str) -> Attributes {
-        Attributes::WorkflowExecutionStartedEventAttributes(
+        Attributes::WorkflowExecutionStartedEventAttributes(Box::new(
             WorkflowExecutionStartedEventAttributes {
                 input,
                 task_queue: Some(proto_messages::temporal::api::taskqueue::v1::TaskQueue {
@@ -238,7 +238,7 @@ impl Service {
                 }),
                 ..Default::default()
             },
-        )
+        ))
     }
 }
 

@@ -151,6 +151,6 @@ pub(super) fn write(
         time_skipping_config,
         time_skipping_state_propagation,
     };
-    cx.write(Attributes::StartChildWorkflowExecutionInitiatedEventAttributes(attributes))
+    cx.write(Attributes::StartChildWorkflowExecutionInitiatedEventAttributes(Box::new(attributes)))
         .map(|_| ())
 }

@@ -111,7 +111,7 @@ pub(super) fn write(
     attributes.initial_versioning_behavior = a.initial_versioning_behavior;
     cx.decision.ms.pass_on_scheduled_by(&mut next.start.request);
     cx.write(Attributes::WorkflowExecutionContinuedAsNewEventAttributes(
-        attributes,
+        Box::new(attributes),
     ))?;
     next_run::start(cx.decision, Some(next))
 }
@@ -141,7 +141,7 @@ pub(crate) fn continue_by_server(
     next.start.request.input = Some(input);
     let attributes = continued(&next, None, 0);
     decision.write(Attributes::WorkflowExecutionContinuedAsNewEventAttributes(
-        attributes,
+        Box::new(attributes),
     ))?;
     next_run::start(decision, Some(next))
 }

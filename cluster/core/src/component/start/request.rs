@@ -132,7 +132,7 @@ fn first_events(
     event.links = std::mem::take(&mut start.request.links);
     let attributes = started(start, ctx, backoff, eager);
     event.attributes = Some(Attributes::WorkflowExecutionStartedEventAttributes(
-        attributes,
+        Box::new(attributes),
     ));
     decision.write_event(event)?;
     decision.ms.start.0.request_id = request_id;

@@ -164,7 +164,7 @@ fn first_event(run: &Run) -> WorkflowExecutionStartedEventAttributes {
     else {
         panic!("no start")
     };
-    a
+    *a
 }
 
 /// Workers tell "unset" from "zero": what the caller left out stays out.
@@ -236,7 +236,7 @@ fn children_do_not_inherit_timeouts() {
         C::StartChildWorkflowExecutionCommandAttributes(attributes),
     )]);
     let initiated = run.events().find_map(|e| match &e.attributes {
-        Some(A::StartChildWorkflowExecutionInitiatedEventAttributes(a)) => Some(a.clone()),
+        Some(A::StartChildWorkflowExecutionInitiatedEventAttributes(a)) => Some((**a).clone()),
         _ => None,
     });
     let StartChildWorkflowExecutionInitiatedEventAttributes {

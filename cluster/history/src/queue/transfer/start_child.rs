@@ -183,7 +183,7 @@ async fn call(
         time_skipping: attributes.time_skipping_state_propagation,
         versioning: None,
     };
-    let mut request = request(attributes, namespace);
+    let mut request = request(*attributes, namespace);
     request.request_id = wanted.child.create_request_id.clone();
     request.user_metadata = user_metadata;
     request.priority = poll::priority(wanted.priority.as_ref(), request.priority.as_ref());
