@@ -73,7 +73,7 @@ impl MutableState {
             let digest = self.versions.current().digest;
             applied.tasks.push(self.replicate(batch, digest));
         }
-        match self.broken_invariant() {
+        match self.broken_after(Some(&applied.delta)) {
             // Each event could be applied, and together they make no run that can be.
             Some(broken) => Err(corrupt(
                 first,

@@ -15,6 +15,11 @@ const MARKED_EVERY: i64 = 8;
 impl MutableState {
     /// The first rule that does not hold, in words; `None` for a run that is as it should be.
     pub fn broken_invariant(&self) -> Option<&'static str> {
+        self.broken_after(None)
+    }
+
+    /// The same for a run whose rules held before the `change`. `None` checks everything.
+    pub(crate) fn broken_after(&self, change: Option<&Delta>) -> Option<&'static str> {
         if self.versions.histories.is_empty() {
             return Some("a run has a history");
         }
@@ -24,7 +29,10 @@ impl MutableState {
         }
         component::all()
             .iter()
-            .find_map(|component| (component.broken)(self))
+            .find_map(|component| match component.broken_by.zip(change) {
+                Some((broken_by, change)) => broken_by(self, change),
+                None => (component.broken)(self),
+            })
     }
 
     /// Panics in debug builds when a rule does not hold.

@@ -40,7 +40,7 @@ pub use self::{
     state::{Activities, ActivityInfo, Armed, Pause},
 };
 use super::Component;
-use crate::{MutableState, command::command, task::TaskType};
+use crate::{Delta, MutableState, command::command, item::ItemId, task::TaskType};
 
 pub(super) const COMPONENT: Component = Component {
     events: &[
@@ -84,13 +84,25 @@ pub(super) const COMPONENT: Component = Component {
     is_pending: tasks::is_pending,
     pending_tasks: tasks::pending_tasks,
     rows: Some(record::ROWS),
-    broken,
+    broken: |ms| broken(ms, ms.activities.iter()),
+    broken_by: Some(broken_by),
     replicate: replica::replicate,
     describe: describe::describe,
     ..Component::NONE
 };
 
-fn broken(ms: &MutableState) -> Option<&'static str> {
+fn broken_by(ms: &MutableState, delta: &Delta) -> Option<&'static str> {
+    let changed = delta.items.iter().filter_map(|key| match &key.id {
+        ItemId::Event(id) => ms.activities.get_key_value(id),
+        ItemId::Text(_) => None,
+    });
+    broken(ms, changed)
+}
+
+fn broken<'a>(
+    ms: &MutableState,
+    mut activities: impl Iterator<Item = (&'a EventId, &'a ActivityInfo)>,
+) -> Option<&'static str> {
     let wrong = |(id, a): (&EventId, &ActivityInfo)| {
         *id != a.scheduled_event_id
             || !ms.is_written(*id)
@@ -98,6 +110,6 @@ fn broken(ms: &MutableState) -> Option<&'static str> {
             || (a.started_event_id != EventId::default() && !a.is_started())
             || (a.reset && !a.is_started())
     };
-    let any = ms.activities.iter().any(wrong);
+    let any = activities.any(wrong);
     any.then_some("a pending activity was scheduled, and is started when history says so")
 }

@@ -47,11 +47,16 @@ pub(crate) struct Component {
     pub(crate) rows: Option<Rows>,
     /// Which of its rules does not hold of a run between two decisions, in words; `None` for none.
     pub(crate) broken: fn(&MutableState) -> Option<&'static str>,
+    /// Like `broken`, but checks only the items that changed, for runs that have thousands.
+    pub(crate) broken_by: Option<BrokenBy>,
     /// Fills its own into the state as other clusters and tools see it.
     pub(crate) replicate: fn(&MutableState, &mut WorkflowMutableState),
     /// Fills its own into what DescribeWorkflowExecution shows at a moment.
     pub(crate) describe: fn(&MutableState, Timestamp, &mut DescribeWorkflowExecutionResponse),
 }
+
+/// Returns the rule that a change has broken.
+pub(crate) type BrokenBy = fn(&MutableState, &crate::Delta) -> Option<&'static str>;
 
 /// Changes the state as the event says.
 pub(crate) type Apply =
@@ -75,6 +80,7 @@ impl Component {
         pending_tasks: |_, _| {},
         rows: None,
         broken: |_| None,
+        broken_by: None,
         replicate: |_, _| {},
         describe: |_, _, _| {},
     };

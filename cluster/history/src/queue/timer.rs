@@ -6,7 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use proto_ids::RunKey;
 
-use cluster_core::{TaskKind, request::Fire};
+use cluster_core::{Durability, TaskKind, Transition, request::Fire};
 use cluster_shard::{ExecutionMode, Executor, Outcome, QueuedTask, Shard};
 
 use super::{
@@ -32,6 +32,18 @@ impl Timer {
     /// One task ends all attempts of its run whose time is over.
     async fn time_out(&self, shard: &Shard, run: &RunKey, fire: Fire) -> Outcome {
         let updated = change::update(shard, run, |ms, ctx| {
+            // Most timers outlive their activity. The other activities have timers of their own.
+            if let TaskKind::ActivityTimeout {
+                scheduled_event_id, ..
+            } = &fire.task
+                && !ms.activities.contains_key(scheduled_event_id)
+            {
+                let unchanged = Transition {
+                    durability: Durability::None,
+                    ..Transition::default()
+                };
+                return Ok((unchanged, Vec::new()));
+            }
             let due = ms.activities.values().filter(|activity| {
                 activity
                     .deadlines()

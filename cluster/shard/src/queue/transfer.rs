@@ -106,7 +106,7 @@ fn park(host: &Host, observed: Observed, mut executable: Executable) {
     let due = task.at.max(task.task.fire_at.unwrap_or(task.at));
     let age = host.now().since(due);
     let changed = match age < unit && stays_in_memory(&mut executable, unit - age) {
-        true => observed.park(executable, unit - age),
+        true => observed.park(executable, age, unit - age),
         false => observed.spill(executable, SpillKind::parked(age, unit)),
     };
     retry_if_changed(host, changed);

@@ -2,10 +2,17 @@
 
 use std::time::Duration;
 
-use cluster_shard_state::{Attempts, Observation, SpillKind};
+use cluster_shard_state::{Attempts, Observation, SpillKind, WaitList};
 use proto_ids::{NamespaceId, RunKey};
 
 use crate::shard::{Executable, Shard, TimerAction};
+
+/// The shortest time after which a parked task of a crowded run is checked again.
+const SLEEP_MIN: Duration = Duration::from_secs(1);
+
+/// A way to put a task on the wait list.
+type Enlist =
+    fn(&mut WaitList<Executable>, &RunKey, Observation, Executable) -> Result<u64, Executable>;
 
 /// A task that is being executed, its run and namespace under observation: no change from here on is missed.
 pub(super) struct Observed {
@@ -25,12 +32,25 @@ impl Observed {
     /// Makes the task wait until its run changes or `delay` has passed. Gives it back when something changed since its
     /// execution began.
     pub(super) fn wait(self, executable: Executable, delay: Duration) -> Option<Executable> {
-        self.enlist(executable, delay, TimerAction::WaitOver)
+        self.enlist(executable, delay, WaitList::wait, TimerAction::WaitOver)
     }
 
     /// Like [`Self::wait`], but the task is spilled after the delay.
-    pub(super) fn park(self, executable: Executable, delay: Duration) -> Option<Executable> {
-        self.enlist(executable, delay, TimerAction::SpillParked)
+    ///
+    /// In a run with many tasks, each change would wake them all. A task is then checked whenever
+    /// its `age` has doubled instead.
+    pub(super) fn park(
+        self,
+        executable: Executable,
+        age: Duration,
+        delay: Duration,
+    ) -> Option<Executable> {
+        let is_crowded = self.shard.0.wait_list.lock().is_crowded(&self.run);
+        if is_crowded {
+            let delay = age.max(SLEEP_MIN).min(delay);
+            return self.enlist(executable, delay, WaitList::sleep, TimerAction::WaitOver);
+        }
+        self.enlist(executable, delay, WaitList::wait, TimerAction::SpillParked)
     }
 
     /// Like [`Self::wait`], but in a spill queue, where only a change of its namespace wakes the task.
@@ -48,11 +68,12 @@ impl Observed {
         self,
         executable: Executable,
         delay: Duration,
+        how: Enlist,
         then: fn(Shard, RunKey, u64) -> TimerAction,
     ) -> Option<Executable> {
         let shard = &self.shard;
         let mut wait_list = shard.0.wait_list.lock();
-        let ticket = match wait_list.wait(&self.run, self.since, executable) {
+        let ticket = match how(&mut wait_list, &self.run, self.since, executable) {
             Ok(ticket) => ticket,
             Err(executable) => return Some(executable),
         };

@@ -3,6 +3,9 @@
 
 use proto_ids::{NamespaceId, RunKey, maps::HashMap};
 
+/// A run is crowded while more of its tasks than this wait or are being executed.
+const CROWD: usize = 8;
+
 /// The tasks of a shard that wait for a change.
 pub struct WaitList<T> {
     next: u64,
@@ -10,6 +13,8 @@ pub struct WaitList<T> {
     namespaces: u64,
     /// By namespace, so that a failover does not visit the tasks of other namespaces.
     waiting: HashMap<NamespaceId, HashMap<RunKey, Vec<(u64, T)>>>,
+    /// The tasks that no change of their run wakes, by ticket.
+    sleeping: HashMap<NamespaceId, HashMap<u64, T>>,
     len: usize,
     /// Runs with a task that is being executed.
     observed: HashMap<RunKey, Observed>,
@@ -35,6 +40,7 @@ impl<T> Default for WaitList<T> {
             next: 0,
             namespaces: 0,
             waiting: HashMap::default(),
+            sleeping: HashMap::default(),
             len: 0,
             observed: HashMap::default(),
         }
@@ -88,6 +94,28 @@ impl<T> WaitList<T> {
         Ok(ticket)
     }
 
+    /// Whether waking all of the run's tasks would be a large part of the cost of each change.
+    pub fn is_crowded(&self, run: &RunKey) -> bool {
+        let waiting = self
+            .waiting
+            .get(&run.namespace_id)
+            .and_then(|runs| runs.get(run));
+        let executing = self.observed.get(run).map_or(0, |observed| observed.tasks);
+        CROWD < waiting.map_or(0, Vec::len) + executing
+    }
+
+    /// Like [`Self::wait`], but only a change of the namespace or [`Self::release`] wakes the task.
+    pub fn sleep(&mut self, run: &RunKey, since: Observation, task: T) -> Result<u64, T> {
+        if self.namespaces != since.namespaces {
+            return Err(task);
+        }
+        self.next += 1;
+        let tasks = self.sleeping.entry(run.namespace_id.clone()).or_default();
+        tasks.insert(self.next, task);
+        self.len += 1;
+        Ok(self.next)
+    }
+
     /// Notes that the run changed; returns the tasks that waited for it.
     pub fn wake(&mut self, run: &RunKey) -> Vec<T> {
         if let Some(observed) = self.observed.get_mut(run) {
@@ -113,12 +141,20 @@ impl<T> WaitList<T> {
             }
             !runs.is_empty()
         });
+        for (_, tasks) in self.sleeping.extract_if(|id, _| changed(id)) {
+            woken.extend(tasks.into_values());
+        }
         self.len -= woken.len();
         woken
     }
 
     /// Releases one task because its time is up, if it waits still.
     pub fn release(&mut self, run: &RunKey, ticket: u64) -> Option<T> {
+        let sleeping = self.sleeping.get_mut(&run.namespace_id);
+        if let Some(task) = sleeping.and_then(|tasks| tasks.remove(&ticket)) {
+            self.len -= 1;
+            return Some(task);
+        }
         let runs = self.waiting.get_mut(&run.namespace_id)?;
         let tasks = runs.get_mut(run)?;
         let at = tasks.iter().position(|(t, _)| *t == ticket)?;
@@ -143,6 +179,7 @@ impl<T> WaitList<T> {
     /// Drops all tasks that wait. Executions under way stay observed.
     pub fn clear(&mut self) {
         self.waiting.clear();
+        self.sleeping.clear();
         self.len = 0;
     }
 }

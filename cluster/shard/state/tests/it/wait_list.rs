@@ -51,3 +51,26 @@ fn no_change_is_missed() {
         _ => command.unknown(),
     });
 }
+
+#[test]
+fn a_change_of_a_crowded_run_wakes_few_tasks_and_a_failover_wakes_all() {
+    let (mut waiting, run) = (WaitList::default(), run("orders/a"));
+    let tickets = (0..1_900).map(|task| {
+        let since = waiting.observe(&run);
+        let ticket = match waiting.is_crowded(&run) {
+            true => waiting.sleep(&run, since, task),
+            false => waiting.wait(&run, since, task),
+        };
+        waiting.end(&run);
+        ticket.expect("nothing changed")
+    });
+    let tickets: Vec<_> = tickets.collect();
+    assert_eq!(waiting.wake(&run).len(), 8);
+    assert_eq!(waiting.release(&run, tickets[100]), Some(100));
+    assert_eq!(waiting.release(&run, tickets[100]), None);
+
+    let since = waiting.observe(&run);
+    assert_eq!(waiting.wake_namespaces(|_| true).len(), 1_891);
+    assert_eq!(waiting.sleep(&run, since, 0), Err(0));
+    assert!(waiting.is_empty());
+}
