@@ -32,6 +32,10 @@ pub struct Drill {
     pub title: String,
     /// Purpose of the drill, shown in the report.
     pub summary: String,
+    /// Whether `--simulate` runs the load as written, and reports the messages and store calls for
+    /// each workflow during the last step.
+    #[serde(default)]
+    pub benchmark: bool,
     /// Limits that the drill must meet to pass.
     pub limits: Limits,
     /// The clusters to start. `--live` uses only `clusters`, as aliases of your two, and `retention`.

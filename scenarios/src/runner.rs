@@ -1,6 +1,7 @@
 //! Runs one drill from start to verdict: build the world, put load on it, do the steps, let everything
 //! finish, read what both sides hold, judge, report.
 
+mod cost;
 mod destroyed;
 mod inspect;
 mod ledger;
@@ -164,13 +165,11 @@ pub(crate) async fn conduct(
     };
     let case = course.through(world).await?;
     course.progress.say("running the checkers");
-    course
-        .judgements
-        .push(lists::judge(&course.sides, &case).await);
+    let lists = lists::judge(&course.sides, &case).await;
+    course.judgements.push(lists);
     if let Some(inspection) = &course.inspection {
-        course
-            .judgements
-            .push(inspection.end(world, &course.sides).await);
+        let judgement = inspection.end(world, &course.sides).await;
+        course.judgements.push(judgement);
         course.judgements.extend(inspection.check_intact(&case)?);
     }
     course.check_ledger(&case).await;
@@ -211,7 +210,9 @@ impl Course<'_> {
         self.progress.say("starting workers, clients and probes");
         let mut workload = Workload::start(self.drill, world, &self.oracle, &self.timeline).await?;
         self.faults.load_from_ms = self.timeline.clock().now_ms();
+        let mut before_last = None;
         for (n, step) in self.drill.steps.iter().enumerate() {
+            before_last = self.read_counters(world);
             let label = format!(
                 "step {} of {}: {}",
                 n + 1,
@@ -230,6 +231,7 @@ impl Course<'_> {
                 break;
             }
         }
+        self.report_cost(world, before_last);
         self.faults.load_until_ms = self.timeline.clock().now_ms();
         if self.troubles.is_empty() {
             self.judgements.extend(within(

@@ -38,7 +38,7 @@ pub use replicated::is_replicated;
 pub use schema_store::memory::{MemoryStore, RowDamage, RowKey, RunRow};
 pub use server::{Server, ServerPlan};
 pub use store::{Disk, StoreCall, StoreFaults};
-pub use trace::TraceDigest;
+pub use trace::{Activity, TraceDigest};
 pub use watchdog::{BusyLoop, cpu_time, watched};
 pub use witness::Witness;
 
@@ -91,6 +91,11 @@ impl Simulation {
     /// What happened so far, to be compared with another run.
     pub fn trace(&self) -> TraceDigest {
         self.0.trace.digest()
+    }
+
+    /// Counts the messages and store calls so far.
+    pub fn activity(&self) -> Activity {
+        *self.0.trace.activity.lock()
     }
 
     /// The right time, as a wall clock that nobody sets.

@@ -195,6 +195,10 @@ impl Host {
         Arc::new(HostNetwork(self.clone()))
     }
 
+    pub(crate) fn count_store_call(&self) {
+        self.hub.trace.activity.lock().store_calls += 1;
+    }
+
     /// Notes something of this process in the trace.
     pub(crate) fn note(&self, what: std::fmt::Arguments<'_>) {
         self.hub.trace.note(format_args!("{} {what}", self.name));
@@ -430,6 +434,7 @@ impl Datagrams for OpenInbox {
         if self.host.life.is_cancelled() || *self.host.is_paused.borrow() {
             return Ok(());
         }
+        hub.trace.activity.lock().messages += 1;
         let inbox = hub.inboxes.lock();
         let Some(inbox) = inbox.get(&to.port()).map(|inbox| inbox.datagrams.clone()) else {
             return Ok(());

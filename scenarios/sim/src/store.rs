@@ -206,6 +206,7 @@ impl Observer for DiskOfHost {
                 Some(faults) => faults.strike(&random, is_write).await,
                 None => Fate::Done,
             };
+            host.count_store_call();
             host.note(format_args!("{operation} {fate:?}"));
             host.runs().await;
             if host.life().is_cancelled() {

@@ -16,6 +16,16 @@ use tokio::time::Instant;
 pub(crate) struct Trace {
     begun: Instant,
     kept: Mutex<Kept>,
+    pub(crate) activity: Mutex<Activity>,
+}
+
+/// What all simulated processes have done so far.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Activity {
+    /// Writes to connections, including the clients', and datagrams.
+    pub messages: u64,
+    /// Calls of a store.
+    pub store_calls: u64,
 }
 
 struct Kept {
@@ -40,6 +50,7 @@ impl Trace {
         let file = file.map(File::create).transpose()?;
         Ok(Self {
             begun: Instant::now(),
+            activity: Mutex::default(),
             kept: Mutex::new(Kept {
                 digest: DefaultHasher::new(),
                 lines: 0,

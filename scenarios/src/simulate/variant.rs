@@ -59,6 +59,10 @@ impl fmt::Display for Reduction {
 pub(super) fn of_seed(drill: &Drill, seed: u64, less: &Reduction) -> (Drill, Vec<Trouble>) {
     let mut drill = drill.clone();
     drill.name = format!("{}-{seed}", drill.name);
+    if drill.benchmark {
+        (drill.short.rate, drill.short.time) = (less.load, less.time);
+        return (drill, Vec::new());
+    }
     widen(&mut drill, &Random::seeded(seed.rotate_left(32)));
     let troubles = troubles::of_seed(seed, &drill.clone().shortened(), &less.without);
     // More seeds find more than more load does.

@@ -148,6 +148,7 @@ impl End {
         let bytes = self.written.split().freeze();
         let [caller, called] = &self.connection.ends;
         let (host, length) = (&self.host, bytes.len());
+        host.hub.trace.activity.lock().messages += 1;
         host.hub.trace.note(format_args!(
             "{} of {}>{} sends {length}",
             host.name, caller.name, called.name
