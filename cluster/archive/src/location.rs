@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::{
     error::{ArchiveError, Result},
-    names::{Layout, is_safe_path},
+    names::{Exact, Layout, is_safe_path},
     storage::{Bucket, Directory, FileModes, Listing, ObjectStore},
 };
 
@@ -107,9 +107,13 @@ impl Location {
     /// Returns the same place, which also uses Temporal's names if this workflow's id is hashed.
     #[must_use]
     pub fn for_workflow(&self, workflow_id: &str) -> Self {
+        self.with_exact(Exact::WorkflowId(workflow_id.to_owned()))
+    }
+
+    pub(crate) fn with_exact(&self, exact: Exact) -> Self {
         let mut location = self.clone();
         if let Storage::Bucket(bucket) = &mut location.storage {
-            bucket.workflow_id = Some(workflow_id.to_owned());
+            bucket.exact = Some(exact);
         }
         location
     }

@@ -16,6 +16,8 @@ pub(crate) const VISIBILITY_PROBE: &str = ".meridian-probe-visibility";
 
 const ID_BYTES_MAX: usize = 700;
 const SEGMENT_BYTES_MAX: usize = 255;
+/// MinIO does not list the objects below a folder with this suffix.
+const MINIO_FOLDER_SUFFIX: &str = "__XLDIR__";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Layout {
@@ -29,6 +31,14 @@ pub(crate) enum Layout {
 pub(crate) enum TimeIndex {
     Start,
     Close,
+}
+
+/// A text whose names are also used in Temporal's form if it is hashed.
+#[derive(Clone)]
+pub(crate) enum Exact {
+    WorkflowId(String),
+    /// Only for reads. A second copy would appear twice in a list of all types.
+    WorkflowType(String),
 }
 
 /// The parts of a visibility record's name.
@@ -204,25 +214,29 @@ pub(crate) fn is_safe_path(path: &str) -> bool {
             .all(|segment| is_safe(segment) && segment.split('\\').all(is_safe))
 }
 
-/// Returns Temporal's form of an S3 name or prefix that contains the hash of this workflow id.
+/// Returns Temporal's form of an S3 name or prefix that contains the hash of this id or type.
 ///
 /// An id with a `.` or `..` segment has none, because a server could resolve it to another namespace.
-pub(crate) fn exact_name(name: &str, workflow_id: &str) -> Option<String> {
-    let hash = safe(workflow_id);
-    let mut segments = workflow_id.split(['/', '\\']);
-    if hash == workflow_id || segments.any(|segment| matches!(segment.trim(), "." | "..")) {
+pub(crate) fn exact_name(name: &str, exact: &Exact) -> Option<String> {
+    let (text, folders): (_, &[&str]) = match exact {
+        Exact::WorkflowId(id) => (id, &["history/", "visibility/workflowID/"]),
+        Exact::WorkflowType(kind) => (kind, &["visibility/workflowTypeName/"]),
+    };
+    let hash = safe(text);
+    let mut segments = text.split(['/', '\\']);
+    if hash == *text || segments.any(|segment| matches!(segment.trim(), "." | "..")) {
         return None;
     }
     let (namespace, path) = name.split_once('/')?;
-    let mut folders = ["history/", "visibility/workflowID/"].into_iter();
-    folders.find_map(|folder| {
+    folders.iter().find_map(|folder| {
         let rest = path.strip_prefix(folder)?.strip_prefix(&hash)?;
-        Some(format!("{namespace}/{folder}{workflow_id}{rest}"))
+        Some(format!("{namespace}/{folder}{text}{rest}"))
     })
 }
 
 fn safe(id: &str) -> String {
-    if id.len() <= ID_BYTES_MAX && is_safe_path(id) {
+    let is_hidden = |segment: &str| segment.ends_with(MINIO_FOLDER_SUFFIX);
+    if id.len() <= ID_BYTES_MAX && is_safe_path(id) && !id.split('/').any(is_hidden) {
         return id.to_owned();
     }
     let hash = digest(&SHA256, id.as_bytes());
@@ -256,12 +270,27 @@ mod tests {
             "..\\b",
             " .. ",
             "a\nb",
+            "a__XLDIR__/b",
             &long[0],
             &long[1],
         ] {
             assert!(name(id).starts_with("ns/history/sha256-"), "{id}");
             assert_eq!(name(id).split('/').count(), 6, "{id}");
         }
+    }
+
+    #[test]
+    fn a_list_of_a_hashed_type_also_reads_the_names_of_earlier_releases() {
+        let (index, kind) = (TimeIndex::Close, "__XLDIR__");
+        let prefix = Layout::S3.visibility_prefix(&"ns".into(), index, None, Some(kind));
+        assert_eq!(
+            exact_name(&prefix, &Exact::WorkflowType(kind.to_owned())).unwrap(),
+            "ns/visibility/workflowTypeName/__XLDIR__/closeTimeout/"
+        );
+        assert_eq!(
+            exact_name(&prefix, &Exact::WorkflowId(kind.to_owned())),
+            None
+        );
     }
 
     #[test]

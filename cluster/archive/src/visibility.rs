@@ -17,6 +17,7 @@ use self::{filter::Filter, scan::Scan};
 use crate::{
     error::{ArchiveError, Result},
     location::Location,
+    names::Exact,
 };
 
 const CONCURRENT_READS: usize = 16;
@@ -77,9 +78,13 @@ impl VisibilityArchive<'_> {
         let aliases = &self.namespace.custom_search_attribute_aliases;
         let filter = Filter::parse(query, aliases)?;
         let scan = Scan::new(self.location.layout, &self.namespace.id, &filter);
-        let location = &match filter.required(Column::WorkflowId) {
-            Some(id) => self.location.for_workflow(id),
-            None => self.location.clone(),
+        let location = &match [Column::WorkflowId, Column::WorkflowType].map(|c| filter.required(c))
+        {
+            [Some(id), _] => self.location.for_workflow(id),
+            [None, Some(kind)] => self
+                .location
+                .with_exact(Exact::WorkflowType(kind.to_owned())),
+            [None, None] => self.location.clone(),
         };
         let mut after = match std::str::from_utf8(token) {
             Ok("") => scan.start(),

@@ -32,8 +32,8 @@ async def connect(host, namespace):
     return clients[-1]
 
 
-async def start(client, workflow_id, megabytes=0, **options):
-    handle = await client.start_workflow("Order", "input", id=workflow_id, task_queue="orders", memo={"note": "é"}, **options)
+async def start(client, workflow_id, megabytes=0, kind="Order", **options):
+    handle = await client.start_workflow(kind, "input", id=workflow_id, task_queue="orders", memo={"note": "é"}, **options)
     for _ in range(2 * megabytes):
         await handle.signal("data", b"x" * 500_000)
     return WorkflowExecution(workflow_id=workflow_id, run_id=handle.result_run_id)

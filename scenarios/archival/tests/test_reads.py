@@ -10,7 +10,9 @@ from temporalio.common import (
     TypedSearchAttributes,
 )
 
-IDS = ["large", "eu/a b+c&d?é%41#<x>", "../../../escape", "https://a//b", "x" * 1000, "WorkflowTypeName"]
+IDS = ["large", "eu/a b+c&d?é%41#<x>", "../../../escape", "https://a//b", "x" * 1000, "WorkflowTypeName", "a__XLDIR__"]
+# Object stores give these names a meaning of their own.
+TYPES = ["__XLDIR__", "a__XLDIR__/b", "xl.meta"]
 
 
 async def run(rig):
@@ -21,6 +23,7 @@ async def run(rig):
         await register(host, namespace, uri)
         await temporal(host, namespace, "operator", "search-attribute", "create", "--name", "Number", "--type", "Int")
         await reads(host, await runs.connect(host, namespace))
+        await types(await runs.connect(host, namespace))
         print(f"  {uri} passed")
     assert len({tuple(key.split("/")[:2]) for key in rig.s3_keys() if not key.startswith("runs/.meridian-probe")}) == 1
     await settings(rig, host)
@@ -62,6 +65,13 @@ async def reads(host, client):
     assert "large" in await temporal(host, client.namespace, "workflow", "list", "--archived")
     run.run_id = str(uuid.uuid4())
     await refused(runs.history(client, run), "not found")
+
+
+async def types(client):
+    for number, kind in enumerate(TYPES, 1):
+        await runs.close(client, await runs.start(client, f"type-{number}", kind=kind))
+        await runs.until_listed(client, len(IDS) + number)
+        assert [row.type.name for row in await runs.listed(client, f"WorkflowType = '{kind}'")] == [kind]
 
 
 async def cli_output(host, namespace, run):

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use super::object_store::{Listing, ObjectStore};
 use crate::{
     error::{ArchiveError, Result},
-    names::{Layout, exact_name},
+    names::{Exact, Layout, exact_name},
 };
 
 #[derive(Clone)]
@@ -25,8 +25,7 @@ pub(crate) struct Bucket {
     literal_prefix: Option<String>,
     /// Empty, or ends with one slash.
     prefix: String,
-    /// The workflow whose names are also used in Temporal's form.
-    pub(crate) workflow_id: Option<String>,
+    pub(crate) exact: Option<Exact>,
 }
 
 impl Bucket {
@@ -44,7 +43,7 @@ impl Bucket {
             name: name.to_owned(),
             literal_prefix: (literal != prefix).then(|| literal.to_owned()),
             prefix,
-            workflow_id: None,
+            exact: None,
         }
     }
 
@@ -122,7 +121,7 @@ impl Bucket {
     }
 
     fn exact_key(&self, name: &str) -> Option<String> {
-        let name = exact_name(name, self.workflow_id.as_ref()?)?;
+        let name = exact_name(name, self.exact.as_ref()?)?;
         Some(self.literal_key(&name).unwrap_or_else(|| self.key(&name)))
     }
 }
