@@ -17,6 +17,8 @@ use crate::{
     filter::Filter,
 };
 
+mod extremes;
+
 /// The most rows in one response: the default maximum page, and one to detect a next page.
 const ROWS_MAX: usize = 1_001;
 
@@ -33,21 +35,42 @@ impl Search<'_> {
     pub(crate) async fn list(
         &self,
         page_size: usize,
-        mut after: Option<Position>,
+        after: Option<Position>,
     ) -> Result<VisibilityPage, StoreError> {
-        let size = match self.filter.is_exact {
-            true => page_size.saturating_add(1).min(ROWS_MAX),
-            false => ROWS_MAX,
+        let (count, mut order) = (page_size.saturating_add(1), self.query.order_by.iter());
+        let mut records = match order.any(|sort| extremes::extreme(sort).is_some()) {
+            true => self.merged_rows(count, after).await?,
+            false => self.ordered_rows(count, after, None).await?,
         };
-        let mut records = self.next_rows(size, &mut after).await?;
-        while after.is_some() && records.len() <= page_size {
-            records.extend(self.next_rows(size, &mut after).await?);
-        }
         let has_more = page_size < records.len();
         records.truncate(page_size);
         let last = records.last().filter(|_| has_more);
         let next = last.map(|last| Position::of(last, &self.query.order_by).encode());
         Ok(VisibilityPage { records, next })
+    }
+
+    /// Reads from `cursor` on until it has `count` rows that follow `after`, or all of them.
+    async fn ordered_rows(
+        &self,
+        count: usize,
+        mut cursor: Option<Position>,
+        after: Option<&Position>,
+    ) -> Result<Vec<VisibilityRecord>, StoreError> {
+        let mut size = match self.filter.is_exact {
+            true => count.min(ROWS_MAX),
+            false => ROWS_MAX,
+        };
+        let mut records = Vec::new();
+        loop {
+            let rows = self.next_rows(size, &mut cursor).await?.into_iter();
+            let order = &self.query.order_by;
+            records
+                .extend(rows.filter(|row| after.is_none_or(|at| *at < Position::of(row, order))));
+            if cursor.is_none() || count <= records.len() {
+                return Ok(records);
+            }
+            size = ROWS_MAX;
+        }
     }
 
     pub(crate) async fn count(&self) -> Result<VisibilityCount, StoreError> {

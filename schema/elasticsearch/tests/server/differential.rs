@@ -193,6 +193,55 @@ async fn random_filters_match_sqlite() {
 
 #[tokio::test]
 #[ignore = "needs a server; see scenarios/visibility/run.py"]
+async fn extreme_integers_sort_before_missing_values() {
+    let values = [
+        None,
+        Some(i64::MIN),
+        Some(0),
+        Some(i64::MAX - 1),
+        Some(i64::MAX),
+    ];
+    let random = &mut StdRng::seed_from_u64(1);
+    let rows = Vec::from_iter((0..150).map(|number| {
+        let mut record = VisibilityRecord {
+            namespace_id: "ns".into(),
+            run_id: number.to_string().into(),
+            ..Default::default()
+        };
+        for field in ["Int01", "Int02"] {
+            let kind = attributes::type_of(field).unwrap();
+            let value = values.choose(random).unwrap();
+            let value = value.map(|n| SearchAttributeValue::from_json(kind, n.into()).unwrap());
+            (record.search_attributes).extend(value.map(|value| (field.to_owned(), value)));
+        }
+        VisibilityWrite::Put(record.into())
+    }));
+    let folder = tempfile::tempdir().unwrap();
+    let sqlite = schema_sql::open(schema_sql::Options::sqlite(folder.path().join("db")));
+    let sqlite = sqlite.await.unwrap().visibility;
+    let index = Index::create(&Env::system()).await;
+    sqlite.visibility_write(rows.clone()).await.unwrap();
+    index.visibility_write(rows).await.unwrap();
+    let aliases = ["Int01", "Int02"].map(|field| (field.to_owned(), field.to_owned()));
+    let aliases = aliases.into_iter().collect();
+    for order in [
+        "Int01",
+        "Int01 DESC",
+        "Int01, Int02",
+        "Int01 DESC, Int02",
+        "StartTime, Int02 DESC",
+    ] {
+        let query = Query::parse_ordered(&format!("ORDER BY {order}"), &aliases).unwrap();
+        assert_eq!(
+            result(&index, &query).await,
+            result(&*sqlite, &query).await,
+            "{order}"
+        );
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs a server; see scenarios/visibility/run.py"]
 async fn a_long_word_matches_only_as_a_whole() {
     let index = Index::create(&Env::system()).await;
     let limit = "x".repeat(255);
