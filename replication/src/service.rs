@@ -1,5 +1,5 @@
-//! The services of a history host for replication. [`ReplicationHost`] implements two gRPC services, to be
-//! mounted on the history port beside the history service: the cluster-internal apply service, and the part
+//! The services of a history host for replication. [`ReplicationHost`] implements three gRPC services, to be
+//! mounted on the history port beside the history service: the internal apply and sample services, and the part
 //! of the admin service that is bound to a shard, to which frontends pass on what peers and tools call.
 //!
 //! ```text
@@ -44,6 +44,7 @@ mod runs;
 mod standing;
 mod start;
 mod stores;
+mod write_sample;
 
 pub(crate) use aside::AGAIN_EVERY as UNSENT_AGAIN_EVERY;
 

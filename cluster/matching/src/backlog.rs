@@ -1,10 +1,14 @@
-//! Writing the backlog: one writer for all queues of this process, which commits whatever is waiting as
-//! one transaction, then hands the tasks to their queues in the order of their ids.
+//! Writing the backlog. Each queue uses one writer, which commits whatever is waiting as one
+//! transaction, then hands the tasks to their queues in the order of their ids.
 
-use std::sync::{Arc, Weak};
+use std::{
+    hash::{DefaultHasher, Hash, Hasher},
+    sync::{Arc, Weak},
+};
 
 use bytes::Bytes;
 use cluster_rpc::status;
+use cluster_runtime::{TaskKind, Tasks};
 use proto_ids::{RangeId, TaskId};
 use proto_messages::Wire;
 use proto_messages::meridian::matching::v1::AddTaskRequest;
@@ -32,17 +36,18 @@ struct Append {
     done: oneshot::Sender<Result<(), Status>>,
 }
 
-/// Handle of the writer.
+/// Handle of the writers.
 #[derive(Clone)]
-pub(crate) struct Backlog(mpsc::Sender<Append>);
+pub(crate) struct Backlog(Vec<mpsc::Sender<Append>>);
 
-/// The receiving end of the writer, to be run by [`run`].
+/// The receiving end of a writer, for [`start`].
 pub(crate) struct BacklogReceiver(mpsc::Receiver<Append>);
 
 impl Backlog {
-    pub(crate) fn new() -> (Self, BacklogReceiver) {
-        let (send, receive) = mpsc::channel(WAITING);
-        (Self(send), BacklogReceiver(receive))
+    pub(crate) fn new(writers: usize) -> (Self, Vec<BacklogReceiver>) {
+        let channels = (0..writers.max(1)).map(|_| mpsc::channel(WAITING));
+        let (senders, receivers) = channels.map(|(s, r)| (s, BacklogReceiver(r))).unzip();
+        (Self(senders), receivers)
     }
 
     /// Returns once the task is durable.
@@ -51,6 +56,9 @@ impl Backlog {
         queue: Arc<Queue>,
         request: AddTaskRequest,
     ) -> Result<(), Status> {
+        let mut hasher = DefaultHasher::new();
+        queue.key.hash(&mut hasher);
+        let writer = &self.0[hasher.finish() as usize % self.0.len()];
         let (done, answer) = oneshot::channel();
         let append = Append {
             queue,
@@ -58,17 +66,28 @@ impl Backlog {
             done,
         };
         let stopping = || status::unavailable("matching is shutting down");
-        self.0.send(append).await.map_err(|_| stopping())?;
+        writer.send(append).await.map_err(|_| stopping())?;
         answer.await.map_err(|_| stopping())?
     }
 }
 
-/// Writes appends until all handles are gone.
-pub(crate) async fn run(
-    receiver: &mut BacklogReceiver,
+/// Starts one writer.
+pub(crate) fn start(
+    receiver: BacklogReceiver,
     store: Arc<dyn TaskQueueStore>,
     engine: Weak<Engine>,
+    tasks: &Tasks,
 ) {
+    // Kept outside: what waits in it survives a panic of the writer.
+    let receiver = Arc::new(tokio::sync::Mutex::new(receiver));
+    tasks.spawn_restarting(TaskKind::Background, "backlog-writer", move || {
+        let (receiver, store, engine) = (receiver.clone(), store.clone(), engine.clone());
+        async move { run(&mut *receiver.lock().await, store, engine).await }
+    });
+}
+
+/// Writes appends until all handles are gone.
+async fn run(receiver: &mut BacklogReceiver, store: Arc<dyn TaskQueueStore>, engine: Weak<Engine>) {
     let mut appends = Vec::with_capacity(BATCH);
     while receiver.0.recv_many(&mut appends, BATCH).await > 0 {
         let numbered = number(std::mem::take(&mut appends), &engine);

@@ -65,6 +65,8 @@ const IDLE: Duration = Duration::from_secs(300);
 pub struct MatchingDeps {
     /// The durable backlog.
     pub store: Arc<dyn TaskQueueStore>,
+    /// Concurrent transactions that append to backlogs.
+    pub backlog_writers: usize,
     /// Where tasks are started.
     pub history: HistoryClient,
     /// Where the other parts of a task queue are.
@@ -121,7 +123,7 @@ impl Engine {
             env,
             ..
         } = deps;
-        let (backlog, inbox) = Backlog::new();
+        let (backlog, inboxes) = Backlog::new(deps.backlog_writers);
         let engine = Arc::new(Self {
             store: store.clone(),
             history: deps.history,
@@ -143,13 +145,9 @@ impl Engine {
             nexus_tasks: Answers::new(),
             metrics,
         });
-        let weak = Arc::downgrade(&engine);
-        // Kept outside: what waits in it survives a panic of the writer.
-        let inbox = Arc::new(tokio::sync::Mutex::new(inbox));
-        tasks.spawn_restarting(TaskKind::Background, "backlog-writer", move || {
-            let (inbox, store, weak) = (inbox.clone(), store.clone(), weak.clone());
-            async move { backlog::run(&mut *inbox.lock().await, store, weak).await }
-        });
+        for inbox in inboxes {
+            backlog::start(inbox, store.clone(), Arc::downgrade(&engine), &tasks);
+        }
         let weak = Arc::downgrade(&engine);
         let stopping = tasks.token(TaskKind::Queue);
         let ring = engine.membership.watch(Role::Matching);

@@ -74,6 +74,8 @@ pub struct ChannelOptions {
     pub ping_timeout: Duration,
     /// HTTP/2 windows for streams and connections; `None` for the defaults of HTTP/2.
     pub window_bytes: Option<u32>,
+    /// The connections to one host over which its links are spread.
+    pub connections: usize,
     /// Whether cancelled calls are remembered for good. HTTP/2 forgets them by the machine's clock, which changes the order in
     /// which the others fail: in simulated time a seed would not do the same again.
     pub is_simulated: bool,
@@ -153,6 +155,7 @@ impl ChannelOptions {
             ping_every: Duration::from_secs(5),
             ping_timeout: Duration::from_secs(3),
             window_bytes: Some(4 * 1024 * 1024),
+            connections: 1,
             is_simulated: false,
         }
     }
@@ -164,6 +167,7 @@ impl ChannelOptions {
             ping_every: Duration::from_secs(15),
             ping_timeout: Duration::from_secs(10),
             window_bytes: Some(16 * 1024 * 1024),
+            connections: 1,
             is_simulated: false,
         }
     }
@@ -202,8 +206,21 @@ impl Channels {
                 key.2 += 1;
             }
         }
+        self.nth(key.0, traffic, key.2)
+    }
+
+    /// Takes a place on one particular connection for this traffic.
+    pub(crate) fn nth(&self, to: Address, traffic: Traffic, nth: usize) -> Result<Lease, Status> {
+        let key = (to, traffic, nth);
+        if let Some(lease) = self.0.open.read().get(&key) {
+            return Ok(lease.clone());
+        }
         let made = Lease(Arc::new(self.0.channel(&key.0)?));
         Ok(self.0.open.write().entry(key).or_insert(made).clone())
+    }
+
+    pub(crate) fn connections(&self) -> usize {
+        self.0.options.connections.max(1)
     }
 
     /// Sends a request that is not gRPC to this address, secured as channels are, and reads the whole answer.

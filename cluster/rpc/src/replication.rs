@@ -13,6 +13,7 @@ use proto_services::{
     meridian::replication::v1::{
         replication_apply_service_client::ReplicationApplyServiceClient,
         replication_apply_service_server::ReplicationApplyService,
+        write_sample_service_server::WriteSampleService,
     },
     temporal::server::api::adminservice::v1::{
         admin_service_client::AdminServiceClient, admin_service_server::AdminService,
@@ -30,6 +31,7 @@ use crate::{
 };
 
 mod relay;
+mod write_sample;
 
 /// Calls a shard's owner for replication, wherever it is. Cheap to clone.
 #[derive(Clone)]
@@ -38,6 +40,7 @@ pub struct ReplicationClient(Arc<ReplicationClientInner>);
 struct ReplicationClientInner {
     apply: Route<dyn ReplicationApplyService>,
     admin: Route<dyn AdminService>,
+    sampler: Route<dyn WriteSampleService>,
     shard_count: i32,
 }
 
@@ -47,6 +50,7 @@ impl ReplicationClient {
         Self(Arc::new(ReplicationClientInner {
             apply: Route::local(Role::History),
             admin: Route::local(Role::History),
+            sampler: Route::local(Role::History),
             shard_count,
         }))
     }
@@ -55,6 +59,7 @@ impl ReplicationClient {
     pub fn routed(membership: Membership, channels: Channels, shard_count: i32) -> Self {
         Self(Arc::new(ReplicationClientInner {
             apply: Route::routed(Role::History, membership.clone(), channels.clone()),
+            sampler: Route::routed(Role::History, membership.clone(), channels.clone()),
             admin: Route::routed(Role::History, membership, channels),
             shard_count,
         }))
@@ -276,6 +281,8 @@ by_shard! {
     apply list_changed_runs(ListChangedRunsRequest) -> ListChangedRunsResponse,
         |c, r| c.of_shard(r.shard_id);
     apply list_shard_run_keys(ListShardRunKeysRequest) -> ListShardRunKeysResponse,
+        |c, r| c.of_shard(r.shard_id);
+    apply compare_with_peer(CompareWithPeerRequest) -> CompareWithPeerResponse,
         |c, r| c.of_shard(r.shard_id);
     apply compare_shard_runs(CompareShardRunsRequest) -> CompareRunsResponse,
         |c, r| c.of_shard(r.shard_id);

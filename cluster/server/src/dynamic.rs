@@ -55,6 +55,7 @@ pub fn known_settings() -> Vec<&'static dyn AnyKey> {
         replication_verify::SETTINGS,
         replication_witness::SETTINGS,
         crate::node::SETTINGS,
+        crate::node::PARALLELISM_SETTINGS,
         crate::throttle::SETTINGS,
     ];
     let mut all: Vec<_> = lists.into_iter().flatten().copied().collect();

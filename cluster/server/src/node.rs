@@ -12,6 +12,7 @@ mod health;
 mod lanes;
 mod memory;
 mod observing;
+mod parallelism;
 mod probe;
 mod reflection;
 mod replication_pause;
@@ -43,6 +44,7 @@ pub(crate) use format_level::SETTINGS;
 use ground::Ground;
 pub(crate) use health::Health;
 pub use observing::is_dead_letters;
+pub(crate) use parallelism::SETTINGS as PARALLELISM_SETTINGS;
 
 /// How long a stop may take.
 const STOP_WITHIN: Duration = Duration::from_secs(20);

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use cluster_shard_state::{Ownership, Placement, QueuedTask, Rescheduled, RunWrite, SpillKey};
+use cluster_shard_state::{
+    Ownership, Placement, QueuedTask, Rescheduled, RunChange, RunWrite, SpillKey, StoredChange,
+};
 use parking_lot::Mutex;
 use proto_ids::{RunId, ShardId, TaskId, Timestamp};
 
@@ -41,6 +43,11 @@ impl Followers for Shard {
         self.0.queues.register(tasks, rescheduled);
     }
 
+    fn mark(&self, position: TaskId, change: &RunChange) -> Option<StoredChange> {
+        let log = &mut self.0.queues.state.lock().change_log;
+        log.mark(position.get().unsigned_abs(), change)
+    }
+
     fn abort(&self, tasks: &[(QueuedTask, Placement)], rescheduled: &[Rescheduled]) {
         self.0.queues.abort(tasks, rescheduled);
     }
@@ -50,7 +57,11 @@ impl Followers for Shard {
         shard
             .event_cache
             .extend(&shard.host, run.history, run.deleted);
-        let (due, look_at) = shard.queues.committed(run.tasks);
+        let is_marked = run.change.as_ref().is_some_and(|change| change.is_marked);
+        let (due, look_at) = shard.queues.committed(&run.run, run.change, run.tasks);
+        if is_marked {
+            self.mark_dirty();
+        }
         let timers = &shard.dispatcher.timers;
         for task in due {
             let executable = Executable::committed(proof, self.clone(), task);
@@ -79,7 +90,7 @@ impl Followers for Shard {
     fn write_committed(&self, proof: &Committed, runs: &[RunWrite]) {
         for run in runs {
             if run.is_change() {
-                self.0.changes.note(proof, run);
+                self.0.changes.note(proof, &run.key);
             }
             if let Some(progress) = &run.progress {
                 self.0.write_stats.committed(run, progress);

@@ -1,72 +1,156 @@
-//! What the standing verification reads from a shard's memory.
+//! Serves a shard's change log to the verification, and loads it from the outbox for a new owner.
 
-use cluster_shard_state::{LogPage, LogPosition, LogRead, RunCount};
-use proto_ids::{ClusterName, NamespaceId};
+use std::time::Duration;
 
-use crate::shard::Shard;
+use cluster_shard_state::{ChangeLog, LogPage, LogPosition, LogRead, RunCount};
+use proto_ids::{
+    FormatLevel, NamespaceId, TaskId,
+    mutant::{self, Mutant},
+};
+use tokio::time::Instant;
+
+use crate::{error::ShardError, record, shard::Shard};
+
+/// Outbox rows read at once.
+const PAGE: usize = 2_000;
+/// How long a comparison waits for the log of a new owner, before it reads all runs instead.
+const LOAD_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// An operation that may remove a run, or a part of it, that other clusters keep.
 ///
 /// If it fails or is cancelled, the run may be gone while the instance id is unchanged. The shard's
-/// next owner therefore inherits no instance id, unless every removal has finished.
+/// next owner therefore inherits no instance id, unless every removal is known to have finished.
 #[must_use]
 pub struct RunRemoval<'a>(&'a Shard);
 
 impl RunRemoval<'_> {
     /// Ends a removal that made the shard lose something. Changes [`Shard::instance_id`].
     pub fn finish_with_loss(self) {
-        self.0.0.changes.renew_instance_id();
-        self.finish_without_loss();
+        let id = self.0.new_log_id();
+        self.finish(Some(id));
     }
 
     /// Ends a removal that removed nothing that other clusters keep.
     pub fn finish_without_loss(self) {
-        self.0.0.changes.finish_removal();
+        self.finish(None);
+    }
+
+    fn finish(self, new_instance_id: Option<u64>) {
+        self.0.with_log(|log| log.finish_removal(new_instance_id));
+        self.0.mark_dirty();
     }
 }
 
 impl Shard {
-    /// Whether the shard is being released or is lost. Its logs may then belong to the next owner.
+    /// Whether the shard is being released or is lost. Its log may then belong to the next owner.
     pub fn is_closed(&self) -> bool {
         self.check().is_err()
     }
 
-    /// Reads the log of runs that must be compared with `cluster`. The first call starts the log.
-    pub fn read_change_log(&self, cluster: &ClusterName, read: &LogRead) -> LogPage {
-        let random = &self.0.host.deps.env.random;
-        self.0.changes.read_log(cluster, read, random)
+    /// Reads the log of changed runs. Returns `None` while a new owner loads it.
+    pub fn read_change_log(&self, read: &LogRead) -> Option<LogPage> {
+        self.store_change_log();
+        let page = self.with_log(|log| log.read(read, Instant::now().into_std()))?;
+        if page.is_lost {
+            self.mark_dirty();
+        }
+        Some(page)
     }
 
     /// Starts a watch for [`Self::changed_runs`] that already holds the namespace's changes after
-    /// a position in the log for `cluster`. Returns the number of changed runs, and by how much the
-    /// number of runs changed.
+    /// a position in the log. Returns the number of changed runs, and by how much the number of runs
+    /// changed.
     ///
     /// Returns `None`, and starts no watch, if the log does not have all of those changes.
-    pub fn watch_from_change_log(
+    pub async fn watch_from_change_log(
         &self,
         namespace_id: &NamespaceId,
         watch: &str,
-        cluster: &ClusterName,
         after: LogPosition,
     ) -> Option<(usize, RunCount)> {
-        let changes = &self.0.changes;
-        changes.watch_from_log(namespace_id, watch, cluster, after)
+        let loaded = self.0.change_log_loaded.cancelled();
+        tokio::time::timeout(LOAD_TIMEOUT, loaded).await.ok()?;
+        // A commit reaches the log before the watches, so no change falls between them.
+        self.0.changes.update(|watches| {
+            self.with_log(|log| {
+                let (runs, count) = log.changes_after(namespace_id, after)?;
+                let now = Instant::now().into_std();
+                let is_started = watches.begin_with(namespace_id, watch, &runs, now);
+                is_started.then_some((runs.len(), count))
+            })
+        })
     }
 
     /// A random id that changes with each owner, and whenever the shard may have lost runs.
     pub fn instance_id(&self) -> u64 {
-        self.instance_ids().0
+        self.instance().log_id
     }
 
-    /// Returns [`Self::instance_id`], and the earlier ids since which the shard has lost no run.
-    /// A cluster that knows none of these ids compares the shard's runs again.
-    pub fn instance_ids(&self) -> (u64, Vec<u64>) {
-        self.0.changes.instance_ids(&self.0.host.deps.env.random)
+    /// [`Self::instance_id`], with a position that covers every durable change.
+    pub fn instance(&self) -> LogPosition {
+        self.with_log(|log| log.instance())
+    }
+
+    /// Returns [`Self::instance`], and the earlier instances with the positions up to which the shard
+    /// has their changes. A cluster whose result rests on anything else compares the shard's runs
+    /// again. Returns `None` while a new owner loads the log.
+    pub fn instances(&self) -> Option<(LogPosition, Vec<LogPosition>)> {
+        self.store_change_log();
+        self.with_log(|log| Some((log.instance(), log.earlier_instances()?)))
     }
 
     /// Call it before a write that may remove what other clusters keep.
     pub fn begin_removal(&self) -> RunRemoval<'_> {
-        self.0.changes.begin_removal();
+        self.with_log(ChangeLog::begin_removal);
         RunRemoval(self)
+    }
+
+    /// Makes all clusters compare the shard's runs again.
+    pub(crate) fn restart_change_log(&self) {
+        let id = self.new_log_id();
+        self.with_log(|log| log.restart(id));
+    }
+
+    /// Loads the marked outbox rows below `first`, this owner's first task id.
+    pub(crate) async fn load_change_log(&self, first: TaskId) -> Result<(), ShardError> {
+        let store = &self.0.host.deps.store.execution;
+        let after = self.with_log(|log| log.unloaded_after());
+        let mut next = after.map(|position| TaskId::new(position.cast_signed()));
+        while let Some(after) = next.filter(|_| !mutant::is(Mutant::StoredChangesIgnored)) {
+            let rows = store.outbox_read(self.id(), after, PAGE).await?;
+            let now = Instant::now().into_std();
+            for row in rows.iter().filter(|row| row.last_task_id < first) {
+                let position = row.last_task_id.get().unsigned_abs();
+                match record::decode_change(&row.data) {
+                    Ok(Some((key, mark))) => {
+                        self.with_log(|log| log.load(position, &key, mark, now))
+                    }
+                    Ok(None) => {}
+                    // The row may have had a mark.
+                    Err(_) => self.restart_change_log(),
+                }
+            }
+            let last = rows.get(PAGE - 1).map(|row| row.last_task_id);
+            next = last.filter(|last| *last < first);
+        }
+        self.with_log(ChangeLog::finish_loading);
+        self.0.change_log_loaded.cancel();
+        Ok(())
+    }
+
+    /// A level 4 owner would change runs without marks, and leave the stored state behind.
+    fn store_change_log(&self) {
+        let is_supported = self.0.host.deps.clusters.format_level() >= FormatLevel::V5;
+        if is_supported && self.with_log(ChangeLog::begin_storing) {
+            self.mark_dirty();
+        }
+    }
+
+    fn with_log<T>(&self, change: impl FnOnce(&mut ChangeLog) -> T) -> T {
+        change(&mut self.0.queues.state.lock().change_log)
+    }
+
+    fn new_log_id(&self) -> u64 {
+        self.0.host.deps.env.random.number().max(1)
     }
 }

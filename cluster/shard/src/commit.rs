@@ -14,6 +14,6 @@ mod write;
 pub(crate) use advance::Advance;
 pub(crate) use driver::Driver;
 pub(crate) use lane::Lane;
-pub(crate) use port::{CommittedRun, Followers, Owner, Workflow};
+pub(crate) use port::{CommittedChange, CommittedRun, Followers, Owner, Workflow};
 pub(crate) use ticket::{Committed, Pending, Ticket};
 pub(crate) use write::{Progress, QueueWrite, Unit, Write};

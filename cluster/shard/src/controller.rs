@@ -20,7 +20,6 @@ use proto_ids::{
 use tokio::time::Instant;
 
 use crate::{
-    checkpoint,
     commit::{Driver, Lane},
     confirmation::Reveals,
     dispatcher::Dispatcher,
@@ -56,10 +55,12 @@ fn start_queues(host: &Arc<Host>, dispatcher: &Arc<Dispatcher<Shard>>) {
     tasks.spawn_restarting(TaskKind::Queue, "timers", move || {
         timer::run(h.clone(), d.clone(), stop.clone())
     });
-    let (h, d, stop) = parts();
-    tasks.spawn_restarting(TaskKind::Queue, "visibility", move || {
-        visibility::run(h.clone(), d.clone(), stop.clone())
-    });
+    for writer in 0..dispatcher.visibility.0.len() {
+        let (h, d, stop) = parts();
+        tasks.spawn_restarting(TaskKind::Queue, "visibility", move || {
+            visibility::run(h.clone(), d.clone(), writer, stop.clone())
+        });
+    }
     let (h, d, stop) = parts();
     tasks.spawn_restarting(TaskKind::Queue, "flusher", move || {
         flush::run(h.clone(), d.clone(), stop.clone())
@@ -215,12 +216,13 @@ impl Shards {
         join_all(self.owned().into_iter().map(|shard| self.release(shard))).await;
     }
 
-    /// Gives a shard up in good order. It is acquired again, without a checkpoint. Goes on when the future is
+    /// Gives a shard up in good order. It is acquired again, and all its runs are verified again. Goes on when the future is
     /// dropped: a shard that is left half closed takes no writes, and nobody would acquire it until one came.
     pub async fn close(&self, shard: Shard) {
         let (shards, tasks) = (self.clone(), &self.0.host.deps.tasks);
         let closing = tasks.spawn(TaskKind::Request, "close-shard", async move {
-            shards.discard(shard).await;
+            shard.restart_change_log();
+            shards.release(shard).await;
             shards.0.host.lost.notify_one();
         });
         // A panic in it has been logged.
@@ -304,10 +306,9 @@ impl Shards {
         // A shard that is being handed over is done with only when its last write has ended.
         let before = slot.shard.read().clone();
         if let Some(before) = before {
-            self.discard(before).await;
+            self.release(before).await;
         }
         let host = &self.0.host;
-        Box::pin(checkpoint::wait_for_release(host, id)).await;
         let released = *slot.released.lock();
         let (record, basis) = Box::pin(rollback::acquire(host, id, released)).await?;
         *acquired = Some(Instant::now());
@@ -321,8 +322,7 @@ impl Shards {
         let held = (basis.epoch, record.range);
         let shard = Shard::new(host, dispatcher, lane, id, held, stored.clone());
         let first = *shard.replication_watermark().borrow();
-        let has_checkpoint = shard.resume_checkpoint(&record);
-        tracing::info!(shard = %id, range = %record.range, has_checkpoint, "acquired the shard");
+        tracing::info!(shard = %id, range = %record.range, "acquired the shard");
         rollback::continue_on(&shard, basis);
         *slot.shard.write() = Some(shard.clone());
         self.count_owned();
@@ -330,18 +330,8 @@ impl Shards {
         Ok(shard)
     }
 
-    /// Gives a shard up with a checkpoint, from which its next owner continues.
+    /// Gives a shard up after its last write has ended.
     pub async fn release(&self, shard: Shard) {
-        shard.finish_writes().await;
-        if let Err(error) = shard.store_checkpoint().await {
-            tracing::info!(shard = %shard.id(), %error,
-                "cannot store the shard's checkpoint; its runs will be verified again");
-        }
-        self.forget(shard);
-    }
-
-    /// Releases a shard without a checkpoint.
-    async fn discard(&self, shard: Shard) {
         shard.finish_writes().await;
         self.forget(shard);
     }
@@ -391,9 +381,17 @@ impl Shards {
         let host = &self.0.host;
         loop {
             tokio::time::sleep(host.options.confirm_every).await;
-            for shard in self.owned() {
-                // When the store does not answer, the next round is soon enough.
-                let _ = shard.confirm().await;
+            let shards = self.owned();
+            let ids = shards.iter().map(Shard::id).collect();
+            // When the store does not answer, the next round is soon enough.
+            let Ok(ranges) = host.deps.store.shard.shard_ranges(&ids).await else {
+                continue;
+            };
+            for shard in shards {
+                // Every acquisition raises the range.
+                if ranges.get(&shard.id()) != Some(&shard.range()) {
+                    let _ = shard.confirm().await;
+                }
             }
         }
     }

@@ -14,7 +14,7 @@ use cluster_shard_state::{
     Attempts, DueItem, QueuedTask, Scheduler, Share, SpillKey, SpilledTask, TaskClass, TimerHeap,
 };
 use parking_lot::Mutex;
-use proto_ids::{RunKey, TaskId, Timestamp, maps::HashMap};
+use proto_ids::{RunKey, ShardId, TaskId, Timestamp, maps::HashMap};
 use tokio::sync::{Notify, Semaphore};
 
 use crate::{
@@ -28,7 +28,7 @@ pub(crate) struct Dispatcher<S> {
     /// Transfer tasks, and timer tasks that are due.
     pub(crate) due: WorkerQueue<Executable<S>>,
     pub(crate) timers: TimerQueue<TimerAction<S>>,
-    pub(crate) visibility: VisibilityQueue<S>,
+    pub(crate) visibility: VisibilityQueues<S>,
     /// Shards with something to write in the background.
     pub(crate) dirty: DirtyShards<S>,
     /// Begins to regenerate tasks of a shard, unless that is under way.
@@ -87,6 +87,9 @@ pub(crate) struct TimerQueue<T> {
     pub(crate) earlier: Notify,
 }
 
+/// One queue for each visibility writer.
+pub(crate) struct VisibilityQueues<S>(pub(crate) Vec<VisibilityQueue<S>>);
+
 /// Runs whose visibility row has to be written.
 pub(crate) struct VisibilityQueue<S> {
     wanted: Mutex<HashMap<RunKey, WantedRow<S>>>,
@@ -125,11 +128,7 @@ impl<S> Dispatcher<S> {
                 first: AtomicI64::new(i64::MAX),
                 earlier: Notify::new(),
             },
-            visibility: VisibilityQueue {
-                wanted: Mutex::default(),
-                tasks: AtomicUsize::new(0),
-                ready: Notify::new(),
-            },
+            visibility: VisibilityQueues::new(options.visibility_writers),
             dirty: DirtyShards {
                 shards: Mutex::default(),
                 ready: Notify::new(),
@@ -260,6 +259,31 @@ impl<T> TimerQueue<T> {
         let first = heap.first().map_or(i64::MAX, Timestamp::nanos);
         self.first.store(first, Ordering::Release);
         due
+    }
+}
+
+impl<S> VisibilityQueues<S> {
+    fn new(writers: usize) -> Self {
+        let queues = (0..writers.max(1)).map(|_| VisibilityQueue {
+            wanted: Mutex::default(),
+            tasks: AtomicUsize::new(0),
+            ready: Notify::new(),
+        });
+        Self(queues.collect())
+    }
+}
+
+impl<S: Clone> VisibilityQueues<S> {
+    pub(crate) fn of(&self, shard: ShardId) -> &VisibilityQueue<S> {
+        &self.0[shard.get().unsigned_abs() as usize % self.0.len()]
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.0.iter().map(VisibilityQueue::len).sum()
+    }
+
+    pub(crate) fn tasks(&self) -> usize {
+        self.0.iter().map(VisibilityQueue::tasks).sum()
     }
 }
 

@@ -131,14 +131,22 @@ impl Shard {
         self.bound_replication(remotes);
         let (flushed_at, flushed_end) = *self.0.last_flush.lock();
         let end = *self.0.queues.watermark().borrow();
-        let due =
-            flushed_at.elapsed() >= (host.options).progress_interval(end.get() - flushed_end.get());
+        let (keeps_rows, is_new_log) = {
+            let mut state = self.0.queues.state.lock();
+            let keeps_rows = state.change_log.expire_readers(Instant::now().into_std());
+            (
+                keeps_rows,
+                !remotes.is_empty() && state.has_unstored_log_id(),
+            )
+        };
+        let interval = (host.options).progress_interval(end.get() - flushed_end.get());
+        let due = is_new_log || flushed_at.elapsed() >= interval;
         let moved = self.0.queues.has_moved(remotes);
         if due && moved {
             *self.0.last_flush.lock() = (Instant::now(), end);
             self.store_progress(remotes).await;
         }
-        if (moved && !due) || !self.0.write_behind.lock().is_empty() {
+        if (moved && !due) || keeps_rows || !self.0.write_behind.lock().is_empty() {
             self.mark_dirty();
         }
     }
@@ -207,6 +215,7 @@ impl Shard {
     /// behind, so that goes to the lane first, after the positions were taken: lane order does the rest.
     async fn store_progress(&self, remotes: &[Remote]) {
         let queues = &self.0.queues;
+        let _in_order = queues.advancing.lock().await;
         if self.is_regenerating() {
             return;
         }

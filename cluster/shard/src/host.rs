@@ -2,7 +2,7 @@
 //! decision.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering},
@@ -62,8 +62,8 @@ pub(crate) struct Host {
     /// Namespaces frozen by an explicit barrier.
     pub(crate) frozen: Frozen,
     pub(crate) gate: Gate,
-    /// Set while visibility rows are being written or retried.
-    pub(crate) unwritten_rows: parking_lot::Mutex<Option<UnwrittenRows>>,
+    /// The visibility writers whose rows are being written or retried.
+    pub(crate) unwritten_rows: Mutex<BTreeMap<usize, UnwrittenRows>>,
     /// Notified when a shard is lost.
     pub(crate) lost: tokio::sync::Notify,
     pub(crate) cache_bytes: AtomicUsize,

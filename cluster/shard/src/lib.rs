@@ -26,7 +26,6 @@ mod branches;
 mod cache;
 mod change_log;
 mod changes;
-mod checkpoint;
 mod checksum;
 mod commit;
 mod confirmation;
@@ -69,8 +68,7 @@ mod write_stats;
 pub use change_log::RunRemoval;
 pub use cluster_shard_state::{
     AckRefused, ChangedRuns, Confirmation, EndOfRun, ExecutionMode, HistoryBatch, LogPage,
-    LogPosition, LogRead, LoggedNamespaces, Outcome, QueuedTask, Reader, RunCount, RunProgress,
-    reader_name,
+    LogPosition, LogRead, Outcome, QueuedTask, Reader, RunCount, RunProgress, reader_name,
 };
 pub use controller::Shards;
 pub use dlq::{TaskDlq, dlq_name};

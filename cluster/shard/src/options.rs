@@ -43,6 +43,8 @@ pub struct ShardsOptions {
     pub waiting_tasks: usize,
     /// With this many timers in memory, timer rows are read only when they are due.
     pub armed_timers: usize,
+    /// Concurrent visibility writes. Each shard uses one writer, which keeps a run's rows in order.
+    pub visibility_writers: usize,
     /// Most rows in one visibility write.
     pub visibility_batch: usize,
     /// How long visibility rows are collected; up to ten times as long while writing them takes much time.
@@ -67,7 +69,7 @@ impl ShardsOptions {
     #[must_use]
     pub fn cramped(mut self, random: &Random) -> Self {
         // Not by the processors of the machine: a seed does the same everywhere.
-        self.lanes = 1;
+        (self.lanes, self.visibility_writers) = (1, 1);
         let is_drawn = || random.number().is_multiple_of(3);
         if is_drawn() {
             self.near_timer = Duration::from_millis(100);
@@ -91,7 +93,7 @@ impl ShardsOptions {
         }
         // Derived from the draws above, so that a seed's other random choices do not depend on these.
         if self.replication_ring == 8 {
-            self.lanes = 8;
+            (self.lanes, self.visibility_writers) = (8, 3);
         }
         if self.batch_updates == 2 {
             (self.due_tasks, self.armed_timers) = (0, 0);
@@ -148,6 +150,7 @@ impl Default for ShardsOptions {
             due_tasks: 8_192,
             waiting_tasks: 16_384,
             armed_timers: 65_536,
+            visibility_writers: 1,
             visibility_batch: 512,
             visibility_lag: Duration::from_millis(40),
             wait_delay: Duration::from_secs(10),

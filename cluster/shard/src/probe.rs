@@ -99,6 +99,7 @@ impl CommitProbe {
             .filter_map(|lane| lane.waiting_since());
         let failure = self.last.lock().failure.clone();
         let unwritten = self.shards.host().unwritten_rows.lock().clone();
+        let unwritten = unwritten.into_values().min_by_key(|rows| rows.since);
         let has_synchronous = !self.shards.host().deps.registry.synchronous().is_empty();
         let shards = has_synchronous
             .then(|| self.shards.owned())

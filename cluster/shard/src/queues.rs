@@ -7,19 +7,25 @@ use cluster_shard_state::{
     Awaited, Placement, QueueState, QueuedTask, Remote, Rescheduled, SpillKey,
 };
 use parking_lot::Mutex;
-use proto_ids::{ShardId, TaskId, Timestamp};
+use proto_ids::{RunKey, ShardId, TaskId, Timestamp};
 use tokio::{
     sync::{oneshot, watch},
     time::Instant,
 };
 
-use crate::{commit::Advance, record};
+use crate::{
+    commit::{Advance, CommittedChange},
+    record,
+};
 
 /// The queues of one shard.
 pub(crate) struct Queues {
     pub(crate) state: Mutex<QueueState>,
     /// Held while timer rows are read, so that they are read in order and without gaps.
     pub(crate) window: tokio::sync::Mutex<()>,
+    /// Held from taking positions until they are in the lane, so that stored positions never fall
+    /// behind an earlier trim.
+    pub(crate) advancing: tokio::sync::Mutex<()>,
     watermark: watch::Sender<TaskId>,
     /// The callers that wait for a standby. Lock it after `state`.
     pub(crate) waiters: Mutex<Vec<Waiter>>,
@@ -41,6 +47,7 @@ impl Queues {
             waiters: Mutex::default(),
             state: Mutex::new(state),
             window: tokio::sync::Mutex::default(),
+            advancing: tokio::sync::Mutex::default(),
         }
     }
 
@@ -58,9 +65,19 @@ impl Queues {
     /// look at later timer rows, if no look is planned before.
     pub(crate) fn committed(
         &self,
+        run: &RunKey,
+        change: Option<CommittedChange>,
         tasks: Vec<(QueuedTask, Placement)>,
     ) -> (Vec<Arc<QueuedTask>>, Option<Timestamp>) {
-        self.state.lock().committed(tasks)
+        let mut state = self.state.lock();
+        if let Some(logged) = change {
+            let (position, now) = (logged.position.get().unsigned_abs(), Instant::now());
+            (state.change_log).append(position, run, logged.change, now.into_std());
+            if logged.is_marked {
+                state.row_committed(logged.position);
+            }
+        }
+        state.committed(tasks)
     }
 
     /// Notes that the commit that moved tasks to timer rows happened. Returns when to look at later timer rows.

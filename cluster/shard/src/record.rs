@@ -9,7 +9,6 @@ use proto_ids::{RunKey, ShardId};
 use schema_store::execution::{BranchRecord, ItemRowKey, ItemWrite, RunRecord};
 
 mod ack_levels;
-mod checkpoint;
 mod dlq;
 mod spill;
 mod task;
@@ -18,12 +17,11 @@ mod task;
 mod tests;
 
 pub(crate) use ack_levels::{decode_ack_levels, encode_ack_levels};
-pub(crate) use checkpoint::{decode_checkpoint, with_checkpoint};
 pub use cluster_core::RecordError;
 pub use dlq::DlqEntry;
 pub(crate) use dlq::{decode_dlq_entry, encode_dlq_entry};
 pub(crate) use spill::{decode_spill_page, encode_spill_page};
-pub(crate) use task::{decode_tasks, encode_tasks, run_of_tasks};
+pub(crate) use task::{decode_change, decode_tasks, encode_outbox_row, encode_tasks, run_of_tasks};
 
 pub(crate) fn decode_message<M: Message + Default>(
     what: &'static str,

@@ -10,8 +10,8 @@ use cluster_core::{TaskKind, task::Category};
 use cluster_membership::Role;
 use cluster_runtime::CancellationToken;
 use cluster_shard_state::{
-    AckLevels, Ownership, QueueState, QueuedTask, Regenerations, Share, Spill, SpillKey, SpillKind,
-    SpilledTask, Stage, TaskClass, WaitList, WorkflowKey, may_spill,
+    AckLevels, ChangeLog, Ownership, QueueState, QueuedTask, Regenerations, Share, Spill, SpillKey,
+    SpillKind, SpilledTask, Stage, TaskClass, WaitList, WorkflowKey, may_spill,
 };
 use parking_lot::Mutex;
 use proto_ids::{
@@ -61,6 +61,8 @@ pub(crate) struct ShardInner {
     pub(crate) wait_list: Opaque<Mutex<WaitList<Executable>>>,
     pub(crate) watchers: Watchers,
     pub(crate) changes: Changes,
+    /// Cancelled when the change log has the earlier owners' entries.
+    pub(crate) change_log_loaded: CancellationToken,
     pub(crate) write_stats: WriteStats,
     pub(crate) tombstones: tokio::sync::Mutex<TombstonesRead>,
     pub(crate) event_cache: EventCache,
@@ -100,10 +102,18 @@ impl Shard {
     ) -> Self {
         let ownership = Ownership::new(range);
         let window = host.options.timer_window;
+        let change_log = ChangeLog::new(
+            host.deps.env.random.number().max(1),
+            epoch,
+            ownership.next(),
+            stored.change_log.clone(),
+            Instant::now().into_std(),
+        );
         let queues = Queues::new(QueueState::new(
             (id, host.options.shard_count),
             ownership.next(),
             stored,
+            change_log,
             host.now().plus(window),
             window,
             host.options.replication_ring,
@@ -120,6 +130,7 @@ impl Shard {
                 wait_list: Opaque::new(Mutex::default()),
                 watchers: Watchers::default(),
                 changes: Changes::default(),
+                change_log_loaded: CancellationToken::new(),
                 write_stats: WriteStats::default(),
                 tombstones: Default::default(),
                 event_cache: EventCache::default(),
@@ -351,7 +362,8 @@ impl Executable {
                 return Some((SpillKind::Visibility, self));
             }
             Category::Visibility => {
-                (dispatcher.visibility).push(&self.shard, &self.task, self.room)
+                let queue = dispatcher.visibility.of(self.shard.id());
+                queue.push(&self.shard, &self.task, self.room);
             }
             Category::Replication => {}
         }

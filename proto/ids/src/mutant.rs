@@ -114,6 +114,8 @@ mutants! {
     ScrubIgnoresChecksum = "scrub-ignores-checksum",
     /// A comparison relies on the stored verification result although a shard has lost its change log.
     LostWatchTrusted = "lost-watch-trusted",
+    /// A shard's new owner continues the change log without the changes that are in the outbox.
+    StoredChangesIgnored = "stored-changes-ignored",
     /// Timers fire half a second early, to forgive clocks that are wrong.
     TimerEarly = "timer-early",
     /// Events that come late for a closed run open it again.

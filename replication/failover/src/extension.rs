@@ -293,7 +293,8 @@ impl ReplicationExtensionService for Extension {
         }
         let (shards, dlq) = (&self.0.switchovers.shards, &self.0.dead_letters);
         let state = self.verification_state(&request, &namespace).await?;
-        let answer = lacking(shards, dlq, &namespace, request.into_inner()).await?;
+        let clusters = &self.0.switchovers.clusters;
+        let answer = lacking(shards, clusters, dlq, &namespace, request.into_inner()).await?;
         Ok(Response::new(CompareRunsResponse {
             shards: state.shards,
             damaged_copies: state.damaged_copies,

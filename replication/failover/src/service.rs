@@ -279,7 +279,7 @@ impl FailoverService for Failovers {
     ) -> Result<Response<GetWriteProgressResponse>, Status> {
         let standby = ClusterName::new(&request.get_ref().cluster_name);
         check_speaks_for(request.extensions(), standby.as_str())?;
-        let progress = source::progress(&self.0, &standby, &request.get_ref().cluster_id);
+        let progress = source::progress(&self.0, &standby, request.get_ref());
         progress.await.map(Response::new)
     }
 

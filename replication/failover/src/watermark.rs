@@ -3,11 +3,13 @@
 //! Each second, the standby requests a sample from the active cluster: the end of each shard's
 //! replication queue and of the queue of namespace changes, and for each namespace a time before which every acknowledged write has a task
 //! in those queues. Once the standby has acknowledged all those tasks, it stores that time.
+//! A shard that is missing from a sample is filled in from a later one.
 //!
 //! The times on the replication stream cannot serve as a watermark. A signal that arrives during a
 //! workflow task is acknowledged immediately, but gets its replication task only when that task ends.
 
 mod metrics;
+mod pending;
 mod poller;
 pub(crate) mod source;
 mod store;

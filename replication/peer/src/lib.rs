@@ -8,6 +8,7 @@
 //! - [`wire`]: converts and validates the messages of Temporal's replication protocol.
 //! - [`route`]: identifies streams and maps shards between clusters.
 //! - [`digest`]: digests of histories, for comparing two clusters.
+//! - [`comparison`]: compares runs with another cluster's copies.
 //! - [`dlq`]: the dead-letter queues of replication tasks.
 //! - [`replaced`]: the copies of runs that repairs replaced.
 //! - [`ledger`]: what became of the writes that forced failovers left behind.
@@ -15,6 +16,7 @@
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
+pub mod comparison;
 pub mod contact;
 pub mod digest;
 pub mod dlq;
@@ -27,6 +29,7 @@ pub mod replaced;
 pub mod route;
 pub mod tally;
 pub mod wire;
+pub mod write_sample;
 
 /// The live settings of this crate.
 pub static SETTINGS: &[&dyn cluster_runtime::AnyKey] = &[&remotes::SEPARATE_FLAG];

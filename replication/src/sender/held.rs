@@ -87,6 +87,12 @@ impl HeldTasks {
         ignore_conflict(stored)
     }
 
+    /// Returns whether the shard is known to have no tasks, without reading the store.
+    pub(crate) fn has_none(&self, shard: &Shard) -> bool {
+        let range = shard.range();
+        self.cache.lock().empty.get(&shard.id()) == Some(&range)
+    }
+
     /// Returns the tasks of a shard that this host owns, oldest first.
     pub(crate) async fn list(&self, shard: &Shard) -> Result<Vec<HeldTask>, StoreError> {
         let (id, range) = (shard.id(), shard.range());

@@ -1,12 +1,6 @@
 //! Serves the shards' change logs and run keys to the standing verification.
 
-use std::{
-    collections::BTreeSet,
-    hash::{DefaultHasher, Hash, Hasher},
-    sync::Arc,
-};
-
-use cluster_shard::{LogPage, LogPosition, LogRead, LoggedNamespaces, Shard};
+use cluster_shard::{LogPage, LogPosition, LogRead, Shard};
 use namespaces::ClusterInfo;
 use proto_ids::{ClusterName, NamespaceId, RunKey};
 use proto_messages::time;
@@ -20,7 +14,7 @@ use tonic::Status;
 use super::ReplicationHost;
 use crate::apply::status;
 
-/// The entries that the logs of all shards of a cluster keep for one remote cluster.
+/// The entries that the logs of all shards of a cluster keep.
 const CLUSTER_CAPACITY: usize = 1_000_000;
 /// The least that one shard keeps.
 const SHARD_CAPACITY_MIN: usize = 2_000;
@@ -39,7 +33,8 @@ impl ReplicationHost {
         })?;
         let shard_count = self.deps.clusters.current().shard_count.max(1) as usize;
         let mut read = LogRead {
-            namespaces: logged_namespaces(&request.namespace_ids),
+            cluster: name,
+            namespaces: request.namespace_ids.iter().map(NamespaceId::new).collect(),
             limit: request.limit as usize,
             capacity: (CLUSTER_CAPACITY / shard_count).max(SHARD_CAPACITY_MIN),
             recheck_received: request.recheck_received,
@@ -53,7 +48,10 @@ impl ReplicationHost {
                 let index = (shard.id().get() - 1) as usize;
                 read.after = log_position(request.positions.get(index));
                 read.stored = log_position(request.stored_positions.get(index));
-                changes = page_to_wire(shard.read_change_log(&name, &read));
+                let Some(page) = shard.read_change_log(&read) else {
+                    continue;
+                };
+                changes = page_to_wire(page);
             }
             changes.progress = Some(progress(&shard, &remote));
             response.shards.push(changes);
@@ -79,15 +77,16 @@ impl ReplicationHost {
 
     /// Starts the request's watch from a position in a change log. Returns `None` if the request
     /// names no position, or if the log does not reach back to it.
-    pub(super) fn resume_watch(
+    pub(super) async fn resume_watch(
         &self,
         shard: &Shard,
         request: &ListChangedRunsRequest,
     ) -> Option<ListChangedRunsResponse> {
         let after = log_position(Some(request.resume_after.as_ref()?));
         let id = NamespaceId::new(&request.namespace_id);
-        let cluster = ClusterName::new(&request.resume_cluster);
-        let (changed, count) = shard.watch_from_change_log(&id, &request.watch, &cluster, after)?;
+        let (changed, count) = shard
+            .watch_from_change_log(&id, &request.watch, after)
+            .await?;
         Some(ListChangedRunsResponse {
             began: true,
             more: changed > 0,
@@ -102,24 +101,17 @@ impl ReplicationHost {
     }
 }
 
-fn logged_namespaces(ids: &[String]) -> LoggedNamespaces {
-    let ids: BTreeSet<_> = ids.iter().map(NamespaceId::new).collect();
-    let mut hasher = DefaultHasher::new();
-    ids.hash(&mut hasher);
-    LoggedNamespaces {
-        ids: Arc::new(ids),
-        fingerprint: hasher.finish(),
-    }
-}
-
+/// The instance id is 0 while the shard loads its change log.
 fn progress(shard: &Shard, remote: &ClusterInfo) -> ShardProgress {
     let readers = shard.replication_readers_of(&remote.name, remote.shard_count);
     let acked = readers.iter().map(|(_, reader)| reader.acked).min();
-    let (instance_id, earlier_instance_ids) = shard.instance_ids();
+    let (instance, earlier) = shard.instances().unwrap_or_default();
     ShardProgress {
         shard_id: shard.id().get(),
-        instance_id,
-        earlier_instance_ids,
+        instance_id: instance.log_id,
+        position: instance.position,
+        earlier_instances: earlier.into_iter().map(position_to_wire).collect(),
+        earlier_instance_ids: Vec::new(),
         end_task_id: shard.replication_watermark().borrow().get(),
         acked_task_id: acked.unwrap_or_default().get(),
         needs_resync: readers.iter().any(|(_, reader)| reader.needs_resync),
@@ -133,6 +125,13 @@ fn log_position(wire: Option<&ChangeLogPosition>) -> LogPosition {
     })
 }
 
+fn position_to_wire(at: LogPosition) -> ChangeLogPosition {
+    ChangeLogPosition {
+        log_id: at.log_id,
+        position: at.position,
+    }
+}
+
 fn page_to_wire(page: LogPage) -> ShardChanges {
     let counts = page.counts.iter().map(|(id, count)| RunCountChange {
         namespace_id: id.to_string(),
@@ -141,10 +140,7 @@ fn page_to_wire(page: LogPage) -> ShardChanges {
     });
     ShardChanges {
         progress: None,
-        position: Some(ChangeLogPosition {
-            log_id: page.through.log_id,
-            position: page.through.position,
-        }),
+        position: Some(position_to_wire(page.through)),
         is_lost: page.is_lost,
         more: page.more,
         unread_age: Some(time::duration_to_proto(page.unread_age)),

@@ -18,6 +18,7 @@ mod events;
 mod flush;
 mod keys;
 mod listing;
+mod outgoing;
 mod state;
 
 use keys::{CONCURRENCY, PAGE_MAX, execution, keys};
@@ -90,7 +91,7 @@ impl ReplicationHost {
             }
             return Ok(ListChangedRunsResponse::default());
         };
-        if let Some(resumed) = self.resume_watch(&shard, &request) {
+        if let Some(resumed) = self.resume_watch(&shard, &request).await {
             return Ok(resumed);
         }
         let changed = shard.changed_runs(&namespace_id, &request.watch, after, PAGE_MAX);

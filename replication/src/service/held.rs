@@ -34,7 +34,9 @@ pub(super) async fn release_forever(host: Arc<ReplicationHost>) {
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         let mut before = std::mem::take(&mut released);
-        let shards = host.deps.shards.owned().into_iter().map(|shard| {
+        let mut shards = host.deps.shards.owned();
+        shards.retain(|shard| !host.deps.held.has_none(shard));
+        let shards = shards.into_iter().map(|shard| {
             let mut of_shard = before.remove(&shard.id()).unwrap_or_default();
             let host = host.clone();
             async move {

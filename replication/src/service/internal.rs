@@ -6,14 +6,15 @@ use proto_ids::{ClusterName, NamespaceId, RunKey, ShardId, TaskId, maps::HashMap
 use proto_messages::{temporal::api::common::v1::WorkflowExecution, time};
 use proto_replication::meridian::replication::v1::{
     ApplyRequest, ApplyResponse, AwaitConfirmationRequest, AwaitConfirmationResponse,
-    CompareRunsResponse, CompareShardRunsRequest, FlushBufferedEventsRequest,
-    FlushBufferedEventsResponse, FreezeNamespaceRequest, FreezeNamespaceResponse,
-    GetHistoryDigestsResponse, GetShardHistoryDigestsRequest, GetShardReplicationStatusRequest,
-    GetShardReplicationStatusResponse, ListChangedRunsRequest, ListChangedRunsResponse,
-    ListShardRunKeysRequest, ListShardRunKeysResponse, ListShardRunsRequest, ListShardRunsResponse,
-    ListShardUnreplicatedRequest, ListShardUnreplicatedResponse, PollShardChangesRequest,
-    PollShardChangesResponse, RepairRunRequest, RepairRunResponse, RepeatDeletionsRequest,
-    RepeatDeletionsResponse, UnfreezeNamespaceRequest, UnfreezeNamespaceResponse, UnreplicatedRun,
+    CompareRunsResponse, CompareShardRunsRequest, CompareWithPeerRequest, CompareWithPeerResponse,
+    FlushBufferedEventsRequest, FlushBufferedEventsResponse, FreezeNamespaceRequest,
+    FreezeNamespaceResponse, GetHistoryDigestsResponse, GetShardHistoryDigestsRequest,
+    GetShardReplicationStatusRequest, GetShardReplicationStatusResponse, ListChangedRunsRequest,
+    ListChangedRunsResponse, ListShardRunKeysRequest, ListShardRunKeysResponse,
+    ListShardRunsRequest, ListShardRunsResponse, ListShardUnreplicatedRequest,
+    ListShardUnreplicatedResponse, PollShardChangesRequest, PollShardChangesResponse,
+    RepairRunRequest, RepairRunResponse, RepeatDeletionsRequest, RepeatDeletionsResponse,
+    UnfreezeNamespaceRequest, UnfreezeNamespaceResponse, UnreplicatedRun,
 };
 use proto_services::meridian::replication::v1::replication_apply_service_server::ReplicationApplyService;
 use replication_peer::wire;
@@ -250,6 +251,15 @@ impl ReplicationApplyService for ReplicationHost {
         request: Request<ListShardRunKeysRequest>,
     ) -> Result<Response<ListShardRunKeysResponse>, Status> {
         self.run_keys(request.into_inner()).await.map(Response::new)
+    }
+
+    async fn compare_with_peer(
+        &self,
+        request: Request<CompareWithPeerRequest>,
+    ) -> Result<Response<CompareWithPeerResponse>, Status> {
+        Ok(Response::new(
+            self.compare_own_runs(request.get_ref()).await,
+        ))
     }
 
     async fn compare_shard_runs(

@@ -23,6 +23,8 @@ pub struct Faults {
     history: Arc<dyn HistoryStore>,
     /// The workflow whose runs hold garbage.
     pub corrupt: Mutex<Option<&'static str>>,
+    /// The shard whose outbox cannot be read.
+    pub unreadable_outbox: Mutex<Option<ShardId>>,
     pub commits: Gate,
     /// Those of branches.
     pub deletions: Gate,
@@ -75,6 +77,7 @@ impl Faults {
             inner: store.execution.clone(),
             history: store.history.clone(),
             corrupt: Mutex::default(),
+            unreadable_outbox: Mutex::default(),
             commits: Gate::default(),
             deletions: Gate::default(),
             deletions_fail: Mutex::default(),
@@ -159,6 +162,9 @@ impl ExecutionStore for Faults {
         after: TaskId,
         limit: usize,
     ) -> Result<Vec<OutboxRow>, StoreError> {
+        if *self.unreadable_outbox.lock() == Some(shard) {
+            return Err(StoreError::Unavailable("the outbox cannot be read".into()));
+        }
         self.inner.outbox_read(shard, after, limit).await
     }
 

@@ -97,6 +97,7 @@ async fn list(cluster: &Cluster, scrub: bool) -> RunStanding {
 
 async fn compare(cluster: &Cluster, theirs: RunStanding) -> Option<Kind> {
     let request = CompareShardRunsRequest {
+        spans_shards: false,
         shard_id: 1,
         namespace_id: NAMESPACE.to_owned(),
         runs: vec![theirs],

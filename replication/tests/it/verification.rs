@@ -291,7 +291,7 @@ async fn a_damaged_active_copy_is_reported_and_not_replaced() {
     let _verifier = world.west.resync();
     wait_for_state(&world, "west", State::Verified).await;
     world.west.corrupt("wf-3").await;
-    world.west.shard("wf-3").await;
+    reload_shard(&world.west, "wf-3").await;
     let damaged = wait_for_state(&world, "west", State::Different).await;
     assert_eq!(findings(&damaged), [("wf-3", "damaged", "west")]);
     assert_eq!(damaged.repaired_runs, 0);

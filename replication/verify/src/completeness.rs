@@ -4,28 +4,37 @@
 //! by page; afterwards only those that changed meanwhile are, so that the last look, while writes are held back,
 //! does not grow with the namespace. What is lacking can be sent again on the way ([`Check::repair`]).
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use cluster_rpc::ReplicationClient;
 use cluster_runtime::Random;
-use futures::{StreamExt, TryStreamExt, stream};
 use namespaces::Namespace;
 use proto_ids::{
-    ClusterName, NamespaceId, NamespaceName,
+    ClusterName,
     mutant::{self, Mutant},
 };
-use proto_messages::temporal::api::common::v1::WorkflowExecution;
-use proto_replication::meridian::replication::v1::{
-    ListShardRunsRequest, RunDifference, RunStanding, run_difference::Kind,
+use proto_messages::{
+    meridian::record::v1::VerificationPass, temporal::api::common::v1::WorkflowExecution,
 };
-use replication_peer::remotes::Remotes;
+use proto_replication::meridian::replication::v1::{
+    ComparedRun, RunDifference, RunStanding, run_difference::Kind,
+};
+use replication_peer::{
+    comparison::{PAGE, Peer},
+    remotes::Remotes,
+};
 use tokio::time::Instant;
 use tonic::Status;
 
+use crate::{basis::Basis, scan};
+
 mod calls;
 mod delivery;
-mod described;
 mod key;
+mod owners;
 mod repair;
 mod resume;
 mod summary;
@@ -37,10 +46,6 @@ pub use resume::Purpose;
 pub(crate) use summary::closed;
 pub use summary::{is_complete, names};
 
-/// Runs compared in one call.
-pub(crate) const PAGE: usize = 500;
-/// Shards looked at at once.
-const AT_ONCE: usize = 4;
 /// How long writes from before a comparison may be on their way.
 const ON_ITS_WAY: Duration = Duration::from_secs(5);
 /// Pause between two looks at writes that are on their way.
@@ -82,21 +87,10 @@ struct Look {
     sent_again_per_second: f64,
 }
 
-/// How far the pages of all shards were read.
-#[derive(Default)]
-struct Place {
-    shard_id: i32,
-    after: Option<WorkflowExecution>,
-    after_namespace_id: String,
-}
-
 /// A comparison of one namespace with one cluster, under way.
 pub struct Check {
     shards: ReplicationClient,
-    remotes: Remotes,
-    namespace: NamespaceName,
-    namespace_id: NamespaceId,
-    to: ClusterName,
+    peer: Peer,
     /// The name under which shards keep what changes.
     watch: String,
     /// Up to where changes were looked at, by shard.
@@ -104,6 +98,8 @@ pub struct Check {
     checked: u64,
     checked_closed: i64,
     open: BTreeMap<Key, Open>,
+    /// The capacity of `open`.
+    open_max: usize,
     /// Further runs it was not found to have.
     more_open: usize,
     /// The closed runs among those.
@@ -126,8 +122,8 @@ pub struct Check {
     is_resumed: bool,
     /// The runs that the target itself has found damaged.
     damaged_in_target: Vec<RunDifference>,
-    /// The instance ids of the target's shards whose responses are accepted. Empty accepts any.
-    instance_ids: Arc<[u64]>,
+    /// The instances of the target's shards whose responses are accepted.
+    basis: Basis,
     has_repeated_deletions: bool,
     sent_again_per_second: f64,
 }
@@ -151,15 +147,18 @@ impl Check {
         let can_vouch = namespace.can_vouch_for(&remotes.clusters().current_name(), &to);
         Self {
             shards,
-            remotes,
-            namespace: namespace.name.clone(),
-            namespace_id: namespace.id.clone(),
-            to,
+            peer: Peer {
+                remotes,
+                cluster: to,
+                namespace: namespace.name.clone(),
+                namespace_id: namespace.id.clone(),
+            },
             watch: random.uuid().to_string(),
             seen: BTreeMap::new(),
             checked: 0,
             checked_closed: 0,
             open: BTreeMap::new(),
+            open_max: OPEN_MAX,
             more_open: 0,
             more_closed: 0,
             buffered: BTreeMap::new(),
@@ -172,7 +171,7 @@ impl Check {
             is_partial_here: !can_vouch,
             is_resumed: false,
             damaged_in_target: Vec::new(),
-            instance_ids: Arc::default(),
+            basis: Basis::default(),
             has_repeated_deletions: false,
             sent_again_per_second: 0.0,
         }
@@ -186,8 +185,8 @@ impl Check {
     }
 
     async fn compare_all_shards(&mut self, progress: impl Fn(u64)) -> Result<(), ComparisonError> {
-        let mut place = Place::default();
-        while self.next_page(&mut place).await? {
+        let mut scan = self.watch_all_shards().await?;
+        while self.compare_step(&mut scan).await? {
             progress(self.checked);
         }
         self.wait_for_what_is_on_its_way().await?;
@@ -198,41 +197,29 @@ impl Check {
         Ok(())
     }
 
-    /// Compares the next page of runs; false when there is none.
-    async fn next_page(&mut self, place: &mut Place) -> Result<bool, ComparisonError> {
-        if place.after.is_none() {
-            if place.shard_id == self.shards.shard_count() {
-                return Ok(false);
-            }
-            place.shard_id += 1;
-            // From here on changes are kept, so none falls between the pages.
-            let begun = self.changed_page(place.shard_id, 0).await?;
-            self.seen.insert(place.shard_id, begun.0.through);
-            self.sent_again_per_second += begun.0.sent_again_per_second;
+    /// Compares the next runs of a scan. Returns false if the scan had ended.
+    async fn compare_step(&mut self, scan: &mut VerificationPass) -> Result<bool, ComparisonError> {
+        if scan.shard_ids.is_empty() {
+            return Ok(false);
         }
-        self.compare_page(place).await?;
+        let listed = scan::step(&self.shards, scan, PAGE, &BTreeSet::new()).await;
+        if let Some(failure) = listed.failure {
+            return Err(here(failure.shard_id, &failure.status));
+        }
+        let keys = listed.keys.into_iter();
+        let keys = keys.filter(|key| key.namespace_id == self.peer.namespace_id.as_str());
+        let keys = Vec::from_iter(keys.map(|key| (key.workflow_id, key.run_id)));
+        let compared = self.compare_keys(&keys, false).await?;
+        for run in compared
+            .iter()
+            .flat_map(|one| &one.run)
+            .filter(|run| !run.gone)
+        {
+            self.checked += 1;
+            self.checked_closed += summary::closed([run]);
+        }
+        self.record(compared);
         Ok(true)
-    }
-
-    /// Compares one page of a shard. `place.after` is unset after its last page.
-    async fn compare_page(&mut self, place: &mut Place) -> Result<(), ComparisonError> {
-        let page = ListShardRunsRequest {
-            shard_id: place.shard_id,
-            namespace_id: self.namespace_id.to_string(),
-            after: place.after.take(),
-            after_namespace_id: std::mem::take(&mut place.after_namespace_id),
-            page_size: PAGE as i32,
-            is_background: self.is_background,
-            ..Default::default()
-        };
-        let page = self.shards.list_shard_runs(page).await;
-        let page = page.map_err(|s| here(place.shard_id, &s))?;
-        self.checked += page.runs.len() as u64;
-        self.checked_closed += summary::closed(&page.runs);
-        self.take(page.runs).await?;
-        place.after = page.next;
-        place.after_namespace_id = page.next_namespace_id;
-        Ok(())
     }
 
     /// Looks again at runs that were found lacking: each either arrives, or goes away here, or is lacking.
@@ -269,42 +256,6 @@ impl Check {
         Ok(())
     }
 
-    /// Reads this cluster's state of the runs. With `scrub`, their stored bytes are checked too.
-    pub(crate) async fn read_runs(
-        &self,
-        keys: &[Key],
-        scrub: bool,
-    ) -> Result<Vec<RunStanding>, ComparisonError> {
-        let mut by_shard: BTreeMap<i32, Vec<WorkflowExecution>> = BTreeMap::new();
-        for key in keys {
-            let shard_id = self.shard_of(&key.0);
-            by_shard
-                .entry(shard_id)
-                .or_default()
-                .push(execution_of(key));
-        }
-        let mut requests = Vec::new();
-        for (shard_id, executions) in by_shard {
-            requests.extend(executions.chunks(PAGE).map(|page| ListShardRunsRequest {
-                shard_id,
-                namespace_id: self.namespace_id.to_string(),
-                executions: page.to_vec(),
-                is_background: self.is_background,
-                scrub,
-                ..Default::default()
-            }));
-        }
-        stream::iter(requests)
-            .map(|request| async move {
-                let shard_id = request.shard_id;
-                let page = self.shards.list_shard_runs(request).await;
-                page.map(|page| page.runs).map_err(|s| here(shard_id, &s))
-            })
-            .buffered(AT_ONCE)
-            .try_concat()
-            .await
-    }
-
     /// Makes the comparison yield to clients.
     pub(crate) fn in_background(mut self) -> Self {
         self.is_background = true;
@@ -338,7 +289,7 @@ impl Check {
                 Err(ComparisonError::Interrupted(_))
                     if !names.is_empty() && Instant::now() >= until =>
                 {
-                    let text = format!("{} has not received {names}", self.to);
+                    let text = format!("{} has not received {names}", self.peer.cluster);
                     return Err(ComparisonError::Interrupted(text));
                 }
                 changed => changed?,
@@ -358,7 +309,7 @@ impl Check {
                     true => {
                         format!("workflows kept changing during the write pause: {changed}")
                     }
-                    false => format!("{} has not received {names}", self.to),
+                    false => format!("{} has not received {names}", self.peer.cluster),
                 };
                 return Err(ComparisonError::Interrupted(text));
             }
@@ -369,7 +320,7 @@ impl Check {
     }
 
     async fn changes_within(&mut self, until: Instant) -> Result<usize, ComparisonError> {
-        let to = self.to.clone();
+        let to = self.peer.cluster.clone();
         let looked = tokio::time::timeout_at(until, self.changes()).await;
         looked.map_err(|_| {
             ComparisonError::Interrupted(format!("the comparison with cluster {to} timed out"))
@@ -396,27 +347,33 @@ impl Check {
 
     /// Compares runs and notes what is lacking of them.
     async fn take(&mut self, runs: Vec<RunStanding>) -> Result<(), ComparisonError> {
-        let mut asked = Vec::with_capacity(runs.len());
-        for run in runs {
-            let key = key_of(run.execution.as_ref());
-            match run.buffered_events {
+        let compared = self.compare_states(runs).await?;
+        self.record(compared);
+        Ok(())
+    }
+
+    fn record(&mut self, compared: Vec<ComparedRun>) {
+        for ComparedRun { run, difference } in compared {
+            let standing = run.unwrap_or_default();
+            let key = key_of(standing.execution.as_ref());
+            match standing.buffered_events {
                 1.. if !mutant::is(Mutant::BufferedNotCounted) => {
-                    self.buffered.insert(key.clone(), run.buffered_events)
+                    self.buffered.insert(key.clone(), standing.buffered_events)
                 }
                 _ => self.buffered.remove(&key),
             };
             // An older summary that is compared again would undo the count of buffered events.
             self.open.remove(&key);
-            if !run.gone && run.damaged.is_empty() {
-                asked.push(run);
-            } else if !run.gone {
-                let difference = RunDifference {
-                    execution: run.execution.clone(),
-                    kind: Kind::Damaged as i32,
-                    detail: format!("the active cluster cannot read the run: {}", run.damaged),
-                    ..Default::default()
-                };
-                let standing = run;
+            let damage = (!standing.damaged.is_empty()).then(|| RunDifference {
+                execution: standing.execution.clone(),
+                kind: Kind::Damaged as i32,
+                detail: format!(
+                    "the active cluster cannot read the run: {}",
+                    standing.damaged
+                ),
+                ..Default::default()
+            });
+            if let Some(difference) = damage.or(difference) {
                 self.note(
                     key,
                     Open {
@@ -426,32 +383,10 @@ impl Check {
                 );
             }
         }
-        for page in asked.chunks(PAGE) {
-            let answer = self.call(page.to_vec(), false).await?;
-            let mut lacking: BTreeMap<Key, RunDifference> = answer
-                .differences
-                .into_iter()
-                .map(|d| (key_of(d.execution.as_ref()), d))
-                .collect();
-            for run in page {
-                let key = key_of(run.execution.as_ref());
-                if let Some(difference) = lacking.remove(&key) {
-                    let standing = run.clone();
-                    self.note(
-                        key,
-                        Open {
-                            standing,
-                            difference,
-                        },
-                    );
-                }
-            }
-        }
-        Ok(())
     }
 
     fn note(&mut self, key: Key, open: Open) {
-        if self.open.len() < OPEN_MAX {
+        if self.open.len() < self.open_max {
             self.open.insert(key, open);
         } else {
             self.more_open += 1;
@@ -469,7 +404,7 @@ impl Check {
     pub(crate) fn shard_of(&self, workflow_id: &str) -> i32 {
         let shards = &self.shards;
         shards
-            .shard_of(self.namespace_id.as_str(), workflow_id)
+            .shard_of(self.peer.namespace_id.as_str(), workflow_id)
             .get()
     }
 }

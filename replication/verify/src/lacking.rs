@@ -1,22 +1,23 @@
 //! The target's side of a comparison: which of another cluster's runs are missing here.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use cluster_rpc::ReplicationClient;
+use futures::{StreamExt, TryStreamExt, stream};
 use namespaces::{Clusters, Namespace};
-use proto_ids::{ClusterName, ShardId};
+use proto_ids::{ClusterName, FormatLevel, NamespaceId};
 use proto_messages::temporal::api::common::v1::WorkflowExecution;
 use proto_replication::meridian::replication::v1::{
     CompareRunsRequest, CompareRunsResponse, CompareShardRunsRequest, ListShardRunsRequest,
-    VerificationFinding, run_difference::Kind,
+    RunStanding, VerificationFinding, run_difference::Kind,
 };
-use replication_peer::dlq::ReplicationDlq;
-use tonic::Status;
+use replication_peer::{comparison::PAGE, dlq::ReplicationDlq};
+use tonic::{Code, Status};
 
 use crate::results::{VerificationStore, kind_name};
 
-/// Runs compared at once, per shard.
-const COMPARE_PAGE: usize = 500;
+/// Calls to history hosts that one request makes concurrently.
+const HOST_CONCURRENCY: usize = 16;
 /// Dead letters read at once.
 const LETTERS_PAGE: usize = 100;
 /// Runs of dead letters that are named.
@@ -25,37 +26,74 @@ const LETTER_RUNS_MAX: usize = 20;
 /// What is lacking here of the runs that another cluster names.
 pub async fn lacking(
     shards: &ReplicationClient,
+    clusters: &Clusters,
     dlq: &ReplicationDlq,
     namespace: &Namespace,
     request: CompareRunsRequest,
 ) -> Result<CompareRunsResponse, Status> {
     let id = &namespace.id;
-    let mut by_shard: BTreeMap<ShardId, Vec<_>> = BTreeMap::new();
-    for run in request.runs {
+    let runs = request.runs.into_iter().map(|run| {
         let workflow_id = run.execution.as_ref().map(|e| e.workflow_id.as_str());
         let shard = shards.shard_of(id.as_str(), workflow_id.unwrap_or_default());
-        by_shard.entry(shard).or_default().push(run);
+        (shard.get(), run)
+    });
+    let hosts = shards.group_by_host(runs.collect(), |(shard_id, _)| *shard_id);
+    let may_span = clusters.format_level() >= FormatLevel::V5;
+    let mut calls = Vec::new();
+    for page in hosts.iter().flat_map(|runs| runs.chunks(PAGE)) {
+        calls.push(compare_on_host(shards, id, page, may_span));
     }
     let mut answer = CompareRunsResponse {
         is_partial: namespace.is_partial(),
         ..Default::default()
     };
-    for (shard, runs) in by_shard {
-        for page in runs.chunks(COMPARE_PAGE) {
-            let part = CompareShardRunsRequest {
-                shard_id: shard.get(),
-                namespace_id: request.namespace_id.clone(),
-                runs: page.to_vec(),
-            };
-            let part = shards.compare_shard_runs(part).await?;
-            answer.differences.extend(part.differences);
-            answer.instance_ids.extend(part.instance_ids);
-        }
+    let parts: Vec<_> = stream::iter(calls)
+        .buffered(HOST_CONCURRENCY)
+        .try_concat()
+        .await?;
+    for mut part in parts {
+        // A host of an earlier release reports no position.
+        part.positions.resize(part.instance_ids.len(), 0);
+        answer.differences.extend(part.differences);
+        answer.instance_ids.extend(part.instance_ids);
+        answer.positions.extend(part.positions);
     }
     if !request.dead_letters_of.is_empty() {
         dead_letters(dlq, &request.dead_letters_of, id.as_str(), &mut answer).await?;
     }
     Ok(answer)
+}
+
+/// Compares runs whose shards have one owner, with one call unless a shard has moved.
+async fn compare_on_host(
+    shards: &ReplicationClient,
+    namespace_id: &NamespaceId,
+    runs: &[(i32, RunStanding)],
+    may_span: bool,
+) -> Result<Vec<CompareRunsResponse>, Status> {
+    let request = |shard_id: i32, spans_shards: bool| {
+        let meant = runs
+            .iter()
+            .filter(|(id, _)| spans_shards || *id == shard_id);
+        CompareShardRunsRequest {
+            shard_id,
+            namespace_id: namespace_id.to_string(),
+            runs: meant.map(|(_, run)| run.clone()).collect(),
+            spans_shards,
+        }
+    };
+    let shard_ids = BTreeSet::from_iter(runs.iter().map(|(shard_id, _)| *shard_id));
+    if let Some(first) = shard_ids.first().filter(|_| may_span) {
+        match shards.compare_shard_runs(request(*first, true)).await {
+            Err(status) if status.code() == Code::FailedPrecondition => {}
+            compared => return Ok(vec![compared?]),
+        }
+    }
+    let mut parts = Vec::new();
+    for shard_id in shard_ids {
+        parts.push(shards.compare_shard_runs(request(shard_id, false)).await?);
+    }
+    Ok(parts)
 }
 
 /// Returns the damaged and diverged copies that the verification against `cluster` has found. This

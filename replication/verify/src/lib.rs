@@ -5,19 +5,23 @@
 //! - [`lacking`]: the target's side of a comparison.
 //! - [`resync`]: the standing verification, a background job on worker hosts.
 //! - [`results`]: the stored results of the standing verification.
+//! - [`basis`]: the states of the other cluster's shards on which a result rests.
 //! - [`progress`]: reads how far the shards have replicated to another cluster.
 //!
 //! The crate reaches shards only through [`cluster_rpc::ReplicationClient`], so it can run on any
-//! host.
+//! host. It selects runs and keeps results; the shard owners compare the runs, with
+//! [`replication_peer::comparison`].
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
+pub mod basis;
 pub mod compared;
 pub mod completeness;
 pub mod lacking;
 pub mod progress;
 pub mod results;
 pub mod resync;
+mod scan;
 mod settings;
 
 /// The live settings of this crate.

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use cluster_runtime::Key;
+use cluster_runtime::{Key, Settings};
 
 pub(crate) static RUNS_PER_SECOND: Key<u32> = Key::new(
     "worker.resyncRunsPerSecond",
     1_000,
-    "Missing runs per second that are resent to a cluster; twice as many are compared. 0 disables resending, and replacing the damaged copies that verification finds.",
+    "Missing runs per second that are resent to a cluster; twice as many are compared. If unset, backfills and passes use the default for each history host. 0 disables resending, and replacing the damaged copies that verification finds.",
 );
 
 pub(crate) static PASS_INTERVAL: Key<Duration> = Key::new(
@@ -25,7 +25,7 @@ pub(crate) static ROUND_INTERVAL: Key<Duration> = Key::new(
 pub(crate) static SCRUB_RUNS_PER_SECOND: Key<u32> = Key::new(
     "worker.verificationRunsPerSecond",
     20,
-    "Runs per second and remote cluster that the periodic full pass checks. 0 means the default.",
+    "Runs per second and remote cluster that the periodic full pass checks. If unset, the default applies to each history host. 0 means the default.",
 )
 .default_if_zero();
 
@@ -40,3 +40,13 @@ pub(crate) static MIN_RUNS: Key<u32> = Key::new(
     2_000,
     "Number of runs, in all namespaces shared with the target, from which status, switchover and failover start from the stored verification result. With fewer runs, they compare the whole namespace.",
 );
+
+/// Returns the cluster's rate. The default is for each history host, and a configured value for all
+/// of them together.
+pub(crate) fn cluster_rate(settings: &Settings, key: &'static Key<u32>, hosts: usize) -> u32 {
+    let hosts = u32::try_from(hosts).unwrap_or(u32::MAX);
+    match settings.is_set(key) {
+        true => settings.get(key),
+        false => key.default().saturating_mul(hosts),
+    }
+}

@@ -249,6 +249,7 @@ impl World {
             tasks: tasks.child("history"),
         }));
         matching.set_local(MatchingService::new(MatchingDeps {
+            backlog_writers: 1,
             store: store.store().task_queue,
             matching: matching.clone(),
             history: history.clone(),

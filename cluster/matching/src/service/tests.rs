@@ -81,6 +81,7 @@ fn world_with(store: &MemoryStore, registry: namespaces::Registry) -> World {
     let tasks = Tasks::new("test");
     let others = MatchingClient::local();
     let matching = MatchingService::new(MatchingDeps {
+        backlog_writers: 3,
         matching: others.clone(),
         store: store.store().task_queue,
         history: client,

@@ -27,7 +27,10 @@ use proto_services::{
         history::v1::history_service_server::HistoryServiceServer,
         matching::v1::matching_service_server::MatchingServiceServer,
         nexus::v1::nexus_service_server::NexusServiceServer,
-        replication::v1::replication_apply_service_server::ReplicationApplyServiceServer,
+        replication::v1::{
+            replication_apply_service_server::ReplicationApplyServiceServer,
+            write_sample_service_server::WriteSampleServiceServer,
+        },
     },
     temporal::{
         api::{
@@ -49,6 +52,7 @@ use replication_peer::{dlq::ReplicationDlq, ledger::LedgerStore, replaced::Repla
 use replication_verify::{results::VerificationStore, resync::ResyncDeps};
 use tonic::service::RoutesBuilder;
 
+use super::parallelism::{self, BACKLOG_WRITERS, VISIBILITY_WRITERS};
 use crate::{
     config::{NodeConfig, RedirectionPolicy},
     node::{
@@ -93,6 +97,7 @@ pub(super) async fn run(
     if roles.contains(&Role::Matching) {
         let service = MatchingService::new(MatchingDeps {
             store: context.store.task_queue.clone(),
+            backlog_writers: parallelism::writers(&BACKLOG_WRITERS, &config.datastore, context),
             history: clients.history.clone(),
             matching: clients.matching.clone(),
             membership: membership.clone(),
@@ -137,6 +142,7 @@ fn clients(config: &NodeConfig, context: &NodeContext, membership: &Membership) 
         context.env.network.clone(),
         context.certificates.within.clone(),
         ChannelOptions {
+            connections: parallelism::connections(context),
             is_simulated: context.env.is_simulated,
             ..ChannelOptions::within_cluster()
         },
@@ -167,17 +173,8 @@ fn history(
     roles: &BTreeSet<Role>,
 ) {
     let tasks = tasks.child("history");
-    let options = ShardsOptions {
-        shard_count: context.clusters.current().shard_count,
-        lanes: super::lanes::count(&config.datastore, &context.settings),
-        ..Default::default()
-    };
-    let options = match context.env.is_simulated {
-        true => options.cramped(&context.env.random),
-        false => context.memory.shards(options),
-    };
     let shards = Shards::start(
-        options,
+        shards_options(config, context),
         ShardsDeps {
             store: context.store.clone(),
             membership: membership.clone(),
@@ -234,6 +231,7 @@ fn history(
         host_admin,
     });
     clients.replication.set_local(host.clone(), host.clone());
+    clients.replication.set_local_sampler(host.clone());
     let executors = cluster_history::executors(ExecutorDeps {
         registry: context.registry.clone(),
         matching: clients.matching.clone(),
@@ -258,12 +256,30 @@ fn history(
         ReplicationApplyServiceServer::from_arc(host.clone()),
         INTERNAL_MESSAGE_BYTES_MAX
     ));
+    mount.add_service(WriteSampleServiceServer::from_arc(host.clone()));
     mount.add_service(tuned!(
         AdminServiceServer::from_arc(host),
         INTERNAL_MESSAGE_BYTES_MAX
     ));
     running.routes.insert(Role::History, mount);
     running.shards = Some(shards);
+}
+
+fn shards_options(config: &NodeConfig, context: &NodeContext) -> ShardsOptions {
+    let options = ShardsOptions {
+        shard_count: context.clusters.current().shard_count,
+        lanes: super::lanes::count(&config.datastore, &context.settings),
+        visibility_writers: parallelism::writers(&VISIBILITY_WRITERS, &config.datastore, context),
+        ..Default::default()
+    };
+    if !context.env.is_simulated {
+        return context.memory.shards(options);
+    }
+    // A simulated benchmark sets the lanes, and needs the sizes of production.
+    match context.settings.get(&cluster_shard::COMMIT_LANES) {
+        0 => options.cramped(&context.env.random),
+        _ => options,
+    }
 }
 
 fn host_admin(context: &NodeContext, shards: &Shards, membership: &Membership) -> Arc<HostAdmin> {

@@ -1,5 +1,6 @@
 //! One batch: ids for its tasks, rows for its outbox, and what follows once it is stored.
 
+use cluster_core::Task;
 use cluster_shard_state::{MergedRun, Placement, QueuedTask};
 use proto_ids::{TaskId, Timestamp};
 use schema_store::{
@@ -9,7 +10,7 @@ use schema_store::{
 
 use super::{
     advance::Advance,
-    port::{CommittedRun, Followers, Owner},
+    port::{CommittedChange, CommittedRun, Followers, Owner},
     ticket::Committed,
     write::{Progress, QueueWrite, Write},
 };
@@ -47,7 +48,11 @@ impl<S: Owner + Followers> Prepared<S> {
         };
         for part in parts {
             let shard = &writes[part.write].shard;
-            let taken = shard.ownership().lock().take(part.tasks.len());
+            // A change without an outbox row of tasks needs an id for its position.
+            let is_far = |(task, _): &(Task, _)| task.fire_at.is_some_and(|at| at > near);
+            let needs_id = part.change.is_some() && part.tasks.iter().all(is_far);
+            let ids = part.tasks.len() + usize::from(needs_id);
+            let taken = shard.ownership().lock().take(ids);
             let Ok(first) = taken else {
                 prepared.abort();
                 return Err(shard.clone());
@@ -96,11 +101,14 @@ impl<S: Owner + Followers> Prepared<S> {
             .iter()
             .filter(|(_, placement)| *placement == Placement::Outbox);
         let outbox: Vec<_> = in_outbox.map(|(queued, _)| queued).collect();
-        if let (Some(low), Some(high)) = (outbox.first(), outbox.last()) {
+        let own_id = TaskId::new(first.get() + tasks.len() as i64);
+        let position = outbox.last().map_or(own_id, |task| task.task_id);
+        let mark = (part.change.as_ref()).and_then(|change| shard.mark(position, change));
+        if !outbox.is_empty() || mark.is_some() {
             part.update.outbox.push(OutboxRow {
-                first_task_id: low.task_id,
-                last_task_id: high.task_id,
-                data: record::encode_tasks(&part.update.key, &outbox),
+                first_task_id: outbox.first().map_or(own_id, |task| task.task_id),
+                last_task_id: position,
+                data: record::encode_outbox_row(&part.update.key, &outbox, mark),
             });
         }
         for moved in &part.rescheduled {
@@ -117,6 +125,11 @@ impl<S: Owner + Followers> Prepared<S> {
             rescheduled: part.rescheduled,
             history: part.update.history.clone(),
             deleted: matches!(part.update.row, RowWrite::Delete),
+            change: part.change.map(|change| CommittedChange {
+                position,
+                change,
+                is_marked: mark.is_some(),
+            }),
         };
         self.effects.push((shard.clone(), effect));
         self.batch.updates.push(part.update);

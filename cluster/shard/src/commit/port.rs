@@ -4,7 +4,8 @@
 use std::sync::Arc;
 
 use cluster_shard_state::{
-    Ownership, Placement, QueuedTask, Rescheduled, RunWrite, SpillKey, Stage, WorkflowKey,
+    Ownership, Placement, QueuedTask, Rescheduled, RunChange, RunWrite, SpillKey, Stage,
+    StoredChange, WorkflowKey,
 };
 use parking_lot::Mutex;
 use proto_ids::{RangeId, RunId, RunKey, ShardId, TaskId, Timestamp};
@@ -61,6 +62,9 @@ pub(crate) trait Followers {
     /// Notes tasks whose commit is about to begin: no trim computed meanwhile may pass them.
     fn register(&self, tasks: &[(QueuedTask, Placement)], rescheduled: &[Rescheduled]);
 
+    /// Returns the mark for the outbox row of a change whose commit is about to begin, if it needs one.
+    fn mark(&self, position: TaskId, change: &RunChange) -> Option<StoredChange>;
+
     /// Takes back [`Self::register`]: the commit did not happen.
     fn abort(&self, tasks: &[(QueuedTask, Placement)], rescheduled: &[Rescheduled]);
 
@@ -95,4 +99,13 @@ pub(crate) struct CommittedRun {
     pub(crate) rescheduled: Vec<Rescheduled>,
     pub(crate) history: Vec<HistoryNode>,
     pub(crate) deleted: bool,
+    pub(crate) change: Option<CommittedChange>,
+}
+
+/// A run's entry in the change log.
+pub(crate) struct CommittedChange {
+    pub(crate) position: TaskId,
+    pub(crate) change: RunChange,
+    /// Whether an outbox row that ends at `position` has its mark.
+    pub(crate) is_marked: bool,
 }

@@ -38,6 +38,7 @@ impl Shard {
 
     async fn recover_now(&self, stored: &AckLevels, first: TaskId) {
         let attempt = || async {
+            self.load_change_log(first).await?;
             self.load_spill().await?;
             self.recover_outbox(stored, first).await?;
             let edge = self.0.queues.state.lock().timer_rows.edge();
@@ -70,7 +71,7 @@ impl Shard {
 
     async fn recover_outbox(&self, stored: &AckLevels, first: TaskId) -> Result<(), ShardError> {
         let store = &self.0.host.deps.store.execution;
-        let mut after = stored.trim();
+        let mut after = stored.done();
         let mut found = 0_usize;
         loop {
             self.spill_writer_caught_up().await;

@@ -45,10 +45,18 @@ const PAUSE_WHEN_FULL: Duration = Duration::from_secs(1);
 pub(crate) async fn run(
     host: Arc<Host>,
     dispatcher: Arc<Dispatcher<Shard>>,
+    writer: usize,
     stop: CancellationToken,
 ) {
-    let (inbox, options) = (&dispatcher.visibility, &host.options);
-    let mut work = Work::new(host.clone(), dispatcher.clone());
+    let (inbox, options) = (&dispatcher.visibility.0[writer], &host.options);
+    let mut work = Work {
+        host: host.clone(),
+        dispatcher: dispatcher.clone(),
+        writer,
+        taken: Vec::new(),
+        pieces: VecDeque::new(),
+        written: 0,
+    };
     let mut rests_until = Instant::now();
     loop {
         let due = work.due();
@@ -116,6 +124,7 @@ struct Piece<S = Shard> {
 struct Work {
     host: Arc<Host>,
     dispatcher: Arc<Dispatcher<Shard>>,
+    writer: usize,
     taken: Vec<(RunKey, Wanted)>,
     pieces: VecDeque<Piece>,
     /// Rows written so far: others are written while one fails.
@@ -133,16 +142,6 @@ impl<S> Piece<S> {
 }
 
 impl Work {
-    fn new(host: Arc<Host>, dispatcher: Arc<Dispatcher<Shard>>) -> Self {
-        Self {
-            host,
-            dispatcher,
-            taken: Vec::new(),
-            pieces: VecDeque::new(),
-            written: 0,
-        }
-    }
-
     /// When the first piece is to be tried.
     fn due(&self) -> Option<Instant> {
         self.pieces.iter().map(|p| p.not_before).min()
@@ -237,10 +236,9 @@ impl Work {
 
     /// Tries every piece that is due once, new rows first. Stops at a failure that no row caused.
     async fn write(&mut self) {
-        (self.host.unwritten_rows.lock()).get_or_insert_with(|| UnwrittenRows {
-            since: Instant::now(),
-            error: None,
-        });
+        let (since, error) = (Instant::now(), None);
+        (self.host.unwritten_rows.lock().entry(self.writer))
+            .or_insert(UnwrittenRows { since, error });
         for _ in 0..self.pieces.len() {
             let Some(piece) = self.pieces.front() else {
                 break;
@@ -267,7 +265,7 @@ impl Work {
             }
         }
         if self.pieces.is_empty() {
-            *self.host.unwritten_rows.lock() = None;
+            self.host.unwritten_rows.lock().remove(&self.writer);
         }
     }
 
@@ -283,7 +281,9 @@ impl Work {
             Err(error) => error,
         };
         let is_refused = is_refusal(&error);
-        if !is_refused && let Some(unwritten) = self.host.unwritten_rows.lock().as_mut() {
+        if !is_refused
+            && let Some(unwritten) = self.host.unwritten_rows.lock().get_mut(&self.writer)
+        {
             unwritten.error = Some(error.to_string());
         }
         piece.batch = match piece.batch.failed(is_refused, self.written) {
@@ -322,7 +322,7 @@ impl Drop for Work {
         let left = rows.map(|row| row.wanted);
         for wanted in self.taken.drain(..).map(|(_, wanted)| wanted).chain(left) {
             for task in &wanted.tasks {
-                self.dispatcher.visibility.push(&wanted.shard, task, None);
+                self.dispatcher.visibility.0[self.writer].push(&wanted.shard, task, None);
             }
         }
     }

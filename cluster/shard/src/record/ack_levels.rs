@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use cluster_shard_state::{AckLevels, Reader};
+use cluster_shard_state::{AckLevels, LogPosition, Reader, StoredLog};
 use prost::Message;
-use proto_ids::TaskId;
-use proto_messages::meridian::record::v1 as stored;
+use proto_ids::{ClusterName, TaskId};
+use proto_messages::meridian::record::v1::{self as stored, stored_change_log::End};
 
 use super::{RecordError, decode_message};
 
@@ -24,6 +24,7 @@ pub(crate) fn encode_ack_levels(p: &AckLevels) -> Bytes {
             .collect(),
         dropped: Some(p.dropped.get()),
         checkpoint: None,
+        change_log: p.change_log.as_ref().map(log_to_record),
     };
     Bytes::from(stored.encode_to_vec())
 }
@@ -51,6 +52,7 @@ pub(crate) fn decode_ack_levels(data: &[u8]) -> Result<AckLevels, RecordError> {
         replication,
         readers: older.chain(stands).collect(),
         dropped,
+        change_log: p.change_log.map(log_from_record),
     })
 }
 
@@ -71,5 +73,35 @@ fn reader_from_record(reader: stored::Reader) -> Reader {
         complete_since: TaskId::new(reader.complete_since),
         needs_resync: reader.needs_resync,
         connected: reader.connected,
+    }
+}
+
+fn log_to_record(log: &StoredLog) -> stored::StoredChangeLog {
+    let end = |at: &LogPosition| End {
+        id: at.log_id,
+        position: at.position,
+    };
+    stored::StoredChangeLog {
+        epoch: log.epoch,
+        owners: log.owners.iter().map(end).collect(),
+        instances: log.instances.iter().map(end).collect(),
+        range_end: log.range_end,
+        complete_after: log.complete_after,
+        readers: log.readers.iter().map(ToString::to_string).collect(),
+    }
+}
+
+fn log_from_record(log: stored::StoredChangeLog) -> StoredLog {
+    let position = |end: &End| LogPosition {
+        log_id: end.id,
+        position: end.position,
+    };
+    StoredLog {
+        epoch: log.epoch,
+        owners: log.owners.iter().map(position).collect(),
+        instances: log.instances.iter().map(position).collect(),
+        range_end: log.range_end,
+        complete_after: log.complete_after,
+        readers: log.readers.into_iter().map(ClusterName::new).collect(),
     }
 }

@@ -5,7 +5,7 @@ use cluster_core::{
     BranchDigest, Task, TaskKind,
     task::{NexusCall, Timeout},
 };
-use cluster_shard_state::QueuedTask;
+use cluster_shard_state::{QueuedTask, RunCount, StoredChange};
 use prost::Message;
 use proto_ids::{EventId, FailoverVersion, RunKey, TaskId, Timestamp};
 use proto_messages::meridian::record::v1 as stored;
@@ -19,13 +19,43 @@ const RUN_ID: u8 = 0x1a;
 
 /// The tasks of one run as one row.
 pub(crate) fn encode_tasks(run: &RunKey, tasks: &[&QueuedTask]) -> Bytes {
+    encode_outbox_row(run, tasks, None)
+}
+
+/// The same, with the mark of the change log.
+pub(crate) fn encode_outbox_row(
+    run: &RunKey,
+    tasks: &[&QueuedTask],
+    change: Option<StoredChange>,
+) -> Bytes {
     let stored = stored::Tasks {
         namespace_id: run.namespace_id.to_string(),
         workflow_id: run.workflow_id.to_string(),
         run_id: run.run_id.to_string(),
         tasks: tasks.iter().map(|t| task(t)).collect(),
+        change: change.map(|change| stored::RunChange {
+            runs: change.count.runs,
+            closed_runs: change.count.closed_runs,
+            is_deletion: change.is_deletion,
+            is_during_removal: change.is_during_removal,
+        }),
     };
     Bytes::from(stored.encode_to_vec())
+}
+
+/// Returns the run and the mark of an outbox row, if it has a mark.
+pub(crate) fn decode_change(data: &[u8]) -> Result<Option<(RunKey, StoredChange)>, RecordError> {
+    let stored: stored::Tasks = decode_message("tasks", data)?;
+    let run = RunKey::new(stored.namespace_id, stored.workflow_id, stored.run_id);
+    let change = stored.change.map(|change| StoredChange {
+        count: RunCount {
+            runs: change.runs,
+            closed_runs: change.closed_runs,
+        },
+        is_deletion: change.is_deletion,
+        is_during_removal: change.is_during_removal,
+    });
+    Ok(change.map(|change| (run, change)))
 }
 
 pub(crate) fn decode_tasks(data: &[u8]) -> Result<Vec<QueuedTask>, RecordError> {

@@ -490,6 +490,7 @@ fn ack_levels() -> AckLevels {
         ]
         .into(),
         dropped: TaskId::new(3),
+        change_log: None,
     }
 }
 

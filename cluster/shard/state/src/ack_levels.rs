@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cluster_core::task::Category;
 use proto_ids::TaskId;
 
-use crate::replication::Reader;
+use crate::{change_log::StoredLog, replication::Reader};
 
 /// Per category the highest id up to which everything is done, how each replication reader stands, and the
 /// highest replication task that may have been trimmed. Timer rows have no position: the rows that are left are
@@ -24,6 +24,8 @@ pub struct AckLevels {
     pub readers: BTreeMap<String, Reader>,
     /// The highest replication task that may have been trimmed.
     pub dropped: TaskId,
+    /// The change log, which reads the outbox too.
+    pub change_log: Option<StoredLog>,
 }
 
 /// The tasks of one category in the outbox that are not done.
@@ -33,6 +35,16 @@ pub(crate) struct AckTracker(pub(crate) BTreeSet<TaskId>);
 impl AckLevels {
     /// Outbox rows up to here are not needed any more.
     pub fn trim(&self) -> TaskId {
+        let kept = self
+            .change_log
+            .as_ref()
+            .and_then(StoredLog::keeps_rows_after);
+        let kept = kept.map_or(i64::MAX, u64::cast_signed);
+        self.done().min(TaskId::new(kept))
+    }
+
+    /// Every task in the outbox up to here is done.
+    pub fn done(&self) -> TaskId {
         self.transfer
             .min(self.timer)
             .min(self.visibility)

@@ -1,68 +1,52 @@
-//! The log of a shard's changed runs, from which the standing verification against one remote
-//! cluster reads. It is kept in memory, so a reader must be able to detect that entries are gone:
-//! a position is valid only together with the id of its log.
+//! The log of a shard's changed runs, from which the standing verification reads.
 //!
-//! An owner that releases the shard stores a [`LogCheckpoint`]. The next owner continues the log
-//! under a new id, because a restored database can present the same checkpoint twice.
+//! The log is served from memory, and stored in the outbox: each commit that changes a run marks its
+//! outbox row, and marked rows are kept until every reader has stored a later position. A new owner
+//! loads them, so a crash loses no entry. A reader detects a restored database, because a position
+//! is valid only together with the random id of the owner that issued it.
+//!
+//! Other clusters rely on the **instance id** in the same way. It also changes when the shard removes
+//! something that they keep.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
     time::{Duration, Instant},
 };
 
-use proto_ids::{NamespaceId, RunKey, maps::HashMap};
+use proto_ids::{ClusterName, NamespaceId, RunKey, TaskId};
 
-/// A log that was not read for this long is dropped.
+use crate::ownership::range_end;
+
+mod entries;
+mod lineage;
+mod stored;
+
+pub use entries::{ChangeSource, RunChange, RunCount};
+pub use lineage::LogPosition;
+pub use stored::{StoredChange, StoredLog};
+
+use entries::{DEFER_MAX, Entries};
+use lineage::Lineage;
+
+/// A reader that has not read for this long no longer keeps rows in the outbox.
+const KEEPS_ROWS_FOR: Duration = Duration::from_secs(300);
+/// A reader that has not read for this long no longer keeps entries in memory.
 const EXPIRES_AFTER: Duration = Duration::from_secs(600);
 /// An entry is read once its run has not changed for this long, so that a short workflow is
 /// compared only once.
 const QUIET_PERIOD: Duration = Duration::from_secs(3);
-/// How long further changes of a run can defer its entry.
-const DEFER_MAX: Duration = Duration::from_secs(15);
-/// Entries are kept at least this long, for a comparison that has just loaded an older position.
-const KEEP_AT_LEAST: Duration = Duration::from_secs(15);
-/// The capacity of a continued log until its reader sets one.
-const CAPACITY_UNTIL_READ: usize = 50_000;
-/// The most entries in a checkpoint.
-const CHECKPOINT_ENTRIES_MAX: usize = 20_000;
-/// How many owners in a row can continue a log while its reader is absent.
-const OWNERS_MAX: usize = 8;
+/// The capacity until a reader sets one.
+const CAPACITY_UNTIL_READ: usize = 250_000;
 /// The age that is reported for an earlier owner's entries. No real age exceeds it.
 const UNKNOWN_AGE: Duration = Duration::from_secs(20 * 365 * 86_400);
-
-/// A change in the number of runs.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct RunCount {
-    /// Open and closed runs.
-    pub runs: i64,
-    /// Closed runs.
-    pub closed_runs: i64,
-}
-
-/// A position in a [`ChangeLog`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct LogPosition {
-    /// The id of the log.
-    pub log_id: u64,
-    /// The number of the last entry that was read.
-    pub position: u64,
-}
-
-/// The namespaces whose changes a reader needs. All shards of a host share one set.
-#[derive(Clone, Debug, Default)]
-pub struct LoggedNamespaces {
-    /// The namespaces.
-    pub ids: Arc<BTreeSet<NamespaceId>>,
-    /// A hash of `ids`, with which a shard recognizes an unchanged set in constant time.
-    pub fingerprint: u64,
-}
 
 /// The arguments of [`ChangeLog::read`].
 #[derive(Clone, Debug, Default)]
 pub struct LogRead {
-    /// Changes of these namespaces are logged from now on.
-    pub namespaces: LoggedNamespaces,
+    /// The remote cluster with which the reader compares.
+    pub cluster: ClusterName,
+    /// Changes of other namespaces are skipped.
+    pub namespaces: BTreeSet<NamespaceId>,
     /// Where reading continues.
     pub after: LogPosition,
     /// The position that the reader has stored. Entries up to it may be trimmed.
@@ -71,7 +55,7 @@ pub struct LogRead {
     pub limit: usize,
     /// The maximum number of entries to keep. The oldest are dropped first.
     pub capacity: usize,
-    /// Turns every [`LoggedChange::Received`] in the log into a change that is read.
+    /// Makes every logged change that was received from the cluster a change that is read.
     pub recheck_received: bool,
 }
 
@@ -92,213 +76,275 @@ pub struct LogPage {
     pub counts: BTreeMap<NamespaceId, RunCount>,
 }
 
-/// The content of an entry.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum LoggedChange {
-    /// The run must be compared.
-    Run(RunKey),
-    /// The remote cluster sent the change. The run must be compared only if that cluster may have
-    /// lost the change since.
-    Received(RunKey),
-    /// The number of runs changed.
-    Count(NamespaceId, RunCount),
-}
-
-/// The part of a log that its reader may still need.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct LogCheckpoint {
-    /// The last position of each owner, newest first.
-    pub ends: Vec<LogPosition>,
-    /// Entries up to this number are missing.
-    pub trimmed: u64,
-    /// The namespaces whose changes are logged.
-    pub namespaces: Arc<BTreeSet<NamespaceId>>,
-    /// The entries and their numbers.
-    pub entries: Vec<(u64, LoggedChange)>,
-}
-
 /// The changed runs of a shard, in the order of their last change.
 pub struct ChangeLog {
-    id: u64,
-    /// The last position of each earlier owner, newest first.
-    earlier: Vec<LogPosition>,
-    /// Only grows, so that a reader with an outdated list cannot hide changes from another reader.
-    namespaces: LoggedNamespaces,
-    capacity: usize,
-    last_read: Instant,
-    /// The number of the newest entry.
+    owner: Lineage,
+    instance: Lineage,
+    /// Removals that have begun and have not finished.
+    open_removals: usize,
+    epoch: i64,
+    /// This owner's first task id.
+    first: u64,
+    /// The position of the newest durable change.
     last: u64,
-    /// Entries up to this number may be gone.
-    trimmed: u64,
+    entries: Entries,
+    capacity: usize,
+    readers: BTreeMap<ClusterName, Reader>,
+    /// Whether changes are marked in the outbox. Never reset, because a stored state relies on it.
+    is_stored: bool,
+    /// Every change after this position has a marked row that is not trimmed. Never falls.
+    complete_after: u64,
+    /// The previous owner's state, until its rows are loaded.
+    loading: Option<StoredLog>,
+}
+
+struct Reader {
     /// The position that the reader has stored.
     stored: u64,
-    entries: BTreeMap<u64, Entry>,
-    /// The number of each run's newest entry of this owner.
-    newest: HashMap<RunKey, u64>,
-}
-
-struct Entry {
-    /// The times of the first and the last change that the entry stands for.
-    first: Instant,
-    last: Instant,
-    change: LoggedChange,
-}
-
-impl std::ops::AddAssign for RunCount {
-    fn add_assign(&mut self, other: Self) {
-        self.runs += other.runs;
-        self.closed_runs += other.closed_runs;
-    }
+    /// Rows up to this position were released while the reader was absent.
+    released: u64,
+    last_read: Instant,
 }
 
 impl ChangeLog {
-    /// Creates an empty log. `id` must be random and not 0.
-    pub fn new(id: u64, now: Instant) -> Self {
-        Self {
-            id,
-            earlier: Vec::new(),
-            namespaces: LoggedNamespaces::default(),
-            capacity: 0,
-            last_read: now,
-            last: 0,
-            trimmed: 0,
-            stored: 0,
-            entries: BTreeMap::new(),
-            newest: HashMap::default(),
-        }
-    }
-
-    /// Continues the previous owner's log under a new id. No run may have changed in between.
-    pub fn resume(id: u64, checkpoint: LogCheckpoint, now: Instant) -> Self {
-        let entries = checkpoint.entries.into_iter().map(|(number, change)| {
-            let entry = Entry {
-                first: now,
-                last: now,
-                change,
-            };
-            (number, entry)
-        });
-        Self {
-            namespaces: LoggedNamespaces {
-                ids: checkpoint.namespaces,
-                fingerprint: 0,
-            },
+    /// Creates the log of an owner whose task ids begin at `first`. `id` must be random and not 0.
+    /// If the log continues `stored`, it cannot be read before [`Self::finish_loading`].
+    pub fn new(
+        id: u64,
+        epoch: i64,
+        first: TaskId,
+        stored: Option<StoredLog>,
+        now: Instant,
+    ) -> Self {
+        let first = first.get().unsigned_abs();
+        let last = first.saturating_sub(1);
+        let mut log = Self {
+            owner: Lineage::new(id),
+            instance: Lineage::new(id),
+            open_removals: 0,
+            epoch,
+            first,
+            last,
+            entries: Entries::after(last),
             capacity: CAPACITY_UNTIL_READ,
-            last: checkpoint.ends.first().map_or(0, |end| end.position),
-            trimmed: checkpoint.trimmed,
-            entries: entries.collect(),
-            earlier: checkpoint.ends,
-            ..Self::new(id, now)
+            readers: BTreeMap::new(),
+            is_stored: stored.is_some(),
+            complete_after: last,
+            loading: None,
+        };
+        // After a rollback, other clusters have deleted and replaced runs that are unchanged here.
+        if let Some(stored) = stored.filter(|stored| stored.epoch == epoch) {
+            log.owner.earlier.clone_from(&stored.owners);
+            log.instance.earlier.clone_from(&stored.instances);
+            log.complete_after = stored.complete_after;
+            log.entries = Entries::after(stored.complete_after);
+            for cluster in &stored.readers {
+                let reader = Reader::at(stored.complete_after, now);
+                log.readers.insert(cluster.clone(), reader);
+            }
+            log.loading = Some(stored);
         }
+        log
     }
 
-    /// Returns what the next owner needs to continue the log, or `None` if that is too much.
-    pub fn into_checkpoint(mut self) -> Option<LogCheckpoint> {
-        let trimmed = self.trimmed.max(self.stored);
-        let needed = self.entries.split_off(&(trimmed + 1));
-        let end = LogPosition {
-            log_id: self.id,
-            position: self.last,
+    /// Returns the position after which the earlier owners' outbox rows have yet to be loaded.
+    pub fn unloaded_after(&self) -> Option<u64> {
+        let stored = self.loading.as_ref()?;
+        Some(stored.complete_after.min(stored.last()))
+    }
+
+    /// Loads a marked row of an earlier owner.
+    pub fn load(&mut self, position: u64, key: &RunKey, row: StoredChange, now: Instant) {
+        let Some(stored) = &self.loading else {
+            return;
         };
-        let ends = [end].into_iter().chain(self.earlier).take(OWNERS_MAX);
-        (needed.len() <= CHECKPOINT_ENTRIES_MAX).then(|| LogCheckpoint {
-            ends: ends.collect(),
-            trimmed,
-            namespaces: self.namespaces.ids,
-            entries: needed.into_iter().map(|(n, e)| (n, e.change)).collect(),
+        if row.is_during_removal && stored.last() < position {
+            self.instance.earlier.clear();
+        }
+        if position < stored.range_end {
+            self.owner.extend_previous(position);
+            self.instance.extend_previous(position);
+        }
+        let change = RunChange {
+            source: (!row.is_deletion).then_some(ChangeSource::Local),
+            count: row.count,
+        };
+        self.entries.inherit(position, key, change, now);
+        self.entries.limit(self.capacity);
+    }
+
+    /// Makes the log readable.
+    pub fn finish_loading(&mut self) {
+        self.loading = None;
+        self.entries.finish_inheriting();
+    }
+
+    /// Invalidates every position and instance id that was issued, so that all runs are compared
+    /// again. `id` must be random and not 0.
+    pub fn restart(&mut self, id: u64) {
+        (self.owner, self.instance) = (Lineage::new(id), Lineage::new(id));
+    }
+
+    /// Marks changes in the outbox from now on. Returns true if they were not marked before.
+    pub fn begin_storing(&mut self) -> bool {
+        !std::mem::replace(&mut self.is_stored, true)
+    }
+
+    /// Returns the mark for the outbox row of a change whose commit is about to begin, if it needs one.
+    pub fn mark(&mut self, position: u64, change: &RunChange) -> Option<StoredChange> {
+        if !self.is_stored {
+            self.complete_after = position;
+        }
+        self.is_stored.then_some(StoredChange {
+            count: change.count,
+            is_deletion: change.source.is_none(),
+            is_during_removal: self.open_removals > 0,
         })
     }
 
-    /// Whether the log has had no reader for so long that it should be dropped.
-    pub fn is_expired(&self, now: Instant) -> bool {
-        now >= self.last_read + EXPIRES_AFTER
-    }
-
-    /// Whether a reader has asked for the changes of the namespace.
-    pub fn covers(&self, namespace_id: &NamespaceId) -> bool {
-        self.namespaces.ids.contains(namespace_id)
-    }
-
-    /// Logs a durable change of a run.
-    pub fn append_run(&mut self, key: &RunKey, now: Instant) {
-        let first = self.supersede(key, now).map_or(now, |entry| entry.first);
-        self.append(LoggedChange::Run(key.clone()), first, now);
-    }
-
-    /// Logs a durable change of a run that the remote cluster sent.
-    pub fn append_received(&mut self, key: &RunKey, now: Instant) {
-        match self.supersede(key, now) {
-            Some(entry) => self.append(entry.change, entry.first, now),
-            None => self.append(LoggedChange::Received(key.clone()), now, now),
+    /// Logs a durable change.
+    pub fn append(&mut self, position: u64, key: &RunKey, change: RunChange, now: Instant) {
+        self.last = position;
+        self.expire_readers(now);
+        if !self.readers.is_empty() {
+            self.entries.append(position, key, change, now);
+            self.entries.limit(self.capacity);
         }
     }
 
-    /// Removes the run's newest entry, if the entry that is appended next can stand for it.
-    fn supersede(&mut self, key: &RunKey, now: Instant) -> Option<Entry> {
-        let previous = self.newest.insert(key.clone(), self.last + 1)?;
-        let is_recent = now < self.entries.get(&previous)?.first + DEFER_MAX;
-        is_recent.then(|| self.entries.remove(&previous))?
+    /// Releases what absent readers keep. Returns true if a reader still keeps rows in the outbox.
+    pub fn expire_readers(&mut self, now: Instant) -> bool {
+        self.readers.retain(|_, reader| {
+            if now >= reader.last_read + KEEPS_ROWS_FOR {
+                reader.released = self.last;
+            }
+            now < reader.last_read + EXPIRES_AFTER
+        });
+        if self.readers.is_empty() {
+            self.entries = Entries::after(self.last);
+        }
+        self.is_stored && self.needed_after() < self.last
     }
 
-    /// Logs that runs were created, closed or deleted.
-    pub fn append_count(&mut self, namespace_id: &NamespaceId, count: RunCount, now: Instant) {
-        self.append(LoggedChange::Count(namespace_id.clone(), count), now, now);
+    /// Returns the state to store with the next trim of the outbox. A cluster without remote clusters
+    /// stores none, so that the next owner marks no rows.
+    pub fn next_stored(&mut self, has_remotes: bool) -> Option<StoredLog> {
+        self.complete_after = match has_remotes {
+            true => self.needed_after(),
+            false => self.complete_after.max(self.last),
+        };
+        (self.is_stored && has_remotes).then(|| StoredLog {
+            epoch: self.epoch,
+            owners: self.owner.ends(self.last),
+            instances: match self.open_removals {
+                0 => self.instance.ends(self.last),
+                _ => Vec::new(),
+            },
+            range_end: range_end(self.last.max(self.first)),
+            complete_after: self.complete_after,
+            readers: self.readers.keys().cloned().collect(),
+        })
+    }
+
+    /// Whether the log is stored, but `stored` does not have this owner's id yet.
+    pub fn is_unknown_to(&self, stored: Option<&StoredLog>) -> bool {
+        let writer = stored.and_then(|stored| stored.owners.first());
+        self.is_stored && writer.is_none_or(|end| end.log_id != self.owner.id)
+    }
+
+    /// The instance id, with the position of the newest durable change.
+    pub fn instance(&self) -> LogPosition {
+        self.instance.at(self.last)
+    }
+
+    /// The earlier instance ids, each with the position up to which the shard has its changes. `None`
+    /// while the log is loading.
+    pub fn earlier_instances(&self) -> Option<Vec<LogPosition>> {
+        self.loading
+            .is_none()
+            .then(|| self.instance.earlier.clone())
+    }
+
+    /// Notes that the next writes may remove something that other clusters keep.
+    pub fn begin_removal(&mut self) {
+        self.open_removals += 1;
+    }
+
+    /// Ends a removal. If it lost something, `new_instance_id` replaces all instance ids.
+    pub fn finish_removal(&mut self, new_instance_id: Option<u64>) {
+        self.open_removals = self.open_removals.saturating_sub(1);
+        if let Some(id) = new_instance_id {
+            self.instance = Lineage::new(id);
+        }
     }
 
     /// Reads the next entries whose runs have been quiet for a while. A repeated read returns the
-    /// same entries again.
-    pub fn read(&mut self, read: &LogRead, now: Instant) -> LogPage {
-        self.last_read = now;
+    /// same entries again. Returns `None` while the log is loading.
+    pub fn read(&mut self, read: &LogRead, now: Instant) -> Option<LogPage> {
+        if self.loading.is_some() {
+            return None;
+        }
         self.capacity = read.capacity;
-        self.cover(&read.namespaces);
+        let is_lost = !self.has_all_after(read.after);
+        let reader = self.readers.entry(read.cluster.clone());
+        let reader = reader.or_insert(Reader::at(self.entries.trimmed, now));
+        reader.last_read = now;
+        if is_lost {
+            reader.stored = self.last;
+            return Some(LogPage {
+                through: self.owner.at(self.last),
+                is_lost,
+                ..LogPage::default()
+            });
+        }
+        if self.owner.contains(read.stored) {
+            reader.stored = read.stored.position.min(read.after.position);
+        }
+        let page = self.page(read, now);
+        let stored = self.readers.values().map(|reader| reader.stored).min();
+        self.entries.trim(stored.unwrap_or(self.last), now);
+        Some(page)
+    }
+
+    fn page(&mut self, read: &LogRead, now: Instant) -> LogPage {
+        let received = Some(ChangeSource::Received(read.cluster.clone()));
         if read.recheck_received {
-            for entry in self.entries.values_mut() {
-                if let LoggedChange::Received(key) = &entry.change {
-                    entry.change = LoggedChange::Run(key.clone());
-                }
+            let entries = self.entries.by_position.values_mut();
+            for entry in entries.filter(|entry| entry.change.source == received) {
+                entry.change.source = Some(ChangeSource::Local);
             }
         }
         let mut page = LogPage {
-            through: LogPosition {
-                log_id: self.id,
-                ..read.after
-            },
+            through: self.owner.at(self.last),
             ..LogPage::default()
         };
-        if !self.has_all_after(read.after) {
-            page.is_lost = true;
-            page.through.position = self.last;
-            return page;
-        }
-        let inherited = self.earlier.first().map_or(0, |end| end.position);
-        let unread = self.entries.range(read.after.position + 1..);
-        for (index, (number, entry)) in unread.enumerate() {
-            let is_own = inherited < *number;
-            if is_own && now < entry.last + QUIET_PERIOD {
-                let recent = self.entries.range(*number..).map(|(_, entry)| entry.first);
-                page.unread_age = now - recent.min().unwrap_or(now);
+        let unread = self.entries.by_position.range(read.after.position + 1..);
+        let mut unread = unread.filter(|(_, e)| read.namespaces.contains(&e.key.namespace_id));
+        for index in 0.. {
+            let Some((position, entry)) = unread.next() else {
                 break;
-            }
-            if index == read.limit {
-                page.more = true;
-                page.unread_age = match is_own {
-                    true => now - entry.last + DEFER_MAX,
-                    false => UNKNOWN_AGE,
+            };
+            let is_own = self.first <= *position;
+            let is_recent = is_own && now < entry.last + QUIET_PERIOD;
+            if is_recent || index == read.limit {
+                page.through.position = position - 1;
+                page.more = !is_recent;
+                page.unread_age = if is_recent {
+                    now - unread.fold(entry.first, |first, (_, later)| first.min(later.first))
+                } else if is_own {
+                    now - entry.last + DEFER_MAX
+                } else {
+                    UNKNOWN_AGE
                 };
                 break;
             }
-            page.through.position = *number;
-            match &entry.change {
-                LoggedChange::Run(key) => page.runs.push(key.clone()),
-                LoggedChange::Received(_) => {}
-                LoggedChange::Count(id, count) => {
-                    *page.counts.entry(id.clone()).or_default() += *count
-                }
+            if entry.change.source.is_some() && entry.change.source != received {
+                page.runs.push(entry.key.clone());
             }
-        }
-        if self.is_own_position(read.stored) {
-            self.stored = read.stored.position.min(read.after.position);
-            self.trim(self.stored, now);
+            if entry.change.count != RunCount::default() {
+                let count = page.counts.entry(entry.key.namespace_id.clone());
+                *count.or_default() += entry.change.count;
+            }
         }
         page
     }
@@ -310,78 +356,36 @@ impl ChangeLog {
         namespace_id: &NamespaceId,
         after: LogPosition,
     ) -> Option<(Vec<&RunKey>, RunCount)> {
-        if !self.has_all_after(after) || !self.covers(namespace_id) {
+        if self.loading.is_some() || !self.has_all_after(after) {
             return None;
         }
         let (mut runs, mut total) = (Vec::new(), RunCount::default());
-        for (_, entry) in self.entries.range(after.position + 1..) {
-            match &entry.change {
-                LoggedChange::Run(key) | LoggedChange::Received(key)
-                    if key.namespace_id == *namespace_id =>
-                {
-                    runs.push(key)
-                }
-                LoggedChange::Count(id, count) if id == namespace_id => total += *count,
-                _ => {}
-            }
+        let entries = self.entries.by_position.range(after.position + 1..);
+        for (_, entry) in entries.filter(|(_, entry)| entry.key.namespace_id == *namespace_id) {
+            runs.extend(entry.change.source.as_ref().map(|_| &entry.key));
+            total += entry.change.count;
         }
         Some((runs, total))
     }
 
     fn has_all_after(&self, after: LogPosition) -> bool {
-        self.is_own_position(after) && (self.trimmed..=self.last).contains(&after.position)
+        self.owner.contains(after) && (self.entries.trimmed..=self.last).contains(&after.position)
     }
 
-    fn is_own_position(&self, at: LogPosition) -> bool {
-        let is_within = |end: &LogPosition| at.log_id == end.log_id && at.position <= end.position;
-        at.log_id == self.id || self.earlier.iter().any(is_within)
+    /// The position after which a reader needs the rows, as far as the outbox still has them.
+    fn needed_after(&self) -> u64 {
+        let needed = self.readers.values().map(|r| r.stored.max(r.released));
+        let needed = needed.min().unwrap_or(self.last);
+        needed.max(self.entries.trimmed).max(self.complete_after)
     }
+}
 
-    fn cover(&mut self, wanted: &LoggedNamespaces) {
-        if self.namespaces.fingerprint == wanted.fingerprint {
-            return;
-        }
-        let known = &self.namespaces.ids;
-        self.namespaces = LoggedNamespaces {
-            ids: match known.is_subset(&wanted.ids) {
-                true => wanted.ids.clone(),
-                false => Arc::new(known.union(&wanted.ids).cloned().collect()),
-            },
-            fingerprint: wanted.fingerprint,
-        };
-    }
-
-    fn append(&mut self, change: LoggedChange, first: Instant, last: Instant) {
-        self.last += 1;
-        let entry = Entry {
-            first,
-            last,
-            change,
-        };
-        self.entries.insert(self.last, entry);
-        while self.entries.len() > self.capacity {
-            self.drop_oldest();
-        }
-    }
-
-    fn trim(&mut self, through: u64, now: Instant) {
-        while let Some((number, entry)) = self.entries.first_key_value()
-            && *number <= through
-            && now >= entry.last + KEEP_AT_LEAST
-        {
-            self.drop_oldest();
-        }
-    }
-
-    fn drop_oldest(&mut self) {
-        let Some((number, entry)) = self.entries.pop_first() else {
-            return;
-        };
-        self.trimmed = number;
-        if let LoggedChange::Run(key) | LoggedChange::Received(key) = entry.change
-            && self.newest.get(&key) == Some(&number)
-        {
-            self.newest.remove(&key);
+impl Reader {
+    fn at(stored: u64, now: Instant) -> Self {
+        Self {
+            stored,
+            released: 0,
+            last_read: now,
         }
     }
 }

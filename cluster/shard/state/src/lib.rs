@@ -33,8 +33,8 @@ mod write;
 pub use ack_levels::AckLevels;
 pub use attempts::{Attempts, FIRST_PAUSE};
 pub use change_log::{
-    ChangeLog, LogCheckpoint, LogPage, LogPosition, LogRead, LoggedChange, LoggedNamespaces,
-    RunCount,
+    ChangeLog, ChangeSource, LogPage, LogPosition, LogRead, RunChange, RunCount, StoredChange,
+    StoredLog,
 };
 pub use changes::{ChangedRuns, Changes};
 pub use confirmations::{Awaited, Confirmation, Confirmations};

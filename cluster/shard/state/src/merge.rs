@@ -6,6 +6,7 @@ use proto_ids::{RunKey, ShardId, Timestamp, maps::HashMap};
 use schema_store::execution::{Expected, HistoryNode, ItemWrite, RowWrite, RunUpdate};
 
 use crate::{
+    change_log::RunChange,
     task::Rescheduled,
     write::{RunWrite, WorkflowKey},
 };
@@ -20,6 +21,8 @@ pub struct MergedRun {
     pub tasks: Vec<(Task, Timestamp)>,
     /// Tasks that are stored already and move to a timer row.
     pub rescheduled: Vec<Rescheduled>,
+    /// Its entry in the change log, if any of the writes is a change.
+    pub change: Option<RunChange>,
 }
 
 /// Merges as many writes as one batch can express, from the front; each is one transaction's, on one workflow id.
@@ -65,6 +68,7 @@ impl Batch {
 
     fn add(&mut self, write: usize, shard: ShardId, workflow: &WorkflowKey, run: RunWrite) {
         let key = (shard, run.key.clone());
+        let change = run.change();
         let tasks = run.tasks.into_iter().map(|t| (t, run.at));
         let (at, current) = match self.by_run.get(&key) {
             None => {
@@ -87,6 +91,7 @@ impl Batch {
                     },
                     tasks: tasks.collect(),
                     rescheduled: run.rescheduled,
+                    change,
                 });
                 (at, run.current)
             }
@@ -105,6 +110,8 @@ impl Batch {
                 update.branches.extend(run.branches);
                 merge_history(&mut update.history, run.history);
                 merged.tasks.extend(tasks);
+                let changes = merged.change.take().into_iter().chain(change);
+                merged.change = changes.reduce(RunChange::followed_by);
                 // Two moves of a task can name the same row, which PostgreSQL cannot write twice
                 // in one statement.
                 for moved in run.rescheduled {

@@ -109,3 +109,8 @@ impl Ownership {
 fn first(range: RangeId) -> i64 {
     range.get() << RANGE_BITS
 }
+
+/// The first task id after the range that contains `id`.
+pub(crate) fn range_end(id: u64) -> u64 {
+    ((id >> RANGE_BITS) + 1) << RANGE_BITS
+}

@@ -11,6 +11,7 @@ use proto_ids::{
 
 use crate::{
     ack_levels::{AckLevels, AckTracker},
+    change_log::ChangeLog,
     confirmations::Confirmations,
     replication::{Remote, ReplicationQueue},
     spill::{Spill, SpillKey, SpillKind, SpillPage, SpilledTask},
@@ -35,6 +36,8 @@ pub struct QueueState {
     pub replication: ReplicationQueue,
     /// What the standbys of synchronous namespaces have confirmed of it.
     pub confirmations: Confirmations,
+    /// The changed runs. Log a change under the same lock as its tasks, or a trim could pass it.
+    pub change_log: ChangeLog,
     /// Highest id that is durable.
     committed: TaskId,
     /// Everything the owner before left has been registered.
@@ -81,6 +84,7 @@ impl QueueState {
         shard: (ShardId, i32),
         first: TaskId,
         stored: AckLevels,
+        change_log: ChangeLog,
         edge: Timestamp,
         window: Duration,
         ring: usize,
@@ -96,6 +100,7 @@ impl QueueState {
             spill: Spill::default(),
             replication: ReplicationQueue::new(first, stored.dropped, readers, ring),
             confirmations: Confirmations::default(),
+            change_log,
             committed: TaskId::new(first.get() - 1),
             recovered: false,
             in_dlq: HashSet::default(),
@@ -175,6 +180,16 @@ impl QueueState {
             }
         }
         (due, later.and_then(|at| self.timer_rows.look_ahead(at)))
+    }
+
+    /// Notes that an outbox row is durable, which may have no tasks.
+    pub fn row_committed(&mut self, last_id: TaskId) {
+        self.committed = self.committed.max(last_id);
+    }
+
+    /// Whether a crash would now lose the change log's positions, because this owner's id is not stored.
+    pub fn has_unstored_log_id(&self) -> bool {
+        (self.change_log).is_unknown_to(self.written.change_log.as_ref())
     }
 
     /// Notes that the commit that moved tasks to timer rows happened. Returns when to look at later timer rows, if no look is
@@ -428,6 +443,7 @@ impl QueueState {
             replication: self.replication.level(shard, count, committed, remotes),
             readers: self.replication.readers().clone(),
             dropped: self.replication.dropped(),
+            change_log: self.change_log.next_stored(!remotes.is_empty()),
         };
         debug_assert!(
             found.transfer >= before.transfer

@@ -6,7 +6,10 @@ use schema_store::execution::{
     BranchRecord, CurrentWrite, Expected, HistoryNode, ItemWrite, RowWrite,
 };
 
-use crate::{change_log::RunCount, task::Rescheduled};
+use crate::{
+    change_log::{ChangeSource, RunChange, RunCount},
+    task::Rescheduled,
+};
 
 /// Names a workflow id in its namespace.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -72,6 +75,18 @@ impl RunWrite {
     /// Whether the run, its history or its place changes: a task that only moves to another row changes nothing.
     pub fn is_change(&self) -> bool {
         !matches!(self.row, RowWrite::Keep) || self.current.is_some() || !self.history.is_empty()
+    }
+
+    /// The write's entry in the change log, if it is a change.
+    pub(crate) fn change(&self) -> Option<RunChange> {
+        self.is_change().then(|| RunChange {
+            source: match (&self.row, &self.applied_from) {
+                (RowWrite::Delete, _) => None,
+                (_, Some(cluster)) => Some(ChangeSource::Received(cluster.clone())),
+                (_, None) => Some(ChangeSource::Local),
+            },
+            count: self.run_count(),
+        })
     }
 
     /// By how much the write changes the number of runs. The closed runs are an estimate: it assumes

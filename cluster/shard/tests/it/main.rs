@@ -1,7 +1,7 @@
 //! The kernel over the memory store, with faults injected between them.
 
 mod attribute_backfill;
-mod checkpoints;
+mod change_log;
 mod commits;
 mod dlq;
 mod faults;

@@ -124,6 +124,7 @@ impl WatermarkPoller {
         let request = remotes::request(GetWriteProgressRequest {
             cluster_name: own.name.to_string(),
             cluster_id: own.cluster_id.clone(),
+            accepts_sample: true,
         });
         let mut client = peer::client(&self.remotes, source)?;
         let progress =

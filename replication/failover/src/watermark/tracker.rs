@@ -13,7 +13,8 @@ use proto_ids::{
     mutant::{self, Mutant},
 };
 use proto_messages::time;
-use proto_replication::meridian::replication::v1::{RemoteStatus, ShardStatus};
+
+use super::pending::{Observation, PendingSample, start_of, with_held_tasks};
 
 /// Dropping a sample only delays the watermark.
 const PENDING_MAX: usize = 32;
@@ -26,15 +27,11 @@ const RATE_SECONDS: f64 = 3.0;
 pub(super) struct Tracker {
     pub watermarks: Watermarks,
     /// The samples that this cluster has not caught up with, oldest first.
-    pending: VecDeque<Sample>,
+    pending: VecDeque<PendingSample>,
     /// By namespace id. `None` before the first sample.
     rates: Option<BTreeMap<String, Rate>>,
-}
-
-struct Sample {
-    last_task_ids: Vec<i64>,
-    last_namespace_message: i64,
-    namespaces: Vec<NamespaceWatermark>,
+    /// The shards that the counts in `rates` cover.
+    coverage: Vec<bool>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -58,7 +55,7 @@ impl Tracker {
     /// Adds a sample that the database `own_id` requested at `request_time`.
     pub fn observe(
         &mut self,
-        progress: GetWriteProgressResponse,
+        mut progress: GetWriteProgressResponse,
         own_id: &str,
         request_time: Timestamp,
     ) {
@@ -76,21 +73,21 @@ impl Tracker {
                 ..Default::default()
             });
         }
-        let rates = self.next_rates(&progress);
-        let stalled_rates = self.stalled_rates(&rates, &progress);
-        let held = with_held_tasks(&progress.namespaces);
+        let observation = Observation::take(&mut progress, own_id);
+        let rates = self.next_rates(&progress, &observation);
+        let stalled_rates = self.stalled_rates(&rates, &progress, &observation);
+        self.coverage = observation.coverage();
         self.pending.truncate(PENDING_MAX - 1);
-        self.pending.push_back(Sample {
-            last_task_ids: progress.shards.iter().map(|s| s.max_task_id).collect(),
-            last_namespace_message: progress.last_namespace_message,
-            namespaces: progress.namespaces,
-        });
+        self.pending
+            .push_back(PendingSample::new(&progress, &observation));
+        for sample in &mut self.pending {
+            sample.update(&observation, &progress.namespaces);
+        }
         while let Some(sample) = self.pending.pop_front_if(|s| {
             s.last_namespace_message <= progress.acked_namespace_message
-                && (s.is_applied(&progress.shards, own_id)
-                    || mutant::is(Mutant::WindowIgnoresBacklog))
+                && (s.is_applied() || mutant::is(Mutant::WindowIgnoresBacklog))
         }) {
-            self.advance(sample.namespaces, &held);
+            self.advance(sample.namespaces);
         }
         for namespace in &mut self.watermarks.namespaces {
             let id = &namespace.namespace_id;
@@ -108,14 +105,13 @@ impl Tracker {
         self.watermarks.receive_time = Some(time::to_proto(request_time));
     }
 
-    /// Takes the times of an acknowledged sample. Acknowledgements also cover held tasks, so a
-    /// namespace that had any in that sample, or has any now (`held`), keeps its watermark.
-    fn advance(&mut self, sample: Vec<NamespaceWatermark>, held: &BTreeSet<String>) {
-        let held_then = with_held_tasks(&sample);
+    /// Takes the times of an acknowledged sample. A namespace with time zero keeps its watermark.
+    fn advance(&mut self, sample: Vec<NamespaceWatermark>) {
+        let held = with_held_tasks(&sample);
         let before = std::mem::take(&mut self.watermarks.namespaces);
         let next = sample.into_iter().filter_map(|new| {
             let id = &new.namespace_id;
-            if !held.contains(id) && !held_then.contains(id) {
+            if !held.contains(id) {
                 return Some(new);
             }
             let old = before.iter().find(|old| old.namespace_id == *id)?;
@@ -156,7 +152,9 @@ impl Tracker {
         &self,
         rates: &BTreeMap<String, Rate>,
         progress: &GetWriteProgressResponse,
+        observation: &Observation,
     ) -> BTreeMap<String, (Option<Timestamp>, f64)> {
+        let is_comparable = self.coverage == observation.coverage();
         let average = |watermark: &NamespaceWatermark| {
             let start = start_of(watermark)?;
             let lag = |at: Option<_>| Some(time::from_proto(&at?).since(start).as_secs_f64());
@@ -169,7 +167,8 @@ impl Tracker {
             let writes = count(rates)
                 .saturating_sub(count(self.rates.as_ref()?))
                 .max(0) as f64;
-            (0.0 < now).then(|| (watermark.writes_per_second * before + writes) / now)
+            (is_comparable && 0.0 < now)
+                .then(|| (watermark.writes_per_second * before + writes) / now)
         };
         let all = self.watermarks.namespaces.iter().map(|watermark| {
             let rate = average(watermark).unwrap_or(watermark.writes_per_second);
@@ -178,9 +177,13 @@ impl Tracker {
         all.collect()
     }
 
-    fn next_rates(&self, progress: &GetWriteProgressResponse) -> BTreeMap<String, Rate> {
+    fn next_rates(
+        &self,
+        progress: &GetWriteProgressResponse,
+        observation: &Observation,
+    ) -> BTreeMap<String, Rate> {
         let mut rates: BTreeMap<String, Rate> = BTreeMap::new();
-        for writes in progress.shards.iter().flat_map(|shard| &shard.writes) {
+        for writes in &observation.writes {
             let rate = rates.entry(writes.namespace_id.clone()).or_default();
             rate.count = rate.count.saturating_add(writes.count);
         }
@@ -192,46 +195,26 @@ impl Tracker {
         let seconds = time::from_proto(now)
             .since(time::from_proto(then))
             .as_secs_f64();
+        // Sums over different shards have no meaningful difference.
+        let is_comparable = self.coverage == observation.coverage();
         for (id, rate) in &mut rates {
             let previous = previous.get(id).copied().unwrap_or_default();
             // A count falls when a shard moves.
             let writes = rate.count.saturating_sub(previous.count).max(0) as f64;
-            rate.per_second =
-                (previous.per_second * RATE_SECONDS + writes) / (RATE_SECONDS + seconds);
+            rate.per_second = match is_comparable {
+                true => (previous.per_second * RATE_SECONDS + writes) / (RATE_SECONDS + seconds),
+                false => previous.per_second,
+            };
         }
         rates
     }
 }
 
-fn start_of(watermark: &NamespaceWatermark) -> Option<Timestamp> {
-    watermark.complete_through.as_ref().map(time::from_proto)
-}
-
-/// Returns the namespaces that the source reports with time zero, because a pause holds their tasks.
-fn with_held_tasks(namespaces: &[NamespaceWatermark]) -> BTreeSet<String> {
-    let zero = Some(time::to_proto(Timestamp::ZERO));
-    let held = namespaces.iter().filter(|n| n.complete_through == zero);
-    held.map(|n| n.namespace_id.clone()).collect()
-}
-
-impl Sample {
-    fn is_applied(&self, shards: &[ShardStatus], own_id: &str) -> bool {
-        // An acknowledgement also covers the tasks that the sender dropped or could not send.
-        let has_no_gap = |reader: &RemoteStatus| {
-            reader.incarnation == own_id && !reader.needs_resync && reader.set_aside_tasks == 0
-        };
-        shards.len() == self.last_task_ids.len()
-            && shards.iter().zip(&self.last_task_ids).all(|(shard, last)| {
-                let mut readers = shard.remotes.iter();
-                !shard.remotes.is_empty()
-                    && readers.all(|r| has_no_gap(r) && *last <= r.acked_task_id)
-            })
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use proto_replication::meridian::replication::v1::NamespaceWrites;
+    use proto_replication::meridian::replication::v1::{
+        NamespaceWrites, RemoteStatus, ShardSample, ShardStatus, WriteSample,
+    };
 
     use super::*;
 
@@ -282,6 +265,74 @@ mod tests {
         assert_eq!(observe(tracker, sample(2, [(9, 5), (8, 8)])), Some(1));
         assert_eq!(observe(tracker, sample(3, [(9, 8), (8, 8)])), Some(1));
         assert_eq!(observe(tracker, sample(4, [(9, 9), (8, 8)])), Some(4));
+    }
+
+    /// A sample of two shards. Each entry is a shard, its last task id and its acknowledged one.
+    fn partial(second: i64, shards: &[(i32, i64, i64)]) -> GetWriteProgressResponse {
+        let shard = |&(shard_id, last_task_id, acked_task_id): &(i32, i64, i64)| ShardSample {
+            shard_id,
+            is_known: true,
+            last_task_id,
+            acked_task_id,
+            has_gap: false,
+        };
+        GetWriteProgressResponse {
+            shards: Vec::new(),
+            shard_count: 2,
+            sample: Some(WriteSample {
+                shards: shards.iter().map(shard).collect(),
+                writes: vec![NamespaceWrites {
+                    count: second * 10 * shards.len() as i64,
+                    ..Default::default()
+                }],
+            }),
+            ..sample(second, [(0, 0); 2])
+        }
+    }
+
+    #[test]
+    fn the_watermark_advances_although_no_sample_has_every_shard() {
+        let tracker = &mut Tracker::default();
+        assert_eq!(observe(tracker, partial(1, &[(1, 5, 5)])), None);
+        assert_eq!(observe(tracker, partial(2, &[(1, 6, 6)])), None);
+        assert_eq!(observe(tracker, partial(3, &[(2, 7, 6)])), None);
+        assert_eq!(observe(tracker, partial(4, &[(2, 8, 7)])), Some(2));
+        assert_eq!(observe(tracker, partial(5, &[(2, 8, 8)])), Some(2));
+        assert_eq!(observe(tracker, partial(6, &[(1, 9, 9)])), Some(5));
+    }
+
+    #[test]
+    fn a_returning_shard_brings_its_buffered_events_and_held_tasks() {
+        for (buffered, expected) in [(2, 2), (0, 1)] {
+            let tracker = &mut Tracker::default();
+            observe(tracker, partial(1, &[(1, 5, 5), (2, 5, 5)]));
+            observe(tracker, partial(3, &[(1, 5, 5)]));
+            let mut next = partial(4, &[(2, 5, 5)]);
+            let buffered = Timestamp::from_millis(buffered * 1_000);
+            next.namespaces[0].complete_through = Some(time::to_proto(buffered));
+            assert_eq!(observe(tracker, next), Some(expected));
+        }
+    }
+
+    #[test]
+    fn the_report_of_a_former_owner_does_not_count() {
+        let tracker = &mut Tracker::default();
+        assert_eq!(observe(tracker, partial(1, &[(1, 5, 5)])), None);
+        let two_owners = partial(2, &[(1, 5, 5), (1, 9, 5), (2, 5, 5)]);
+        assert_eq!(observe(tracker, two_owners), None);
+        assert_eq!(observe(tracker, partial(3, &[(1, 9, 5), (2, 5, 5)])), None);
+        assert_eq!(observe(tracker, partial(4, &[(1, 9, 9)])), Some(3));
+    }
+
+    #[test]
+    fn the_counts_of_a_returning_shard_are_not_new_writes() {
+        let tracker = &mut Tracker::default();
+        for second in 1..=100 {
+            let shards = if second == 99 { 1 } else { 2 };
+            observe(tracker, partial(second, &[(1, 5, 5), (2, 5, 5)][..shards]));
+        }
+        let rate = tracker.watermarks.namespaces[0].writes_per_second;
+        assert_eq!(rate.round(), 20.0);
     }
 
     #[test]

@@ -3,10 +3,12 @@
 //! The comparison is directional. It reports what this cluster is missing, and copies that
 //! contradict each other. A copy that is ahead of the summary is not a difference.
 
+use std::collections::BTreeMap;
+
 use cluster_core::{BranchDigest, MutableState, VersionHistory, VersionItem};
 use cluster_shard::{ReadError, Shard, ShardError};
 use futures::{StreamExt, TryStreamExt, stream};
-use proto_ids::{FailoverVersion, FormatLevel, NamespaceId, RunKey};
+use proto_ids::{FailoverVersion, FormatLevel, NamespaceId, RunKey, ShardId};
 use proto_messages::temporal::api::enums::v1::WorkflowExecutionStatus::{Paused, Running};
 use proto_replication::meridian::replication::v1::{
     CompareRunsResponse, CompareShardRunsRequest, RunDifference, RunStanding, run_difference::Kind,
@@ -64,8 +66,19 @@ impl ReplicationHost {
                 "at most {PAGE_MAX} runs can be compared in one call"
             )));
         }
-        let shard = self.shard(request.shard_id).await?;
-        let (shard, namespace_id) = (&shard, &request.namespace_id);
+        let first = self.shard(request.shard_id).await?;
+        let namespace_id = &request.namespace_id;
+        let mut shards = BTreeMap::from([(first.id(), first.clone())]);
+        let mut runs = Vec::with_capacity(request.runs.len());
+        for theirs in request.runs {
+            let key = run_key(namespace_id, theirs.execution.as_ref())?;
+            let shard = match request.spans_shards {
+                true => self.served_shard(&key)?,
+                false => first.clone(),
+            };
+            shards.insert(shard.id(), shard.clone());
+            runs.push((shard, key, theirs));
+        }
         let here = self.deps.clusters.current_name();
         let namespace = self.deps.registry.by_id(&NamespaceId::new(namespace_id));
         let version = namespace
@@ -75,11 +88,11 @@ impl ReplicationHost {
             .is_some_and(|namespace| self.deps.clusters.all_reached(namespace, FormatLevel::V5));
         let active = namespace.filter(|namespace| namespace.is_active_in(&here));
         let own_version = active.map(|namespace| namespace.failover_version);
-        let found: Vec<Option<RunDifference>> = stream::iter(request.runs)
-            .map(|theirs| async move {
+        let found: Vec<Option<RunDifference>> = stream::iter(runs)
+            .map(|(shard, key, theirs)| async move {
                 let comparison = Comparison {
-                    shard,
-                    key: run_key(namespace_id, theirs.execution.as_ref())?,
+                    shard: &shard,
+                    key,
                     theirs: &theirs,
                     their_items: wire::items_from_wire(&theirs.items),
                     own_version,
@@ -91,11 +104,21 @@ impl ReplicationHost {
             .buffered(CONCURRENCY)
             .try_collect()
             .await?;
+        let instances = shards.values().map(Shard::instance);
+        let (instance_ids, positions) = instances.map(|at| (at.log_id, at.position)).unzip();
         Ok(CompareRunsResponse {
             differences: found.into_iter().flatten().collect(),
-            instance_ids: vec![shard.instance_id()],
+            instance_ids,
+            positions,
             ..Default::default()
         })
+    }
+
+    fn served_shard(&self, key: &RunKey) -> Result<Shard, Status> {
+        let shards = &self.deps.shards;
+        let id = ShardId::for_workflow(&key.namespace_id, &key.workflow_id, shards.count());
+        let not_served = || Status::failed_precondition(format!("shard {id} is not served here"));
+        shards.serving(id).ok_or_else(not_served)
     }
 }
 

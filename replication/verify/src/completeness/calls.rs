@@ -8,7 +8,9 @@ use std::{
 use cluster_runtime::rate::{Pacer, Rate};
 use futures::{StreamExt, TryStreamExt, future::try_join_all, stream};
 use proto_ids::FormatLevel;
-use proto_messages::temporal::api::common::v1::WorkflowExecution;
+use proto_messages::{
+    meridian::record::v1::VerificationPass, temporal::api::common::v1::WorkflowExecution,
+};
 use proto_replication::{
     meridian::replication::v1::{
         CompareRunsRequest, CompareRunsResponse, FlushBufferedEventsRequest,
@@ -28,16 +30,31 @@ use tonic::{Code, Status};
 use super::{
     Check, ComparisonError, LOOK_EVERY, Look, PAGE, execution_of, here, is_complete, key_of,
 };
-use crate::results::kind_name;
+use crate::{results::kind_name, scan};
 
 /// Shards that are called concurrently.
 const SHARDS_AT_ONCE: usize = 32;
-/// Runs that are sent again at a time.
+/// Runs that are sent again at a time, for each history host.
 const SENT_AT_ONCE: usize = 16;
 /// How long the target may acknowledge nothing more of what is on its way.
 const ACKNOWLEDGED_WITHIN: Duration = Duration::from_secs(60);
 
 impl Check {
+    /// Starts a watch on every shard, and then a scan, so that no change falls between its pages.
+    pub(super) async fn watch_all_shards(&mut self) -> Result<VerificationPass, ComparisonError> {
+        let (this, shard_ids) = (&*self, 1..=self.shards.shard_count());
+        let begun: Vec<(Look, bool)> = stream::iter(shard_ids.clone())
+            .map(|shard_id| this.changed_page(shard_id, 0))
+            .buffered(SHARDS_AT_ONCE)
+            .try_collect()
+            .await?;
+        for (shard_id, (look, _)) in (1..).zip(begun) {
+            self.seen.insert(shard_id, look.through);
+            self.sent_again_per_second += look.sent_again_per_second;
+        }
+        Ok(scan::over(shard_ids))
+    }
+
     /// Reads the changes of all watched shards. Shards without changes need only one call for each host.
     pub(super) async fn changed_shards(&self) -> Result<Vec<(i32, Look)>, ComparisonError> {
         let positions = self.seen.iter();
@@ -99,7 +116,7 @@ impl Check {
     ) -> Result<ListChangedRunsResponse, ComparisonError> {
         let request = ListChangedRunsRequest {
             shard_id,
-            namespace_id: self.namespace_id.to_string(),
+            namespace_id: self.peer.namespace_id.to_string(),
             watch: self.watch.clone(),
             after,
             other_shards,
@@ -136,7 +153,7 @@ impl Check {
 
     /// Checks that the target is no old copy, and reads its dead letters and its damaged runs.
     pub(crate) async fn read_target(&mut self) -> Result<CompareRunsResponse, ComparisonError> {
-        let checked = tally::check(&self.remotes, &self.to).await;
+        let checked = tally::check(&self.peer.remotes, &self.peer.cluster).await;
         checked.map_err(|doubt| match doubt {
             Doubt::OldCopy(copy) => ComparisonError::OldCopy(copy.to_string()),
             Doubt::Unknown(status) => self.unknown(&status),
@@ -147,7 +164,8 @@ impl Check {
         self.is_partial = answer.is_partial;
         self.target_recovery.clone_from(&answer.rollback);
         let damaged = answer.damaged_copies.iter().filter(|finding| {
-            finding.cluster == self.to.as_str() && finding.kind == kind_name(Kind::Damaged)
+            finding.cluster == self.peer.cluster.as_str()
+                && finding.kind == kind_name(Kind::Damaged)
         });
         self.damaged_in_target = damaged
             .map(|finding| RunDifference {
@@ -164,15 +182,16 @@ impl Check {
     /// Temporal cluster and for releases before 0.3.0.
     pub(crate) async fn remote_progress(&self) -> Result<Vec<ShardProgress>, ComparisonError> {
         let request = CompareRunsRequest {
-            namespace_id: self.namespace_id.to_string(),
-            progress_of: self.remotes.clusters().current_name().to_string(),
+            progress_of: self.peer.remotes.clusters().current_name().to_string(),
             ..Default::default()
         };
-        let mut shards = self.send_compare(request).await?.shards;
+        let response = self.peer.call(request).await;
+        let mut shards = response.map_err(|status| self.unknown(&status))?.shards;
         // A level 3 host does not log the changes that it receives, so they cannot be rechecked.
-        if self.remotes.clusters().format_level() < FormatLevel::V4 {
+        if self.peer.remotes.clusters().format_level() < FormatLevel::V4 {
             for shard in &mut shards {
                 shard.earlier_instance_ids.clear();
+                shard.earlier_instances.clear();
             }
         }
         Ok(shards)
@@ -184,13 +203,14 @@ impl Check {
             return Ok(());
         }
         let request = remotes::request(CompareRunsRequest {
-            namespace_id: self.namespace_id.to_string(),
-            filled_by: self.remotes.clusters().current_name().to_string(),
+            namespace_id: self.peer.namespace_id.to_string(),
+            filled_by: self.peer.remotes.clusters().current_name().to_string(),
             ..Default::default()
         });
         let told = async {
-            self.remotes
-                .extension(&self.to)?
+            self.peer
+                .remotes
+                .extension(&self.peer.cluster)?
                 .compare_runs(request)
                 .await
         };
@@ -202,9 +222,8 @@ impl Check {
         runs: Vec<RunStanding>,
         dead_letters: bool,
     ) -> Result<CompareRunsResponse, ComparisonError> {
-        let from = self.remotes.clusters().current_name();
+        let from = self.peer.remotes.clusters().current_name();
         let request = CompareRunsRequest {
-            namespace_id: self.namespace_id.to_string(),
             runs,
             dead_letters_of: if dead_letters {
                 from.to_string()
@@ -213,50 +232,12 @@ impl Check {
             },
             ..Default::default()
         };
-        let response = self.send_compare(request).await?;
-        let is_accepted = |id| self.instance_ids.is_empty() || self.instance_ids.contains(id);
-        if !response.instance_ids.iter().all(is_accepted) {
-            let text = format!("cluster {} reloaded a shard during the comparison", self.to);
-            return Err(ComparisonError::Interrupted(text));
-        }
-        Ok(response)
-    }
-
-    /// Makes comparisons fail if a shard of the target responds under another instance id.
-    ///
-    /// A stored result must rest only on the instances that it names. A later instance can be lost
-    /// in a restore, after which the target would still continue from a named one.
-    pub fn against_instances(mut self, ids: &[u64]) -> Self {
-        self.instance_ids = ids.into();
-        self
-    }
-
-    async fn send_compare(
-        &self,
-        mut request: CompareRunsRequest,
-    ) -> Result<CompareRunsResponse, ComparisonError> {
-        request.namespace = self.namespace.to_string();
-        let mut client = self.remotes.extension(&self.to);
-        let client = client.as_mut().map_err(|status| self.unknown(status))?;
-        // Most calls are answered without it being asked for again.
-        match client.compare_runs(remotes::request(request.clone())).await {
-            Ok(answer) => Ok(answer.into_inner()),
-            Err(status) if status.code() == Code::Unimplemented => {
-                self.compare_described(request.runs).await
-            }
-            Err(status) => Err(self.unknown(&status)),
-        }
+        let response = self.peer.call(request).await;
+        response.map_err(|status| self.unknown(&status))
     }
 
     pub(super) fn unknown(&self, status: &Status) -> ComparisonError {
-        ComparisonError::Unknown(match status.code() {
-            Code::Unimplemented => format!("cluster {} does not support comparing runs", self.to),
-            _ => format!(
-                "cannot compare runs with cluster {}: {}",
-                self.to,
-                status.message()
-            ),
-        })
+        ComparisonError::Unknown(self.peer.describe_failure(status))
     }
 
     /// Waits until the target has acknowledged what was written before this moment.
@@ -265,7 +246,7 @@ impl Check {
         let mut written: Option<BTreeMap<i32, i64>> = None;
         loop {
             let request = GetShardReplicationStatusRequest {
-                remote_clusters: vec![self.to.to_string()],
+                remote_clusters: vec![self.peer.cluster.to_string()],
                 streams_only: true,
                 ..Default::default()
             };
@@ -292,7 +273,7 @@ impl Check {
             if Instant::now() >= until {
                 let text = format!(
                     "{} has not yet acknowledged the tasks sent to it; check `meridian replication status`",
-                    self.to
+                    self.peer.cluster
                 );
                 return Err(ComparisonError::Interrupted(text));
             }
@@ -315,7 +296,7 @@ impl Check {
             for page in executions.chunks(PAGE) {
                 let request = FlushBufferedEventsRequest {
                     shard_id,
-                    namespace_id: self.namespace_id.to_string(),
+                    namespace_id: self.peer.namespace_id.to_string(),
                     executions: page.to_vec(),
                 };
                 let flushed = self.shards.flush_buffered_events(request);
@@ -374,7 +355,7 @@ impl Check {
                 }
                 self.send_one(Some(run)).await
             })
-            .buffer_unordered(SENT_AT_ONCE)
+            .buffer_unordered(SENT_AT_ONCE * self.shards.shards_by_host().len())
             .try_collect()
             .await?;
         let sent = sent.into_iter().filter(|sent| *sent).count();
@@ -384,7 +365,7 @@ impl Check {
     /// A cluster that has missed changes may have missed deletions, which no comparison finds.
     pub(crate) async fn repeat_deletions(&self) -> Result<(), ComparisonError> {
         for shard_id in 1..=self.shards.shard_count() {
-            let namespace_id = self.namespace_id.to_string();
+            let namespace_id = self.peer.namespace_id.to_string();
             let request = RepeatDeletionsRequest {
                 shard_id,
                 namespace_id,
@@ -397,12 +378,12 @@ impl Check {
 
     async fn send_one(&self, run: Option<WorkflowExecution>) -> Result<bool, ComparisonError> {
         let request = GenerateLastHistoryReplicationTasksRequest {
-            namespace: self.namespace.to_string(),
+            namespace: self.peer.namespace.to_string(),
             execution: run,
             is_background: self.is_background,
             ..Default::default()
         };
-        let (shards, id) = (&self.shards, self.namespace_id.as_str());
+        let (shards, id) = (&self.shards, self.peer.namespace_id.as_str());
         match shards
             .generate_last_history_replication_tasks(id, request)
             .await
@@ -420,14 +401,14 @@ impl Check {
     pub async fn end(&self) {
         let is_complete = self.compared && is_complete(&self.findings());
         let complete_in = match is_complete {
-            true => self.to.to_string(),
+            true => self.peer.cluster.to_string(),
             false => String::new(),
         };
         let shard_ids: Vec<i32> = self.seen.keys().copied().collect();
         let ends = stream::iter(shard_ids).map(|shard_id| {
             let request = ListChangedRunsRequest {
                 shard_id,
-                namespace_id: self.namespace_id.to_string(),
+                namespace_id: self.peer.namespace_id.to_string(),
                 watch: self.watch.clone(),
                 after: -1,
                 complete_in: complete_in.clone(),

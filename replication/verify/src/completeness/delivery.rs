@@ -54,8 +54,8 @@ impl Check {
             loop {
                 let request = ListShardUnreplicatedRequest {
                     shard_id,
-                    namespace_id: self.namespace_id.to_string(),
-                    remote_cluster: self.to.to_string(),
+                    namespace_id: self.peer.namespace_id.to_string(),
+                    remote_cluster: self.peer.cluster.to_string(),
                     after_task_id,
                     page_size: PAGE as i32,
                 };

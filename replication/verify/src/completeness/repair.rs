@@ -5,7 +5,7 @@ use std::{num::NonZeroU32, time::Duration};
 use proto_replication::meridian::replication::v1::run_difference::Kind;
 use tokio::time::Instant;
 
-use super::{Check, ComparisonError, Place, summary};
+use super::{Check, ComparisonError, PAGE, summary};
 
 /// Runs that are found lacking before they are sent again.
 const SEND_AT: usize = 1_000;
@@ -49,11 +49,14 @@ impl Check {
     ) -> Result<Repaired, ComparisonError> {
         self.is_background = true;
         self.begin().await?;
-        let (mut place, mut done, mut goes_on) = (Place::default(), Repaired::default(), true);
+        // One step can find a page of missing runs on every host.
+        self.open_max += PAGE * self.shards.shards_by_host().len();
+        let mut scan = self.watch_all_shards().await?;
+        let (mut done, mut goes_on) = (Repaired::default(), true);
         let (per_second, mut reminded) = (f64::from(per_second.get()), Instant::now());
         while goes_on {
             let (began, compared) = (Instant::now(), self.checked);
-            goes_on = self.next_page(&mut place).await?;
+            goes_on = self.compare_step(&mut scan).await?;
             if self.open.len() >= SEND_AT || !goes_on {
                 self.send_lacking(per_second, &mut done).await?;
             }

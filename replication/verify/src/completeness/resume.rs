@@ -12,12 +12,19 @@ use proto_replication::meridian::replication::v1::{
 };
 use tokio::time::Instant;
 
-use super::{Check, ComparisonError, Key, PAGE, Place, here};
-use crate::{progress, results::VerificationStore, settings::MIN_RUNS};
+use super::{Check, ComparisonError, Key, PAGE, here};
+use crate::{
+    basis::{self, Basis},
+    progress,
+    results::VerificationStore,
+    scan,
+    settings::MIN_RUNS,
+};
 
 /// Shards that are called concurrently.
 const CONCURRENCY: usize = 32;
-const SHARD_MOVE_TIMEOUT: Duration = Duration::from_secs(1);
+const SHARD_MOVE_TIMEOUT: Duration = Duration::from_secs(3);
+const SHARD_MOVE_POLL: Duration = Duration::from_millis(50);
 
 /// What a comparison is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,7 +55,7 @@ impl Check {
         progress: impl Fn(u64),
     ) -> Result<(), ComparisonError> {
         self.begin().await?;
-        let min_runs = settings.get_for_namespace(&MIN_RUNS, self.namespace.as_str());
+        let min_runs = settings.get_for_namespace(&MIN_RUNS, self.peer.namespace.as_str());
         let Some(mut baseline) = self.load_baseline(store, min_runs, purpose).await? else {
             return self.compare_all_shards(progress).await;
         };
@@ -59,18 +66,9 @@ impl Check {
         }
         self.compare_pending(&baseline.namespace).await?;
         self.compare_changed(&changed_shards, &progress).await?;
-        for shard_id in &baseline.stale_shards {
-            let mut place = Place {
-                shard_id: *shard_id,
-                ..Place::default()
-            };
-            loop {
-                self.compare_page(&mut place).await?;
-                progress(self.checked);
-                if place.after.is_none() {
-                    break;
-                }
-            }
+        let mut scan = scan::over(baseline.stale_shards.iter().copied());
+        while self.compare_step(&mut scan).await? {
+            progress(self.checked);
         }
         self.wait_for_what_is_on_its_way().await?;
         if baseline.stale_shards.len() < baseline.positions.len() {
@@ -91,11 +89,14 @@ impl Check {
         purpose: Purpose,
     ) -> Result<Option<Baseline>, ComparisonError> {
         // A full comparison does not need the record, so a failed read is no error.
-        let Ok(results) = store.load(self.remotes.clusters(), &self.to).await else {
+        let Ok(results) = store
+            .load(self.peer.remotes.clusters(), &self.peer.cluster)
+            .await
+        else {
             return Ok(None);
         };
         let shard_count = self.shards.shard_count();
-        let namespace = results.namespace(&self.namespace_id).filter(|stored| {
+        let namespace = results.namespace(&self.peer.namespace_id).filter(|stored| {
             stored.full_pass_time != 0
                 && stored.omitted_runs == 0
                 // A full comparison lists the runs of all namespaces.
@@ -106,7 +107,7 @@ impl Check {
             return Ok(None);
         };
         let (local, remote) = tokio::join!(
-            progress::of_shards(&self.shards, &self.to),
+            progress::of_shards(&self.shards, &self.peer.cluster),
             self.settled_remote_progress()
         );
         let remote = remote?;
@@ -115,8 +116,9 @@ impl Check {
         {
             return Ok(None);
         }
-        let instance_ids = &results.record.remote_instance_ids;
-        let mut stale_shards = progress::reloaded_shards(instance_ids, &remote, shard_count);
+        let basis = Basis::of_record(&results.record);
+        let mut stale_shards = basis.invalid_shards(&remote, shard_count);
+        stale_shards.extend(basis::unavailable_shards(&remote, shard_count));
         stale_shards.extend(
             results
                 .rescan()
@@ -139,7 +141,7 @@ impl Check {
             if shards.iter().all(|shard| shard.instance_id != 0) || Instant::now() >= deadline {
                 return Ok(shards);
             }
-            tokio::time::sleep(SHARD_MOVE_TIMEOUT / 20).await;
+            tokio::time::sleep(SHARD_MOVE_POLL).await;
         }
     }
 
@@ -177,13 +179,13 @@ impl Check {
     ) -> Result<(i32, ListChangedRunsResponse), ComparisonError> {
         let request = ListChangedRunsRequest {
             shard_id,
-            namespace_id: self.namespace_id.to_string(),
+            namespace_id: self.peer.namespace_id.to_string(),
             watch: self.watch.clone(),
             resume_after: Some(ChangeLogPosition {
                 log_id: position.log_id,
                 position: position.position,
             }),
-            resume_cluster: self.to.to_string(),
+            resume_cluster: self.peer.cluster.to_string(),
             ..Default::default()
         };
         let response = self.shards.list_changed_runs(request).await;
@@ -202,8 +204,8 @@ impl Check {
             let keys: Vec<Key> = pending
                 .map(|run| (run.workflow_id.clone(), run.run_id.clone()))
                 .collect();
-            let runs = self.read_runs(&keys, scrub).await?;
-            self.take(runs).await?;
+            let compared = self.compare_keys(&keys, scrub).await?;
+            self.record(compared);
         }
         Ok(())
     }

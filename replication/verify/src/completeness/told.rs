@@ -49,7 +49,7 @@ impl Check {
         let standings = self.open.values().map(|open| &open.standing);
         let damaged_runs = standings.filter(|run| !run.damaged.is_empty()).count();
         Completeness {
-            source_cluster: self.remotes.clusters().current_name().to_string(),
+            source_cluster: self.peer.remotes.clusters().current_name().to_string(),
             source_damaged_runs: i64::try_from(damaged_runs).unwrap_or(i64::MAX),
             is_estimate: self.is_resumed,
             unknown: String::new(),

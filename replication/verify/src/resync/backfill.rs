@@ -14,7 +14,10 @@ use super::{
     meters::Known,
     state::{ActiveIn, BackfillState, FINDINGS_MAX, NamespaceState, Verifier},
 };
-use crate::{completeness::Repaired, settings::RUNS_PER_SECOND};
+use crate::{
+    completeness::Repaired,
+    settings::{RUNS_PER_SECOND, cluster_rate},
+};
 
 /// The longest pause between two backfills of a namespace.
 const PAUSE_MAX: Duration = Duration::from_secs(600);
@@ -23,7 +26,7 @@ impl Verifier {
     /// Starts and ends backfills. `needs_resync` is whether any shard has dropped tasks that the
     /// remote cluster did not have.
     pub(super) fn drive_backfills(&mut self, needs_resync: bool) {
-        let per_second = NonZeroU32::new(self.context.deps.settings.get(&RUNS_PER_SECOND));
+        let may_resend = self.context.deps.settings.get(&RUNS_PER_SECOND) > 0;
         let mut restarted = Vec::new();
         for (id, state) in &mut self.namespaces {
             state.collect_backfill();
@@ -54,7 +57,7 @@ impl Verifier {
                 || state.active_in == ActiveIn::Third && state.is_remote_partial
             {
                 backfill.job = None;
-            } else if let Some(per_second) = per_second
+            } else if may_resend
                 && is_needed
                 && state.is_available
                 && state.checked_at.is_some()
@@ -63,13 +66,7 @@ impl Verifier {
             {
                 let (context, progress) = (self.context.clone(), backfill.progress.clone());
                 let namespace = state.namespace.clone();
-                let work = run(
-                    context,
-                    namespace,
-                    self.cluster.clone(),
-                    per_second,
-                    progress,
-                );
+                let work = run(context, namespace, self.cluster.clone(), progress);
                 backfill.job = Some(
                     self.context
                         .spawn(format!("resync-{}-{id}", self.cluster), work),
@@ -104,10 +101,14 @@ async fn run(
     context: Arc<Context>,
     namespace: Arc<Namespace>,
     cluster: ClusterName,
-    per_second: NonZeroU32,
     known: Arc<Mutex<Known>>,
 ) {
     let Ok(_slot) = context.backfill_slots.acquire().await else {
+        return;
+    };
+    let hosts = context.deps.shards.shards_by_host().len();
+    let per_second = cluster_rate(&context.deps.settings, &RUNS_PER_SECOND, hosts);
+    let Some(per_second) = NonZeroU32::new(per_second) else {
         return;
     };
     let mut check = context.check(&namespace, &cluster);

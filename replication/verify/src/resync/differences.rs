@@ -11,7 +11,7 @@ use proto_replication::meridian::replication::v1::{RunStanding, run_difference::
 use tokio::time::Instant;
 
 use super::{
-    pending::{Compared, Difference, PendingRun, Sighting, compare_keys, compare_states},
+    pending::{Compared, Difference, PendingRun, Sighting},
     state::{ActiveIn, FINDINGS_MAX, NamespaceState, Verifier},
 };
 use crate::{
@@ -81,7 +81,7 @@ impl Verifier {
             });
         }
         let results = stream::iter(work).map(|(id, keys, check)| async move {
-            let compared = compare_keys(&check, &keys, scrub).await;
+            let compared = check.compare_keys(&keys, scrub).await;
             (id, keys, compared)
         });
         let results: Vec<_> = results.buffered(CONCURRENCY).collect().await;
@@ -97,7 +97,7 @@ impl Verifier {
             let count: &mut VerificationPassCount = counts.entry(id).or_default();
             match compared {
                 Ok(compared) => {
-                    for one in compared {
+                    for one in compared.into_iter().map(Compared::from) {
                         count.runs += i64::from(!one.run.gone);
                         count.closed_runs += if one.run.gone { 0 } else { closed([&one.run]) };
                         state.record_comparison(one, scrub, verified_time, self.round_time);
@@ -146,12 +146,15 @@ impl Verifier {
 
     fn check(&self, state: &NamespaceState) -> Check {
         let check = self.context.check(&state.namespace, &self.cluster);
-        check.against_instances(&self.record.remote_instance_ids)
+        check.resting_on(&self.basis)
     }
 
     fn due_runs(&self, state: &NamespaceState) -> Due {
         let mut due = Due::default();
         for (key, run) in &state.pending {
+            if self.is_unavailable(state, key) {
+                continue;
+            }
             let sighting = run.sighting.as_ref();
             let outlasted = sighting.filter(|s| self.has_outlasted_lag(state, s));
             let is_decidable = run.is_undecided() && outlasted.is_some();
@@ -169,6 +172,12 @@ impl Verifier {
             }
         }
         due
+    }
+
+    fn is_unavailable(&self, state: &NamespaceState, (workflow_id, _): &Key) -> bool {
+        let (shards, id) = (&self.context.deps.shards, state.namespace.id.as_str());
+        !self.unavailable.is_empty()
+            && (self.unavailable).contains(&shards.shard_of(id, workflow_id).get())
     }
 
     /// Whether replication can no longer explain a difference that was seen at `sighting`.
@@ -362,14 +371,15 @@ fn recheck_pause_max(difference: Option<&Difference>, pending_runs: usize) -> Du
 
 async fn recheck(check: Check, due: Due) -> Result<Vec<Rechecked>, ComparisonError> {
     // The earlier states come first: a run that is deleted in between is then gone, not missing.
-    let earlier = compare_states(&check, due.sighted).await?.into_iter();
+    let earlier = check.compare_states(due.sighted).await?.into_iter();
     let mut earlier: BTreeMap<Key, Compared> = earlier
+        .map(Compared::from)
         .map(|one| (key_of(one.run.execution.as_ref()), one))
         .collect();
-    let mut now = compare_keys(&check, &due.plain, false).await?;
+    let mut now = check.compare_keys(&due.plain, false).await?;
     let check = check.in_background();
-    now.extend(compare_keys(&check, &due.scrubbed, true).await?);
-    let pairs = now.into_iter().map(|now| {
+    now.extend(check.compare_keys(&due.scrubbed, true).await?);
+    let pairs = now.into_iter().map(Compared::from).map(|now| {
         let earlier = earlier.remove(&key_of(now.run.execution.as_ref()));
         (now, earlier)
     });

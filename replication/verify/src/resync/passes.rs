@@ -1,5 +1,5 @@
-//! Passes: scans of all runs, one page at a time. A pass lists each shard's keys once for all of its
-//! namespaces, and its cursor is part of the stored record.
+//! Passes: scans of all runs, one page from each history host at a time. A pass lists each shard's keys
+//! once for all of its namespaces, and its cursors are part of the stored record.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -8,9 +8,8 @@ use std::{
 
 use proto_ids::{NamespaceId, Timestamp};
 use proto_messages::meridian::record::v1::{VerificationPass, verification_pass::Kind as PassKind};
-use proto_replication::meridian::replication::v1::{
-    ListShardRunKeysRequest, RunCountChange, ShardRunKey,
-};
+use proto_replication::meridian::replication::v1::RunCountChange;
+use replication_peer::comparison::PAGE;
 use tokio::time::Instant;
 
 use super::{
@@ -18,8 +17,9 @@ use super::{
     state::{ActiveIn, NamespaceState, UNDECIDED_PAUSE, Verifier},
 };
 use crate::{
-    completeness::{Key, PAGE},
-    settings::{PASS_INTERVAL, RUNS_PER_SECOND, SCRUB_RUNS_PER_SECOND},
+    completeness::Key,
+    scan,
+    settings::{PASS_INTERVAL, RUNS_PER_SECOND, SCRUB_RUNS_PER_SECOND, cluster_rate},
 };
 
 /// Concurrent first passes. Further new namespaces wait, and then share one pass.
@@ -69,7 +69,7 @@ impl PassTurns {
 }
 
 impl Verifier {
-    /// Starts the passes that are due. Call it only after every shard's log covers every namespace,
+    /// Starts the passes that are due. Call it only when the record has a position in every shard's log,
     /// so that no change is missed behind a cursor.
     pub(super) fn start_passes(&mut self) {
         let is_ready = |state: &NamespaceState| state.is_available && !state.stored.needs_backfill;
@@ -104,17 +104,19 @@ impl Verifier {
             return;
         }
         let passes = &mut self.record.passes;
-        if let Some(index) = passes
+        let running = passes
             .iter()
-            .position(|pass| pass.kind() == PassKind::Rescan)
-        {
-            shard_ids.extend(passes.remove(index).shard_ids);
-        }
+            .position(|pass| pass.kind() == PassKind::Rescan);
+        let mut running = running
+            .map(|index| passes.remove(index))
+            .unwrap_or_default();
+        running.cursors.retain(|id, _| !shard_ids.contains(id));
+        shard_ids.extend(running.shard_ids);
         passes.push(VerificationPass {
             kind: PassKind::Rescan as i32,
             start_time: self.round_time.nanos(),
-            shard_ids: shard_ids.into_iter().rev().collect(),
-            ..Default::default()
+            cursors: running.cursors,
+            ..scan::over(shard_ids)
         });
     }
 
@@ -128,8 +130,7 @@ impl Verifier {
             state.stored.closed_runs += change.closed_runs;
         }
         for pass in &mut self.record.passes {
-            // Shards are read in ascending order.
-            let is_finished = pass.shard_ids.last().is_some_and(|next| shard_id < *next);
+            let is_finished = (pass.shard_ids.binary_search_by(|id| shard_id.cmp(id))).is_err();
             if let Some(count) = pass
                 .namespaces
                 .get_mut(&change.namespace_id)
@@ -229,13 +230,13 @@ impl Verifier {
     }
 
     /// The runs per second that the pass may compare.
-    fn rate(&self, pass: &VerificationPass) -> f64 {
+    fn rate(&self, pass: &VerificationPass, hosts: usize) -> f64 {
         let settings = &self.context.deps.settings;
         if pass.kind() == PassKind::Scheduled {
-            return f64::from(settings.get(&SCRUB_RUNS_PER_SECOND));
+            return f64::from(cluster_rate(settings, &SCRUB_RUNS_PER_SECOND, hosts));
         }
         let rate = 2.0
-            * f64::from(match settings.get(&RUNS_PER_SECOND) {
+            * f64::from(match cluster_rate(settings, &RUNS_PER_SECOND, hosts) {
                 0 => *RUNS_PER_SECOND.default(),
                 rate => rate,
             });
@@ -246,37 +247,34 @@ impl Verifier {
         }
     }
 
-    /// Compares the next page of a pass. Returns how long that takes at the pass's rate.
+    /// Compares the next page of each host. Returns how long that takes at the pass's rate.
     async fn read_page(&mut self, index: usize) -> Duration {
+        let shards = self.context.deps.shards.clone();
+        let hosts = shards.shards_by_host().len();
+        let rate = self.rate(&self.record.passes[index], hosts);
+        let per_host = (2.0 * rate / hosts as f64).clamp(1.0, PAGE as f64) as usize;
+        let listed = scan::step(
+            &shards,
+            &mut self.record.passes[index],
+            per_host,
+            &self.unavailable,
+        )
+        .await;
+        if let Some(failure) = &listed.failure {
+            tracing::debug!(
+                shard = failure.shard_id,
+                error = failure.status.message(),
+                "cannot list the runs of a shard for verification"
+            );
+        }
+        if listed.pages.is_empty() {
+            return RETRY_AFTER;
+        }
         let pass = &self.record.passes[index];
-        let (kind, rate) = (pass.kind(), self.rate(pass));
-        let Some(&shard_id) = pass.shard_ids.last() else {
-            return Duration::ZERO;
-        };
-        let request = ListShardRunKeysRequest {
-            shard_id,
-            after: (!pass.after_namespace_id.is_empty()).then(|| ShardRunKey {
-                namespace_id: pass.after_namespace_id.clone(),
-                workflow_id: pass.after_workflow_id.clone(),
-                run_id: pass.after_run_id.clone(),
-            }),
-            page_size: (rate * 2.0).clamp(1.0, PAGE as f64) as u32,
-        };
-        let page = match self.context.deps.shards.list_shard_run_keys(request).await {
-            Ok(page) => page,
-            Err(status) => {
-                tracing::debug!(
-                    shard = shard_id,
-                    error = status.message(),
-                    "cannot list the runs of a shard for verification"
-                );
-                return RETRY_AFTER;
-            }
-        };
-        let last = page.runs.last().filter(|_| page.more).cloned();
-        let mut cost = PAGE_COST + SKIP_COST * page.runs.len() as f64;
+        let kind = pass.kind();
+        let mut cost = PAGE_COST * listed.pages.len() as f64 + SKIP_COST * listed.keys.len() as f64;
         let mut runs: BTreeMap<NamespaceId, Vec<Key>> = BTreeMap::new();
-        for run in page.runs {
+        for run in listed.keys {
             let id = NamespaceId::new(&run.namespace_id);
             if covers(pass, id.as_str()) && self.namespaces.get(&id).is_some_and(|n| n.is_started) {
                 cost += 1.0 - SKIP_COST;
@@ -294,13 +292,6 @@ impl Verifier {
                 count.closed_runs += found.closed_runs;
             }
         }
-        if last.is_none() {
-            pass.shard_ids.pop();
-        }
-        let last = last.unwrap_or_default();
-        pass.after_namespace_id = last.namespace_id;
-        pass.after_workflow_id = last.workflow_id;
-        pass.after_run_id = last.run_id;
         Duration::from_secs_f64(cost / rate)
     }
 

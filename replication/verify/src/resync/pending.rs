@@ -1,26 +1,19 @@
-//! A run that must be compared again, and the comparison of single runs.
-
-use std::collections::BTreeMap;
+//! A run that must be compared again.
 
 use proto_ids::{FailoverVersion, Timestamp};
 use proto_messages::meridian::record::v1::VerificationPendingRun;
-use proto_replication::meridian::replication::v1::{RunStanding, run_difference::Kind};
+use proto_replication::meridian::replication::v1::{
+    ComparedRun, RunStanding, run_difference::Kind,
+};
 use replication_ndc::branch;
 use replication_peer::wire;
 use tokio::time::Instant;
 
 use super::backoff::Backoff;
-use crate::{
-    completeness::{Check, ComparisonError, Key, PAGE, key_of},
-    results::kind_of,
-};
+use crate::{completeness::Key, results::kind_of};
 
 /// The longest detail that is stored, in characters. A remote cluster supplies the text.
 const DETAIL_MAX: usize = 300;
-/// The runs that are compared before their size is known.
-const FIRST_PAGE: usize = 64;
-/// The pending activities that one page of runs should have.
-const PAGE_ACTIVITIES: usize = 16_000;
 
 /// How the two copies of a run differ.
 #[derive(Clone, Debug)]
@@ -121,69 +114,23 @@ impl PendingRun {
     }
 }
 
-/// Reads runs and compares them with the remote cluster. The summary of a run without a difference
-/// omits its activities.
-///
-/// A summary lists every pending activity, so each page is sized by the runs of the page before.
-pub(super) async fn compare_keys(
-    check: &Check,
-    keys: &[Key],
-    scrub: bool,
-) -> Result<Vec<Compared>, ComparisonError> {
-    let mut keys = keys.to_vec();
-    keys.sort_by_cached_key(|(workflow_id, _)| check.shard_of(workflow_id));
-    let (mut all, mut left, mut size) = (Vec::new(), keys.as_slice(), FIRST_PAGE);
-    while !left.is_empty() {
-        let page;
-        (page, left) = left.split_at(size.min(left.len()));
-        let runs = check.read_runs(page, scrub).await?;
-        let activities: usize = runs.iter().map(|run| run.activities.len()).sum();
-        size = (PAGE_ACTIVITIES * page.len() / activities.max(1)).clamp(1, PAGE);
-        for mut compared in compare_states(check, runs).await? {
-            if compared.difference.is_none() {
-                compared.run.activities = Vec::new();
-            }
-            all.push(compared);
-        }
-    }
-    Ok(all)
-}
-
-/// Compares states of runs with the remote cluster.
-pub(super) async fn compare_states(
-    check: &Check,
-    runs: Vec<RunStanding>,
-) -> Result<Vec<Compared>, ComparisonError> {
-    let difference = |kind, is_local, detail: &str| Difference {
-        kind,
-        is_local,
-        detail: detail.chars().take(DETAIL_MAX).collect(),
-    };
-    let mut remote = BTreeMap::new();
-    for page in runs.chunks(PAGE) {
-        let intact = page
-            .iter()
-            .filter(|run| !run.gone && run.damaged.is_empty());
-        let intact: Vec<_> = intact.cloned().collect();
-        if intact.is_empty() {
-            continue;
-        }
-        for found in check.call(intact, false).await?.differences {
-            let kind = match found.kind() {
-                // A later release may know more kinds.
-                Kind::Unspecified => Kind::Behind,
-                kind => kind,
-            };
-            let key = key_of(found.execution.as_ref());
-            remote.insert(key, difference(kind, false, &found.detail));
-        }
-    }
-    let compared = runs.into_iter().map(|run| Compared {
-        difference: match run.damaged.as_str() {
-            "" => remote.get(&key_of(run.execution.as_ref())).cloned(),
+impl From<ComparedRun> for Compared {
+    fn from(compared: ComparedRun) -> Self {
+        let run = compared.run.unwrap_or_default();
+        let difference = |kind, is_local, detail: &str| Difference {
+            kind,
+            is_local,
+            detail: detail.chars().take(DETAIL_MAX).collect(),
+        };
+        let remote = compared.difference.map(|found| match found.kind() {
+            // A later release may know more kinds.
+            Kind::Unspecified => difference(Kind::Behind, false, &found.detail),
+            kind => difference(kind, false, &found.detail),
+        });
+        let difference = match run.damaged.as_str() {
+            "" => remote,
             damage => Some(difference(Kind::Damaged, true, damage)),
-        },
-        run,
-    });
-    Ok(compared.collect())
+        };
+        Self { run, difference }
+    }
 }

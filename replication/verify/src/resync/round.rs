@@ -1,7 +1,10 @@
 //! One round: reads the changed runs from the shards' logs and compares them. At rest it costs one
 //! call to each history host and one to the remote cluster, whatever the number of namespaces.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use proto_ids::{
     ClusterName, NamespaceId, Timestamp,
@@ -22,6 +25,7 @@ use super::{
     state::{UNDECIDED_PAUSE, Verifier},
 };
 use crate::{
+    basis,
     completeness::{ComparisonError, Key},
     progress,
 };
@@ -34,7 +38,7 @@ const LOG_DELAY: Duration = Duration::from_secs(3);
 /// How often a cluster that does not report its progress is asked again.
 const REPROBE_EVERY: Duration = Duration::from_secs(30);
 
-/// Why a round ended before it compared anything.
+/// Why a round did not compare every changed run.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum RoundError {
     #[error("replication with cluster {0} is disabled")]
@@ -53,6 +57,8 @@ pub(super) enum RoundError {
 pub(super) struct Round {
     /// Whether the logs have more entries that are ready to be read.
     pub has_backlog: bool,
+    /// Why some shards were left out. The result then stays as old as it is.
+    pub obstacle: Option<RoundError>,
 }
 
 impl Verifier {
@@ -72,18 +78,30 @@ impl Verifier {
         }
         let began = Instant::now();
         self.round_time = self.context.now();
-        let remote = self.probe_remote().await?;
+        let mut remote = self.probe_remote().await?;
         self.check_namespaces().await;
         let limit = self.read_limit();
         let changes = self.read_changes(limit, &remote, began).await;
         let local = progress::of_polled(&changes);
         self.drive_backfills(local.iter().any(|shard| shard.needs_resync));
-        require_all(&self.context.deps.remotes.clusters().current_name(), &local)?;
-        require_all(&self.cluster, &remote)?;
-        self.outgoing.observe(&local, began);
-        self.incoming.observe(&remote, began);
+        let here = self.context.deps.remotes.clusters().current_name();
+        let obstacle = require_all(&here, &local).and(require_all(&self.cluster, &remote));
+        let can_continue =
+            self.record.shards.len() == local.len() && self.basis.ids().len() == remote.len();
+        let obstacle = match obstacle {
+            Err(error) if !can_continue => return Err(error),
+            obstacle => obstacle.err(),
+        };
+        self.unavailable = self.leave_out_shards(&local, &mut remote);
+        if obstacle.is_none() {
+            self.outgoing.observe(&local, began);
+            self.incoming.observe(&remote, began);
+        }
 
-        let has_backlog = limit > 0 && changes.iter().any(|shard| shard.more);
+        let mut read = (1..)
+            .zip(&changes)
+            .filter(|(id, _)| !self.unavailable.contains(id));
+        let has_backlog = limit > 0 && read.any(|(_, shard)| shard.more);
         let ages = changes
             .iter()
             .map(|s| time::duration_from_proto(s.unread_age.as_ref()));
@@ -91,12 +109,36 @@ impl Verifier {
         let changed = self.advance_positions(changes, &remote);
         self.recheck_pending().await;
         self.compare_runs(changed, Source::Changes).await;
-        self.read_time = read_time;
-        self.repair_findings().await;
-        self.restart_overflowed();
-        self.start_passes();
-        self.advance_verified_times();
-        Ok(Round { has_backlog })
+        if obstacle.is_none() {
+            self.read_time = read_time;
+            self.repair_findings().await;
+            self.restart_overflowed();
+            self.start_passes();
+            self.advance_verified_times();
+        }
+        Ok(Round {
+            has_backlog,
+            obstacle,
+        })
+    }
+
+    /// Returns the local shards whose changes have to wait in their logs.
+    fn leave_out_shards(
+        &self,
+        local: &[ShardProgress],
+        remote: &mut [ShardProgress],
+    ) -> BTreeSet<i32> {
+        let silent = (1..).zip(local).filter(|(_, shard)| shard.instance_id == 0);
+        let mut left_out = BTreeSet::from_iter(silent.map(|(shard_id, _)| shard_id));
+        // A new remote instance is accepted only when every log has rechecked its received changes.
+        for (shard, known) in remote.iter_mut().zip(self.basis.ids()) {
+            if !left_out.is_empty() && shard.instance_id != *known {
+                shard.instance_id = 0;
+            }
+        }
+        let shard_count = self.context.deps.shards.shard_count();
+        left_out.extend(basis::unavailable_shards(remote, shard_count));
+        left_out
     }
 
     async fn accept_requests(&mut self) -> Result<(), StoreError> {
@@ -164,8 +206,7 @@ impl Verifier {
         remote: &[ShardProgress],
         probed: Instant,
     ) -> Vec<ShardChanges> {
-        let mut pairs = remote.iter().zip(&self.record.remote_instance_ids);
-        if !pairs.any(|(shard, known)| shard.earlier_instance_ids.contains(known)) {
+        if !self.basis.has_new_instance(remote) {
             let changes = self.poll_logs(self.poll_request(limit)).await;
             if probed.elapsed() < LOG_DELAY {
                 return changes;
@@ -206,17 +247,19 @@ impl Verifier {
         remote: &[ShardProgress],
     ) -> BTreeMap<NamespaceId, Vec<Key>> {
         let shard_count = self.context.deps.shards.shard_count();
-        let mut stale =
-            progress::reloaded_shards(&self.record.remote_instance_ids, remote, shard_count);
-        self.record.remote_instance_ids = remote.iter().map(|shard| shard.instance_id).collect();
-        self.record.shards.clear();
+        let mut stale = self.basis.invalid_shards(remote, shard_count);
+        self.basis = self.basis.advanced_to(remote);
+        self.record.shards.resize(changes.len(), Default::default());
         let mut changed: BTreeMap<NamespaceId, Vec<Key>> = BTreeMap::new();
-        for (shard_id, shard) in (1..).zip(changes) {
+        for (index, (shard_id, shard)) in (1..).zip(changes).enumerate() {
+            if self.unavailable.contains(&shard_id) {
+                continue;
+            }
             let position = shard.position.unwrap_or_default();
-            self.record.shards.push(VerificationShard {
+            self.record.shards[index] = VerificationShard {
                 log_id: position.log_id,
                 position: position.position,
-            });
+            };
             if shard.is_lost && !mutant::is(Mutant::LostWatchTrusted) {
                 stale.insert(shard_id);
             }

@@ -50,11 +50,10 @@ pub(super) async fn verify_forever(context: Arc<Context>, cluster: ClusterName) 
     loop {
         let began = Instant::now();
         let round = verifier.round().await;
-        verifier.record.error = round
+        let error = round
             .as_ref()
-            .err()
-            .map(ToString::to_string)
-            .unwrap_or_default();
+            .map_or_else(Some, |round| round.obstacle.as_ref());
+        verifier.record.error = error.map(ToString::to_string).unwrap_or_default();
         verifier.publish_metrics();
         if let Err(error) = verifier.save().await {
             tracing::debug!(remote_cluster = %verifier.cluster, %error, "cannot store the verification record");

@@ -1,6 +1,9 @@
 //! The state of the verification against one remote cluster, and its stored form.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use namespaces::Namespace;
 use parking_lot::Mutex;
@@ -19,7 +22,7 @@ use super::{
     pending::PendingRun,
     settings_diff::SettingsDiff,
 };
-use crate::{completeness::Key, results::is_of_databases};
+use crate::{basis::Basis, completeness::Key, results::is_of_databases};
 
 /// The most differing runs that are listed for a namespace. Further ones are only counted.
 pub(super) const FINDINGS_MAX: usize = 1_000;
@@ -39,8 +42,11 @@ pub(super) enum ActiveIn {
 pub(super) struct Verifier {
     pub context: Arc<Context>,
     pub cluster: ClusterName,
-    /// Without its namespaces, which are in `namespaces`.
+    /// Without its namespaces and remote instances, which are in `namespaces` and `basis`.
     pub record: VerificationRecord,
+    pub basis: Basis,
+    /// The local shards that the last round left out, because they or their remote shards did not respond.
+    pub unavailable: BTreeSet<i32>,
     pub namespaces: BTreeMap<NamespaceId, NamespaceState>,
     /// The record in the store, and when this verifier wrote it.
     pub saved: VerificationRecord,
@@ -171,6 +177,8 @@ impl Verifier {
         Self {
             context,
             cluster,
+            basis: Basis::of_record(&record),
+            unavailable: BTreeSet::new(),
             record,
             namespaces,
             saved,
@@ -187,17 +195,19 @@ impl Verifier {
 
     pub fn to_record(&self) -> VerificationRecord {
         let namespaces = self.namespaces.iter();
-        VerificationRecord {
+        let mut record = VerificationRecord {
             namespaces: namespaces
                 .map(|(id, n)| (id.to_string(), n.to_record()))
                 .collect(),
             ..self.record.clone()
-        }
+        };
+        self.basis.store_in(&mut record);
+        record
     }
 
     /// Whether the remote cluster reports its shards' instance ids and replication progress.
     pub fn has_remote_progress(&self) -> bool {
-        !self.record.remote_instance_ids.is_empty()
+        !self.basis.ids().is_empty()
     }
 
     /// Whether the directory allows replication with the remote cluster.

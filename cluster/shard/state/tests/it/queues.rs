@@ -68,6 +68,7 @@ fn acquire(command: &Command<'_>) -> QueueState {
         (ShardId::new(1), 4),
         TaskId::new(command.number("first").expect("the range's first id")),
         AckLevels::default(),
+        crate::change_log::unused_log(),
         Timestamp::from_nanos(command.number("edge").expect("the window's edge")),
         Duration::from_nanos(20),
         3,

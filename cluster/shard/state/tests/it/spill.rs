@@ -31,7 +31,16 @@ fn task(id: i64) -> SpilledTask {
 
 fn state() -> QueueState {
     let (levels, edge) = (AckLevels::default(), Timestamp::ZERO);
-    let mut state = QueueState::new((1.into(), 1), 1_000.into(), levels, edge, Duration::ZERO, 1);
+    let log = crate::change_log::unused_log();
+    let mut state = QueueState::new(
+        (1.into(), 1),
+        1_000.into(),
+        levels,
+        log,
+        edge,
+        Duration::ZERO,
+        1,
+    );
     state.spill.load([]);
     state.recovered();
     state

@@ -19,22 +19,21 @@ use proto_replication::{
 };
 use proto_services::temporal::server::api::adminservice::v1::admin_service_client::AdminServiceClient;
 use replication_ndc::branch;
-use replication_peer::{remotes, wire};
-use tonic::Code;
+use tonic::{Code, Status};
 
-use super::{Check, ComparisonError};
+use super::Peer;
+use crate::{remotes, wire};
 
 /// Runs that are described at a time.
 const AT_ONCE: usize = 16;
 
-impl Check {
+impl Peer {
     /// What is lacking of these runs, one call for each. Dead letters of that cluster show as runs that are behind.
     pub(super) async fn compare_described(
         &self,
         runs: Vec<RunStanding>,
-    ) -> Result<CompareRunsResponse, ComparisonError> {
-        let admin = self.remotes.admin(&self.to);
-        let admin = &admin.map_err(|status| self.unknown(&status))?;
+    ) -> Result<CompareRunsResponse, Status> {
+        let admin = &self.remotes.admin(&self.cluster)?;
         let found: Vec<Option<RunDifference>> = stream::iter(runs)
             .map(|run| async move { self.lacking_of(admin.clone(), run).await })
             .buffer_unordered(AT_ONCE)
@@ -50,7 +49,7 @@ impl Check {
         &self,
         mut admin: AdminServiceClient,
         run: RunStanding,
-    ) -> Result<Option<RunDifference>, ComparisonError> {
+    ) -> Result<Option<RunDifference>, Status> {
         let execution = run.execution.clone().unwrap_or_default();
         let lacking = |kind: Kind, first_event_id: i64| {
             Ok(Some(RunDifference {
@@ -98,7 +97,7 @@ impl Check {
         admin: &mut AdminServiceClient,
         workflow_id: &str,
         run_id: &str,
-    ) -> Result<Option<WorkflowMutableState>, ComparisonError> {
+    ) -> Result<Option<WorkflowMutableState>, Status> {
         let (id, archetype_id) = match workflow_id.strip_prefix(WorkflowId::ACTIVITY_PREFIX) {
             Some(activity_id) => (activity_id, standalone::ARCHETYPE),
             None => (workflow_id, 0),
@@ -122,7 +121,7 @@ impl Check {
                 Ok(found.database_mutable_state.or(found.cache_mutable_state))
             }
             Err(status) if status.code() == Code::NotFound => Ok(None),
-            Err(status) => Err(self.unknown(&status)),
+            Err(status) => Err(status),
         }
     }
 }
