@@ -47,6 +47,7 @@ async def idle(pair: Pair, _duration: float) -> Figures:
 async def one_activity(pair: Pair, duration: float) -> Figures:
     before, meter = pair.runs(), meter_of(pair)
     section = await bench(pair.active, "w2", duration, "--in-flight", str(IN_FLIGHT))
+    proportional = sum(usage.proportional_memory_mb(pid) for pid in pair.pids.values())
     await pair.wait_until_expired(before, section["total_workflows"])
     costs = cpu_ms(meter, section["total_workflows"])
     return {
@@ -54,6 +55,7 @@ async def one_activity(pair: Pair, duration: float) -> Figures:
         "CPU, ms": sum(costs.values()),
         **{f"CPU of {name}, ms": cost for name, cost in costs.items()},
         "peak memory, MB": sum(usage.peak_memory_mb(pid) for pid in pair.pids.values()),
+        "proportional memory under load, MB": proportional,
     }
 
 

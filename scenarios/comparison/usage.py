@@ -28,6 +28,11 @@ def peak_memory_mb(pid: int) -> float:
     return memory_mb(pid, "VmHWM")
 
 
+def proportional_memory_mb(pid: int) -> float:
+    """Divides each shared page, such as the program's, among the processes that map it."""
+    return int(Path(f"/proc/{pid}/smaps_rollup").read_text().split("Pss:")[1].split()[0]) * 1024 / 1e6
+
+
 class CpuMeter:
     """Measures named processes from now on. Child processes that exit meanwhile count as the load generator."""
 

@@ -27,7 +27,7 @@ async fn failover_bench_times_every_command_and_deletes_its_data() {
     );
     for size in sizes {
         let commands = size["commands"].as_array().expect("commands");
-        assert_eq!(commands.len(), 9, "{size}");
+        assert_eq!(commands.len(), 11, "{size}");
         let is_timed = |command: &Value| command["seconds"][0].as_f64() > Some(0.0);
         assert!(commands.iter().all(is_timed), "{size}");
     }

@@ -111,7 +111,7 @@ async fn measure(args: &FailoverBenchArgs, sizes: &mut Vec<SizeResult>) -> anyho
     for &runs in &args.runs {
         let started = Instant::now();
         open_runs(&pair.west, opened, runs).await?;
-        opened = runs;
+        opened = opened.max(runs);
         let open_seconds = started.elapsed().as_secs_f64();
         let started = Instant::now();
         wait_until_ready(args, &pair.west).await?;
@@ -129,6 +129,7 @@ async fn measure(args: &FailoverBenchArgs, sizes: &mut Vec<SizeResult>) -> anyho
         let last = sizes.len() - 1;
         time_commands(args, &pair, &mut sizes[last].commands).await?;
         time_after_restart(args, &mut pair, &mut sizes[last].commands).await?;
+        time_after_crash(args, &mut pair, &mut opened, &mut sizes[last].commands).await?;
     }
     Ok(())
 }
@@ -172,15 +173,19 @@ async fn open_runs(active: &Cluster, first: u64, end: u64) -> anyhow::Result<()>
     Ok(())
 }
 
-/// Waits until the standby has caught up, and every direction is verified beyond that time.
-async fn wait_until_ready(args: &FailoverBenchArgs, active: &Cluster) -> anyhow::Result<()> {
+async fn wait_until_replicated(args: &FailoverBenchArgs, active: &Cluster) -> anyhow::Result<()> {
     let is_caught_up = |status: &Value| {
         let standby = &status["remotes"][0];
         let is_all = |field: &str| standby[field].is_u64() && standby[field] == standby["shards"];
         is_all("connected_shards") && is_all("caught_up_shards")
     };
     let status = "replication status --streams-only";
-    wait_for(active, "replication", status, args.wait, is_caught_up).await?;
+    wait_for(active, "replication", status, args.wait, is_caught_up).await
+}
+
+/// Waits until the standby has caught up, and every direction is verified beyond that time.
+async fn wait_until_ready(args: &FailoverBenchArgs, active: &Cluster) -> anyhow::Result<()> {
+    wait_until_replicated(args, active).await?;
     if args.skip_verification {
         return Ok(());
     }
@@ -294,6 +299,33 @@ async fn time_after_restart(
         pair.restart(args).await?;
         switch_over(args, &pair.west, &pair.east, &mut timings[first + 2]).await?;
         switch_over(args, &pair.east, &pair.west, &mut Timing::new("back")).await?;
+    }
+    Ok(())
+}
+
+/// Appends the timings of a preflight after each cluster was killed just after new starts.
+async fn time_after_crash(
+    args: &FailoverBenchArgs,
+    pair: &mut Pair,
+    opened: &mut u64,
+    timings: &mut Vec<Timing>,
+) -> anyhow::Result<()> {
+    let names = [
+        ("west", "preflight, after a crash of the active cluster"),
+        ("east", "preflight, after a crash of the standby"),
+    ];
+    for (cluster, name) in names {
+        let mut timing = Timing::new(name);
+        for _ in 0..args.repeat {
+            let first = *opened;
+            *opened += opened.div_ceil(1_000);
+            open_runs(&pair.west, first, *opened).await?;
+            pair.crash(args, cluster).await?;
+            wait_until_replicated(args, &pair.west).await?;
+            timing.add(&pair.east.run("preflight --to east").await?);
+            wait_until_ready(args, &pair.west).await?;
+        }
+        timings.push(timing);
     }
     Ok(())
 }

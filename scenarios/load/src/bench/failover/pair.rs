@@ -74,6 +74,22 @@ impl Pair {
         self.wait_until_serving().await
     }
 
+    /// Kills one cluster, starts it again, and returns as soon as it serves.
+    pub(super) async fn crash(
+        &mut self,
+        args: &FailoverBenchArgs,
+        name: &str,
+    ) -> anyhow::Result<()> {
+        let (cluster, port) = match name == self.west.name {
+            true => (&mut self.west, args.port_base),
+            false => (&mut self.east, args.port_base + PORT_STEP),
+        };
+        cluster.process.0.kill()?;
+        cluster.process.0.wait()?;
+        *cluster = Cluster::start(args, self.data.path(), cluster.name, port)?;
+        cluster.wait_until_serving().await
+    }
+
     async fn wait_until_serving(&mut self) -> anyhow::Result<()> {
         self.west.wait_until_serving().await?;
         self.east.wait_until_serving().await
