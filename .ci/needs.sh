@@ -200,12 +200,15 @@ need_last_release() { build_releases -1:; }
 cost older-releases 0 9
 need_older_releases() { build_releases :-1; }
 
+cost haproxy 0 0
+need_haproxy() { command -v haproxy >/dev/null || apt_install haproxy; }
+
 cost iproute 0 0
 need_iproute() { command -v ip >/dev/null || apt_install iproute2; }
 
 # check_deployment SCRIPT BINARY [ARGUMENT...]: runs a script of scenarios/deploy, with loopback only.
 check_deployment() {
-  WORK=$WORK MERIDIAN_BIN=$2 PYTHONPATH=scenarios/python:scenarios/frozen no_proxy='*' \
+  WORK=$WORK MERIDIAN_BIN=$2 PYTHONPATH=scenarios/python:scenarios/frozen:scenarios/manual no_proxy='*' \
     unshare --net --mount "$PYTHON" "scenarios/deploy/$1.py" "${@:3}"
 }
 

@@ -19,7 +19,7 @@ lint_mypy() {
   local files folder status=0
   files=$(new_files '*.py' ':!*/tests/*' ':!*/test_*.py' ':!*_test.py')
   for folder in $(xargs -r dirname <<<"$files" | sort -u); do
-    grep -x "$folder/[^/]*" <<<"$files" | MYPYPATH=scenarios/python:scenarios/frozen:scenarios/compat:scenarios/interop:scenarios/upgrade:scenarios/webui:scenarios/visibility \
+    grep -x "$folder/[^/]*" <<<"$files" | MYPYPATH=scenarios/python:scenarios/frozen:scenarios/compat:scenarios/interop:scenarios/upgrade:scenarios/webui:scenarios/visibility:scenarios/manual \
       xargs "$PYTHON" -m mypy --cache-dir "$CACHE/mypy/$folder" --disallow-untyped-defs --follow-imports silent || status=1
   done
   return "$status"

@@ -1,9 +1,8 @@
 # shellcheck shell=bash
 stage core 2 'the short application trial: Python workers get correct results through failovers'
-needs postgres debug python
+needs postgres debug python haproxy
 
 run() {
-  command -v haproxy >/dev/null || apt_install haproxy
   "$PYTHON" -m unittest discover -s scenarios/trial
   MERIDIAN_BIN=$DEBUG_BIN "$PYTHON" scenarios/trial/run.py --short
 }

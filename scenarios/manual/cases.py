@@ -11,7 +11,6 @@ import sqlite3
 import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import replace
 from http import HTTPStatus
 from pathlib import Path
 
@@ -45,19 +44,6 @@ def tutorial(page: Page, pair: Pair) -> None:
     east.require_active("east")
     page.run("Clean up")
     processes.require_free([west.port, east.port])
-
-
-def connect_clusters(page: Page, pair: Pair) -> None:
-    shutil.copytree(SAMPLE, pair.folder, dirs_exist_ok=True)
-    page.run_all()
-    tls = {
-        "TEMPORAL_TLS_SERVER_CA_CERT_PATH": "certs/ca.pem",
-        "TEMPORAL_TLS_CLIENT_CERT_PATH": "certs/operator.pem",
-        "TEMPORAL_TLS_CLIENT_KEY_PATH": "certs/operator.key",
-    }
-    clusters = {c.name: replace(c, env={**c.env, **tls}) for c in (pair.west, pair.east)}
-    [active] = {cluster.namespace("orders")["active_cluster"] for cluster in clusters.values()}
-    clusters[active].require_replicated(runs=0)
 
 
 def switchover(page: Page, pair: Pair) -> None:
@@ -356,7 +342,6 @@ Scenario = Callable[[Page, Pair], None]
 # These pages start their own servers, on the default ports.
 STANDALONE: dict[str, Scenario] = {
     "docs/tutorial.md": tutorial,
-    "docs/guides/connect-clusters.md": connect_clusters,
 }
 RUNBOOKS: dict[str, Scenario] = {
     "docs/runbooks/restored-database.md": restored_database,

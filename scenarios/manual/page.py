@@ -10,7 +10,7 @@ import os
 import re
 import select
 import shlex
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -55,14 +55,21 @@ def blocks(page: Path) -> list[Block]:
 class Page:
     """A page and the shell in which a reader types its commands."""
 
-    def __init__(self, path: Path, folder: Path, env: Mapping[str, str], progress: Callable[[str], None]) -> None:
+    def __init__(
+        self,
+        path: Path,
+        folder: Path,
+        env: Mapping[str, str],
+        progress: Callable[[str], None],
+        shell: Sequence[str] = ("bash",),
+    ) -> None:
         self.remaining = blocks(path)
         require(any(block.file is None for block in self.remaining), "the page has no `sh` block")
         self._folder = folder
         self._log = folder / "shell.log"
         self._progress = progress
         self._exit_codes, self._report_fd = os.pipe()
-        self._shell = processes.start(["bash"], folder, env, self._log.name, [self._report_fd])
+        self._shell = processes.start(shell, folder, env, self._log.name, [self._report_fd])
         os.close(self._report_fd)
         self._send(f"set -euo pipefail; trap 'echo exited $? >&{self._report_fd}' EXIT")
 

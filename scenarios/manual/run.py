@@ -1,4 +1,4 @@
-"""Executes the tutorial, the runbooks and the guide to connecting clusters against real servers.
+"""Executes the tutorial and the runbooks against real servers.
 
 MERIDIAN_BIN names the binary. The Python that runs this script needs scenarios/python/requirements.txt.
 """

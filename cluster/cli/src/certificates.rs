@@ -5,18 +5,20 @@ use std::{
     io::Write,
     path::{Path, PathBuf},
     process::ExitCode,
+    str::FromStr,
 };
 
-use anyhow::Context;
-use certs::Leaf;
+use anyhow::{Context, ensure};
+use certs::{Issued, Leaf, Peer};
 use clap::{Args, Subcommand};
 use cluster_audit_entry::{Chain, Entry};
 use cluster_runtime::terminal::shell_option;
+use rustls::pki_types::{CertificateDer, ServerName, pem::PemObject};
 
 use crate::{audit, inside};
 
 /// The holder of the certificate that belongs to no cluster.
-const OPERATOR: &str = "operator";
+pub(crate) const OPERATOR: &str = "operator";
 
 /// The audit log in the folder.
 const LOG: &str = "audit.jsonl";
@@ -33,6 +35,10 @@ pub enum CertsCommand {
         /// Comma-separated cluster names.
         #[arg(long, value_delimiter = ',', required = true)]
         clusters: Vec<String>,
+        /// A DNS name or IP address for a cluster's certificate, besides the cluster's name and
+        /// loopback. Can be repeated. Without it, a replaced certificate keeps its hosts.
+        #[arg(long, value_name = "CLUSTER=HOST")]
+        host: Vec<ClusterHost>,
         /// Replace the certificates (but not the CA) even if they are still valid.
         #[arg(long)]
         renew: bool,
@@ -57,8 +63,15 @@ pub enum CertsCommand {
     },
 }
 
+/// A cluster and one of its hosts.
+#[derive(Clone, Debug)]
+pub struct ClusterHost {
+    pub(crate) cluster: String,
+    pub(crate) host: String,
+}
+
 /// For the audit log in the folder.
-#[derive(Clone, Debug, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub struct Operator {
     /// Reason to record in audit.jsonl in the certificate directory.
     #[arg(long, default_value = "")]
@@ -73,14 +86,25 @@ pub(crate) fn run(command: CertsCommand) -> anyhow::Result<ExitCode> {
         CertsCommand::Issue {
             dir,
             clusters,
+            host,
             renew,
             by,
         } => {
+            for ClusterHost { cluster, .. } in &host {
+                ensure!(
+                    clusters.contains(cluster),
+                    "--host names the cluster {cluster}, which is not in --clusters"
+                );
+            }
             for holder in clusters.iter().map(String::as_str).chain([OPERATOR]) {
-                let leaf = Leaf::new(holder);
+                let given = host.iter().filter(|given| given.cluster == holder);
+                let mut hosts = Vec::from_iter(given.map(|given| given.host.clone()));
+                if hosts.is_empty() {
+                    hosts = current_hosts(&dir, holder).unwrap_or_default();
+                }
+                let leaf = Leaf::new(holder).hosts(hosts);
                 let leaf = if renew { leaf.renewed() } else { leaf };
-                let issued = certs::issue::issue(&dir, &leaf)
-                    .with_context(|| format!("cannot issue a certificate for {holder}"))?;
+                let issued = by.issue(&dir, holder, &leaf)?;
                 let what = if issued.is_new { "issued" } else { "kept" };
                 say!(
                     "{what}  {}  {}  (CA {})",
@@ -88,9 +112,6 @@ pub(crate) fn run(command: CertsCommand) -> anyhow::Result<ExitCode> {
                     issued.key.display(),
                     issued.ca.display()
                 );
-                if issued.is_new {
-                    by.did(&dir, "IssueCertificate", holder)?;
-                }
             }
         }
         CertsCommand::Revoke { dir, cluster, by } => {
@@ -106,7 +127,46 @@ pub(crate) fn run(command: CertsCommand) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// Returns the hosts of the holder's certificate, if it has a readable one.
+fn current_hosts(dir: &Path, holder: &str) -> Option<Vec<String>> {
+    let pem = std::fs::read(dir.join(format!("{holder}.pem"))).ok()?;
+    let peer = Peer::of(&CertificateDer::from_pem_slice(&pem).ok()?).ok()?;
+    let addresses = peer.addresses.iter().map(ToString::to_string);
+    Some(addresses.chain(peer.dns_names).collect())
+}
+
+/// Parses a DNS name or an IP address.
+pub(crate) fn host_name(text: &str) -> Result<String, &'static str> {
+    match ServerName::try_from(text) {
+        Ok(_) => Ok(text.trim_end_matches('.').to_ascii_lowercase()),
+        Err(_) => Err("the host must be a DNS name or an IP address, without a port"),
+    }
+}
+
+impl FromStr for ClusterHost {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let parts = text.split_once('=');
+        let (cluster, host) = parts.ok_or("expected a cluster and its host, as west=10.0.1.10")?;
+        Ok(Self {
+            cluster: cluster.to_owned(),
+            host: host_name(host)?,
+        })
+    }
+}
+
 impl Operator {
+    /// Issues a certificate unless a valid one exists, and records a new one in the audit log.
+    pub(crate) fn issue(&self, dir: &Path, holder: &str, leaf: &Leaf) -> anyhow::Result<Issued> {
+        let issued = certs::issue::issue(dir, leaf)
+            .with_context(|| format!("cannot issue a certificate for {holder}"))?;
+        if issued.is_new {
+            self.did(dir, "IssueCertificate", holder)?;
+        }
+        Ok(issued)
+    }
+
     fn did(&self, dir: &Path, what: &str, holder: &str) -> anyhow::Result<()> {
         let entry = Entry {
             at: format!("{:.3}", jiff::Timestamp::try_from(inside::now())?),

@@ -3,7 +3,7 @@
 use anyhow::Context;
 use clap::Args;
 use cluster_audit_entry::{IDENTITY_HEADER, REASON_HEADER};
-use cluster_cli_connection::{ClientFlags, DEFAULT_ADDRESS, Flag, Profile};
+use cluster_cli_connection::{ClientFlags, DEFAULT_ADDRESS, Flag, Profile, Unreachable};
 use proto_failover_service::meridian::failover::v1::failover_service_client::FailoverServiceClient;
 use proto_services::{
     Caller,
@@ -38,6 +38,9 @@ pub struct ConnectArgs {
     /// The profile of a second cluster, which replaces the flags and variables.
     #[arg(skip)]
     other_profile: Option<String>,
+    /// The flag that errors name instead of `--address`.
+    #[arg(skip)]
+    address_flag: Option<&'static str>,
     /// Reason to record in the audit log.
     #[arg(long, default_value = "")]
     pub reason: String,
@@ -61,6 +64,18 @@ pub(crate) struct Server {
     /// Says who calls.
     metadata: MetadataMap,
 }
+
+/// An [`Unreachable`] server whose address came from another flag than `--address`.
+#[derive(Debug)]
+pub(crate) struct UnreachableAtFlag(String);
+
+impl std::fmt::Display for UnreachableAtFlag {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for UnreachableAtFlag {}
 
 impl ConnectArgs {
     /// Returns the address, and the options for it.
@@ -109,7 +124,8 @@ impl ConnectArgs {
         let (channel, metadata) = match inside::channel(&address) {
             Some(channel) => (channel, inside::metadata().unwrap_or(profile.metadata)),
             None => {
-                let connection = profile.connect(&address).await?;
+                let connection = profile.connect(&address).await;
+                let connection = connection.map_err(|error| self.name_flag(error))?;
                 (connection.channel, connection.metadata)
             }
         };
@@ -118,6 +134,25 @@ impl ConnectArgs {
             address,
             metadata,
         })
+    }
+
+    /// Makes connection errors name this flag as the source of the address.
+    pub(crate) fn with_address_flag(&self, flag: &'static str) -> Self {
+        Self {
+            address_flag: Some(flag),
+            ..self.clone()
+        }
+    }
+
+    fn name_flag(&self, error: anyhow::Error) -> anyhow::Error {
+        let Some(flag) = self.address_flag else {
+            return error;
+        };
+        let text = crate::output::explain(&error).replace("--address", flag);
+        match error.is::<Unreachable>() {
+            true => UnreachableAtFlag(text).into(),
+            false => anyhow::Error::msg(text),
+        }
     }
 
     /// The same for the frontend of another cluster.

@@ -23,7 +23,7 @@ const LIST_CLUSTERS: &str = "Run `meridian cluster list` to see the known and en
 const DESCRIBE: &str = "Run `meridian namespace describe` to see the namespace's clusters";
 const NEW_DATABASE_ID: &str = "A Temporal cluster returns this if the remote cluster's id has changed, as after a database \
      restore or move. Replication continues; see docs/runbooks/restored-database.md#temporal-peers";
-const USE_GRPC_PORT: &str = "Check that --address names the gRPC port, not the HTTP port";
+const USE_GRPC_PORT: &str = "Check that the address names the gRPC port, not the HTTP port";
 
 /// Replaces the libraries' phrases for a broken connection. A server may include them in a message
 /// about its own call to another server.

@@ -109,6 +109,36 @@ Exit codes (the highest one applies):
 
 Guide: docs/guides/migrate-from-temporal.md";
 
+pub(crate) const PAIR_INIT: &str = "\
+Example:
+  meridian pair init --site west=10.0.1.10 --site east=10.0.2.10 --namespace orders
+
+Files:
+  NAME/          A cluster's configuration, certificate and start.sh; or its values and secrets
+  temporal.toml  An administrator's profile for each cluster, with the key
+  operator/      The same certificate as files, for a browser
+  client/        A certificate that may only read and write the namespace
+  witness/       With --witness: its certificate and start.sh
+  haproxy.cfg    With --balancer
+  ca/            The CAs. Keep them secret and off the servers
+
+Certificates expire after a year. Renew them, then replace their copies, also in temporal.toml:
+  meridian certs issue --dir pair/ca/clusters --clusters west,east --renew
+  meridian certs issue --dir pair/ca/clients --clusters client --renew
+
+Guide: docs/guides/connect-clusters.md";
+
+pub(crate) const PAIR_CONNECT: &str = "\
+Example:
+  meridian pair connect --config-file pair/temporal.toml --profile west --also-profile east
+
+Exit codes:
+  0  Both clusters report the verdict GO for the namespace
+  1  The verdict is another one after --timeout, or a request failed
+  4  A server is still unreachable after --timeout
+
+Guide: docs/guides/connect-clusters.md";
+
 pub(crate) const FAILOVER: &str = "\
 Examples (west is down, so --address is a frontend of east):
   # Print the expected loss without changing anything
@@ -240,8 +270,20 @@ mod tests {
     #[test]
     fn every_example_parses() {
         for help in [
-            SWITCHOVER, EVACUATE, PLAN, FAILOVER, REJOIN, STATUS, VERIFY, REPLACED, LEDGER, REPAIR,
-            DLQ, MIGRATE,
+            SWITCHOVER,
+            EVACUATE,
+            PLAN,
+            FAILOVER,
+            REJOIN,
+            STATUS,
+            VERIFY,
+            REPLACED,
+            LEDGER,
+            REPAIR,
+            DLQ,
+            MIGRATE,
+            PAIR_INIT,
+            PAIR_CONNECT,
         ] {
             let lines = help.lines().filter(|line| line.starts_with("  meridian "));
             let examples: Vec<&str> = lines.collect();

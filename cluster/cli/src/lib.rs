@@ -33,6 +33,7 @@ mod migrate;
 mod namespaces;
 mod operations;
 mod output;
+mod pair;
 mod plans;
 mod preflight;
 mod readiness;
@@ -104,6 +105,9 @@ pub enum Command {
     /// interruption, repeat the command. Run only one at a time for a namespace.
     #[command(after_help = help::MIGRATE)]
     Migrate(migrate::MigrateArgs),
+    /// Set up two secured clusters that replicate to each other.
+    #[command(subcommand)]
+    Pair(pair::PairCommand),
     /// Manage connections to remote clusters, and evacuate a cluster.
     #[command(subcommand)]
     Cluster(clusters::ClusterCommand),
@@ -161,6 +165,7 @@ async fn run_command(command: Command) -> anyhow::Result<ExitCode> {
         Command::Plan(command) => plans::run(command).await,
         Command::Ledger(command) => ledger::run(command).await,
         Command::Migrate(args) => Box::pin(migrate::run(args)).await,
+        Command::Pair(command) => Box::pin(pair::run(command)).await,
         Command::Cluster(command) => clusters::run(command).await,
         Command::Replication(command) => status::run(command).await,
         Command::Verify(args) => verify::run(args).await,
@@ -216,6 +221,7 @@ pub fn is_json_wanted() -> bool {
 fn is_unreachable(error: &anyhow::Error) -> bool {
     error.chain().any(|e| {
         e.downcast_ref::<Unreachable>().is_some()
+            || e.is::<connect::UnreachableAtFlag>()
             || e.downcast_ref::<tonic::transport::Error>().is_some()
             || e.downcast_ref::<tonic::Status>()
                 .is_some_and(|s| s.code() == tonic::Code::Unavailable)

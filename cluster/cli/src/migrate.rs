@@ -88,11 +88,12 @@ fn max_pause(text: &str) -> Result<Duration, String> {
 }
 
 pub(crate) async fn run(args: MigrateArgs) -> anyhow::Result<ExitCode> {
-    let connect = &args.global.connect;
+    let connect = &args.global.connect.with_address_flag("--to");
     let from = match &args.from_profile {
         Some(profile) => connect.with_profile(profile, Some(&args.from)),
         None => connect.at(&args.from),
     };
+    let from = from.with_address_flag("--from");
     let (temporal, meridian) = (Site::open(&from).await?, Site::open(connect).await?);
     ensure!(
         !temporal.is_meridian() && meridian.is_meridian(),

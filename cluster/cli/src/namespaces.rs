@@ -62,8 +62,9 @@ pub enum NamespaceCommand {
     /// Force another cluster to become active (forced failover). Can lose recent writes.
     ///
     /// Use this when the active cluster is down or unreachable. The command prints the expected
-    /// loss and then makes the target active, without asking for confirmation and without waiting
-    /// for replication. Use --dry-run to see the expected loss first, or --accept-loss to limit it.
+    /// loss and then makes the target active, without waiting for replication. Use --dry-run to see
+    /// the expected loss first, or --accept-loss to limit it. It asks for confirmation only if you
+    /// type it at a Linux terminal while a switchover would work, and never in a script.
     ///
     /// Point --address at the target cluster, or at any other cluster of the namespace that is
     /// still running. Do not point it at the failed cluster.
@@ -200,7 +201,7 @@ async fn register(args: RegisterArgs) -> anyhow::Result<ExitCode> {
 }
 
 /// Clusters as requests name them.
-fn named(clusters: Vec<String>) -> Vec<ClusterReplicationConfig> {
+pub(crate) fn named(clusters: Vec<String>) -> Vec<ClusterReplicationConfig> {
     let named = clusters
         .into_iter()
         .map(|cluster_name| ClusterReplicationConfig {

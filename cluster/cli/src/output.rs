@@ -17,6 +17,8 @@ use crate::{grpc_error, inside};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Format {
     /// Human-readable text and tables.
+    // Drills and benchmarks use this name.
+    #[value(alias = "table")]
     Text,
     /// One JSON document.
     Json,

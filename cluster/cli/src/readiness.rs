@@ -8,7 +8,7 @@ use serde::Serialize;
 use tonic::Status;
 
 use crate::{
-    GlobalArgs, REFUSED,
+    Format, GlobalArgs, REFUSED,
     connect::Server,
     grpc_error,
     loss_window::Window,
@@ -59,7 +59,17 @@ pub(crate) async fn run(args: ReadinessArgs) -> anyhow::Result<ExitCode> {
         }
         _ => server.failover_error("read the readiness", status),
     })?;
-    let judged = Vec::from_iter(all.iter().filter(|one| is_one || one.to.is_some()));
+    let judged = all.iter().filter(|one| is_one || one.to.is_some());
+    conclude(&all, judged, args.global.output)
+}
+
+/// Prints all verdicts, and succeeds if those that are judged are GO.
+pub(crate) fn conclude<'a>(
+    all: &[Readiness],
+    judged: impl Iterator<Item = &'a Readiness>,
+    output: Format,
+) -> anyhow::Result<ExitCode> {
+    let judged = Vec::from_iter(judged);
     let failures = judged.iter().filter(|one| !one.is_ready).count();
     let conclusion = match (judged.len(), failures) {
         (0, _) => "NOT READY  no namespace is replicated".to_owned(),
@@ -69,8 +79,7 @@ pub(crate) async fn run(args: ReadinessArgs) -> anyhow::Result<ExitCode> {
             total - failures
         ),
     };
-    let output = args.global.output;
-    output.print(&all, |all| [lines(all), vec![conclusion]].concat())?;
+    output.print(&all, |_| [lines(all), vec![conclusion]].concat())?;
     Ok(match judged.is_empty() || failures != 0 {
         true => ExitCode::from(REFUSED),
         false => ExitCode::SUCCESS,

@@ -2,11 +2,12 @@
 //! arguments and calls one function.
 
 mod demo;
+mod overview;
 
 use std::{io::Write, process::ExitCode, sync::LazyLock};
 
 use anyhow::Context;
-use clap::{CommandFactory, Parser};
+use clap::{CommandFactory, FromArgMatches, Parser};
 use cluster_server::{Env, Release};
 
 #[global_allocator]
@@ -111,8 +112,13 @@ fn release() -> Release {
     Release::current(env!("MERIDIAN_BUILD_COMMIT"))
 }
 
+fn parse_arguments() -> Result<Arguments, clap::Error> {
+    let matches = overview::group_commands(Arguments::command()).try_get_matches()?;
+    Arguments::from_arg_matches(&matches)
+}
+
 fn main() -> ExitCode {
-    let arguments = match Arguments::try_parse() {
+    let arguments = match parse_arguments() {
         Ok(arguments) => arguments,
         Err(lines) => {
             if lines.use_stderr() && cluster_cli::is_json_wanted() {

@@ -22,6 +22,7 @@ use crate::{
 };
 
 mod client_side;
+mod confirm;
 mod tail;
 mod third;
 
@@ -110,6 +111,10 @@ struct Report {
 pub(super) async fn run(mut args: FailoverArgs) -> anyhow::Result<ExitCode> {
     args.global.connect.resolve_namespace(&mut args.namespace)?;
     let server = args.global.connect.connect().await?;
+    if !confirm::may_force(&args, &server).await? {
+        tell!("nothing was changed");
+        return Ok(ExitCode::from(REFUSED));
+    }
     let request = StartOperationRequest {
         namespace: args.namespace.to_string(),
         target_cluster: args.to.clone(),

@@ -5,4 +5,5 @@ mod moves;
 mod pair;
 mod server;
 mod status;
+mod unreachable;
 mod verify;

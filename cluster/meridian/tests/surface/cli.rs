@@ -171,7 +171,7 @@ fn parse_help(name: &str, help: &str) -> (Command, Vec<String>) {
             let line = line.trim_start();
             line.starts_with('-') && !line.starts_with("- ")
         });
-        if title == "Commands:" {
+        if title == "Commands:" || title.ends_with(" commands:") {
             let names = body.iter().filter(|line| indent(line) == 2);
             let names = names.filter_map(|line| line.split_whitespace().next());
             children.extend(names.map(str::to_owned));

@@ -1,0 +1,238 @@
+//! Issues a pair's certificates and fills in its templates.
+//!
+//! Clients have their own CA, because a witness accepts writes from every certificate of the
+//! clusters' CA. Each site's directory has no key but its own.
+
+use std::{fs, io::Write, os::unix::fs::OpenOptionsExt, path::Path};
+
+use anyhow::Context;
+use serde_json::json;
+
+use super::layout::{Layout, Site};
+use crate::certificates::{OPERATOR, Operator};
+
+const SERVER: &str = include_str!("templates/meridian.yaml");
+const VALUES: &str = include_str!("templates/values.yaml");
+const AUTHORIZATION: &str = include_str!("templates/authorization.yaml");
+const PROFILE: &str = include_str!("templates/profile.toml");
+const HAPROXY: &str = include_str!("../../../../deploy/haproxy/haproxy.cfg");
+
+const CLUSTER_CA: &str = "ca/clusters";
+const CLIENT_CA: &str = "ca/clients";
+
+const SETTINGS: &str = "# Live settings. See docs/reference/settings.md.\n";
+const SCRIPT: &str = "#!/bin/sh\nset -eu\ncd \"$(dirname \"$0\")\"\n";
+const CREATE_SCHEMA: &str = "\
+# Only the first start creates the schema, so that a lost database is reported.
+if [ ! -e schema-created ]; then
+  meridian schema upgrade --config meridian.yaml
+  touch schema-created
+fi
+";
+const START_SERVER: &str = "exec meridian server --config meridian.yaml\n";
+const START_WITNESS: &str = "exec meridian witness --listen 0.0.0.0:7230 --data witness.db \\
+  --tls-cert witness.pem --tls-key witness.key --tls-client-ca ca.pem
+";
+
+/// A certificate with its key and its CA's certificate, in PEM.
+struct Credentials {
+    ca: String,
+    certificate: String,
+    key: String,
+}
+
+struct Writer<'a> {
+    dir: &'a Path,
+    layout: &'a Layout,
+    written: Vec<String>,
+}
+
+/// Fills an empty directory. Returns the relative paths of the files, except those of the CAs.
+pub(super) fn write(dir: &Path, layout: &Layout) -> anyhow::Result<Vec<String>> {
+    let mut writer = Writer {
+        dir,
+        layout,
+        written: Vec::new(),
+    };
+    let operator = writer.issue(CLUSTER_CA, OPERATOR, &[])?;
+    writer.credentials(OPERATOR, &operator)?;
+    let client = writer.issue(CLIENT_CA, "client", &[])?;
+    let trusted = format!("{}{}", operator.ca, client.ca);
+    // A client needs the CA that verifies the servers, not its own.
+    let client = Credentials {
+        ca: operator.ca.clone(),
+        ..client
+    };
+    writer.credentials("client", &client)?;
+    let mut profiles = String::new();
+    for site in &layout.sites {
+        let hosts = [Some(site.host.clone()), layout.balancer.clone()];
+        let hosts = Vec::from_iter(hosts.into_iter().flatten());
+        let own = writer.issue(CLUSTER_CA, &site.name, &hosts)?;
+        match layout.is_helm {
+            true => writer.release(site, &own, &trusted)?,
+            false => writer.server(site, &own, &trusted)?,
+        }
+        profiles += &fill(PROFILE, layout, site)
+            .replace("@ca@", &operator.ca)
+            .replace("@certificate@", &operator.certificate)
+            .replace("@key@", &operator.key);
+    }
+    writer.file("temporal.toml", &profiles)?;
+    if let Some(host) = &layout.witness {
+        let own = writer.issue(CLUSTER_CA, "witness", std::slice::from_ref(host))?;
+        writer.credentials("witness", &own)?;
+        writer.file("witness/start.sh", &format!("{SCRIPT}{START_WITNESS}"))?;
+    }
+    if layout.balancer.is_some() {
+        writer.file("haproxy.cfg", &haproxy(layout))?;
+    }
+    Ok(writer.written)
+}
+
+impl Writer<'_> {
+    fn server(&mut self, site: &Site, own: &Credentials, trusted: &str) -> anyhow::Result<()> {
+        let name = &site.name;
+        self.credentials(name, own)?;
+        self.file(&format!("{name}/client-cas.pem"), trusted)?;
+        let config = fill(SERVER, self.layout, site);
+        self.file(&format!("{name}/meridian.yaml"), &config)?;
+        let settings = format!("{SETTINGS}{}\n", settings(self.layout));
+        self.file(&format!("{name}/settings.yaml"), &settings)?;
+        let schema = site.database.as_ref().map_or("", |_| CREATE_SCHEMA);
+        let script = format!("{SCRIPT}{schema}{START_SERVER}");
+        self.file(&format!("{name}/start.sh"), &script)
+    }
+
+    fn release(&mut self, site: &Site, own: &Credentials, trusted: &str) -> anyhow::Result<()> {
+        let name = &site.name;
+        let internode = self.issue(&format!("ca/internode-{name}"), "internode", &[])?;
+        let secret = |group: &str, holder: &Credentials, ca: &str| {
+            json!({
+                "apiVersion": "v1",
+                "kind": "Secret",
+                "type": "kubernetes.io/tls",
+                "metadata": { "name": format!("{name}-{group}-tls") },
+                "stringData": { "tls.crt": holder.certificate, "tls.key": holder.key, "ca.crt": ca },
+            })
+        };
+        let items = [
+            secret("frontend", own, trusted),
+            secret("peer", own, &own.ca),
+            secret("internode", &internode, &internode.ca),
+        ];
+        let list = json!({ "apiVersion": "v1", "kind": "List", "items": items });
+        self.file(&format!("{name}/secrets.json"), &format!("{list:#}\n"))?;
+        let values = fill(VALUES, self.layout, site);
+        self.file(&format!("{name}/values.yaml"), &values)
+    }
+
+    fn issue(&self, ca: &str, holder: &str, hosts: &[String]) -> anyhow::Result<Credentials> {
+        let leaf = certs::Leaf::new(holder).hosts(hosts);
+        let issued = Operator::default().issue(&self.dir.join(ca), holder, &leaf)?;
+        let read = |path: &Path| {
+            fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))
+        };
+        Ok(Credentials {
+            ca: read(&issued.ca)?,
+            certificate: read(&issued.certificate)?,
+            key: read(&issued.key)?,
+        })
+    }
+
+    fn credentials(&mut self, holder: &str, own: &Credentials) -> anyhow::Result<()> {
+        self.file(&format!("{holder}/ca.pem"), &own.ca)?;
+        self.file(&format!("{holder}/{holder}.pem"), &own.certificate)?;
+        self.file(&format!("{holder}/{holder}.key"), &own.key)
+    }
+
+    fn file(&mut self, name: &str, text: &str) -> anyhow::Result<()> {
+        let path = self.dir.join(name);
+        let mode = match name.rsplit('.').next() {
+            Some("sh") => 0o755,
+            Some("key" | "toml" | "json") => 0o600,
+            _ => 0o644,
+        };
+        let write = || -> std::io::Result<()> {
+            fs::create_dir_all(path.parent().unwrap_or(self.dir))?;
+            let mut options = fs::File::options();
+            let mut file = options
+                .write(true)
+                .create_new(true)
+                .mode(mode)
+                .open(&path)?;
+            file.write_all(text.as_bytes())
+        };
+        write().with_context(|| format!("cannot write {}", path.display()))?;
+        self.written.push(name.to_owned());
+        Ok(())
+    }
+}
+
+/// Replaces the `@NAME@` placeholders that describe a site.
+fn fill(template: &str, layout: &Layout, site: &Site) -> String {
+    let [first, second] = &layout.sites;
+    let (peer, version) = match site.name == first.name {
+        true => (second, "1"),
+        false => (first, "2"),
+    };
+    let metrics_ip = layout.balancer.as_ref().map_or("127.0.0.1", |_| "0.0.0.0");
+    let (store_indent, authorization_indent) = if layout.is_helm { (12, 6) } else { (8, 4) };
+    let indented = |text: &str, width: usize| {
+        let line_break = format!("\n{}", " ".repeat(width));
+        text.trim_end().replace('\n', &line_break)
+    };
+    template
+        .replace(
+            "@authorization@",
+            &indented(AUTHORIZATION, authorization_indent),
+        )
+        .replace("@sql@", &indented(&datastore(layout, site), store_indent))
+        .replace("@settings@", &settings(layout))
+        .replace("@name@", &site.name)
+        .replace("@host@", &site.host)
+        .replace("@peer@", &peer.name)
+        .replace("@master@", &first.name)
+        .replace("@version@", version)
+        .replace("@namespace@", &layout.namespace)
+        .replace("@shards@", &layout.shards.to_string())
+        .replace("@metrics_ip@", metrics_ip)
+}
+
+fn datastore(layout: &Layout, site: &Site) -> String {
+    let Some(database) = &site.database else {
+        return "pluginName: sqlite\ndatabaseName: meridian.db".to_owned();
+    };
+    let password = match layout.is_helm {
+        true => "existingSecret: meridian-database",
+        false => "password: \"${DATABASE_PASSWORD:-}\"",
+    };
+    let attributes = json!(database.attributes);
+    format!(
+        "pluginName: {}\nconnectAddr: \"{}\"\ndatabaseName: \"{}\"\nuser: \"{}\"\n{password}\n\
+         connectAttributes: {attributes}",
+        database.plugin, database.address, database.name, database.user
+    )
+}
+
+/// The live settings, as one line of YAML.
+fn settings(layout: &Layout) -> String {
+    match &layout.witness {
+        Some(host) => format!("system.witnessAddress: [{{ value: \"{host}:7230\" }}]"),
+        None => String::new(),
+    }
+}
+
+/// The shipped HAProxy configuration, with this pair as the defaults of its variables.
+fn haproxy(layout: &Layout) -> String {
+    let namespace = format!("${{NAMESPACE-{}}}", layout.namespace);
+    let mut text = HAPROXY.replace("${NAMESPACE-default}", &namespace);
+    for (site, shipped) in layout.sites.iter().zip(["west", "east"]) {
+        let variable = shipped.to_uppercase();
+        let line = |name: &str, host: &str| {
+            format!("server {name} \"${{{variable}_ADDRESS-{host}:7233}}\"")
+        };
+        text = text.replace(&line(shipped, shipped), &line(&site.name, &site.host));
+    }
+    text
+}

@@ -1,0 +1,61 @@
+//! The top-level help, which groups the commands by job. clap itself prints only one list.
+
+use clap::Command;
+
+/// Each heading ends in "commands", by which the surface test finds the lists.
+const GROUPS: [(&str, &[&str]); 5] = [
+    (
+        "Setup",
+        &[
+            "up", "pair", "server", "witness", "schema", "certs", "cluster", "migrate",
+        ],
+    ),
+    (
+        "Failover",
+        &[
+            "namespace",
+            "readiness",
+            "preflight",
+            "plan",
+            "auto",
+            "failover",
+            "ledger",
+        ],
+    ),
+    (
+        "Inspection and repair",
+        &[
+            "replication",
+            "verify",
+            "replaced",
+            "dlq",
+            "backup",
+            "audit",
+        ],
+    ),
+    ("Test", &["drill", "bench", "bench-failover"]),
+    ("Other", &[]),
+];
+
+/// Replaces the list of commands. A command that no group names is in the last one.
+pub fn group_commands(root: Command) -> Command {
+    let (header, literal) = (
+        root.get_styles().get_header(),
+        root.get_styles().get_literal(),
+    );
+    let is_grouped = |name: &&str| GROUPS.iter().any(|(_, names)| names.contains(name));
+    let all = root.get_subcommands().map(Command::get_name);
+    let others = Vec::from_iter(all.filter(|name| !is_grouped(name)));
+    let mut text = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
+    for (title, names) in GROUPS {
+        text += &format!("\n{header}{title} commands:{header:#}\n");
+        let names = if names.is_empty() { &others[..] } else { names };
+        for command in names.iter().filter_map(|name| root.find_subcommand(name)) {
+            let name = command.get_name();
+            let about = command.get_about().cloned().unwrap_or_default();
+            text += &format!("  {literal}{name:14}{literal:#}  {about}\n");
+        }
+    }
+    text += &format!("\n{header}Options:{header:#}\n{{options}}");
+    root.help_template(text)
+}

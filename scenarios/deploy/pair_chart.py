@@ -1,0 +1,45 @@
+"""Installs the values and secrets of `meridian pair init --helm`, connects the releases, and switches over."""
+
+import json
+from pathlib import Path
+
+from harness import DEPLOY, meridian, sandbox, switch_over, wait_for
+from kube import Kubernetes
+from stores import postgres_server
+
+SUBNETS = {"west": "127.0.1", "east": "127.0.2"}
+
+
+def install(kube: Kubernetes, name: str, files: Path) -> None:
+    kube.call("api/v1/namespaces", "POST", {"metadata": {"name": name}})
+    kube.create_secret(name, "meridian-database", {"password": "unused"})
+    for secret in json.loads((files / "secrets.json").read_text())["items"]:
+        kube.resource(name, "secrets", "POST", secret)
+    values = ["-f", files / "values.yaml", "--set=server.image.repository=meridian"]
+    helm = kube.box.start("helm", "helm", "install", name, DEPLOY / "helm/meridian", "-n", name, *kube.helm_flags, *values)
+    wait_for(f"the schema job of {name}", lambda: kube.run_jobs(name, "schema"))
+    assert helm.wait(120) == 0
+    # The list is sorted by name, so the frontend gets the first address.
+    for number, deployment in enumerate(kube.resource(name, "deployments")["items"], 1):
+        kube.start_pod(deployment, f"{SUBNETS[name]}.{number}")
+
+
+def main() -> None:
+    with sandbox() as box:
+        database = box.stack.enter_context(postgres_server(box.folder, 5432))
+        kube, pair = Kubernetes(box), box.folder / "pair"
+        names = "".join(f"{subnet}.1 {name}.example.com\n" for name, subnet in SUBNETS.items())
+        box.mount(box.write("hosts", f"127.0.0.1 localhost\n{names}"), Path("/etc/hosts"))
+        sites = " ".join(f"--site {n}={n}.example.com --database {n}=postgres://meridian@127.0.0.1/{n}?sslmode=disable" for n in SUBNETS)
+        meridian(f"pair init --helm {sites} --shards 2 -n orders --dir {pair}")
+        for name in SUBNETS:
+            database.create(name)
+            install(kube, name, pair / name)
+        profile = f"--config-file {pair}/temporal.toml --profile"
+        meridian(f"pair connect {profile} west --also-profile east")
+        switch_over(lambda command: meridian(f"{command} {profile} west"), "orders")
+        meridian(f"pair connect {profile} west --also-profile east")
+
+
+if __name__ == "__main__":
+    main()
