@@ -161,6 +161,7 @@ enum Verb {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Output {
     /// Human-readable text.
+    #[value(alias = "text")]
     Table,
     /// One JSON array.
     Json,

@@ -41,10 +41,12 @@ async fn restart(cluster: &Cluster) -> StoredChangeLog {
 
 /// Makes the next owner continue from an old log without `lost`, as after a restore that nothing
 /// else detects.
-async fn restore(cluster: &Cluster, log: StoredChangeLog, lost: &str) {
+async fn restore(cluster: &Cluster, mut log: StoredChangeLog, lost: &str) {
     drop_row(cluster, lost).await;
     cluster.shards.release(cluster.shard(lost).await).await;
     let (ShardRecord { shard, range, .. }, mut state) = shard_row(cluster).await;
+    // A restore also removes the later outbox rows, which a trim on the weakest store does not.
+    log.range_end = log.owners[0].position + 1;
     state.change_log = Some(log);
     let batch = CommitBatch {
         lane: "restore".to_owned(),

@@ -131,6 +131,7 @@ pub struct BenchArgs {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Output {
     /// Human-readable tables.
+    #[value(alias = "text")]
     Table,
     /// One JSON document.
     Json,
