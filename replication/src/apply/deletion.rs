@@ -25,7 +25,8 @@ use proto_messages::{
 use proto_replication::{
     meridian::replication::v1::Outcome,
     temporal::server::api::adminservice::v1::{
-        AddTasksRequest, DescribeMutableStateRequest, add_tasks_request,
+        AddTasksRequest, DescribeMutableStateRequest, DescribeMutableStateResponse,
+        add_tasks_request,
     },
 };
 use replication_ndc::runs::survives_deletion;
@@ -56,6 +57,9 @@ impl Applier {
         }
         let may_be_kept = !at.namespace.is_active_in(&at.source)
             && !matches!(at.shard.read(key, |_| ()).await, Err(ReadError::NotFound));
+        if may_be_kept {
+            Box::pin(self.forward_deletion(at, key)).await?;
+        }
         let removal = may_be_kept.then(|| at.shard.begin_removal());
         let deleted = at.shard.delete_run_for_good(key).await;
         deleted.map_err(status::shard)?;
@@ -73,14 +77,36 @@ impl Applier {
         Ok(Outcome::Applied)
     }
 
-    /// Asks `cluster` to resend a run and its activities if it still has the run.
-    pub(super) async fn request_resend(
+    /// Sends the deletion to the other clusters if the active cluster does not have the run, and so
+    /// cannot decide. While this cluster was active, it may have sent its copy back to the source.
+    async fn forward_deletion(&self, at: &ApplyTarget, key: &RunKey) -> Result<(), Status> {
+        let described = self.describe_run(at, &at.namespace.active_cluster, key);
+        let described = tokio::time::timeout(RESEND_REQUEST_TIMEOUT, described).await;
+        if !matches!(described, Ok(Ok(None))) {
+            return Ok(());
+        }
+        let forward = async |txn: &mut Txn| {
+            if txn.peek(&key.run_id).await?.is_some() {
+                let task = Task {
+                    version: txn.namespace().failover_version,
+                    fire_at: None,
+                    kind: TaskKind::ReplicateDelete,
+                };
+                txn.add_tasks(&key.run_id, vec![task])?;
+            }
+            Ok::<_, ApplyError>(())
+        };
+        let forwarded = (at.shard).replicate(&key.namespace_id, &key.workflow_id, forward);
+        forwarded.await.map_err(|error| status::txn(error, key))
+    }
+
+    /// Returns `None` if `cluster` does not have the run.
+    async fn describe_run(
         &self,
         at: &ApplyTarget,
         cluster: &ClusterName,
         key: &RunKey,
-    ) -> Result<(), Status> {
-        let remotes = &self.deps().remotes;
+    ) -> Result<Option<DescribeMutableStateResponse>, Status> {
         let describe = request(DescribeMutableStateRequest {
             namespace: at.namespace.name.to_string(),
             execution: Some(WorkflowExecution {
@@ -90,11 +116,24 @@ impl Applier {
             skip_force_reload: true,
             ..Default::default()
         });
-        let mut admin = remotes.admin(cluster)?;
-        let described = match admin.describe_mutable_state(describe).await {
-            Ok(described) => described.into_inner(),
-            Err(error) if error.code() == Code::NotFound => return Ok(()),
-            Err(error) => return Err(error),
+        let mut admin = self.deps().remotes.admin(cluster)?;
+        match admin.describe_mutable_state(describe).await {
+            Ok(described) => Ok(Some(described.into_inner())),
+            Err(error) if error.code() == Code::NotFound => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Asks `cluster` to resend a run and its activities if it still has the run.
+    pub(super) async fn request_resend(
+        &self,
+        at: &ApplyTarget,
+        cluster: &ClusterName,
+        key: &RunKey,
+    ) -> Result<(), Status> {
+        let remotes = &self.deps().remotes;
+        let Some(described) = self.describe_run(at, cluster, key).await? else {
+            return Ok(());
         };
         // A Temporal cluster applies every deletion, and does not forward it.
         if remotes.is_temporal(cluster, &key.namespace_id).await {
@@ -105,7 +144,7 @@ impl Applier {
             shard_id: described.shard_id.parse().unwrap_or_default(),
             tasks: raw_resend_tasks(key, &state),
         });
-        admin.add_tasks(resend).await.map(drop)
+        remotes.admin(cluster)?.add_tasks(resend).await.map(drop)
     }
 }
 
