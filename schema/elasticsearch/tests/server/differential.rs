@@ -206,6 +206,7 @@ async fn extreme_integers_sort_before_missing_values() {
         let mut record = VisibilityRecord {
             namespace_id: "ns".into(),
             run_id: number.to_string().into(),
+            status: 1,
             ..Default::default()
         };
         for field in ["Int01", "Int02"] {
