@@ -3,6 +3,7 @@
 
 mod advance;
 mod batch;
+mod change;
 mod driver;
 mod lane;
 mod port;
@@ -12,8 +13,9 @@ mod ticket;
 mod write;
 
 pub(crate) use advance::Advance;
+pub(crate) use change::CommittedChange;
 pub(crate) use driver::Driver;
 pub(crate) use lane::Lane;
-pub(crate) use port::{CommittedChange, CommittedRun, Followers, Owner, Workflow};
+pub(crate) use port::{CommittedRun, Followers, Owner, Workflow};
 pub(crate) use ticket::{Committed, Pending, Ticket};
 pub(crate) use write::{Progress, QueueWrite, Unit, Write};

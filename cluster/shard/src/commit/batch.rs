@@ -10,7 +10,8 @@ use schema_store::{
 
 use super::{
     advance::Advance,
-    port::{CommittedChange, CommittedRun, Followers, Owner},
+    change::CommittedChange,
+    port::{CommittedRun, Followers, Owner},
     ticket::Committed,
     write::{Progress, QueueWrite, Write},
 };

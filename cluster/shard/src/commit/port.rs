@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use proto_ids::{RangeId, RunId, RunKey, ShardId, TaskId, Timestamp};
 use schema_store::execution::HistoryNode;
 
-use super::ticket::Committed;
+use super::{change::CommittedChange, ticket::Committed};
 
 /// A shard as the owner of its range and of the state that writes are made of.
 pub(crate) trait Owner: Clone + Send + Sync + 'static {
@@ -100,12 +100,4 @@ pub(crate) struct CommittedRun {
     pub(crate) history: Vec<HistoryNode>,
     pub(crate) deleted: bool,
     pub(crate) change: Option<CommittedChange>,
-}
-
-/// A run's entry in the change log.
-pub(crate) struct CommittedChange {
-    pub(crate) position: TaskId,
-    pub(crate) change: RunChange,
-    /// Whether an outbox row that ends at `position` has its mark.
-    pub(crate) is_marked: bool,
 }
