@@ -32,6 +32,7 @@ use schema_store::{Store, visibility::VisibilityRecord};
 use crate::Disk;
 
 pub(crate) mod branches;
+mod contradictions;
 mod digests;
 mod rest;
 mod unsent;
@@ -359,7 +360,8 @@ impl<'a> Stored<'a> {
             let is_left_over = is_behind && reader.deleted.contains(&run.key);
             let is_deleted = || is_left_over || all.iter().any(|s| s.deletes(&run.key));
             let name = reader.cluster.name;
-            (!has_it && !is_kept() && !is_deleted()).then(|| {
+            let is_replaced = || self.awaits_replacement(run, reader, all);
+            (!has_it && !is_kept() && !is_deleted() && !is_replaced()).then(|| {
                 format!(
                     "{}: {}: {name} is missing event {} of version {}, and no replication task will send it",
                     self.cluster.name, run.key, last.event_id, last.version
