@@ -155,6 +155,7 @@ def check_forced_failover(pair: Path) -> None:
     assert (code, active("east")) == (1, "west") and "meridian namespace switchover --namespace orders --to east" in text, text
     code, text = on_terminal(force("east"), "y\n")
     assert (code, active("east")) == (0, "east") and "[y/N]" in text, text
+    wait_for("west has received the failover", lambda: active("west") == "east")
     code, text = on_terminal(["sh", "-c", f"{shlex.join(force('west'))}; exit $?"], "\n")
     assert (code, active("west")) == (0, "west") and "[y/N]" not in text, text
 
