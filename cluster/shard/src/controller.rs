@@ -216,8 +216,9 @@ impl Shards {
         join_all(self.owned().into_iter().map(|shard| self.release(shard))).await;
     }
 
-    /// Gives a shard up in good order. It is acquired again, and all its runs are verified again. Goes on when the future is
-    /// dropped: a shard that is left half closed takes no writes, and nobody would acquire it until one came.
+    /// Releases a shard, which is then acquired again and has all its runs verified again.
+    ///
+    /// Continues if the future is dropped, because a half-closed shard would reject writes.
     pub async fn close(&self, shard: Shard) {
         let (shards, tasks) = (self.clone(), &self.0.host.deps.tasks);
         let closing = tasks.spawn(TaskKind::Request, "close-shard", async move {
