@@ -229,20 +229,7 @@ impl Backend {
         shard: ShardId,
         key: &RunKey,
     ) -> Result<Option<RunRecord>, StoreError> {
-        let mut conn = self.db.read().await?;
-        let rows = sqlx::query_as(
-            "SELECT CAST(NULL AS BIGINT) AS kind, '' AS id, version, hot, start FROM run
-             WHERE shard_id = $1 AND namespace_id = $2 AND workflow_id = $3 AND run_id = $4
-             UNION ALL
-             SELECT kind, id, NULL, value, NULL FROM run_item
-             WHERE shard_id = $1 AND namespace_id = $2 AND workflow_id = $3 AND run_id = $4",
-        )
-        .bind(i64::from(shard.get()))
-        .bind(key.namespace_id.as_str())
-        .bind(key.workflow_id.as_str())
-        .bind(key.run_id.as_str())
-        .fetch_all(&mut *conn);
-        execution::run_of(key, rows.await.map_err(fail)?)
+        self.lookups.run(&self.db, shard, key).await
     }
 
     async fn read_stretch(
