@@ -66,7 +66,7 @@ impl Followers for Shard {
         for task in due {
             let executable = Executable::committed(proof, self.clone(), task);
             match executable.task.task.fire_at {
-                Some(at) => timers.arm(at, TimerAction::Fire(executable)),
+                Some(at) => executable.arm(at),
                 None => executable.dispatch(),
             }
         }

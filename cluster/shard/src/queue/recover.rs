@@ -105,11 +105,7 @@ impl Shard {
         }
         let executable = Executable::stored(self.clone(), Arc::new(task));
         match executable.task.task.fire_at {
-            Some(at) => self
-                .0
-                .dispatcher
-                .timers
-                .arm(at, TimerAction::Fire(executable)),
+            Some(at) => executable.arm(at),
             None => executable.dispatch(),
         }
         true
@@ -226,10 +222,7 @@ impl Shard {
             // Overdue already when it was made to wait.
             executable.dispatch();
         } else {
-            self.0
-                .dispatcher
-                .timers
-                .arm(fire_at, TimerAction::Fire(executable));
+            executable.arm(fire_at);
         }
     }
 

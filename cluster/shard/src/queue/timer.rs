@@ -1,8 +1,9 @@
 //! The timer queue: fires timers within the window, ends pauses between attempts and waits for a change, and has the
-//! next window read. No rounding.
+//! next window read. Only retention timers are rounded.
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
+use cluster_core::TaskKind;
 use cluster_runtime::CancellationToken;
 use cluster_shard_state::DueItem;
 use proto_ids::{
@@ -13,11 +14,14 @@ use proto_ids::{
 use crate::{
     dispatcher::{Dispatcher, TimerQueue},
     host::Host,
-    shard::{Shard, TimerAction},
+    shard::{Executable, Shard, TimerAction},
 };
 
 /// Longest sleep: bounds the harm of a wall clock that is set forward.
 const LONGEST_SLEEP: Duration = Duration::from_secs(10);
+
+/// Retention timers fire at multiples of this, so that the deletions share their transactions.
+const RETENTION_STEP_NANOS: i64 = 500_000_000;
 
 /// Timers whose time has come. Those that a panic keeps from happening are armed again.
 struct Due<'a> {
@@ -31,6 +35,23 @@ impl Drop for Due<'_> {
             self.queue.arm(item.at, item.value);
         }
     }
+}
+
+impl Executable {
+    /// Dispatches a stored timer task no earlier than `at`.
+    pub(crate) fn arm(self, at: Timestamp) {
+        let at = fire_time(&self.task.task.kind, at);
+        let dispatcher = self.shard.0.dispatcher.clone();
+        dispatcher.timers.arm(at, TimerAction::Fire(self));
+    }
+}
+
+fn fire_time(kind: &TaskKind, due: Timestamp) -> Timestamp {
+    if *kind != TaskKind::Retention {
+        return due;
+    }
+    let delay = due.nanos().wrapping_neg().rem_euclid(RETENTION_STEP_NANOS);
+    Timestamp::from_nanos(due.nanos().saturating_add(delay))
 }
 
 /// Fires timers until it is stopped.
@@ -92,5 +113,18 @@ fn fire(due: DueItem<TimerAction>, host: &Host, now: Timestamp) {
         TimerAction::WaitOver(shard, run, ticket) => shard.wait_is_over(&run, ticket),
         TimerAction::SpillParked(shard, run, ticket) => shard.spill_parked(&run, ticket),
         TimerAction::ReadSpill(shard, key) => shard.wake_spill(key, due.at),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_retention_timers_are_rounded_and_never_down() {
+        let due = [1_000, 1_001, 1_499, 1_501];
+        let fired = |kind| due.map(|ms| fire_time(&kind, Timestamp::from_millis(ms)).millis());
+        assert_eq!(fired(TaskKind::Retention), [1_000, 1_500, 1_500, 2_000]);
+        assert_eq!(fired(TaskKind::RunTimeout), due);
     }
 }
