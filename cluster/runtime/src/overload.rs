@@ -395,7 +395,11 @@ impl Overload {
         let begun = Instant::now();
         let mut turn = Duration::MAX;
         while begun.elapsed() < WINDOW {
-            let due = Instant::now() + LOOK_EVERY;
+            // The result is a minimum, so one prompt turn decides it. Further samples would only wake an idle process.
+            let due = match turn < NO_DELAY {
+                true => begun + WINDOW,
+                false => Instant::now() + LOOK_EVERY,
+            };
             tokio::time::sleep_until(due).await;
             // Once around: behind everything that could run before.
             tokio::task::yield_now().await;
