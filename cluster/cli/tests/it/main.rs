@@ -3,6 +3,7 @@
 mod escaping;
 mod moves;
 mod pair;
+mod pair_connect;
 mod server;
 mod status;
 mod unreachable;
