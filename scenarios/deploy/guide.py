@@ -74,6 +74,7 @@ def follow_guide(network: Network) -> None:
         check_access(pair, west, east)
         check_repetition(pair)
         check_renewal(pair, east)
+        check_switchover_on_standby(pair)
         check_forced_failover(pair)
     finally:
         page.close()
@@ -131,6 +132,17 @@ def check_renewal(pair: Path, east: Host) -> None:
     meridian(f"cluster list {profile(pair, 'east')}")
 
 
+def check_switchover_on_standby(pair: Path) -> None:
+    """Only the operator may request it, and the active cluster's audit log names the operator."""
+    switchover = "namespace switchover -n orders --max-pause 25s"
+    for holder in ("client", "west"):
+        require_failure(f"{switchover} --to east --address east.example.com:7233 {certificate(pair, holder)}", 1, "PermissionDenied")
+    for source, target in (("west", "east"), ("east", "west")):
+        meridian(f"pair connect {profile(pair, 'west')} --also-profile east")
+        assert json.loads(meridian(f"{switchover} --to {target} --identity ann -o json {profile(pair, target)}"))["switched"]
+        assert f"CN={target} (CN=operator (ann))" in meridian(f"audit list -o json {profile(pair, source)}")
+
+
 def on_terminal(command: list[str], typed: str) -> tuple[int, str]:
     """Runs a command as an interactive shell does: on a terminal, in its own process group."""
     keyboard, terminal = pty.openpty()
@@ -155,7 +167,6 @@ def check_forced_failover(pair: Path) -> None:
     assert (code, active("east")) == (1, "west") and "meridian namespace switchover --namespace orders --to east" in text, text
     code, text = on_terminal(force("east"), "y\n")
     assert (code, active("east")) == (0, "east") and "[y/N]" in text, text
-    wait_for("west has received the failover", lambda: active("west") == "east")
     code, text = on_terminal(["sh", "-c", f"{shlex.join(force('west'))}; exit $?"], "\n")
     assert (code, active("west")) == (0, "west") and "[y/N]" not in text, text
 

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use cluster_audit::Actor;
+use cluster_audit::{Actor, Proof};
 use cluster_membership::Membership;
 use cluster_probe::Probe;
 use cluster_rpc::origin;
@@ -19,6 +19,7 @@ use tonic::{Extensions, Request, Status, metadata::MetadataMap};
 use crate::{
     error::FailoverError,
     extension::{Extension, ExtensionDeps},
+    peer,
     plan::store::PlanStore,
     preflight::polled_queues::PolledQueues,
     switchover::Switchovers,
@@ -72,7 +73,7 @@ pub(crate) struct MoveContext {
     pub namespace: Arc<Namespace>,
     pub target: ClusterName,
     /// A plan outlives its operator's credentials, so it may make only calls between clusters.
-    pub is_for_plan: bool,
+    is_for_plan: bool,
     /// Why the plan counts the active cluster as down. It is then not called again.
     pub source_outage: Option<Status>,
     metadata: MetadataMap,
@@ -170,6 +171,20 @@ impl MoveContext {
 
     pub fn actor(&self) -> Actor {
         origin::actor(&self.metadata, &self.extensions)
+    }
+
+    /// Whether this cluster requests the switchover under its own identity. An operator's token is
+    /// forwarded instead, but a certificate cannot be. The active cluster accepts only a move to
+    /// the requesting cluster, which the same operator could force here.
+    pub fn calls_as_cluster(&self) -> bool {
+        let is_certificate_only = self.actor().proof == Proof::Certificate
+            && !self.metadata.contains_key("authorization");
+        let source = self.deps.cluster().clusters.get(self.source());
+        self.is_for_plan
+            || is_certificate_only
+                && self.is_here(&self.target)
+                && !self.deps.extension.is_from_other_cluster(&self.request(()))
+                && source.is_some_and(|source| peer::has_service(source.release.as_ref()))
     }
 
     /// Builds a request with the operator's credentials, which another cluster checks again.

@@ -100,7 +100,7 @@ async fn start(
     switchover: SwitchoverRequest,
 ) -> Result<BoxStream<SwitchoverProgress>, Status> {
     let (source, source_version) = (context.source(), context.namespace.failover_version.get());
-    if context.is_for_plan && !context.is_here(source) {
+    if context.calls_as_cluster() && !context.is_here(source) {
         let mut call = remotes::request(RequestSwitchoverRequest {
             namespace_id: context.namespace.id.to_string(),
             switchover: Some(switchover),

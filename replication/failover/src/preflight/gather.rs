@@ -204,7 +204,7 @@ async fn streams(context: &MoveContext) -> Result<Streams, Status> {
     );
     let streams = if context.is_here(source) {
         own_streams(&context.deps, namespace, &context.target).await
-    } else if context.is_for_plan {
+    } else if context.calls_as_cluster() {
         let request = remotes::request(GetStreamsRequest {
             namespace_id: namespace.id.to_string(),
             cluster_name: context.target.to_string(),
