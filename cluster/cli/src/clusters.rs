@@ -38,8 +38,8 @@ pub enum ClusterCommand {
     Upsert(UpsertArgs),
     /// Switch over every namespace that is active in one cluster, without data loss.
     ///
-    /// Each namespace gets its own switchover, with its own checks, write pause and record. One
-    /// that fails does not stop the others. Repeat the command to move the rest.
+    /// The server runs the switchovers as a plan, which continues if this command is interrupted.
+    /// One that fails does not stop the others. Repeat the command to move the rest.
     #[command(after_help = crate::help::EVACUATE)]
     Evacuate(evacuate::EvacuateArgs),
     /// Remove a remote cluster.

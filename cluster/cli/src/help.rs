@@ -71,8 +71,8 @@ Exit codes (the highest one applies):
   1  A check or a request failed
   2  A switchover was rolled back; retry with a longer --max-pause
   3  The target could not be verified; see --accept-unknown
-  4  A server is unreachable; no further switchovers were started
-  5  A change was made, but the target has not confirmed it; no further switchovers were started
+  4  A server is unreachable; the output says if the plan continues
+  5  A change was made, but the target has not confirmed it; the evacuation was stopped
 
 Runbook: docs/runbooks/switchover.md";
 

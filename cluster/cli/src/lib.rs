@@ -42,7 +42,6 @@ mod replaced;
 mod status;
 mod verification;
 mod verify;
-mod wave;
 
 use std::process::ExitCode;
 

@@ -156,6 +156,13 @@ pub(crate) async fn run(command: NamespaceCommand) -> anyhow::Result<ExitCode> {
 
 async fn list(global: GlobalArgs) -> anyhow::Result<ExitCode> {
     let server = global.connect.connect().await?;
+    let all = Vec::from_iter(all(&server).await?.into_iter().map(Shown::from));
+    global.output.print(&all, |all| rows(all))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Lists the namespaces that the addressed cluster knows.
+pub(crate) async fn all(server: &Server) -> anyhow::Result<Vec<DescribeNamespaceResponse>> {
     let mut api = server.workflow();
     let mut all = Vec::new();
     let mut request = ListNamespacesRequest {
@@ -165,14 +172,12 @@ async fn list(global: GlobalArgs) -> anyhow::Result<ExitCode> {
     loop {
         let page = api.list_namespaces(request.clone()).await;
         let page = page.context(server.cannot("list namespaces"))?.into_inner();
-        all.extend(page.namespaces.into_iter().map(Shown::from));
+        all.extend(page.namespaces);
         if page.next_page_token.is_empty() {
-            break;
+            return Ok(all);
         }
         request.next_page_token = page.next_page_token;
     }
-    global.output.print(&all, |all| rows(all))?;
-    Ok(ExitCode::SUCCESS)
 }
 
 async fn register(args: RegisterArgs) -> anyhow::Result<ExitCode> {

@@ -1,9 +1,10 @@
-//! `meridian plan`: moves many namespaces in waves. The target cluster stores and runs the plan.
+//! `meridian plan`: moves many namespaces in waves. The addressed cluster stores and runs the plan.
 
 mod create;
 mod file;
 mod forecast;
 mod report;
+pub(crate) mod selection;
 
 use std::{process::ExitCode, time::Duration};
 
@@ -19,7 +20,7 @@ use forecast::Forecast;
 use report::{PlanRecord, Progress};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-const CALL_TIMEOUT: Duration = Duration::from_secs(25);
+pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(25);
 /// How long a waiting command tolerates an unreachable server, such as one that restarts.
 const OUTAGE_MAX: Duration = Duration::from_secs(30);
 
@@ -118,16 +119,17 @@ pub(crate) async fn run(command: PlanCommand) -> anyhow::Result<ExitCode> {
                 action: action.into(),
                 skip_failed,
             };
-            let response = server
-                .within(CALL_TIMEOUT, server.failover().update_plan(request))
-                .await;
-            let response =
-                response.map_err(|status| server.failover_error("change the plan", status))?;
-            response.into_inner().plan.unwrap_or_default()
+            update(&server, request).await?
         }
     };
     if wait {
-        plan = follow(&server, plan).await?;
+        let mut progress = Progress::new(&plan);
+        while is_busy(&plan) {
+            plan = poll(&server, &plan.name).await?;
+            for line in progress.lines(&plan) {
+                tell!("{line}");
+            }
+        }
     }
     let wants_done = wait && !matches!(action, Some(PlanAction::Pause | PlanAction::Abort));
     let code = if wants_done && plan.state() != PlanState::Done {
@@ -167,33 +169,40 @@ async fn get(server: &Server, name: &str) -> Result<Plan, Status> {
     Ok(response.into_inner().plan.unwrap_or_default())
 }
 
-/// Prints progress until the plan has stopped and no move is in progress.
-async fn follow(server: &Server, mut plan: Plan) -> anyhow::Result<Plan> {
-    let (mut progress, mut last_response) = (Progress::new(&plan), Instant::now());
-    while plan.state() == PlanState::Running || plan.counts.is_some_and(|counts| counts.moving != 0)
-    {
+pub(crate) async fn update(server: &Server, request: UpdatePlanRequest) -> anyhow::Result<Plan> {
+    let mut client = server.failover();
+    let response = server
+        .within(CALL_TIMEOUT, client.update_plan(request))
+        .await;
+    let response = response.map_err(|status| server.failover_error("change the plan", status))?;
+    Ok(response.into_inner().plan.unwrap_or_default())
+}
+
+/// Whether the plan is running, or has stopped with moves in progress.
+pub(crate) fn is_busy(plan: &Plan) -> bool {
+    plan.state() == PlanState::Running || plan.counts.is_some_and(|counts| counts.moving != 0)
+}
+
+/// Reads a busy plan again after the poll interval.
+pub(crate) async fn poll(server: &Server, name: &str) -> anyhow::Result<Plan> {
+    let started = Instant::now();
+    loop {
         sleep(POLL_INTERVAL).await;
-        match get(server, &plan.name).await {
-            Ok(newer) => (plan, last_response) = (newer, Instant::now()),
-            Err(status)
-                if matches!(
-                    status.code(),
-                    Code::Unavailable | Code::Unknown | Code::Cancelled
-                ) && last_response.elapsed() < OUTAGE_MAX => {}
-            Err(status) => {
-                let error = server.failover_error("follow the plan", status);
-                return Err(error.context(format!(
-                    "plan {0} continues; see `meridian plan status {0}`",
-                    plan.name
-                )));
-            }
+        let status = match get(server, name).await {
+            Ok(plan) => return Ok(plan),
+            Err(status) => status,
+        };
+        let is_outage = matches!(
+            status.code(),
+            Code::Unavailable | Code::Unknown | Code::Cancelled
+        );
+        if !is_outage || OUTAGE_MAX < started.elapsed() {
+            let error = server.failover_error("follow the plan", status);
+            return Err(error.context(format!(
+                "plan {name} continues; see `meridian plan status {name}`"
+            )));
         }
-        progress
-            .lines(&plan)
-            .iter()
-            .for_each(|line| tell!("{line}"));
     }
-    Ok(plan)
 }
 
 async fn list(global: GlobalArgs) -> anyhow::Result<ExitCode> {

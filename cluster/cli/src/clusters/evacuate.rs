@@ -1,25 +1,22 @@
-//! `meridian cluster evacuate`: selects the namespaces that are active in one cluster, and switches
-//! them over in one wave.
+//! `meridian cluster evacuate`: switches over the namespaces that are active in one cluster. The
+//! server runs the moves as a plan.
+
+mod plan;
+mod step;
 
 use std::{collections::BTreeMap, process::ExitCode, time::Duration};
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use clap::Args;
 use cluster_runtime::terminal::counted;
-use proto_failover::meridian::failover::v1::{OperationKind, StartOperationRequest};
-use proto_messages::{temporal::api::workflowservice::v1::ListNamespacesRequest, time};
+use futures::{StreamExt, stream::FuturesUnordered};
+use proto_failover::meridian::failover::v1::{OperationKind, PlanStep, StartOperationRequest};
+use proto_messages::time;
 use serde::Serialize;
 use tokio::time::Instant;
 
-use crate::{
-    GlobalArgs,
-    connect::Server,
-    output,
-    wave::{self, Step, StepOutcome, StepResult},
-};
-
-/// Each cluster has its own, which never moves.
-const SYSTEM_NAMESPACE: &str = "temporal-system";
+use crate::{GlobalArgs, connect::Server, output, plans::selection};
+use step::{StepOutcome, StepResult};
 
 /// An evacuation.
 #[derive(Clone, Debug, Args)]
@@ -50,12 +47,15 @@ pub struct EvacuateArgs {
     pub global: GlobalArgs,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 struct Evacuation {
     from: String,
     to: String,
     dry_run: bool,
     elapsed_ms: u128,
+    /// `None` if no plan was run.
+    plan: Option<String>,
+    /// Sorted by name.
     namespaces: Vec<StepResult>,
     /// The namespaces that stay in `from`, because they are not replicated to `to`.
     not_replicated: Vec<String>,
@@ -63,56 +63,57 @@ struct Evacuation {
 
 pub(super) async fn run(args: EvacuateArgs) -> anyhow::Result<ExitCode> {
     let (server, started) = (args.global.connect.connect().await?, Instant::now());
-    let from = source(&server, &args).await?;
-    let (steps, not_replicated) = select(&server, &from, &args.to).await?;
-    let template = StartOperationRequest {
-        target_cluster: args.to.clone(),
-        kind: OperationKind::Switchover.into(),
-        reason: args.global.connect.reason.clone(),
-        strict: args.strict,
+    let here = super::current_name(&server).await?;
+    let from = source(&server, &args, &here).await?;
+    let (steps, not_replicated) = selection::select(&server, &from, &args.to).await?;
+    if here != from {
+        tell!("{}", selection::unlisted(&here, &from));
+    }
+    let mut evacuation = Evacuation {
+        from,
+        to: args.to.clone(),
         dry_run: args.dry_run,
-        max_pause: Some(time::duration_to_proto(args.max_pause)),
-        accept_unknown: args.accept_unknown,
+        not_replicated,
         ..Default::default()
     };
-    let (mut finished, total) = (0, steps.len());
-    let progress = |result: &StepResult| {
-        if result.outcome != StepOutcome::NotStarted {
-            finished += 1;
-            let (name, outcome) = (&result.namespace, result.outcome.label());
-            let pause = result.pause_ms.map(|ms| format!(", pause {ms} ms"));
-            tell!(
-                "[{finished}/{total}] {name}: {outcome}{}",
-                pause.unwrap_or_default()
-            );
-        }
-    };
-    let namespaces = wave::run(
-        &server,
-        &template,
-        &steps,
-        args.concurrency.into(),
-        progress,
-    )
-    .await;
-    let evacuation = Evacuation {
-        from,
-        to: args.to,
-        dry_run: args.dry_run,
-        elapsed_ms: started.elapsed().as_millis(),
-        namespaces,
-        not_replicated,
-    };
+    if args.dry_run || steps.is_empty() {
+        run_without_plan(&server, &args, &steps, &mut evacuation).await;
+    } else if let Some(plan) = plan::create(&server, &args, &here, &evacuation.from).await? {
+        plan::run(&server, &args, plan, &mut evacuation).await;
+    } else {
+        tell!("{here} cannot run this evacuation as a plan, so it stops if this command stops");
+        run_without_plan(&server, &args, &steps, &mut evacuation).await;
+    }
+    evacuation.elapsed_ms = started.elapsed().as_millis();
     args.global.output.print(&evacuation, Evacuation::lines)?;
     Ok(ExitCode::from(evacuation.exit_code()))
 }
 
+async fn run_without_plan(
+    server: &Server,
+    args: &EvacuateArgs,
+    steps: &[PlanStep],
+    evacuation: &mut Evacuation,
+) {
+    let (request, mut waiting) = (args.switchover(), steps.iter());
+    let start = |step| step::run(server, &request, step);
+    let first = waiting.by_ref().take(args.concurrency.into());
+    let mut running = FuturesUnordered::from_iter(first.map(start));
+    while let Some(result) = running.next().await {
+        evacuation.record(result, steps.len());
+        if !evacuation.is_stopped() {
+            running.extend(waiting.next().map(start));
+        }
+    }
+    for step in waiting {
+        let result = StepResult::new(step, StepOutcome::NotStarted, String::new());
+        evacuation.record(result, steps.len());
+    }
+}
+
 /// Returns the cluster to evacuate. A misspelled name must not look like an empty cluster.
-async fn source(server: &Server, args: &EvacuateArgs) -> anyhow::Result<String> {
-    let from = match &args.from {
-        Some(from) => from.clone(),
-        None => super::current_name(server).await?,
-    };
+async fn source(server: &Server, args: &EvacuateArgs, here: &str) -> anyhow::Result<String> {
+    let from = args.from.as_deref().unwrap_or(here).to_owned();
     ensure!(
         from != args.to,
         "cannot evacuate {from} to itself; name the cluster to evacuate with --from"
@@ -127,39 +128,43 @@ async fn source(server: &Server, args: &EvacuateArgs) -> anyhow::Result<String> 
     Ok(from)
 }
 
-/// Returns the namespaces that are active in `from`: those that can move to `to`, and the others.
-async fn select(server: &Server, from: &str, to: &str) -> anyhow::Result<(Vec<Step>, Vec<String>)> {
-    let (mut steps, mut not_replicated) = (Vec::new(), Vec::new());
-    let mut request = ListNamespacesRequest {
-        page_size: 100,
-        ..Default::default()
-    };
-    loop {
-        let page = server.workflow().list_namespaces(request.clone()).await;
-        let page = page.context(server.cannot("list namespaces"))?.into_inner();
-        for namespace in page.namespaces {
-            let name = namespace.namespace_info.unwrap_or_default().name;
-            let replication = namespace.replication_config.unwrap_or_default();
-            if replication.active_cluster_name != from || name == SYSTEM_NAMESPACE {
-                continue;
-            }
-            match replication.clusters.iter().any(|c| c.cluster_name == to) {
-                true => steps.push(Step {
-                    namespace: name,
-                    from: from.to_owned(),
-                    failover_version: namespace.failover_version,
-                }),
-                false => not_replicated.push(name),
-            }
+impl EvacuateArgs {
+    fn switchover(&self) -> StartOperationRequest {
+        StartOperationRequest {
+            target_cluster: self.to.clone(),
+            kind: OperationKind::Switchover.into(),
+            reason: self.global.connect.reason.clone(),
+            strict: self.strict,
+            dry_run: self.dry_run,
+            max_pause: Some(time::duration_to_proto(self.max_pause)),
+            accept_unknown: self.accept_unknown,
+            ..Default::default()
         }
-        if page.next_page_token.is_empty() {
-            return Ok((steps, not_replicated));
-        }
-        request.next_page_token = page.next_page_token;
     }
 }
 
 impl Evacuation {
+    /// Finds the result of a namespace, or the place for it.
+    fn position(&self, namespace: &str) -> Result<usize, usize> {
+        (self.namespaces).binary_search_by(|result| result.namespace.as_str().cmp(namespace))
+    }
+
+    /// Adds one of `total` results, and prints the progress.
+    fn record(&mut self, result: StepResult, total: usize) {
+        if result.outcome != StepOutcome::NotStarted {
+            let (name, outcome) = (&result.namespace, result.outcome.label());
+            let pause = result.pause_ms.map(|ms| format!(", pause {ms} ms"));
+            let (finished, pause) = (self.namespaces.len() + 1, pause.unwrap_or_default());
+            tell!("[{finished}/{total}] {name}: {outcome}{pause}");
+        }
+        let (Ok(index) | Err(index)) = self.position(&result.namespace);
+        self.namespaces.insert(index, result);
+    }
+
+    fn is_stopped(&self) -> bool {
+        (self.namespaces.iter()).any(|step| step.outcome.stops_evacuation())
+    }
+
     fn exit_code(&self) -> u8 {
         let codes = self.namespaces.iter().map(|step| step.outcome.exit_code());
         codes.max().unwrap_or(0)
@@ -176,12 +181,7 @@ impl Evacuation {
                 lines.push(format!("{}: {outcome}: {}", step.namespace, step.detail));
             }
         }
-        if !self.not_replicated.is_empty() {
-            let names = self.not_replicated.join(", ");
-            lines.push(format!(
-                "not replicated to {to}, so still in {from}: {names}"
-            ));
-        }
+        lines.extend(selection::left_behind(&self.not_replicated, from, to));
         if self.namespaces.is_empty() {
             lines.push(format!(
                 "DONE  no namespace that is replicated to {to} is active in {from}"

@@ -1,14 +1,14 @@
 //! `meridian plan create`: builds the request from a file and from flags.
 
-use std::{path::PathBuf, process::ExitCode, time::Duration};
+use std::{collections::BTreeSet, path::PathBuf, process::ExitCode, time::Duration};
 
 use anyhow::{bail, ensure};
 use clap::{ArgGroup, Args};
 use proto_failover::meridian::failover::v1::{CreatePlanRequest, PlanProblem, WaveSelector};
 use proto_messages::time;
 
-use super::{CALL_TIMEOUT, file::PlanFile, forecast::Forecast, report::PlanRecord};
-use crate::GlobalArgs;
+use super::{CALL_TIMEOUT, file::PlanFile, forecast::Forecast, report::PlanRecord, selection};
+use crate::{GlobalArgs, output};
 
 const PROBLEMS_SHOWN: usize = 10;
 
@@ -27,7 +27,7 @@ pub struct CreateArgs {
     /// Move the namespaces whose data has this entry. Repeat it to require several entries.
     #[arg(long, value_name = "KEY=VALUE", value_parser = entry)]
     pub select: Vec<(String, String)>,
-    /// Cluster to make active. --address must be one of its frontends.
+    /// Cluster to make active. --address must be a frontend of this cluster or of --from.
     #[arg(long, value_name = "CLUSTER", required_unless_present = "file")]
     pub to: Option<String>,
     /// Select only namespaces that are active in this cluster.
@@ -85,7 +85,7 @@ pub(super) async fn run(args: CreateArgs) -> anyhow::Result<ExitCode> {
     args.apply(&mut request)?;
     let server = args.global.connect.connect().await?;
     let response = server
-        .within(CALL_TIMEOUT, server.failover().create_plan(request))
+        .within(CALL_TIMEOUT, server.failover().create_plan(request.clone()))
         .await;
     let response = response
         .map_err(|status| server.failover_error("create the plan", status))?
@@ -97,11 +97,29 @@ pub(super) async fn run(args: CreateArgs) -> anyhow::Result<ExitCode> {
         );
     };
     let forecast = Forecast::of(&server, &plan).await;
+    let (mut notes, mut not_replicated) = (Vec::new(), None);
+    if request.waves.iter().any(|wave| wave.all) {
+        let (from, to) = (&request.source_cluster, &request.target_cluster);
+        match selection::select(&server, from, to).await {
+            Ok((_, names)) => {
+                notes.extend(selection::left_behind(&names, from, to));
+                not_replicated = Some(names);
+            }
+            // The plan is stored, so the command must report it.
+            Err(error) => tell!("warning: {}", output::explain(&error)),
+        }
+        let mut sources = BTreeSet::from_iter(plan.steps.iter().map(|step| &step.source_cluster));
+        sources.remove(&plan.coordinator);
+        for source in sources {
+            notes.push(selection::unlisted(&plan.coordinator, source));
+        }
+    }
     let mut record = PlanRecord::from(plan);
+    record.not_replicated = not_replicated;
     record.forecast = forecast;
     args.global
         .output
-        .print(&record, |plan| plan.created_lines(args.dry_run))?;
+        .print(&record, |plan| plan.created_lines(&notes, args.dry_run))?;
     Ok(ExitCode::SUCCESS)
 }
 

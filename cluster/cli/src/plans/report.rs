@@ -38,6 +38,9 @@ pub(super) struct PlanRecord {
     skipped: u32,
     /// From before the plan was created, run or resumed by this command.
     pub forecast: Option<Forecast>,
+    /// Set by `create` if a wave selects all namespaces: those that stay behind, as far as the
+    /// addressed cluster knows them.
+    pub not_replicated: Option<Vec<String>>,
     /// Empty in a list of plans.
     steps: Vec<PlanStepRecord>,
 }
@@ -88,6 +91,7 @@ impl From<Plan> for PlanRecord {
             failed: counts.failed,
             skipped: counts.skipped,
             forecast: None,
+            not_replicated: None,
             steps: plan.steps.iter().map(PlanStepRecord::from).collect(),
         }
     }
@@ -122,9 +126,10 @@ impl PlanStepRecord {
 }
 
 impl PlanRecord {
-    pub fn created_lines(&self, is_dry_run: bool) -> Vec<String> {
+    pub fn created_lines(&self, notes: &[String], is_dry_run: bool) -> Vec<String> {
         let (name, mut lines) = (&self.name, self.step_table());
         lines.extend(self.forecast.iter().flat_map(Forecast::lines));
+        lines.extend_from_slice(notes);
         let size = format!(
             "{} in {}",
             counted(self.total as usize, "namespace"),

@@ -2,17 +2,15 @@
 
 use std::{cell::RefCell, collections::BTreeSet, time::Duration};
 
-use anyhow::Context;
 use futures::{StreamExt, future::join_all, stream};
 use proto_ids::FormatLevel;
-use proto_messages::temporal::api::workflowservice::v1::ListNamespacesRequest;
 use tokio::time::{Instant, timeout_at};
 
 use super::Held;
 use crate::{
     completeness::{self, Found},
     connect::Server,
-    namespaces::view,
+    namespaces::{self, view},
     output,
 };
 
@@ -43,31 +41,20 @@ pub(super) struct Comparisons<'a> {
 }
 
 pub(super) async fn list(server: &Server, here: &str) -> anyhow::Result<Vec<ReplicatedNamespace>> {
-    let mut request = ListNamespacesRequest {
-        page_size: 100,
-        ..Default::default()
-    };
     let mut found = Vec::new();
-    loop {
-        let page = server.workflow().list_namespaces(request.clone()).await;
-        let page = page.context(server.cannot("list namespaces"))?.into_inner();
-        for namespace in page.namespaces {
-            let replication = namespace.replication_config.unwrap_or_default();
-            let clusters = replication.clusters.into_iter().map(|c| c.cluster_name);
-            let (own, others): (Vec<_>, Vec<_>) = clusters.partition(|cluster| cluster == here);
-            if namespace.is_global_namespace && !own.is_empty() {
-                found.push(ReplicatedNamespace {
-                    name: namespace.namespace_info.unwrap_or_default().name,
-                    active: replication.active_cluster_name,
-                    others,
-                });
-            }
+    for namespace in namespaces::all(server).await? {
+        let replication = namespace.replication_config.unwrap_or_default();
+        let clusters = replication.clusters.into_iter().map(|c| c.cluster_name);
+        let (own, others): (Vec<_>, Vec<_>) = clusters.partition(|cluster| cluster == here);
+        if namespace.is_global_namespace && !own.is_empty() {
+            found.push(ReplicatedNamespace {
+                name: namespace.namespace_info.unwrap_or_default().name,
+                active: replication.active_cluster_name,
+                others,
+            });
         }
-        if page.next_page_token.is_empty() {
-            return Ok(found);
-        }
-        request.next_page_token = page.next_page_token;
     }
+    Ok(found)
 }
 
 impl Comparisons<'_> {

@@ -72,9 +72,14 @@ fn check_clusters(
             format!("cluster {name} is unknown; see `meridian cluster list`"),
         )
     };
+    // A cluster can hand its own namespaces over, but cannot act once it is down. A wave that lists
+    // names may include the namespaces of a third cluster.
+    let is_evacuation = source == here.as_str()
+        && request.waves.iter().all(|wave| wave.namespaces.is_empty())
+        && !request.options.iter().any(|options| options.force_if_down);
     Err(vec![if is_unknown(target) {
         unknown("target_cluster", target)
-    } else if target != here.as_str() {
+    } else if target != here.as_str() && !is_evacuation {
         let message = format!(
             "the target runs the plan, but this server belongs to {here}; set --address to a frontend of {target}"
         );

@@ -12,8 +12,17 @@ use proto_messages::time;
 
 /// Records the result of the work on step `index`, unless the step has changed since `before`.
 pub(super) fn record(plan: &mut Plan, index: usize, before: &PlanStep, after: &PlanStep) {
-    if let Some(step) = plan.steps.get_mut(index).filter(|step| *step == before) {
-        step.clone_from(after);
+    let Some(step) = plan.steps.get_mut(index).filter(|step| *step == before) else {
+        return;
+    };
+    step.clone_from(after);
+    // The source cannot make the target take over, so further moves could leave more namespaces
+    // without an active cluster.
+    let is_evacuation = plan.coordinator == after.source_cluster && plan.undoes.is_empty();
+    let is_unconfirmed = !after.operation_id.is_empty() && !after.detail.is_empty();
+    if is_evacuation && is_unconfirmed && plan.state() == PlanState::Running {
+        plan.set_state(PlanState::Paused);
+        plan.detail = format!("the move of {} is unconfirmed", after.namespace);
     }
 }
 
@@ -193,6 +202,29 @@ mod tests {
         );
         after(plan, 1, &[(3, Moved)]);
         assert_eq!(plan.state(), PlanState::Paused);
+    }
+
+    #[test]
+    fn an_unconfirmed_move_pauses_a_plan_that_the_source_runs() {
+        for (coordinator, detail, next) in [
+            ("west", "", vec![1, 2]),
+            ("west", "no response", vec![1]),
+            ("east", "no response", vec![1, 2]),
+        ] {
+            let plan = &mut plan(PlanOptions::default());
+            plan.coordinator = coordinator.into();
+            after(plan, 1, &[(0, Ready), (1, Ready), (2, Ready)]);
+            let moving = plan.steps[0].clone();
+            let moved = PlanStep {
+                state: Moved.into(),
+                source_cluster: "west".into(),
+                operation_id: "1".into(),
+                detail: detail.into(),
+                ..moving.clone()
+            };
+            record(plan, 0, &moving, &moved);
+            assert_eq!(after(plan, 1, &[]), next);
+        }
     }
 
     #[test]

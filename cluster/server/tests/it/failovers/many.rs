@@ -103,6 +103,14 @@ async fn evacuate(cluster: &Cluster, options: &str) -> (u8, Value, Vec<String>) 
     (code, output, lines)
 }
 
+/// Runs a `plan` command on the plan of an evacuation.
+async fn plan_of(cluster: &Cluster, verb: &str, evacuation: &Value) -> Value {
+    let name = evacuation["plan"].as_str().unwrap();
+    let (code, lines) = printed(cluster, &format!("plan {verb} {name}")).await;
+    assert_eq!(code, 0, "{lines:?}");
+    serde_json::from_str(lines.last().unwrap()).unwrap()
+}
+
 fn outcomes(evacuation: &Value) -> Vec<&str> {
     let steps = evacuation["namespaces"].as_array().unwrap().iter();
     steps
@@ -117,7 +125,7 @@ async fn seventy_concurrent_switchovers_all_succeed() {
         evacuate(&west, "--to east --concurrency 70 --max-pause 25s").await;
     assert_eq!((code, outcomes(&done)), (0, vec!["moved"; 70]), "{done:#}");
     assert_eq!(done["not_replicated"], serde_json::json!(["west-only"]));
-    assert!(progress[69].starts_with("[70/70] ns-"), "{progress:?}");
+    assert!(progress[70].starts_with("[70/70] ns-"), "{progress:?}");
     for namespace in east.node.registry().all() {
         assert_eq!(namespace.active_cluster.as_str(), "east", "{namespace:?}");
     }
@@ -130,10 +138,14 @@ async fn seventy_concurrent_switchovers_all_succeed() {
 async fn a_rollback_retries_until_writes_resume_and_the_evacuation_continues() {
     let (west, east, store) = pair(2).await;
     // The handover is stored. The change of active cluster and two rollbacks fail.
-    *store.failures.lock() = [false, true, true, true].into();
+    let mut failures = vec![false, true, true, true, false];
+    // The change also fails in each of the plan's three retries.
+    failures.extend([false, true, false].repeat(3));
+    *store.failures.lock() = failures.into();
     let (code, first, _) = evacuate(&west, "--to east --concurrency 1 --max-pause 25s").await;
     assert_eq!((code, outcomes(&first)), (2, vec!["rolled_back", "moved"]));
     assert!(west.node.registry().all().iter().all(|n| !n.handover));
+    assert_eq!(plan_of(&west, "status", &first).await["state"], "aborted");
 
     let (code, rest, _) = evacuate(&west, "--to east").await;
     assert_eq!((code, outcomes(&rest)), (0, vec!["moved"]));
@@ -151,6 +163,57 @@ async fn an_evacuation_needs_two_different_known_clusters() {
     ] {
         let (code, text, _) = evacuate(&west, options).await;
         assert!(code == 1 && text.to_string().contains(error), "{text}");
+    }
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn an_evacuation_is_a_plan_that_the_source_or_the_target_runs_and_undoes() {
+    let (west, east, _) = pair(2).await;
+    for cluster in [&west, &east] {
+        let (code, done, _) = evacuate(cluster, "--from west --to east --max-pause 25s").await;
+        assert_eq!((code, outcomes(&done)), (0, vec!["moved"; 2]), "{done:#}");
+        assert_eq!(plan_of(cluster, "undo", &done).await["moved"], 2);
+    }
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn an_evacuation_that_the_server_rejects_as_a_plan_uses_single_switchovers() {
+    let (west, east, _) = pair(2).await;
+    // The reason is too long for a plan.
+    let reason = "x".repeat(1_001);
+    let options = format!("--to east --max-pause 25s --concurrency 1 --reason {reason}");
+    let (code, done, _) = evacuate(&west, &options).await;
+    assert_eq!((code, outcomes(&done)), (0, vec!["moved"; 2]), "{done:#}");
+    assert!(done["plan"].is_null());
+    stop([west, east]).await;
+}
+
+#[tokio::test]
+async fn an_evacuation_distinguishes_a_refusal_from_an_unreachable_source() {
+    let (west, east, _) = pair(1).await;
+    let (code, ended, _) = evacuate(&west, "--to east --max-pause 1ms").await;
+    assert_eq!((code, outcomes(&ended)), (1, vec!["refused"]), "{ended:#}");
+    stop([west]).await;
+    let (code, ended, _) = evacuate(&east, "--from west --to east").await;
+    assert_eq!((code, outcomes(&ended)), (4, vec!["interrupted"]));
+    assert_eq!(plan_of(&east, "status", &ended).await["state"], "aborted");
+    stop([east]).await;
+}
+
+#[tokio::test]
+async fn a_plan_for_all_namespaces_names_those_that_stay_behind() {
+    let (west, east, _) = pair(1).await;
+    for (cluster, flag, code, expected) in [
+        (&west, "--dry-run", 0, "still in west: west-only"),
+        (&east, "--dry-run", 0, "exist only in west, and they stay"),
+        (&west, "--force-if-down", 1, "the target runs the plan"),
+    ] {
+        let line = format!("plan create --all --from west --to east {flag}");
+        let (exit_code, lines) = printed_as(cluster, &line).await;
+        let text = lines.concat();
+        assert!(exit_code == code && text.contains(expected), "{text}");
     }
     stop([west, east]).await;
 }

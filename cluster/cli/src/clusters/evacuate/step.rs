@@ -1,12 +1,6 @@
-//! A wave: the same operation on a fixed list of namespaces, several at a time.
-//!
-//! The server decides and stores each operation. A step names the cluster in which its namespace is
-//! expected to be active, so a wave never moves a namespace that another operator has moved away.
+//! The outcome of one namespace in an evacuation, and its switchover outside a plan.
 
-use std::cell::Cell;
-
-use futures::{StreamExt, stream};
-use proto_failover::meridian::failover::v1::{Operation, Outcome, StartOperationRequest};
+use proto_failover::meridian::failover::v1::{Operation, Outcome, PlanStep, StartOperationRequest};
 use serde::Serialize;
 
 use crate::{
@@ -14,18 +8,9 @@ use crate::{
     operations::follow, output,
 };
 
-/// One namespace of a wave.
-#[derive(Clone, Debug)]
-pub(crate) struct Step {
-    pub namespace: String,
-    /// The active cluster and the failover version when the wave was planned.
-    pub from: String,
-    pub failover_version: i64,
-}
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum StepOutcome {
+pub(super) enum StepOutcome {
     Moved,
     /// The dry run passed.
     Ready,
@@ -40,7 +25,7 @@ pub(crate) enum StepOutcome {
 }
 
 #[derive(Debug, Serialize)]
-pub(crate) struct StepResult {
+pub(super) struct StepResult {
     pub namespace: String,
     pub outcome: StepOutcome,
     /// The cause and the remedy, unless the step succeeded.
@@ -56,7 +41,7 @@ pub(crate) struct StepResult {
 
 impl StepOutcome {
     /// The exit code of a single switchover with this outcome.
-    pub(crate) fn exit_code(self) -> u8 {
+    pub(super) fn exit_code(self) -> u8 {
         match self {
             Self::Moved | Self::Ready => 0,
             Self::Refused | Self::NotStarted => REFUSED,
@@ -67,7 +52,7 @@ impl StepOutcome {
         }
     }
 
-    pub(crate) fn label(self) -> &'static str {
+    pub(super) fn label(self) -> &'static str {
         match self {
             Self::Moved => "moved",
             Self::Ready => "ready",
@@ -81,25 +66,25 @@ impl StepOutcome {
     }
 
     /// A cluster or the link has failed, so further steps could leave more namespaces paused.
-    fn stops_wave(self) -> bool {
+    pub(super) fn stops_evacuation(self) -> bool {
         matches!(self, Self::Interrupted | Self::Unconfirmed)
     }
 }
 
 impl StepResult {
-    fn new(step: &Step, outcome: StepOutcome, detail: String) -> Self {
+    pub(super) fn new(step: &PlanStep, outcome: StepOutcome, detail: String) -> Self {
         Self {
             namespace: step.namespace.clone(),
             outcome,
             detail,
-            failover_version_before: step.failover_version,
-            failover_version: None,
-            pause_ms: None,
-            operation_id: None,
+            failover_version_before: step.source_version,
+            failover_version: Some(step.failover_version).filter(|version| *version != 0),
+            pause_ms: output::wire_millis(step.pause.as_ref()),
+            operation_id: Some(step.operation_id.clone()).filter(|id| !id.is_empty()),
         }
     }
 
-    fn of_operation(step: &Step, operation: Operation) -> Self {
+    pub(super) fn of_operation(step: &PlanStep, operation: Operation) -> Self {
         let outcome = match operation.outcome() {
             Outcome::Done => StepOutcome::Moved,
             Outcome::Ready => StepOutcome::Ready,
@@ -122,34 +107,15 @@ impl StepResult {
     }
 }
 
-/// Runs `template` for each step, and calls `on_result` as each one ends. Returns the results in
-/// the order of the namespaces' names.
-pub(crate) async fn run(
+/// Runs `template` for one namespace, unless another operator has moved it away.
+pub(super) async fn run(
     server: &Server,
     template: &StartOperationRequest,
-    steps: &[Step],
-    concurrency: usize,
-    mut on_result: impl FnMut(&StepResult),
-) -> Vec<StepResult> {
-    let is_stopped = &Cell::new(false);
-    let running = stream::iter(steps).map(|step| async move {
-        if is_stopped.get() {
-            return StepResult::new(step, StepOutcome::NotStarted, String::new());
-        }
-        let result = run_step(server, template, step).await;
-        is_stopped.set(is_stopped.get() || result.outcome.stops_wave());
-        result
-    });
-    let running = running.buffer_unordered(concurrency);
-    let mut results: Vec<_> = running.inspect(|result| on_result(result)).collect().await;
-    results.sort_by(|a, b| a.namespace.cmp(&b.namespace));
-    results
-}
-
-async fn run_step(server: &Server, template: &StartOperationRequest, step: &Step) -> StepResult {
+    step: &PlanStep,
+) -> StepResult {
     let request = StartOperationRequest {
         namespace: step.namespace.clone(),
-        expected_active_cluster: step.from.clone(),
+        expected_active_cluster: step.source_cluster.clone(),
         ..template.clone()
     };
     let action = "switch the namespace over";
