@@ -139,13 +139,21 @@ pub(super) async fn run(mut args: FailoverArgs) -> anyhow::Result<ExitCode> {
         return client_side::run(args, server).await;
     };
     let (outcome, detail) = (operation.outcome(), grpc_error::reword(&operation.detail));
-    args.global
-        .output
-        .print(&Report::from(operation), |report| match outcome {
-            Outcome::Done => vec![done(report)],
-            Outcome::Open => vec![format!("OPEN  {detail}")],
-            _ => Vec::new(),
-        })?;
+    conclude(&args, &Report::from(operation), outcome, &detail)
+}
+
+/// Prints the outcome, after the forecast, and returns its exit code.
+fn conclude(
+    args: &FailoverArgs,
+    report: &Report,
+    outcome: Outcome,
+    detail: &str,
+) -> anyhow::Result<ExitCode> {
+    args.global.output.print(report, |report| match outcome {
+        Outcome::Done => vec![done(report)],
+        Outcome::Open => vec![format!("OPEN  {detail}")],
+        _ => Vec::new(),
+    })?;
     let code = match outcome {
         Outcome::Done | Outcome::Ready => return Ok(ExitCode::SUCCESS),
         Outcome::Open => return Ok(ExitCode::from(UNCONFIRMED)),

@@ -270,3 +270,25 @@ async fn what_the_operator_promises_and_accepts_reaches_the_server() {
     assert_eq!((pause.seconds, pause.nanos), (0, 200_000_000));
     assert!(asked.accept_unknown && asked.dry_run);
 }
+
+#[tokio::test]
+async fn accept_loss_0_warns_if_the_server_cannot_drain() {
+    let server = Server::start(Answers {
+        found: Some(lacking(0)),
+        ..Default::default()
+    })
+    .await;
+    let endpoint = tonic::transport::Endpoint::from_shared(format!("http://{}", server.address));
+    let (said, mut pieces) = tokio::sync::mpsc::unbounded_channel();
+    let inside = cluster_cli::Inside {
+        channel: endpoint.expect("URL").connect_lazy(),
+        others: Default::default(),
+        said,
+        now: Box::new(std::time::SystemTime::now),
+    };
+    let line = "namespace failover --to east --accept-loss 0".split(' ');
+    let code = cluster_cli::run_inside(line.map(String::from), inside).await;
+    let text = String::from_iter(std::iter::from_fn(|| pieces.try_recv().ok()));
+    assert_eq!(code, DONE, "{text}");
+    assert!(text.contains("does not pause writes"), "{text}");
+}

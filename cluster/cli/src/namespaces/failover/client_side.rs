@@ -5,22 +5,25 @@
 use std::{process::ExitCode, time::Duration};
 
 use anyhow::Context;
+use proto_failover::meridian::failover::v1::Outcome;
 use proto_messages::temporal::api::{
     enums::v1::ReplicationState, replication::v1::NamespaceReplicationConfig,
     workflowservice::v1::UpdateNamespaceRequest,
 };
 use tonic::Code;
 
-use super::{COMPARE_WITHIN, FailoverArgs, Report, done, forecast, tail, third, view};
+use super::{COMPARE_WITHIN, FailoverArgs, Report, conclude, forecast, tail, third, view};
 use crate::{
-    Format, REFUSED, UNCONFIRMED, UNKNOWN, completeness, connect::Server, grpc_error, inside,
-    last_contact::LastContact, output, recovery::Recovery,
+    Format, UNKNOWN, completeness, connect::Server, grpc_error, inside, last_contact::LastContact,
+    output, recovery::Recovery,
 };
 
 /// How long the target may take to say that it is active.
 const CONFIRM_WITHIN: Duration = Duration::from_secs(15);
 /// Pause between two looks at the target.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
+const NO_DRAIN: &str = "warning: the server's failover service is missing or denied, so \
+    --accept-loss 0 does not pause writes; those after the forecast can be lost";
 
 pub(super) async fn run(args: FailoverArgs, server: Server) -> anyhow::Result<ExitCode> {
     let described = crate::namespaces::described(&server, &args.namespace).await?;
@@ -55,36 +58,29 @@ pub(super) async fn run(args: FailoverArgs, server: Server) -> anyhow::Result<Ex
     let namespace_id = described.namespace_info.unwrap_or_default().id;
     let version = described.failover_version;
     let mut report = look(&args, &server, &namespace_id, (from, version), &clusters).await;
-    if let Some((code, why)) = refusal(&args, &report) {
-        args.global.output.print(&report, forecast)?;
-        tell!("refused: {why}");
-        return Ok(ExitCode::from(code));
-    }
-    if args.dry_run {
-        args.global.output.print(&report, forecast)?;
-        return Ok(match report.lacking.known || args.accept_unknown {
-            true => ExitCode::SUCCESS,
-            false => ExitCode::from(UNKNOWN),
-        });
-    }
     if args.global.output == Format::Text {
-        // What it costs is said before anything is changed.
         inside::say(&forecast(&report));
     }
-    let version = make_active(&args, &server).await?;
-    report.failover_version = Some(version);
-    let confirmed = confirm(&server, &args, version).await;
-    report.confirmed = confirmed.is_ok();
-    args.global
-        .output
-        .print(&report, |report| match &confirmed {
-            Ok(()) => vec![done(report)],
-            Err(why) => vec![open(report, why)],
-        })?;
-    Ok(match report.confirmed {
-        true => ExitCode::SUCCESS,
-        false => ExitCode::from(UNCONFIRMED),
-    })
+    let is_known = report.lacking.known || args.accept_unknown;
+    let (outcome, detail) = match refusal(&args, &report) {
+        Some(refusal) => refusal,
+        None if args.dry_run && is_known => (Outcome::Ready, String::new()),
+        None if args.dry_run => (Outcome::LossUnknown, String::new()),
+        None => {
+            if args.accept_loss == Some(0) {
+                tell!("{NO_DRAIN}");
+            }
+            let version = make_active(&args, &server).await?;
+            report.failover_version = Some(version);
+            let change = format!("failover version {version} makes {} active", args.to);
+            match confirm(&server, &args, version).await {
+                Ok(()) => (Outcome::Done, String::new()),
+                Err(cause) => (Outcome::Open, format!("{change}, but {cause}")),
+            }
+        }
+    };
+    report.confirmed = outcome == Outcome::Done;
+    conclude(&args, &report, outcome, &detail)
 }
 
 /// What it would cost to take the namespace from the cluster that is active under this version.
@@ -179,10 +175,10 @@ async fn make_active(args: &FailoverArgs, server: &Server) -> anyhow::Result<i64
     Ok(updated.into_inner().failover_version)
 }
 
-/// The reason why it is not done with these limits, and the exit code.
-fn refusal(args: &FailoverArgs, report: &Report) -> Option<(u8, String)> {
+/// Returns the outcome and the reason if the limits forbid the failover.
+fn refusal(args: &FailoverArgs, report: &Report) -> Option<(Outcome, String)> {
     if report.lacking.old_copy {
-        return Some((REFUSED, report.lacking.reason.clone()));
+        return Some((Outcome::Refused, report.lacking.reason.clone()));
     }
     if report.partial == Some(true) && !args.accept_partial {
         let text = format!(
@@ -191,7 +187,7 @@ fn refusal(args: &FailoverArgs, report: &Report) -> Option<(u8, String)> {
              Pass --accept-partial to fail over anyway",
             args.to
         );
-        return Some((REFUSED, text));
+        return Some((Outcome::Refused, text));
     }
     let limit = args.accept_loss?;
     // The same runs may be in each of them, so they are not added up.
@@ -212,7 +208,7 @@ fn refusal(args: &FailoverArgs, report: &Report) -> Option<(u8, String)> {
              Wait for replication, use a switchover, or raise --accept-loss",
             args.to
         );
-        return Some((REFUSED, text));
+        return Some((Outcome::Refused, text));
     }
     if !known && !args.accept_unknown {
         let text = format!(
@@ -220,7 +216,7 @@ fn refusal(args: &FailoverArgs, report: &Report) -> Option<(u8, String)> {
              --accept-loss is {limit}. Pass --accept-unknown to fail over anyway",
             args.to, report.lacking.reason
         );
-        return Some((UNKNOWN, text));
+        return Some((Outcome::LossUnknown, text));
     }
     if known && report.lacking.dead_letters > 0 && limit == 0 {
         let text = format!(
@@ -228,7 +224,7 @@ fn refusal(args: &FailoverArgs, report: &Report) -> Option<(u8, String)> {
              Replay them with `meridian dlq replay`, or raise --accept-loss",
             report.lacking.dead_letters, args.to
         );
-        return Some((REFUSED, text));
+        return Some((Outcome::Refused, text));
     }
     None
 }
@@ -268,14 +264,6 @@ async fn confirm(server: &Server, args: &FailoverArgs, version: i64) -> Result<(
         }
         tokio::time::sleep(LOOK_EVERY).await;
     }
-}
-
-fn open(report: &Report, why: &str) -> String {
-    let version = report.failover_version.unwrap_or_default();
-    format!(
-        "OPEN  failover version {version} makes {} active, but {why}",
-        report.to
-    )
 }
 
 #[cfg(test)]
@@ -344,7 +332,7 @@ mod tests {
         let line = ["failover", "--to", "east", "--accept-loss", "0"];
         let Line { args } = Line::parse_from(line);
         let (code, _) = refusal(&args, &report).unwrap();
-        assert_eq!(code, REFUSED);
+        assert_eq!(code, Outcome::Refused);
         let line = ["failover", "--to", "east", "--accept-loss", "1"];
         let Line { args } = Line::parse_from(line);
         assert!(refusal(&args, &report).is_none());

@@ -71,38 +71,28 @@ pub(super) async fn of(
     from: &str,
     namespace_id: &str,
 ) -> Tail {
-    let unknown = |reason: String| Tail {
-        known: false,
-        reason,
-        workflows: None,
-        events: None,
-        runs: Vec::new(),
-    };
+    let mut forecast = LossForecast::default();
     match tokio::time::timeout(TAIL_WITHIN, ask_tail(args, server, namespace_id)).await {
-        Ok(Ok(runs)) => Tail {
-            known: true,
-            reason: String::new(),
-            workflows: Some(runs.len()),
-            events: Some(
-                runs.iter()
-                    .map(|r| (r.next_event_id - r.first_event_id).max(0))
-                    .sum(),
-            ),
-            runs,
-        },
-        Ok(Err(error)) => unknown(output::explain(&error)),
-        Err(_) => unknown(format!(
-            "cluster {from} did not respond within {}",
-            output::span(TAIL_WITHIN)
-        )),
+        Ok(Ok(runs)) => {
+            let events = |run: &UnreplicatedRun| (run.next_event_id - run.first_event_id).max(0);
+            forecast.unreplicated_run_count = runs.len() as i64;
+            forecast.unreplicated_event_count = runs.iter().map(events).sum();
+            forecast.unreplicated_runs = runs;
+        }
+        Ok(Err(error)) => forecast.unreplicated_error = output::explain(&error),
+        Err(_) => {
+            let limit = output::span(TAIL_WITHIN);
+            forecast.unreplicated_error = format!("cluster {from} did not respond within {limit}");
+        }
     }
+    Tail::from(&forecast)
 }
 
 async fn ask_tail(
     args: &FailoverArgs,
     server: &Server,
     namespace_id: &str,
-) -> anyhow::Result<Vec<TailRun>> {
+) -> anyhow::Result<Vec<UnreplicatedRun>> {
     let request = ListUnreplicatedRequest {
         namespace_id: namespace_id.to_owned(),
         remote_cluster: args.to.clone(),
@@ -115,7 +105,7 @@ async fn ask_tail(
         .into_inner();
     let mut runs = Vec::new();
     while let Some(page) = pages.message().await? {
-        runs.extend(page.runs.iter().map(TailRun::from));
+        runs.extend(page.runs);
     }
     Ok(runs)
 }
