@@ -260,6 +260,8 @@ pub struct Metrics {
     pub prometheus: Option<Prometheus>,
     /// A StatsD endpoint.
     pub statsd: Option<Statsd>,
+    /// The M3 reporter of older Temporal releases.
+    pub m3: Unused,
     /// Tags of every metric.
     pub tags: Unused,
     /// Tags that are left out.
@@ -328,7 +330,7 @@ pub struct Rpc {
     pub peer_port: Option<u16>,
     /// Whether to listen on 127.0.0.1. It excludes any other `bindOnIP`.
     pub bind_on_local_host: bool,
-    /// IP address to listen on.
+    /// IP address to listen on. With an IPv6 `broadcastAddress`, 0.0.0.0 means `::`.
     #[serde(rename = "bindOnIP")]
     pub bind_on_ip: Option<String>,
     /// Frontend only: port of the HTTP API. If unset or 0, the HTTP API is off.

@@ -328,3 +328,66 @@ fn a_tag_gives_a_quoted_scalar_its_type() {
     let (values, _) = yaml::read::<serde_json::Value>(&root).expect("values");
     assert_eq!(values, serde_json::json!([5, true, "5"]));
 }
+
+#[test]
+fn ipv6_addresses_are_valid_with_and_without_brackets() {
+    for (bind, broadcast, listens) in [
+        ("::", "", "[::]"),
+        ("[::]", "[fd00::1]", "[::]"),
+        ("fd00::1", "fd00::1", "[fd00::1]"),
+        ("0.0.0.0", "fd00::1", "[::]"),
+        ("0.0.0.0", "10.0.0.1", "0.0.0.0"),
+        ("127.0.0.1", "fd00::1", "127.0.0.1"),
+    ] {
+        let config = with(&format!(
+            "services: {{ history: {{ rpc: {{ bindOnIP: '{bind}' }} }} }}
+global:
+  membership: {{ broadcastAddress: '{broadcast}' }}
+  metrics: {{ prometheus: {{ listenAddress: '{bind}:9090' }} }}"
+        ));
+        let config = config.expect("valid");
+        assert_eq!(
+            config.roles[&Role::History].grpc.to_string(),
+            format!("{listens}:7234")
+        );
+        assert_eq!(
+            config.metrics.unwrap().to_string(),
+            format!("{listens}:9090")
+        );
+    }
+    for invalid in ["[::", "::]", "[127.0.0.1]", "[::1]:7233"] {
+        assert_eq!(parse_ip(invalid), None);
+    }
+    with("global: { metrics: { prometheus: { listenAddress: '::1' } } }").expect_err("no port");
+}
+
+#[test]
+fn tls_for_an_ipv6_peer_is_keyed_by_the_host_of_its_address() {
+    for host in ["fd00::1", "[fd00::1]"] {
+        let entry = format!("'{host}': {{ client: {{ rootCaFiles: [ca] }} }}");
+        let config = with(&format!(
+            "global: {{ tls: {{ remoteClusters: {{ {entry} }} }} }}"
+        ));
+        assert!(config.expect("valid").tls.remotes.contains_key("[fd00::1]"));
+    }
+}
+
+#[test]
+fn an_m3_section_explains_the_route_through_prometheus() {
+    let config = with("global: { metrics: { m3: { hostPort: 'm3:9052', env: prod } } }");
+    let notices = config.expect("valid").notices;
+    assert!(
+        matches!(&notices[..], [line] if line.contains("remote_write")),
+        "{notices:?}"
+    );
+}
+
+#[test]
+fn a_cassandra_visibility_store_is_refused_with_the_alternatives() {
+    let store = "    lists: { cassandra: { hosts: db, keyspace: lists } }\n";
+    let error = with(&format!("{store}  visibilityStore: lists")).unwrap_err();
+    assert!(
+        error.contains("visibilityStore: must name an SQL or Elasticsearch"),
+        "{error}"
+    );
+}

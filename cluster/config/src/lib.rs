@@ -3,6 +3,7 @@
 //! An unknown key is an error, a blank value is absent, and a Temporal key without effect is
 //! reported. This is a separate crate because its code runs once and needs little optimisation.
 
+mod address;
 mod archival;
 mod authorization;
 mod datastore;
@@ -28,6 +29,7 @@ mod yaml;
 
 use std::path::{Path, PathBuf};
 
+pub use address::{bracket_ipv6, parse_ip};
 pub use archival::{ArchivalConfig, ArchiveConfig};
 pub use authorization::ClusterTokenConfig;
 pub use datastore::{CassandraConfig, CassandraTls, DatastoreConfig};

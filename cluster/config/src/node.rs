@@ -10,7 +10,7 @@ use std::{
 use cluster_membership::Role;
 
 use crate::{
-    ClusterTokenConfig, ConfigError, DatastoreConfig, VisibilityConfig,
+    ClusterTokenConfig, ConfigError, DatastoreConfig, VisibilityConfig, address,
     authorization::cluster_token, datastore::datastore, file, parse_duration, trust::tls,
 };
 
@@ -214,7 +214,8 @@ impl NodeConfig {
     ) -> Result<Self, ConfigError> {
         let mut notices = file.notices(unused);
         notices.extend(file.global.tls.iter_mut().flat_map(|t| t.remove_unused()));
-        let roles = roles(&file.services)?;
+        let broadcast = address::broadcast(&file.global.membership)?;
+        let roles = roles(&file.services, broadcast)?;
         let shards = file.persistence.num_history_shards.unwrap_or(4);
         if !(1..=16_384).contains(&shards) {
             return Err(ConfigError::value(
@@ -232,7 +233,7 @@ impl NodeConfig {
         let (visibility, secondary_visibility) =
             crate::visibility::stores(&file.persistence, &datastore, &mut notices)?;
         let alone = datastore.is_of_one_process() || visibility.is_of_one_process();
-        let membership = membership(&file.global.membership, alone)?;
+        let membership = membership(&file.global.membership, broadcast, alone)?;
         notices.extend(membership.notice(&roles));
         let authorization = file.global.authorization.as_ref();
         let is_secured = file
@@ -240,7 +241,7 @@ impl NodeConfig {
             .tls
             .as_ref()
             .is_some_and(|tls| !tls.remote_clusters.is_empty());
-        let metrics = metrics(file.global.metrics.as_ref())?;
+        let metrics = address::metrics(file.global.metrics.as_ref(), broadcast)?;
         Ok(Self {
             cluster_token: cluster_token(authorization, is_secured)?,
             http: http(&file.services, &roles),
@@ -303,6 +304,7 @@ fn json_logs(format: Option<&str>) -> Result<bool, ConfigError> {
 
 fn roles(
     services: &BTreeMap<String, file::Service>,
+    broadcast: Option<IpAddr>,
 ) -> Result<BTreeMap<Role, RoleAddress>, ConfigError> {
     for name in services.keys().filter(|name| *name != INTERNAL_FRONTEND) {
         name.parse::<Role>()
@@ -323,9 +325,7 @@ fn roles(
                     "cannot be combined with bindOnLocalHost; remove one",
                 ));
             }
-            Some(text) => text
-                .parse()
-                .map_err(|_| ConfigError::value(key, format!("`{text}` is not an IP address")))?,
+            Some(text) => address::listen_ip(address::ip_at(&key, text)?, broadcast),
             None => Ipv4Addr::LOCALHOST.into(),
         };
         let is_http = rpc.http_port.is_some_and(|port| port != 0);
@@ -417,16 +417,11 @@ fn cluster(
     })
 }
 
-fn membership(membership: &file::Membership, alone: bool) -> Result<MembershipConfig, ConfigError> {
-    let broadcast = membership.broadcast_address.as_deref().map(|text| {
-        text.parse().map_err(|_| {
-            ConfigError::value(
-                "global.membership.broadcastAddress",
-                format!("`{text}` is not an IP address"),
-            )
-        })
-    });
-    let broadcast = broadcast.transpose()?;
+fn membership(
+    membership: &file::Membership,
+    broadcast: Option<IpAddr>,
+    alone: bool,
+) -> Result<MembershipConfig, ConfigError> {
     let join_within = positive_duration(
         "global.membership.maxJoinDuration",
         membership.max_join_duration.as_deref(),
@@ -435,25 +430,6 @@ fn membership(membership: &file::Membership, alone: bool) -> Result<MembershipCo
         broadcast,
         join_within: join_within.unwrap_or(Duration::from_secs(30)),
         alone,
-    })
-}
-
-fn metrics(metrics: Option<&file::Metrics>) -> Result<Option<SocketAddr>, ConfigError> {
-    let prometheus = metrics.and_then(|m| m.prometheus.as_ref());
-    let text = prometheus.map(|p| &p.listen_address);
-    let Some(text) = text.filter(|text| !text.is_empty()) else {
-        return Ok(None);
-    };
-    let full = match text.split_once(':') {
-        Some(("", port)) => format!("0.0.0.0:{port}"),
-        Some(("localhost", port)) => format!("127.0.0.1:{port}"),
-        _ => text.clone(),
-    };
-    full.parse().map(Some).map_err(|_| {
-        ConfigError::value(
-            "global.metrics.prometheus.listenAddress",
-            format!("`{text}` is not an address like 127.0.0.1:9090"),
-        )
     })
 }
 

@@ -6,10 +6,17 @@ use crate::{
     node::INTERNAL_FRONTEND,
 };
 
+const M3_ROUTE: &str = "Meridian sends no metrics to M3 itself. Set \
+    global.metrics.prometheus.listenAddress, scrape it with Prometheus, and point Prometheus's \
+    remote_write at http://M3_COORDINATOR:7201/api/v1/prom/remote/write";
+
 impl ConfigFile {
     /// Lines for the operator. `unused` lists the keys of type `Unused` that the file sets.
     pub(super) fn notices(&self, mut unused: Vec<String>) -> Vec<String> {
         let mut lines = Vec::new();
+        if let Some(index) = unused.iter().position(|key| key == "global.metrics.m3") {
+            lines.push(format!("{}: {M3_ROUTE}", unused.remove(index)));
+        }
         unused.extend(self.keys_without_effect());
         if !unused.is_empty() {
             lines.push(format!(

@@ -80,6 +80,7 @@ pub(super) fn tls(
     for (host, group) in &tls.remote_clusters {
         remote(host, group)?;
     }
+    let remotes = tls.remote_clusters.into_iter();
     Ok(TlsConfig {
         refresh: duration(
             "global.tls.refreshInterval",
@@ -90,7 +91,9 @@ pub(super) fn tls(
         frontend: tls.frontend,
         peer: tls.peer,
         metrics: tls.metrics,
-        remotes: tls.remote_clusters,
+        remotes: remotes
+            .map(|(host, group)| (crate::bracket_ipv6(host), group))
+            .collect(),
         authorizer: external_tls(authorization)?,
     })
 }
@@ -246,7 +249,7 @@ fn internode(group: &TlsGroup) -> Result<(), ConfigError> {
 
 fn remote(host: &str, group: &TlsGroup) -> Result<(), ConfigError> {
     let key = format!("global.tls.remoteClusters.{host}");
-    let has_port = host.parse::<std::net::IpAddr>().is_err() && host.contains(':');
+    let has_port = crate::parse_ip(host).is_none() && host.contains(':');
     if host.is_empty() || has_port {
         return Err(ConfigError::value(
             key,

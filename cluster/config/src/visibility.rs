@@ -179,8 +179,15 @@ fn store(
         let index = elasticsearch(&key, section, section.index("visibility"))?;
         return Ok(VisibilityConfig::Elasticsearch(index.into()));
     }
+    // `remove_unreferenced` has removed a Cassandra section, unless it is the default store's.
+    if persistence
+        .datastores
+        .get(name)
+        .is_some_and(|store| store.sql.is_none())
+    {
+        return Err(ConfigError::value(key, NOT_ON_CASSANDRA));
+    }
     Ok(match datastore(persistence, key, name)? {
-        DatastoreConfig::Cassandra(_) => return Err(ConfigError::value(key, NOT_ON_CASSANDRA)),
         // Samples name one database twice.
         same if same == *default => VisibilityConfig::Default,
         other => VisibilityConfig::Sql(other),

@@ -70,17 +70,16 @@ pub(crate) async fn load() -> anyhow::Result<(NodeConfig, PathBuf)> {
             .is_none() => {}
         _ => anyhow::bail!("set DB to postgres12, postgres12_pgx, mysql8, cassandra or sqlite"),
     }
+    let bind = variable("BIND_ON_IP").and_then(|text| config::parse_ip(&text));
     let broadcast = match variable("TEMPORAL_BROADCAST_ADDRESS") {
-        None if variable("BIND_ON_IP")
-            .is_some_and(|ip| ["0.0.0.0", "::", "::0"].contains(&&*ip)) =>
-        {
-            host_address().await
-        }
+        None if bind.is_some_and(|ip| ip.is_unspecified()) => host_address().await,
         given => given,
     };
     let environment = |name: &str| match name {
         "TEMPORAL_BROADCAST_ADDRESS" => broadcast.clone(),
         "DYNAMIC_CONFIG_FILE_PATH" => settings_file.clone(),
+        // The template appends a port.
+        _ if name.ends_with("_SEEDS") => variable(name).map(config::bracket_ipv6),
         _ => variable(name),
     };
     let mut config = config::parse(TEMPLATE, Path::new(SOURCE), &environment)?;

@@ -3,7 +3,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    net::IpAddr,
     sync::Arc,
     time::Duration,
 };
@@ -174,8 +173,8 @@ impl Certificates {
             let (host, _) = remote.address.rsplit_once(':').unwrap_or_default();
             let host_named = self.remotes.contains_key(host) || self.remotes.contains_key(ANY);
             if self.remotes.is_empty() {
-                let is_near =
-                    host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+                let is_near = host == "localhost"
+                    || cluster_config::parse_ip(host).is_some_and(|ip| ip.is_loopback());
                 if !is_near {
                     tracing::warn!(remote_cluster = %remote.name, address = remote.address,
                         "calls to the remote cluster use plaintext; add it to global.tls.remoteClusters to use TLS");

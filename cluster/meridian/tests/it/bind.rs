@@ -1,11 +1,12 @@
 //! `meridian up --bind`: the frontends listen where they are told to, and what is printed works from there.
+//! Also a pair that listens on IPv6.
 
 use std::{net::TcpStream, path::Path, time::Duration};
 
 use serde_json::Value;
 
 use crate::{
-    process::{Process, code_of, run_in},
+    process::{Process, code_of, port, run_in},
     processes::{PEER, STEP, ports},
 };
 
@@ -120,4 +121,52 @@ async fn a_forced_failover_on_a_public_client_port_reports_its_outcome() {
         assert!(output.contains(text), "{output}");
     }
     up.interrupt().await;
+}
+
+/// Runs an operator's command on the sample pair, as soon as the clusters accept it.
+async fn operate(dir: &Path, line: &str) {
+    let tls = "--tls-ca-path certs/ca.pem --tls-cert-path certs/operator.pem --tls-key-path certs/operator.key";
+    let deadline = tokio::time::Instant::now() + Duration::from_secs(60);
+    while let (false, output, errors) = run_line(dir, &format!("meridian {line} {tls}")).await {
+        assert!(
+            tokio::time::Instant::now() < deadline,
+            "{line}: {output}{errors}"
+        );
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+}
+
+#[tokio::test]
+async fn a_pair_with_mutual_tls_switches_over_on_ipv6() {
+    if std::net::TcpListener::bind("[::1]:0").is_err() {
+        return xtask_features::skip("IPv6 on loopback");
+    }
+    let folder = tempfile::tempdir().expect("folder");
+    let dir = folder.path();
+    let issue = "meridian certs issue --clusters west,east --host west=::1 --host east=::1";
+    assert!(run_line(dir, issue).await.0);
+    let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/samples/two-clusters");
+    let start = |file: &str, sample_port: &str| {
+        let sample = std::fs::read_to_string(samples.join(file)).expect("a sample");
+        let lines = sample.lines().filter(|line| !line.contains("metrics:"));
+        let port = port().to_string();
+        let config = Vec::from_iter(lines)
+            .join("\n")
+            .replace("127.0.0.1:", "[::1]:")
+            .replace("127.0.0.1", "'::1'")
+            .replace('*', "::1")
+            .replace(sample_port, &port);
+        std::fs::write(dir.join(file), config).expect("write");
+        let process = Process::start_in(dir, &[], &["server", "--config", file]);
+        (process, format!("[::1]:{port}"))
+    };
+    let ((_west, west), (_east, east)) = (start("west.yaml", "7233"), start("east.yaml", "7333"));
+    for line in [
+        format!("cluster upsert --address {west} --frontend-address {east}"),
+        format!("cluster upsert --address {east} --frontend-address {west}"),
+        format!("namespace register --address {west} -n orders --clusters west,east"),
+        format!("namespace switchover --address {west} -n orders --to east --max-pause 20s"),
+    ] {
+        operate(dir, &line).await;
+    }
 }
