@@ -5,6 +5,7 @@ The argument is the output folder of `cargo xtask dist --image`.
 
 import json
 import shutil
+import subprocess
 import sys
 from functools import partial
 from pathlib import Path
@@ -12,7 +13,9 @@ from pathlib import Path
 from console import check_console
 from harness import (
     DEPLOY,
+    LOGS,
     Sandbox,
+    get,
     meridian,
     run,
     run_workflows,
@@ -24,6 +27,7 @@ from harness import (
 from stores import postgres_server
 
 ADDRESSES = {"west": "127.0.1.1", "east": "127.0.2.1"}
+HEALTH_CHECKS = ["temporal operator cluster health", "tctl --address west:7233 workflow list", "nc -z west 7233"]
 
 
 class Image:
@@ -46,17 +50,21 @@ class Image:
         assert self.config["User"] == "1000:1000"
         self.root = Path(buildah("mount", buildah("from", "--pull-never", "meridian").strip()).strip())
         hosts = "".join(f"{address} {name}\n127.0.0.1 {name}-db\n" for name, address in ADDRESSES.items())
-        (self.root / "etc/hosts").write_text(f"{hosts}127.0.0.1 witness\n")
+        (self.root / "etc/hosts").write_text(f"{hosts}127.0.0.1 witness\n::1 six\n")
         shutil.copytree(DEPLOY / "compose", self.root / "etc/meridian")
         run("cp", "-a", self.root / "var/lib/meridian", box.folder / "volume")
         box.mount(self.root, self.root)
         box.mount(box.folder / "volume", self.root / "var/lib/meridian", "rw")
 
     def command(self, variables: dict[str, str], arguments: list[str] | None = None) -> list[str]:
+        return self.execute(variables, [*self.config["Entrypoint"], *(arguments or self.config["Cmd"])])
+
+    def execute(self, variables: dict[str, str], words: list[str]) -> list[str]:
+        """Returns a command that bypasses the entry point, as a health check does."""
         user, group = self.config["User"].split(":")
         environment = [*self.config["Env"], *(f"{name}={value}" for name, value in variables.items())]
         enter = ["unshare", f"--root={self.root}", f"--wd={self.config['WorkingDir']}", f"--setuid={user}", f"--setgid={group}"]
-        return ["env", "-i", *environment, *enter, *self.config["Entrypoint"], *(arguments or self.config["Cmd"])]
+        return ["env", "-i", *environment, *enter, *words]
 
 
 def check_variables(box: Sandbox, image: Image, variables: dict[str, str]) -> None:
@@ -65,8 +73,26 @@ def check_variables(box: Sandbox, image: Image, variables: dict[str, str]) -> No
         server = box.start("alone", *image.command({"HOSTNAME": "west", **variables}))
         namespaces.append(wait_for("the default namespace", lambda: meridian("namespace describe -o json")))
         run_workflows("127.0.1.1:7233")
+        checks = [image.execute({}, check.split()) for check in HEALTH_CHECKS]
+        for check in checks:
+            run(*check)
         stop(server)
+        for check in checks:
+            assert subprocess.run(check, capture_output=True, check=False).returncode == 1, check
     assert namespaces[0] == namespaces[1], namespaces
+
+
+def check_ipv6(box: Sandbox, image: Image, database: dict[str, str]) -> None:
+    """Runs one cluster in three containers whose host name has only an IPv6 address."""
+    servers = []
+    for port, (services, bind) in enumerate([("history,matching", "[::]"), ("worker", "::"), ("frontend", "0.0.0.0")], 9090):
+        network = {"HOSTNAME": "six", "BIND_ON_IP": bind, "PROMETHEUS_ENDPOINT": f"{bind}:{port}"}
+        servers.append(box.start("ipv6", *image.command({**database, **network, "DBNAME": "six", "SERVICES": services})))
+        wait_for(f"{services} on {bind}", partial(get, f"http://[::1]:{port}/health/ready"))
+    run_workflows("[::1]:7233")
+    for server in reversed(servers):
+        stop(server)
+    assert "broadcastAddress is not set" not in (LOGS / "ipv6.log").read_text()
 
 
 def check_compose(box: Sandbox, image: Image) -> None:
@@ -103,6 +129,8 @@ def main() -> None:
         postgres = {"DB": "postgres12", "POSTGRES_SEEDS": "west-db", "POSTGRES_USER": "meridian", "POSTGRES_PWD": "a: \"#'${"}
         check_variables(box, image, {**postgres, "VISIBILITY_DBNAME": "lists"})
         assert "INSERT INTO public.visibility " in database.dump("lists")["lists.sql"]
+        # The database listens on IPv4, so this is its address in IPv6 notation.
+        check_ipv6(box, image, {**postgres, "POSTGRES_SEEDS": "::ffff:127.0.0.1"})
         check_compose(box, image)
 
 

@@ -163,6 +163,10 @@ fn write_rootfs(binary: &Path, rootfs: &Path) -> anyhow::Result<()> {
     write(&rootfs.join("etc/group"), "meridian:x:1000:\n")?;
     write(&rootfs.join("etc/nsswitch.conf"), "hosts: files dns\n")?;
     fs::create_dir_all(rootfs.join("etc/temporal"))?;
+    // Under these names, the binary runs the health checks of Compose files for Temporal's image.
+    for name in ["temporal", "tctl", "nc"] {
+        std::os::unix::fs::symlink("meridian", rootfs.join("usr/bin").join(name))?;
+    }
     normalize_modes(rootfs)?;
     println!("{}", rootfs.display());
     Ok(())

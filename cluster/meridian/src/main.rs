@@ -2,6 +2,7 @@
 //! arguments and calls one function.
 
 mod demo;
+mod health_check;
 mod overview;
 
 use std::{io::Write, process::ExitCode, sync::LazyLock};
@@ -66,6 +67,9 @@ enum Command {
     /// Operator commands.
     #[command(flatten)]
     Operator(cluster_cli::Command),
+    /// Selected by the name of the program.
+    #[command(skip)]
+    HealthCheck(Box<health_check::Program>),
 }
 
 impl Command {
@@ -113,6 +117,10 @@ fn release() -> Release {
 }
 
 fn parse_arguments() -> Result<Arguments, clap::Error> {
+    if let Some(program) = health_check::Program::from_invocation() {
+        let command = Command::HealthCheck(Box::new(program?));
+        return Ok(Arguments { command });
+    }
     let matches = overview::group_commands(Arguments::command()).try_get_matches()?;
     Arguments::from_arg_matches(&matches)
 }
@@ -199,6 +207,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
                 .with_context(|| format!("cannot write man pages to {}", dir.display()))?;
             Ok(ExitCode::SUCCESS)
         }
+        Command::HealthCheck(program) => Ok(program.run().await),
         Command::Operator(command) => cluster_cli::run(command).await,
     }
 }
