@@ -1,5 +1,6 @@
-//! Wiring: a node from a configuration, `server`, `schema`, `backup` and `up`. Knows every crate of the server; known
-//! only by the binary.
+//! Wiring: a node from a configuration, `server`, `schema`, `backup` and `up`. Knows every crate of the server.
+//!
+//! Another program can run a [`Node`] too; see `examples/embedded.rs`.
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
