@@ -4,6 +4,7 @@ import json
 import subprocess
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 from console import check_console
 from harness import (
@@ -98,11 +99,59 @@ def check_rejected_values(release: Release) -> None:
         assert result.returncode != 0 and message in result.stderr, (value, result.stderr)
 
 
+def apply_platform(kube: Kubernetes, *flags: str) -> Any:
+    """Installs or upgrades the release of platform-values.yaml, and returns its schema job."""
+    values = Path(__file__).resolve().with_name("platform-values.yaml")
+    helm = kube.box.start("helm", "helm", "upgrade", "--install", "meridian", CHART, *kube.helm_flags, "-f", values, *flags)
+    (job,) = wait_for("a new job", lambda: [job for job in kube.resource("default", "jobs")["items"] if not job["status"]])
+    wait_for("the job has its account and secrets", lambda: kube.run_jobs("default", "schema"))
+    assert helm.wait(120) == 0
+    return job
+
+
+def check_schema_job(kube: Kubernetes) -> None:
+    for flags, account, is_hook in [
+        (["--set=serviceAccount.create=false"], "default", False),
+        ([], "meridian", False),
+        ([], "meridian", True),
+        (["--set=server.config.persistence.datastores.default.sql.existingSecret=second"], "meridian", False),
+    ]:
+        job = apply_platform(kube, *flags)
+        assert ("helm.sh/hook" in job["metadata"]["annotations"]) == is_hook, job
+        metadata, pod = job["spec"]["template"]["metadata"], job["spec"]["template"]["spec"]
+        assert metadata["labels"].items() >= {"egress": "database", "app.kubernetes.io/component": "schema"}.items()
+        assert metadata["annotations"] == {"mesh": "disabled"}
+        assert (pod["serviceAccountName"], pod["priorityClassName"]) == (account, "high")
+        assert pod["initContainers"][0]["restartPolicy"] == "Always"
+
+
+def check_pod_options(kube: Kubernetes) -> None:
+    frontend, web = (deployment["spec"]["template"]["spec"] for deployment in kube.resource("default", "deployments")["items"])
+    assert (frontend["priorityClassName"], web["priorityClassName"]) == ("highest", "low")
+    assert frontend["initContainers"][0]["name"] == web["initContainers"][0]["name"] == "proxy"
+    assert web["volumes"][0]["name"] == web["containers"][0]["volumeMounts"][0]["name"] == "tls"
+
+
+def check_ipv6(kube: Kubernetes) -> None:
+    for name, address, policy in [("single", "::1", "SingleStack"), ("dual", "127.0.0.1", "PreferDualStack")]:
+        apply_platform(kube, f"--set=server.dualStack={name == 'dual'}")
+        assert kube.resource("default", "services/meridian-frontend")["spec"]["ipFamilyPolicy"] == policy
+        pod = kube.start_pod(kube.resource("default", "deployments/meridian-frontend"), address, shares_ports=False)
+        wait_for(f"{policy}: readiness over IPv6", partial(get, "http://[::1]:9090/health/ready"))
+        meridian(f"namespace register -n {name} --address [::1]:7233")
+        run_workflows("[::1]:7233", name)
+        stop(pod)
+
+
 def main() -> None:
     with sandbox() as box:
         database = box.stack.enter_context(postgres_server(box.folder, 5432))
         kube = Kubernetes(box)
-        west = Release(kube, "west", "127.0.1", "web.enabled=true,serviceAccount.create=true")
+        database.create("platform")
+        check_schema_job(kube)
+        check_pod_options(kube)
+        check_ipv6(kube)
+        west = Release(kube, "west", "127.0.1", "web.enabled=true,serviceAccount.create=true,pairing.podLabels.egress=peer")
         east = Release(kube, "east", "127.0.2", "server.singleProcess=true,schema.useHelmHooks=false")
         check_rejected_values(west)
         box.mount(box.write("hosts", f"127.0.0.1 localhost\n{west.hosts}{east.hosts}"), Path("/etc/hosts"))
@@ -112,6 +161,8 @@ def main() -> None:
             kube.issue_certificates(release.name)
             release.restart_pods()
         assert (len(west.pods), len(east.pods)) == (5, 2)
+        pairing = kube.resource("west", "jobs")["items"][0]["spec"]["template"]
+        assert (pairing["metadata"]["labels"]["egress"], pairing["spec"]["serviceAccountName"]) == ("peer", "west-meridian")
         west.pair()
         east.pair()
         west.operator("namespace register -n orders --clusters west,east")

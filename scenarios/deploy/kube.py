@@ -93,10 +93,16 @@ class Kubernetes:
             key: base64.b64decode(value).decode() for key, value in self.resource(namespace, f"secrets/{name}")["data"].items()
         }
 
-    def start_pod(self, owner: Any, address: str) -> subprocess.Popen[bytes]:
-        """Starts one pod of a deployment or job, with its mounts moved into the sandbox."""
+    def start_pod(self, owner: Any, address: str, *, shares_ports: bool = True) -> subprocess.Popen[bytes]:
+        """Starts one pod of a deployment or job, with its mounts moved into the sandbox.
+
+        A pod that shares its ports with others listens only on `address`.
+        """
         name, namespace, pod = owner["metadata"]["name"], owner["metadata"]["namespace"], owner["spec"]["template"]["spec"]
         (container,) = pod["containers"]
+        if (account := pod.get("serviceAccountName", "default")) != "default":
+            # Kubernetes creates no pod whose service account is missing.
+            self.resource(namespace, f"serviceaccounts/{account}")
 
         def relocate(text: str) -> str:
             return text.replace("/etc/meridian", str(self.box.folder / name))
@@ -109,7 +115,7 @@ class Kubernetes:
                 files = self.resource(namespace, f"configmaps/{volume['configMap']['name']}")["data"]
             for file, text in files.items():
                 self.box.write(relocate(f"{mount['mountPath']}/{file}"), relocate(text))
-        variables = {"BIND_ON_IP": address}
+        variables = {"BIND_ON_IP": address} if shares_ports else {}
         for variable in container.get("env", []):
             match variable["valueFrom"]:
                 case {"secretKeyRef": secret}:

@@ -15,6 +15,8 @@ server:
     pullPolicy: IfNotPresent
   # Run all four services in each pod, with the settings of `frontend`.
   singleProcess: false
+  # Serve clients and peers on both IPv4 and IPv6. An IPv6-only cluster does not need this.
+  dualStack: false
 
   # Each service can override the keys in this group.
   replicaCount: 1
@@ -28,6 +30,9 @@ server:
   tolerations: []
   affinity: {}
   topologySpreadConstraints: []
+  priorityClassName: ""
+  # For a sidecar, such as a database proxy, set `restartPolicy: Always`. The schema job runs them too.
+  additionalInitContainers: []
   # Without minAvailable or maxUnavailable, one pod may be unavailable.
   podDisruptionBudget: {}
 
@@ -85,20 +90,38 @@ server:
 
 schema:
   enabled: true
-  # Without hooks, new pods restart until the job has finished.
+  # Without hooks, new pods restart until the job has finished. The job is also no hook while
+  # the release has yet to create its service account, or the extraObjects that the job may need.
   useHelmHooks: true
   jobAnnotations: {}
+  # Jobs do not inherit these from `server`, because an injected sidecar can keep a job from finishing.
+  podLabels: {}
+  podAnnotations: {}
+  # Defaults to server.resources.
+  resources: {}
 
 pairing:
   # The clusters to register, as NAME: HOST:PORT. A registered cluster is never changed.
   peers: {}
+  podLabels: {}
+  podAnnotations: {}
 
-# Temporal's Web UI. With tls.frontend, set its TEMPORAL_TLS_* variables in additionalEnv.
+# Temporal's Web UI. With tls.frontend, mount its certificates and set its TEMPORAL_TLS_* variables.
 web:
   enabled: false
   replicaCount: 1
   image: { repository: temporalio/ui, tag: latest, pullPolicy: IfNotPresent }
   resources: {}
   additionalEnv: []
+  additionalVolumes: []
+  additionalVolumeMounts: []
+  additionalInitContainers: []
+  podLabels: {}
+  podAnnotations: {}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+  priorityClassName: ""
+  securityContext: {}
 
 extraObjects: []

@@ -37,13 +37,15 @@ certFile: /etc/meridian/{{ . }}/tls.crt, keyFile: /etc/meridian/{{ . }}/tls.key
 {{- define "meridian.config" -}}
 {{- $server := .Values.server -}}
 {{- $isConsole := hasKey . "isConsole" -}}
+{{- /* In a pod whose address is IPv6, the server treats 0.0.0.0 as `::`. */ -}}
+{{- $bind := printf "${BIND_ON_IP:-%s}" (empty $server.dualStack | ternary "0.0.0.0" "::") -}}
 log: { level: {{ quote $server.config.logLevel }}, format: json }
 {{ include "meridian.persistence" . }}
 global:
   membership: { broadcastAddress: "${POD_IP}" }
   authorization: {{ toJson $server.config.authorization }}
   metrics:
-    prometheus: { listenAddress: "${BIND_ON_IP:-0.0.0.0}:9090" }
+    prometheus: { listenAddress: "{{ $bind }}:9090" }
     statsd: {{ toJson $server.config.metrics.statsd }}
   tls:
     {{- if $server.tls.internode }}
@@ -73,7 +75,7 @@ global:
 services:
   frontend:
     rpc:
-      bindOnIP: ${BIND_ON_IP:-0.0.0.0}
+      bindOnIP: "{{ $bind }}"
       httpPort: 7243
       {{- if and $server.tls.peer (not $isConsole) }}
       peerPort: 7237

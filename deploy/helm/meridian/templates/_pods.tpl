@@ -32,6 +32,13 @@ imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
 securityContext: {{ toJson .Values.server.securityContext }}
 {{- end }}
 
+{{/* Takes the root context and a top-level key of the values, which is also the component. */}}
+{{- define "meridian.podMetadata" -}}
+{{- $values := get (first .).Values (last .) -}}
+labels: {{ merge (include "meridian.labels" . | fromYaml) ($values.podLabels | default dict) | toJson }}
+annotations: {{ $values.podAnnotations | default dict | toJson }}
+{{- end }}
+
 {{- define "meridian.container" -}}
 {{- $image := .Values.server.image -}}
 image: "{{ required "set server.image.repository to an image built from deploy/image/Dockerfile" $image.repository }}:{{ $image.tag | default .Chart.AppVersion }}"

@@ -1,7 +1,8 @@
 {{- define "meridian.pairingPod" -}}
 {{- $server := .root.Values.server -}}
 {{ include "meridian.pod" .root }}
-{{ pick $server "nodeSelector" "tolerations" | toYaml }}
+{{ pick $server "nodeSelector" "tolerations" "priorityClassName" | toYaml }}
+serviceAccountName: {{ include "meridian.serviceAccount" .root }}
 restartPolicy: OnFailure
 containers:
   - name: pairing
@@ -29,13 +30,15 @@ volumes:
 {{- fail "pairing.peers needs server.tls.peer and server.tls.operator" }}
 {{- end }}
 {{- $pod := include "meridian.pairingPod" (dict "root" $ "name" $name "address" $address) }}
+{{- $metadata := include "meridian.podMetadata" (list $ "pairing") }}
 ---
 # Not a hook: an install or upgrade must succeed while the peer is down.
 apiVersion: batch/v1
 kind: Job
-metadata: {{- include "meridian.metadata" (list $ (print "pairing-" (sha256sum $pod | trunc 8))) | nindent 2 }}
+metadata: {{- include "meridian.metadata" (list $ (print "pairing-" (print $metadata $pod | sha256sum | trunc 8))) | nindent 2 }}
 spec:
   backoffLimit: 1000
   template:
+    metadata: {{- $metadata | nindent 6 }}
     spec: {{- $pod | nindent 6 }}
 {{- end }}

@@ -26,10 +26,11 @@ spec:
       annotations: {{- merge (dict "checksum/config" (include "meridian.config" $ | sha256sum)) $values.podAnnotations | toYaml | nindent 8 }}
     spec:
       {{- include "meridian.pod" $ | nindent 6 }}
-      {{- pick $values "nodeSelector" "tolerations" "affinity" "topologySpreadConstraints" | toYaml | nindent 6 }}
+      {{- pick $values "nodeSelector" "tolerations" "affinity" "topologySpreadConstraints" "priorityClassName" | toYaml | nindent 6 }}
       serviceAccountName: {{ include "meridian.serviceAccount" $ }}
       # 5 s to leave the load balancers, 20 s to drain, and a margin.
       terminationGracePeriodSeconds: 35
+      initContainers: {{ toJson $values.additionalInitContainers }}
       containers:
         - name: meridian
           {{- include "meridian.container" $ | nindent 10 }}

@@ -5,6 +5,9 @@ metadata: {{- include "meridian.metadata" (list . "frontend") | nindent 2 }}
   annotations: {{ toJson $frontend.service.annotations }}
 spec:
   type: {{ $frontend.service.type }}
+  {{- if .Values.server.dualStack }}
+  ipFamilyPolicy: PreferDualStack
+  {{- end }}
   selector: {{- include "meridian.labels" (list . "frontend") | nindent 4 }}
   ports:
     - { name: grpc, port: {{ $frontend.service.port }}, targetPort: grpc }
@@ -17,6 +20,9 @@ metadata: {{- include "meridian.metadata" (list . "peer") | nindent 2 }}
   annotations: {{ toJson $frontend.peerService.annotations }}
 spec:
   type: {{ $frontend.peerService.type }}
+  {{- if .Values.server.dualStack }}
+  ipFamilyPolicy: PreferDualStack
+  {{- end }}
   selector: {{- include "meridian.labels" (list . "frontend") | nindent 4 }}
   ports:
     - { name: peer, port: {{ $frontend.peerService.port }}, targetPort: peer }

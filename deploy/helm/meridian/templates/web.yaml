@@ -9,17 +9,22 @@ spec:
   selector:
     matchLabels: {{- $labels | nindent 6 }}
   template:
-    metadata:
-      labels: {{- $labels | nindent 8 }}
+    metadata: {{- include "meridian.podMetadata" (list . "web") | nindent 6 }}
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
       imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
+      {{- with pick $web "nodeSelector" "tolerations" "affinity" "priorityClassName" "securityContext" }}
+      {{- toYaml . | nindent 6 }}
+      {{- end }}
+      volumes: {{ toJson $web.additionalVolumes }}
+      initContainers: {{ toJson $web.additionalInitContainers }}
       containers:
         - name: web
           image: "{{ $web.image.repository }}:{{ $web.image.tag }}"
           imagePullPolicy: {{ $web.image.pullPolicy }}
           resources: {{ toJson $web.resources }}
+          volumeMounts: {{ toJson $web.additionalVolumeMounts }}
           env:
             - name: TEMPORAL_ADDRESS
               value: {{ include "meridian.name" . }}-frontend:{{ .Values.server.frontend.service.port }}
