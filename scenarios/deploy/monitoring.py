@@ -92,17 +92,38 @@ async def fail_one_and_terminate_one() -> None:
     await (await client.start_workflow("any", id="terminated", task_queue="unpolled")).terminate()
 
 
+def expand(target: Any) -> str:
+    return target["expr"].replace("$cluster", "west|east").replace("$namespace", "default").replace("$__rate_interval", "1m")
+
+
+def check_states(color: str, *titles: str) -> bool:
+    """Checks that these panels of the first rows show the color. Without titles, all must show only that color."""
+    shown = {}
+    for file in (DEPLOY / "monitoring/dashboards").glob("*.json"):
+        row = [panel for panel in json.loads(file.read_text())["panels"] if panel["gridPos"]["y"] == 0]
+        assert {panel["type"] for panel in row} == {"stat"}, file
+        for panel in row:
+            (target,) = panel["targets"]
+            assert target["instant"], "a range query would show the last value of a cluster that is down"
+            steps = panel["fieldConfig"]["defaults"]["thresholds"]["steps"]
+            values = [float(series["value"][1]) for series in query(expand(target))]
+            colors = {[s["color"] for s in steps if s["value"] is None or s["value"] <= value][-1] for value in values}
+            assert titles or colors == {color}, (panel["title"], values)
+            shown[panel["title"]] = colors
+    assert all(color in shown[title] for title in titles), shown
+    return True
+
+
+def expect_states(color: str, *titles: str) -> None:
+    wait_for(f"{color}: {', '.join(titles) or 'all states'}", partial(check_states, color, *titles))
+
+
 def check_dashboards(since: float) -> bool:
     empty = []
     for file in (DEPLOY / "monitoring/dashboards").glob("*.json"):
         for panel in json.loads(file.read_text())["panels"]:
             for target in panel["targets"]:
-                expression = (
-                    target["expr"]
-                    .replace("$cluster", "west|east")
-                    .replace("$namespace", "default")
-                    .replace("$__rate_interval", "1m")
-                )
+                expression = expand(target)
                 series = query(expression, "query_range", start=since, end=time.time(), step=2)
                 if all(value == "NaN" for one in series for _, value in one["values"]):
                     empty.append(expression)
@@ -125,17 +146,21 @@ def main() -> None:
         expect('meridian_namespace_loss_window_seconds{cluster="west"} >= 0')
         expect('absent(meridian_namespace_loss_window_seconds{cluster="east"})')
         expect("absent(ALERTS)")
+        expect_states("green")
 
         print("killing the standby")
         west.kill()
         run_workflows("127.0.0.2:7233")
         for alert in ("ProcessDown", "PeerDown", "ReplicationLag"):
             expect(firing(alert))
+        expect_states("red", "Peer connections", "Ready to switch over")
+        expect_states("orange", "Longest lag")
 
         print("stopping the active cluster, and restarting the standby")
         stop(east)
         pair.start(box, "west")
         expect(firing("DataAtRisk"))
+        expect_states("red", "Longest loss window", "Active clusters")
 
         print("corrupting a history that the standby is missing")
         with closing(sqlite3.connect(box.folder / "east.db")) as database, database:
@@ -145,6 +170,7 @@ def main() -> None:
             )
         pair.start(box, "east")
         expect(firing("DeadLetters"))
+        expect_states("orange", "Dead letters now")
         expect(f"absent({firing('ProcessDown|PeerDown')})")
         wait_for("data for every dashboard query", partial(check_dashboards, since))
 
