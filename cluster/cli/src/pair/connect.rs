@@ -6,7 +6,6 @@ use std::{net::SocketAddr, process::ExitCode, time::Duration};
 use anyhow::{Context, ensure};
 use clap::{ArgGroup, Args};
 use cluster_cli_connection::{DEFAULT_NAMESPACE, Flag};
-use proto_failover::meridian::failover::v1::{self as wire, ReadinessState, Verdict};
 use proto_messages::temporal::api::{
     operatorservice::v1::AddOrUpdateRemoteClusterRequest,
     workflowservice::v1::RegisterNamespaceRequest,
@@ -173,11 +172,15 @@ async fn wait_until_ready(
     args: &PairConnectArgs,
 ) -> anyhow::Result<Vec<Readiness>> {
     let (started, mut reported) = (Instant::now(), None);
+    let read = async |member: &Member| {
+        let read = readiness::read(&member.server, args.namespace.to_string()).await;
+        read.with_context(|| member.server.cannot("read the readiness"))
+    };
     loop {
-        let verdicts = retry(args.timeout, async || {
-            read_verdicts(pair, &args.namespace).await
-        })
-        .await?;
+        let mut verdicts = retry(args.timeout, async || read(pair[0]).await).await?;
+        if verdicts.iter().all(|one| one.is_ready) {
+            verdicts = retry(args.timeout, async || read(pair[1]).await).await?;
+        }
         let Some(unready) = verdicts.iter().find(|one| !one.is_ready) else {
             return Ok(verdicts);
         };
@@ -189,45 +192,6 @@ async fn wait_until_ready(
         }
         sleep(POLL_INTERVAL).await;
     }
-}
-
-/// Each cluster judges by its own record of the namespace, so GO is valid only if both records have
-/// the same active cluster and failover version.
-async fn read_verdicts(pair: [&Member; 2], namespace: &str) -> anyhow::Result<Vec<Readiness>> {
-    let (mut verdicts, mut views, mut judged_active) = (Vec::new(), Vec::new(), Vec::new());
-    for member in pair {
-        let read = readiness::read(&member.server, namespace.to_owned()).await;
-        verdicts = read.with_context(|| member.server.cannot("read the readiness"))?;
-        if verdicts.iter().any(|one| !one.is_ready) {
-            return Ok(verdicts);
-        }
-        judged_active.extend(verdicts.iter().map(|one| one.from.clone()));
-    }
-    for member in pair {
-        let described = namespaces::described(&member.server, namespace).await?;
-        let replication = described.replication_config.unwrap_or_default();
-        views.push((described.failover_version, replication.active_cluster_name));
-    }
-    let (version, active) = (&views[0]).max(&views[1]);
-    let cause = if views[0] != views[1] {
-        let behind = &pair[usize::from(views[1] < views[0])].name;
-        format!("{behind} has not received failover version {version}, which makes {active} active")
-    } else if judged_active.iter().any(|judged| judged != active) {
-        // Verdicts come from a cache of the namespace.
-        format!("the checks ran before {active} became active")
-    } else {
-        return Ok(verdicts);
-    };
-    Ok(vec![Readiness::from(wire::Readiness {
-        namespace: namespace.to_owned(),
-        active_cluster: active.clone(),
-        standby_cluster: pair[usize::from(pair[0].name == *active)].name.clone(),
-        verdict: Verdict::NoGo.into(),
-        state: ReadinessState::Lagging.into(),
-        cause,
-        remedy: "Check `meridian replication status`, and repeat this command".to_owned(),
-        ..Default::default()
-    })])
 }
 
 /// Repeats a step while a cluster is starting, or has not yet loaded an earlier step's change.

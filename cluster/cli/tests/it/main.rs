@@ -3,7 +3,6 @@
 mod escaping;
 mod moves;
 mod pair;
-mod pair_connect;
 mod server;
 mod status;
 mod unreachable;

@@ -122,6 +122,7 @@ pub(crate) async fn collect(
             let stored = stored.filter(|_| *is_target && has_no_gap);
             ClusterFacts {
                 is_in_handover: namespace.handover,
+                failover_version: Some(namespace.failover_version.get()),
                 guarantee: standby.guarantee().unwrap_or_default(),
                 recovery,
                 task_queues: queues.get(id).cloned().unwrap_or_default(),

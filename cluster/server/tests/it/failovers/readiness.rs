@@ -72,6 +72,17 @@ async fn a_target_that_cannot_dispatch_tasks_gets_no_switchover() {
 }
 
 #[tokio::test]
+async fn a_cluster_that_missed_a_failover_is_reported() {
+    // Without a worker service, west does not pull the change.
+    let (west, east) = pair(|_| {}).await;
+    east.fail_over_to("east").await;
+    let lag = check(&west, "lag").await;
+    assert_eq!(lag["detail"], "west has not received failover version 2");
+    assert_eq!(lag["status"], "fail");
+    stop([west, east]).await;
+}
+
+#[tokio::test]
 async fn forwarded_polls_block_neither_forwarded_calls_nor_control_calls() {
     const POLLS: u16 = 520;
     let folder = tempfile::tempdir().unwrap();

@@ -1,5 +1,7 @@
 //! Checks whether the target has the namespace's data.
 
+use std::cmp::Ordering;
+
 use cluster_runtime::terminal::counted;
 use proto_messages::time;
 use proto_replication::meridian::replication::v1::{Verification, verification::State};
@@ -105,7 +107,25 @@ pub(super) fn streams(evidence: &Evidence) -> Result<Finding, Finding> {
         .with("connected_shards", connected))
 }
 
+/// Until both clusters have the last failover, each of them may accept writes.
+fn missed_failover(evidence: &Evidence) -> Option<Finding> {
+    let version_in = |side: &Side| side.facts.as_ref().ok()?.failover_version;
+    let (source, target) = (version_in(&evidence.source)?, version_in(&evidence.target)?);
+    let (behind, version) = match source.cmp(&target) {
+        Ordering::Less => (&evidence.source.name, target),
+        Ordering::Equal => return None,
+        Ordering::Greater => (&evidence.target.name, source),
+    };
+    Some(Finding::fail(
+        format!("{behind} has not received failover version {version}"),
+        "Wait a few seconds, then see `meridian replication status`",
+    ))
+}
+
 pub(super) fn lag(evidence: &Evidence) -> Result<Finding, Finding> {
+    if let Some(finding) = missed_failover(evidence) {
+        return Ok(finding);
+    }
     let lag = streams_of(evidence)?.lag;
     let detail = format!("{} ms (limit {} s)", lag.as_millis(), LAG_MAX.as_secs());
     let comparison = evidence.forecast.comparison.as_ref();

@@ -22,6 +22,7 @@ fn healthy() -> Evidence {
             round_trip: Duration::ZERO,
         }),
         facts: Ok(ClusterFacts {
+            failover_version: Some(1),
             task_queues: vec![TaskQueueFacts::default()],
             serving: Some(ServingReport {
                 services: Vec::from(["history", "matching", "worker", "visibility"].map(|name| {
@@ -107,6 +108,8 @@ const FAULTS: &[Fault] = &[
     ("write-pause", Verdict::GoWithLoss, Restored, |e| facts(&mut e.source).recovery = Some(Default::default())),
     ("streams", Verdict::GoWithLoss, Disconnected, |e| e.streams.as_mut().unwrap().connected = 3),
     ("lag", Verdict::GoWithLoss, Lagging, |e| { e.streams.as_mut().unwrap().lag += Duration::from_millis(1); e.forecast.comparison = None }),
+    ("lag", Verdict::GoWithLoss, Lagging, |e| facts(&mut e.source).failover_version = Some(2)),
+    ("lag", Verdict::GoWithLoss, Lagging, |e| facts(&mut e.target).failover_version = Some(2)),
     ("runs", Verdict::GoWithLoss, Differs, |e| e.forecast.comparison.as_mut().unwrap().lacking_runs = 1),
     ("replication-dlq", Verdict::Go, DeadLetters, |e| facts(&mut e.source).replication_dead_letters = 1),
     ("replication-dlq", Verdict::Go, DeadLetters, |e| facts(&mut e.target).replication_dead_letters = 1),
