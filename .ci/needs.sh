@@ -169,8 +169,11 @@ cost object-stores 0 1
 need_object_stores() {
   pip_install botocore==1.45.8 gcp-storage-emulator==2026.7.19
   conda_install minio-server 2025.01.20 minio
-  compgen -G '/usr/lib/*/faketime/libfaketimeMT.so.1' >/dev/null || apt_install libfaketime
+  need_faketime
 }
+
+cost faketime 0 0
+need_faketime() { compgen -G '/usr/lib/*/faketime/libfaketimeMT.so.1' >/dev/null || apt_install libfaketime; }
 
 cost temporal-cli 0 1
 need_temporal_cli() { conda_install temporalio-cli 1.7.0 temporal; }

@@ -45,6 +45,12 @@ REPLICATION_PHASES = ["connected", "added cluster|copied", "replicates new write
 HANDOVER_PHASES = ["opened the journal|saved deployment", "(paused|saved|deleted) schedule", "(created|backfilled|resumed) schedule"]
 
 
+def with_clock_skew(command: str, seconds: int) -> str:
+    """The command then mispredicts how many times a limited schedule has missed."""
+    library = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"))
+    return f"env LD_PRELOAD={library} FAKETIME={seconds:+} DONT_FAKE_MONOTONIC=1 {command}"
+
+
 class Migration:
     """A team that has a Temporal cluster without replication, and follows the guide. The numbers are its sections."""
 
@@ -153,11 +159,11 @@ class Migration:
         await asyncio.gather(busy.end(new), there.end(new, new, self.old), self.timetable.check(new), pinned.advance(new))
 
         await back.begin(new, NAMESPACE)
-        await Killer(self.guide, self.back).kill_at_each_step(HANDOVER_PHASES)
+        await Killer(self.guide, with_clock_skew(self.back, 5)).kill_at_each_step(HANDOVER_PHASES)
         await self.has_moved(old, new)
         await asyncio.gather(back.end(old, old, self.new), self.timetable.check(old), pinned.finish(old, "back"))
 
-        await self.guide.shell(self.hand_over)
+        await self.guide.shell(with_clock_skew(self.hand_over, -13))
         await self.has_moved(new, old)
         await self.timetable.end(new)
 

@@ -53,6 +53,12 @@ pub(super) struct SavedSchedule {
     /// The request id of the backfill that makes up for the stop.
     #[prost(string, tag = "4")]
     pub backfill_id: String,
+    /// How many of its remaining actions the last creation left out for missed times.
+    #[prost(int64, tag = "5")]
+    pub deducted_actions: i64,
+    /// The times that discarded creations have fired: ascending, in nanoseconds, without jitter.
+    #[prost(int64, repeated, tag = "6")]
+    pub fired_times: Vec<i64>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -141,6 +147,14 @@ impl<'a> Journal<'a> {
         self.site.call(&action, request).await?;
         self.contents.borrow_mut().apply(record);
         Ok(())
+    }
+
+    pub(super) async fn save_schedule(&self, saved: SavedSchedule) -> anyhow::Result<()> {
+        let record = Record {
+            schedule: Some(saved),
+            ..Default::default()
+        };
+        self.append(record).await
     }
 
     pub(super) fn source(&self) -> Option<String> {

@@ -2,24 +2,27 @@
 //! the other's history. A schedule is therefore paused, saved in the journal and deleted before the
 //! handover. Afterwards it is created again, and a backfill fires the times in between.
 
+mod limit;
 mod resume;
 mod stop;
 mod times;
 
 use std::{collections::BTreeSet, time::Duration};
 
+use anyhow::Context;
 use futures::{StreamExt, stream};
+use proto_ids::Timestamp;
 use proto_messages::temporal::api::{
     schedule::v1::{ScheduleListEntry, SchedulePatch},
     workflowservice::v1::{
-        DeleteScheduleRequest, DescribeScheduleRequest, DescribeScheduleResponse,
-        ListSchedulesRequest, PatchScheduleRequest,
+        CreateScheduleRequest, DeleteScheduleRequest, DescribeScheduleRequest,
+        DescribeScheduleResponse, ListSchedulesRequest, PatchScheduleRequest,
     },
 };
 use tonic::Code;
 
 use super::{
-    job::Job,
+    job::{Job, request_id},
     journal::{Journal, SavedSchedule},
     site::Site,
 };
@@ -89,7 +92,7 @@ pub(super) async fn resume_all(journal: &Journal<'_>) -> anyhow::Result<Vec<Stri
     let before = stopped();
     let what = "scheduled workflows from before the move to close";
     job.wait_at_most(job.args.timeout, what, async || {
-        let resume = async |saved| resume::resume(journal, &saved).await;
+        let resume = async |saved| resume::resume(journal, saved).await;
         for_each(journal, stopped(), resume).await?;
         Ok(stopped().is_empty().then_some(()))
     })
@@ -140,6 +143,26 @@ async fn describe(
     site.call_unless(Code::NotFound, &action, request).await
 }
 
+/// Returns the creation time that the server reports.
+async fn create(
+    journal: &Journal<'_>,
+    mut request: CreateScheduleRequest,
+) -> anyhow::Result<Timestamp> {
+    request.request_id = request_id();
+    let id = request.schedule_id.clone();
+    let (site, action) = (journal.site, format!("create schedule {id}"));
+    let created = site.call_unless(Code::AlreadyExists, &action, request);
+    created.await?;
+    journal.job.progress(format!("created schedule {id}"));
+    let created = describe(journal, &id).await?.as_ref().map(created_at);
+    created.with_context(|| format!("schedule {id} is missing after its creation"))
+}
+
+fn created_at(described: &DescribeScheduleResponse) -> Timestamp {
+    let created = described.info.as_ref().and_then(|info| info.create_time);
+    proto_messages::time::from_proto(&created.unwrap_or_default())
+}
+
 async fn patch(
     journal: &Journal<'_>,
     id: &str,
@@ -171,6 +194,5 @@ async fn delete(journal: &Journal<'_>, id: &str) -> anyhow::Result<()> {
 
 /// Whether `described` is the schedule that was saved, and not one created from it.
 fn is_original(saved: &SavedSchedule, described: &DescribeScheduleResponse) -> bool {
-    let created = |d: &DescribeScheduleResponse| d.info.as_ref()?.create_time;
-    created(&saved.described) == created(described)
+    created_at(&saved.described) == created_at(described)
 }

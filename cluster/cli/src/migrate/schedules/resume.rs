@@ -3,9 +3,6 @@
 //! A new schedule fires the times after its creation. The backfill ends at the creation time that
 //! the server reports, so the two neither overlap nor leave a gap.
 
-use std::time::{Duration, UNIX_EPOCH};
-
-use anyhow::Context;
 use cluster_calendar::Due;
 use proto_ids::Timestamp;
 use proto_messages::{
@@ -13,28 +10,26 @@ use proto_messages::{
         enums::v1::{ScheduleOverlapPolicy, WorkflowExecutionStatus as Status},
         schedule::v1::{BackfillRequest, SchedulePatch, schedule_action::Action},
         workflow::v1::WorkflowExecutionInfo,
-        workflowservice::v1::{CreateScheduleRequest, DescribeScheduleResponse},
+        workflowservice::v1::CreateScheduleRequest,
     },
     time,
 };
-use tonic::Code;
 
-use super::{SHORT_WAIT, delete, describe, is_original, patch, times::Times};
-use crate::{
-    inside,
-    migrate::{
-        job::request_id,
-        journal::{Journal, Record, SavedSchedule},
-        site::current_run,
-    },
+use super::{
+    SHORT_WAIT, create, created_at, delete, describe, is_original, limit::create_limited, patch,
+    times::Times,
+};
+use crate::migrate::{
+    journal::{Journal, Record, SavedSchedule},
+    site::current_run,
 };
 
 /// Leaves the schedule in the journal while its last workflow runs, because the new schedule's
 /// overlap policy would not know that workflow.
-pub(super) async fn resume(journal: &Journal<'_>, saved: &SavedSchedule) -> anyhow::Result<()> {
-    let (job, id) = (journal.job, saved.id.as_str());
+pub(super) async fn resume(journal: &Journal<'_>, mut saved: SavedSchedule) -> anyhow::Result<()> {
+    let (job, id) = (journal.job, &saved.id.clone());
     let times = Times::new(&job.namespace_id, id, &saved.described)?;
-    let last = last_workflow(journal, saved, &times).await?;
+    let last = last_workflow(journal, &saved, &times).await?;
     let is_busy = last.as_ref().is_some_and(|run| run.close_time.is_none());
     let is_paused_by_failure = times.policies.pause_on_failure
         && (last.as_ref()).is_some_and(|r| matches!(r.status(), Status::Failed | Status::TimedOut));
@@ -46,32 +41,30 @@ pub(super) async fn resume(journal: &Journal<'_>, saved: &SavedSchedule) -> anyh
         resume_at.map(missed).unwrap_or_default()
     };
     let mut found = describe(journal, id).await?;
-    if found.take_if(|found| is_original(saved, found)).is_some() {
+    if found.take_if(|found| is_original(&saved, found)).is_some() {
         delete(journal, id).await?;
     }
-    let created = match found {
-        Some(created) => created,
-        None if is_busy && !job.args.allow_overlap => return Ok(()),
-        None => {
-            let mut request = create_request(journal, saved);
-            let schedule = request.schedule.get_or_insert_default();
-            let state = schedule.state.get_or_insert_default();
-            if is_paused_by_failure {
-                state.paused = true;
-                state.notes = "paused due to workflow failure during a migration".to_owned();
-            }
-            if state.limited_actions {
-                // A backfill does not use up actions.
-                state.remaining_actions -= missed(wait_for_gap(&times).await).len() as i64;
-            }
-            create(journal, request).await?
+    if found.is_none() && is_busy && !job.args.allow_overlap {
+        return Ok(());
+    }
+    let mut request = create_request(journal, &saved);
+    if is_paused_by_failure {
+        let schedule = request.schedule.get_or_insert_default();
+        let state = schedule.state.get_or_insert_default();
+        state.paused = true;
+        state.notes = "paused due to workflow failure during a migration".to_owned();
+    }
+    let created_at = match found.as_ref().map(created_at) {
+        existing if times.is_limited() => {
+            create_limited(journal, &mut saved, &times, request, existing, missed).await?
         }
+        Some(at) => at,
+        None => create(journal, request).await?,
     };
-    let created_at = created.info.and_then(|info| info.create_time);
-    let created_at = time::from_proto(&created_at.unwrap_or_default());
-    let missed = missed(created_at);
-    if backfill(journal, saved, &times, created_at, &missed).await? {
-        wait_for_backfill(journal, id, &times, created_at, missed.len()).await?;
+    let missed = times.unfired(missed(created_at), &saved.fired_times);
+    if backfill(journal, &saved, &times, created_at, &missed).await? {
+        let count = missed.iter().map(Vec::len).sum();
+        wait_for_backfill(journal, id, &times, created_at, count).await?;
     }
     let record = Record {
         restored_schedule: Some(id.to_owned()),
@@ -98,15 +91,6 @@ async fn last_workflow(
     Ok(run.filter(|run| run.first_run_id == first.run_id))
 }
 
-/// Waits for an instant at which the number of missed times does not change, and returns it.
-async fn wait_for_gap(times: &Times) -> Timestamp {
-    let since_epoch = inside::now().duration_since(UNIX_EPOCH);
-    let now = Timestamp::default().plus(since_epoch.unwrap_or_default());
-    let gap = times.next_gap(now);
-    tokio::time::sleep(Duration::from_nanos(gap.nanos().abs_diff(now.nanos()))).await;
-    gap
-}
-
 fn create_request(journal: &Journal<'_>, saved: &SavedSchedule) -> CreateScheduleRequest {
     let described = saved.described.clone();
     let mut search_attributes = described.search_attributes;
@@ -119,28 +103,14 @@ fn create_request(journal: &Journal<'_>, saved: &SavedSchedule) -> CreateSchedul
         namespace: journal.job.namespace.clone(),
         schedule_id: saved.id.clone(),
         schedule: described.schedule,
-        initial_patch: None,
         identity: journal.job.identity.clone(),
-        request_id: request_id(),
         memo: described.memo,
         search_attributes,
+        ..Default::default()
     }
 }
 
-async fn create(
-    journal: &Journal<'_>,
-    request: CreateScheduleRequest,
-) -> anyhow::Result<DescribeScheduleResponse> {
-    let id = request.schedule_id.clone();
-    let (site, action) = (journal.site, format!("create schedule {id}"));
-    let created = site.call_unless(Code::AlreadyExists, &action, request);
-    created.await?;
-    journal.job.progress(format!("created schedule {id}"));
-    let described = describe(journal, &id).await?;
-    described.with_context(|| format!("schedule {id} is missing after its creation"))
-}
-
-/// Requests the `missed` times. Returns false if all have fired.
+/// Requests the `missed` ranges of times. Returns false if all have fired.
 ///
 /// The request id makes a repetition harmless until the schedule continues as new. By then the
 /// workflows of the first request exist.
@@ -149,30 +119,36 @@ async fn backfill(
     saved: &SavedSchedule,
     times: &Times,
     created_at: Timestamp,
-    mut missed: &[Due],
+    missed: &[Vec<Due>],
 ) -> anyhow::Result<bool> {
     let schedule = saved.described.schedule.as_ref();
     let action = schedule.and_then(|s| s.action.as_ref()?.action.as_ref());
     let Some(Action::StartWorkflow(workflow)) = action else {
         return Ok(false);
     };
-    while let Some((first, rest)) = missed.split_first() {
-        let second = jiff::Timestamp::from_millisecond(first.nominal.millis())?;
-        let run = current_run(&format!("{}-{second}", workflow.workflow_id));
-        match journal.site.workflow(&journal.job.namespace, run).await? {
-            Some(_) => missed = rest,
-            None => break,
+    let mut ranges = Vec::from_iter(missed.iter().map(Vec::as_slice));
+    for range in &mut ranges {
+        while let Some((first, rest)) = range.split_first() {
+            let second = jiff::Timestamp::from_millisecond(first.nominal.millis())?;
+            let run = current_run(&format!("{}-{second}", workflow.workflow_id));
+            match journal.site.workflow(&journal.job.namespace, run).await? {
+                Some(_) => *range = rest,
+                None => break,
+            }
         }
     }
-    let Some((last, earlier)) = missed.split_last() else {
+    ranges.retain(|range| !range.is_empty());
+    let count: usize = ranges.iter().map(|range| range.len()).sum();
+    let Some((last, earlier)) = ranges.last().copied().and_then(<[Due]>::split_last) else {
         return Ok(false);
     };
     // After a backfill, Temporal may also fire a time whose jitter had not passed at the creation.
     // It rejects that start as a duplicate only if the backfill's start came first.
-    let ranges = match !journal.site.is_meridian() && last.at > created_at {
-        true => [std::slice::from_ref(last), earlier],
-        false => [missed, &[]],
-    };
+    if !journal.site.is_meridian() && last.at > created_at {
+        ranges.pop();
+        ranges.push(earlier);
+        ranges.insert(0, std::slice::from_ref(last));
+    }
     // The missed times are due together, and any other policy would drop all but one or two.
     let overlap_policy = match times.may_overlap() {
         true => ScheduleOverlapPolicy::AllowAll,
@@ -190,7 +166,7 @@ async fn backfill(
         ..Default::default()
     };
     patch(journal, &saved.id, request, saved.backfill_id.clone()).await?;
-    let text = format!("backfilled schedule {} ({} times)", saved.id, missed.len());
+    let text = format!("backfilled schedule {} ({count} times)", saved.id);
     journal.job.progress(text);
     Ok(true)
 }

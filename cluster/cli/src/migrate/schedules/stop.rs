@@ -21,7 +21,7 @@ use proto_messages::{
 use super::{SHORT_WAIT, delete, describe, is_original, patch, resume, times::Times};
 use crate::migrate::{
     job::request_id,
-    journal::{Journal, Record, SavedSchedule},
+    journal::{Journal, SavedSchedule},
     site::current_run,
 };
 
@@ -30,20 +30,20 @@ const NOTE_SEPARATOR: &str = "; ";
 
 pub(super) async fn stop(journal: &Journal<'_>, id: &str) -> anyhow::Result<()> {
     let job = journal.job;
-    let Some(described) = describe(journal, id).await? else {
+    let Some(mut described) = describe(journal, id).await? else {
         return Ok(());
     };
     let saved = journal.contents.borrow().schedules.get(id).cloned();
     if let Some(saved) = saved.flatten().filter(|s| !is_original(s, &described)) {
         // An interrupted command created it again, and may not have backfilled it.
-        resume::resume(journal, &saved).await?;
+        resume::resume(journal, saved).await?;
+        described = existing(journal, id).await?;
     }
     let times = Times::new(&job.namespace_id, id, &described)?;
     if !state(&described).paused {
         pause(journal, id, &times).await?;
     }
-    let what = format!("schedule {id} to finish its starts");
-    let mut described = job.wait(&what, async || at_rest(journal, id).await).await?;
+    let mut described = wait_until_at_rest(journal, id).await?;
     let mut resume_at = None;
     if let Some((noted, notes)) = parse_note(&state(&described)) {
         // It may have fired between the last description and the pause.
@@ -57,12 +57,9 @@ pub(super) async fn stop(journal: &Journal<'_>, id: &str) -> anyhow::Result<()> 
         described,
         resume_at,
         backfill_id: request_id(),
-    };
-    let record = Record {
-        schedule: Some(saved),
         ..Default::default()
     };
-    journal.append(record).await?;
+    journal.save_schedule(saved).await?;
     job.progress(format!("saved schedule {id}"));
     delete(journal, id).await
 }
@@ -90,10 +87,23 @@ async fn pause(journal: &Journal<'_>, id: &str, times: &Times) -> anyhow::Result
     };
     patch(journal, id, pause, request_id()).await?;
     job.progress(format!("paused schedule {id}"));
+    wait_until_paused(journal, id).await
+}
+
+pub(super) async fn wait_until_paused(journal: &Journal<'_>, id: &str) -> anyhow::Result<()> {
+    let job = journal.job;
     job.wait(&format!("schedule {id} to pause"), async || {
         Ok(state_of(journal, id).await?.paused.then_some(()))
     })
     .await
+}
+
+pub(super) async fn wait_until_at_rest(
+    journal: &Journal<'_>,
+    id: &str,
+) -> anyhow::Result<DescribeScheduleResponse> {
+    let (job, what) = (journal.job, format!("schedule {id} to finish its starts"));
+    job.wait(&what, async || at_rest(journal, id).await).await
 }
 
 /// Describes the schedule, unless one of its starts is in flight.

@@ -49,6 +49,10 @@ impl Times {
         self.policies.overlap_policy() == ScheduleOverlapPolicy::AllowAll
     }
 
+    pub(super) fn is_limited(&self) -> bool {
+        self.remaining_actions != usize::MAX
+    }
+
     /// The times that a schedule created at `start` fires: those that are later before jitter.
     pub(super) fn after(&self, start: Timestamp) -> impl Iterator<Item = Due> {
         let next = move |after| self.spec.next(&self.seed, after).ok().flatten();
@@ -110,6 +114,18 @@ impl Times {
         let times = self.since(limits.fold(from, Timestamp::max));
         let times = times.take_while(|due| due.nominal <= created);
         times.take(self.remaining_actions).collect()
+    }
+
+    /// Splits `missed` around the times that have `fired`, which are sorted and count towards the limit.
+    pub(super) fn unfired(&self, missed: Vec<Due>, fired: &[i64]) -> Vec<Vec<Due>> {
+        let mut left = self.remaining_actions.saturating_sub(fired.len());
+        let ranges = missed.split(|due| fired.binary_search(&due.nominal.nanos()).is_ok());
+        let ranges = ranges.map(|range| {
+            let taken = range.len().min(left);
+            left -= taken;
+            range[..taken].to_vec()
+        });
+        ranges.filter(|range| !range.is_empty()).collect()
     }
 }
 
@@ -200,6 +216,25 @@ mod tests {
             });
             let missed = times.missed(at(10), at(40), Some(at(25)));
             assert_eq!(seconds(missed), expected);
+        }
+    }
+
+    #[test]
+    fn times_of_a_discarded_creation_count_and_are_not_fired_again() {
+        for (remaining_actions, expected) in [
+            (9, vec![vec![10, 20], vec![40, 50]]),
+            (4, vec![vec![10, 20], vec![40]]),
+            (2, vec![vec![10]]),
+        ] {
+            let times = every_ten_seconds(|schedule| {
+                schedule.state = Some(ScheduleState {
+                    limited_actions: true,
+                    remaining_actions,
+                    ..Default::default()
+                });
+            });
+            let ranges = times.unfired(times.missed(at(10), at(50), None), &[at(30).nanos()]);
+            assert_eq!(Vec::from_iter(ranges.into_iter().map(seconds)), expected);
         }
     }
 
