@@ -111,6 +111,7 @@ class Cluster:
         self.folder.mkdir(parents=True)
         self.log = self.folder / "log"
         self.server: subprocess.Popen | None = None
+        self.command: list[str] = []
         services = ["frontend", "history", "matching", "worker"]
         rpc = {
             service: {"grpcPort": port + 2 * n, "membershipPort": port + 2 * n + 1, "bindOnIP": "127.0.0.1"}
@@ -173,7 +174,11 @@ class Cluster:
         file = self.folder / "configuration.yaml"
         file.write_text("".join([*own, printed]))
         program = [servers.temporal_server(self.release)] if self.is_temporal else [str(binary or servers.meridian()), "server"]
-        self.server = servers.started([*program, "--config", str(file)], self.log, self.port)
+        self.command = [*program, "--config", str(file)]
+        self.start_as_configured()
+
+    def start_as_configured(self) -> None:
+        self.server = servers.started(self.command, self.log, self.port)
 
     def kill(self) -> None:
         if self.server is not None:

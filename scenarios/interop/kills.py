@@ -6,8 +6,10 @@ import subprocess
 import sys
 from collections.abc import Callable
 
-from clusters import Refused
+from clusters import Cluster, Refused
 from guide import Guide
+
+UNREACHABLE = 4
 
 
 class Killer:
@@ -20,6 +22,17 @@ class Killer:
         if not await asyncio.to_thread(self._run, lambda line: step in line):
             raise RuntimeError(f"{self.command} never reported '{step}'")
 
+    async def kill_cluster_at(self, cluster: Cluster, step: str, last: str | None = None) -> None:
+        """Kills the cluster at `step`, and the command at `last`. Without `last`, the command must report the outage."""
+        def on_step(line: str) -> bool:
+            if step in line:
+                cluster.kill()
+            return last is not None and last in line
+
+        await asyncio.wait_for(asyncio.to_thread(self._run, on_step, UNREACHABLE if last is None else None), 90)
+        if cluster.server is not None:
+            raise RuntimeError(f"{self.command} never reported '{step}'")
+
     async def kill_at_each_step(self, phases: list[str], last: str | None = None) -> None:
         """Repeats the command until it succeeds, or reports `last`. Each run is killed at the first step that is new."""
         while step := await asyncio.to_thread(self._run, lambda line: line not in self.killed_at):
@@ -28,7 +41,7 @@ class Killer:
         if missing := [phase for phase in phases if not any(re.search(phase, step) for step in self.killed_at)]:
             raise RuntimeError(f"{self.command} was never killed at {missing}")
 
-    def _run(self, is_fatal: Callable[[str], bool]) -> str | None:
+    def _run(self, is_fatal: Callable[[str], bool], exit_code: int | None = 0) -> str | None:
         """Returns the step at which the command was killed. It runs in a thread, so that a busy event loop does not delay the kill."""
         self.guide.log(f"$ {self.command}")
         with subprocess.Popen(
@@ -45,6 +58,6 @@ class Killer:
                 self.guide.log(f"  {line.strip()}")
             printed = process.stdout.read()
         print(printed, file=sys.stderr, flush=True)
-        if process.returncode:
+        if process.returncode != exit_code:
             raise Refused(f"{self.command} exited with {process.returncode}: {printed}")
         return None

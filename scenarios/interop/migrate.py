@@ -24,7 +24,7 @@ import workflows as basic
 from clusters import MERIDIAN, SETTINGS, Cluster, Pairing, accepted, has_moved
 from guide import Guide
 from journey import QUEUE, TRAVELLERS, Traveller, Workers, go_on, worker
-from kills import Killer
+from kills import UNREACHABLE, Killer
 from operations import Shopping, add_endpoint
 from temporalio.client import Client
 from temporalio.runtime import LoggingConfig, Runtime, TelemetryConfig
@@ -74,6 +74,7 @@ class Migration:
             writing = [asyncio.create_task(each.write(enough)) for each in self.travellers]
             await self.add_cluster(old)
             await self.stay(old)
+            await self.lose_target(self.hand_over, self.new, old, "started the handover")
             new = await self.new.client(NAMESPACE)
             async with Workers(self.new, new) as new_workers:
                 await new_workers.enter_async_context(timetable.worker(new))
@@ -147,6 +148,18 @@ class Migration:
         self.old.link.heal()
         await accepted(self.new, "cluster", "upsert", "--frontend-address", self.old.address)
         await self.timetable.check(old)
+        if "UNCHANGED" not in await self.guide.shell(self.back):
+            raise RuntimeError("--back reported a move of a namespace that never left")
+
+    async def lose_target(self, command: str, target: Cluster, source: Client, last: str) -> None:
+        """The target dies during a handover. The command resumes the schedules, or its repetition does if it is killed at `last`."""
+        for killed_at in [None, last]:
+            await Killer(self.guide, f"{command} --timeout 15s").kill_cluster_at(target, "deleted schedule", killed_at)
+            if killed_at is not None:
+                await self.guide.shell(self.replicate, exit_code=UNREACHABLE)
+            await self.timetable.check(source)
+            await asyncio.to_thread(target.start_as_configured)
+            await self.has_moved(source, await target.client(NAMESPACE))
 
     async def there_and_back(self, old: Client, new: Client) -> None:
         busy, there, back = timetable.Busy(), Shopping("shopper-there", QUEUE), Shopping("shopper-back", QUEUE)
@@ -158,6 +171,7 @@ class Migration:
         await self.has_moved(new, old)
         await asyncio.gather(busy.end(new), there.end(new, new, self.old), self.timetable.check(new), pinned.advance(new))
 
+        await self.lose_target(self.back, self.old, new, "deleted schedule")
         await back.begin(new, NAMESPACE)
         await Killer(self.guide, with_clock_skew(self.back, 5)).kill_at_each_step(HANDOVER_PHASES)
         await self.has_moved(old, new)

@@ -9,6 +9,7 @@ mod handover;
 mod inspect;
 mod job;
 mod journal;
+mod outage;
 mod replicate;
 mod report;
 mod schedules;
@@ -94,7 +95,14 @@ pub(crate) async fn run(args: MigrateArgs) -> anyhow::Result<ExitCode> {
         None => connect.at(&args.from),
     };
     let from = from.with_address_flag("--from");
-    let (temporal, meridian) = (Site::open(&from).await?, Site::open(connect).await?);
+    let open = |connect| Site::open(connect, args.timeout);
+    let (temporal, meridian) = match (open(&from).await, open(connect).await) {
+        (Ok(temporal), Ok(meridian)) => (temporal, meridian),
+        (Ok(site), Err(error)) | (Err(error), Ok(site)) => {
+            return outage::run(&args, &site, error).await;
+        }
+        (Err(error), Err(_)) => return Err(error),
+    };
     ensure!(
         !temporal.is_meridian() && meridian.is_meridian(),
         "--from must be a Temporal cluster and --to a Meridian cluster, also with --back. Between \
@@ -104,7 +112,7 @@ pub(crate) async fn run(args: MigrateArgs) -> anyhow::Result<ExitCode> {
     for name in namespaces(&args, &temporal).await? {
         jobs.push(Job::new(&args, &temporal, &meridian, name).await?);
     }
-    let mut report = MigrationReport::new(&args, &temporal, &meridian);
+    let mut report = MigrationReport::new(&args, &[&temporal, &meridian]);
     inspect::clusters(&temporal, &meridian, &mut report).await?;
     let may_change = !args.dry_run && !report.is_blocked();
     // A Nexus endpoint needs its target namespace, so all are replicated before any moves.
@@ -119,17 +127,20 @@ pub(crate) async fn run(args: MigrateArgs) -> anyhow::Result<ExitCode> {
         if may_change && let Err(error) = complete(job, result).await {
             result.fail(&error);
         }
+        if may_change && result.outcome == MigrationOutcome::Failed {
+            outage::recover(job, result).await;
+        }
         result.findings.extend(job.findings.take());
     }
     args.global.output.print(&report, MigrationReport::lines)?;
     Ok(ExitCode::from(report.exit_code()))
 }
 
-async fn namespaces(args: &MigrateArgs, temporal: &Site) -> anyhow::Result<Vec<String>> {
+async fn namespaces(args: &MigrateArgs, site: &Site) -> anyhow::Result<Vec<String>> {
     let mut names = args.namespace.clone();
     let mut request = args.all.then(ListNamespacesRequest::default);
     while let Some(current) = request {
-        let page = temporal.call("list namespaces", current).await?;
+        let page = site.call("list namespaces", current).await?;
         let infos = page.namespaces.into_iter().filter_map(|n| n.namespace_info);
         let registered = infos.filter(|info| info.state() == NamespaceState::Registered);
         let listed = registered.map(|info| info.name);
@@ -153,7 +164,13 @@ async fn prepare(
     let active = handover::settled(job).await?;
     result.active_cluster = Some(active.name.clone());
     if active.name == job.target().name {
-        result.outcome = MigrationOutcome::Moved;
+        let described = active.namespace(&job.namespace).await?.unwrap_or_default();
+        let has_moved = active.is_meridian()
+            || active.info.initial_failover_version < described.failover_version;
+        result.outcome = match has_moved {
+            true => MigrationOutcome::Moved,
+            false => MigrationOutcome::Unchanged,
+        };
         return Ok(());
     }
     result.contents = Some(inspect::namespace(job, active).await?);
@@ -169,7 +186,7 @@ async fn prepare(
 /// Hands the namespace over if that was requested. In any case, restores what an earlier command
 /// left in the journal.
 async fn complete(job: &Job<'_>, result: &mut NamespaceMigration) -> anyhow::Result<()> {
-    use MigrationOutcome::{Inspected, Moved, Replicated};
+    use MigrationOutcome::{Inspected, Moved, Replicated, Unchanged};
     if result.active_cluster.is_none() {
         return Ok(());
     }
@@ -181,7 +198,7 @@ async fn complete(job: &Job<'_>, result: &mut NamespaceMigration) -> anyhow::Res
     let restored = async {
         let active = handover::settled(job).await?;
         result.active_cluster = Some(active.name.clone());
-        if active.name == job.target().name {
+        if active.name == job.target().name && result.outcome != Unchanged {
             result.outcome = Moved;
         }
         result.waiting_schedules = handover::restore(job, active).await?;

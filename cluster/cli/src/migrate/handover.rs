@@ -22,6 +22,8 @@ use crate::{operations::follow, output};
 
 /// A switchover is refused while Temporal is behind, which is brief unless something is broken.
 const REFUSAL_PATIENCE: Duration = Duration::from_secs(30);
+/// Longer than the timeout of Temporal's activity that changes the active cluster.
+const ACTIVITY_EXPIRY: Duration = Duration::from_secs(15);
 
 /// The handover started and did not take effect.
 #[derive(Debug)]
@@ -76,7 +78,7 @@ async fn agreed_active(job: &Job<'_>) -> anyhow::Result<Option<String>> {
     Ok((agree || !is_shared(job.temporal)).then(|| active.clone()))
 }
 
-async fn is_switchover_running(job: &Job<'_>) -> anyhow::Result<bool> {
+pub(super) async fn is_switchover_running(job: &Job<'_>) -> anyhow::Result<bool> {
     let request = ListOperationsRequest {
         namespace: job.namespace.clone(),
         page_size: 10,
@@ -158,11 +160,13 @@ async fn hand_over(job: &Job<'_>) -> anyhow::Result<()> {
     workflow.start(&input).await?;
     job.progress("started the handover");
     let what = "Meridian to catch up";
-    let ended = async || workflow.has_completed().await;
+    let ended = async || {
+        check_target_responds(job).await?;
+        workflow.has_completed().await
+    };
     let has_completed = job.wait_at_most(job.args.timeout, what, ended).await?;
     if has_completed.is_none() {
-        workflow.cancel().await?;
-        job.wait("Temporal to cancel the handover", ended).await?;
+        cancel(job).await?;
     }
     // A run can fail after it has changed the active cluster.
     if has_completed == Some(true) || settled(job).await?.is_meridian() {
@@ -174,6 +178,27 @@ async fn hand_over(job: &Job<'_>) -> anyhow::Result<()> {
             .to_owned(),
     };
     Err(RolledBack(cause).into())
+}
+
+/// Returns once Temporal's handover, if there is one, can no longer change the active cluster.
+pub(super) async fn cancel(job: &Job<'_>) -> anyhow::Result<()> {
+    let workflow = workflow(job);
+    let ended = async || workflow.has_completed().await;
+    if ended().await?.is_none() {
+        workflow.cancel().await?;
+        job.wait("Temporal to cancel the handover", ended).await?;
+    }
+    // A canceled run closes without waiting for its activity.
+    if workflow.was_canceled_after("UpdateActiveCluster").await? {
+        job.progress("waiting for the canceled handover's last step");
+        tokio::time::sleep(ACTIVITY_EXPIRY).await;
+    }
+    Ok(())
+}
+
+/// Ends a wait early if the target is down, because the schedules are stopped meanwhile.
+async fn check_target_responds(job: &Job<'_>) -> anyhow::Result<()> {
+    job.target().namespace(&job.namespace).await.map(drop)
 }
 
 fn switchover_request(job: &Job<'_>) -> StartOperationRequest {
@@ -196,7 +221,13 @@ async fn operate(job: &Job<'_>, request: StartOperationRequest) -> anyhow::Resul
             job.progress(format!("switchover {}: {}", step.name, step.detail));
         }
     });
-    operation.await?.with_context(|| server.cannot(action))
+    let limit = job
+        .args
+        .timeout
+        .saturating_add(job.args.max_pause + CALL_TIMEOUT);
+    let ended = server.within(limit, async { Ok(operation.await) }).await;
+    let operation = ended.with_context(|| server.cannot(action))?;
+    operation?.with_context(|| server.cannot(action))
 }
 
 /// Why Meridian would refuse to switch over to Temporal now.
@@ -226,6 +257,7 @@ async fn check_switchover(job: &Job<'_>) -> anyhow::Result<()> {
 async fn switch_over(job: &Job<'_>) -> anyhow::Result<()> {
     let mut last = Operation::default();
     job.wait_at_most(REFUSAL_PATIENCE, "Temporal to catch up", async || {
+        check_target_responds(job).await?;
         last = operate(job, switchover_request(job)).await?;
         Ok((last.outcome() != Outcome::Refused).then_some(()))
     })

@@ -29,7 +29,7 @@ use crate::output;
 /// them, and the division keeps them out of workflow lists.
 const OWN: &str = "meridian-migrate";
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
-const FIRST_REPORT: Duration = Duration::from_secs(2);
+pub(super) const FIRST_REPORT: Duration = Duration::from_secs(2);
 pub(super) const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(super) struct Job<'a> {

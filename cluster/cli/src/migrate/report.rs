@@ -7,8 +7,9 @@ use crate::{REFUSED, ROLLED_BACK, UNCONFIRMED, code_of, output};
 
 #[derive(Debug, Serialize)]
 pub(super) struct MigrationReport {
-    temporal_cluster: String,
-    meridian_cluster: String,
+    /// A name is `None` if the command could not connect to that cluster.
+    temporal_cluster: Option<String>,
+    meridian_cluster: Option<String>,
     dry_run: bool,
     /// YAML that Temporal's configuration is missing.
     pub missing_settings: Option<String>,
@@ -49,6 +50,10 @@ pub(super) enum MigrationOutcome {
     /// Meridian has every run, and Temporal is active.
     Replicated,
     Moved,
+    /// The namespace never left Temporal, so it cannot move back.
+    Unchanged,
+    /// The standby cluster is unreachable. The schedules are restored in the active cluster.
+    Incomplete,
     RolledBack,
     Failed,
 }
@@ -63,10 +68,11 @@ pub(super) struct NamespaceContents {
 }
 
 impl MigrationReport {
-    pub(super) fn new(args: &MigrateArgs, temporal: &Site, meridian: &Site) -> Self {
+    pub(super) fn new(args: &MigrateArgs, sites: &[&Site]) -> Self {
+        let name = |site: &&Site| site.name.clone();
         Self {
-            temporal_cluster: temporal.name.clone(),
-            meridian_cluster: meridian.name.clone(),
+            temporal_cluster: sites.iter().find(|s| !s.is_meridian()).map(name),
+            meridian_cluster: sites.iter().find(|s| s.is_meridian()).map(name),
             dry_run: args.dry_run,
             missing_settings: None,
             findings: Vec::new(),
@@ -137,11 +143,14 @@ impl NamespaceMigration {
         self.outcome = outcome;
         self.error_code = self.error_code.max(code);
         self.errors.push(output::explain(error));
+        self.errors.dedup();
     }
 
     fn exit_code(&self) -> u8 {
         match self.outcome {
-            MigrationOutcome::Failed | MigrationOutcome::RolledBack => self.error_code,
+            MigrationOutcome::Failed
+            | MigrationOutcome::Incomplete
+            | MigrationOutcome::RolledBack => self.error_code,
             MigrationOutcome::Blocked => REFUSED,
             _ if !self.waiting_schedules.is_empty() => UNCONFIRMED,
             _ => 0,
@@ -157,6 +166,11 @@ impl NamespaceMigration {
                 ". Meridian has every run; add --handover to make it active",
             ),
             MigrationOutcome::Moved => ("MOVED", ""),
+            MigrationOutcome::Unchanged => ("UNCHANGED", ". It has never moved"),
+            MigrationOutcome::Incomplete => (
+                "INCOMPLETE",
+                ", where its schedules run. Repeat the command when the other cluster responds",
+            ),
             MigrationOutcome::RolledBack => ("ROLLED BACK", ". Retry with a longer --max-pause"),
             MigrationOutcome::Failed => (
                 "FAILED",

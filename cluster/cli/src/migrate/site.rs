@@ -1,7 +1,8 @@
 //! One of the two clusters of a migration. Its calls are never forwarded to the other cluster, have
-//! a deadline, and are retried while the error is temporary.
+//! a deadline, and are retried while the error is temporary. Once the cluster is found to be down,
+//! they fail immediately.
 
-use std::time::Duration;
+use std::{cell::Cell, time::Duration};
 
 use anyhow::Context;
 use proto_messages::temporal::api::{
@@ -20,25 +21,32 @@ use proto_services::Rpc;
 use tokio::time::{Instant, sleep};
 use tonic::{Code, Request, Status, metadata::MetadataValue};
 
+use super::job::{FIRST_REPORT, REPORT_INTERVAL};
 use crate::{ConnectArgs, connect::Server};
 
 pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Longer than a write pause, and than a cluster needs to act on a handover.
 const RETRY_FOR: Duration = Duration::from_secs(60);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 const BACKOFF: Duration = Duration::from_millis(250);
 
 pub(super) struct Site {
     pub server: Server,
     pub name: String,
     pub info: DescribeClusterResponse,
+    /// How long a call waits for a cluster that does not respond.
+    outage_max: Duration,
+    was_down: Cell<bool>,
 }
 
 impl Site {
-    pub(super) async fn open(connect: &ConnectArgs) -> anyhow::Result<Self> {
+    pub(super) async fn open(connect: &ConnectArgs, timeout: Duration) -> anyhow::Result<Self> {
         let mut site = Self {
             server: connect.connect().await?,
             name: String::new(),
             info: DescribeClusterResponse::default(),
+            outage_max: timeout.min(RETRY_FOR),
+            was_down: Cell::new(false),
         };
         let request = DescribeClusterRequest::default();
         site.info = site.call("describe the cluster", request).await?;
@@ -50,22 +58,54 @@ impl Site {
         !self.info.meridian_version.is_empty()
     }
 
+    /// Probes the cluster, unless it was down before.
+    pub(super) async fn is_down(&self) -> bool {
+        if !self.was_down.get() && !self.responds().await {
+            self.was_down.set(true);
+        }
+        self.was_down.get()
+    }
+
+    async fn responds(&self) -> bool {
+        let mut caller = self.server.caller();
+        let call = caller.call(Request::new(DescribeClusterRequest::default()));
+        let result = self.server.within(PROBE_TIMEOUT, call).await;
+        !result.is_err_and(|s| {
+            matches!(
+                s.code(),
+                Code::Unavailable | Code::Unknown | Code::Cancelled
+            )
+        })
+    }
+
     /// The request must be safe to repeat.
     pub(super) async fn try_call<R: Rpc>(&self, message: R) -> Result<R::Answer, Status> {
-        let deadline = Instant::now() + RETRY_FOR;
-        loop {
+        let (started, mut next_report) = (Instant::now(), FIRST_REPORT);
+        while !self.was_down.get() {
             let mut request = Request::new(message.clone());
             request.set_timeout(CALL_TIMEOUT);
             let metadata = request.metadata_mut();
             metadata.insert("xdc-redirection", MetadataValue::from_static("false"));
             let mut caller = self.server.caller();
             match self.server.within(CALL_TIMEOUT, caller.call(request)).await {
-                Err(status) if is_temporary(&status) && Instant::now() < deadline => {
-                    sleep(BACKOFF).await;
-                }
+                Err(status) if is_temporary(&status) && started.elapsed() < RETRY_FOR => {}
+                Err(status) if is_temporary(&status) && self.is_down().await => break,
                 result => return result.map(tonic::Response::into_inner),
             }
+            let waited = started.elapsed();
+            if self.outage_max <= waited && self.is_down().await {
+                break;
+            }
+            if next_report <= waited {
+                next_report = waited + REPORT_INTERVAL;
+                if !self.responds().await {
+                    let address = self.server.address();
+                    tell!("waiting for {address} to respond ({} s)", waited.as_secs());
+                }
+            }
+            sleep(BACKOFF).await;
         }
+        Err(Status::unavailable("the cluster does not respond"))
     }
 
     pub(super) async fn call<R: Rpc>(&self, action: &str, request: R) -> anyhow::Result<R::Answer> {

@@ -94,6 +94,23 @@ impl<'a> SystemWorkflow<'a> {
         Ok(format!("Temporal's workflow {} failed: {cause}", self.id))
     }
 
+    /// Whether the latest run was canceled after it had scheduled `activity`.
+    pub(super) async fn was_canceled_after(&self, activity: &str) -> anyhow::Result<bool> {
+        if self.status().await? != Some(WorkflowExecutionStatus::Canceled) {
+            return Ok(false);
+        }
+        let events = self.job.temporal.history(NAMESPACE, current_run(&self.id));
+        Ok(events
+            .await?
+            .into_iter()
+            .any(|event| match event.attributes {
+                Some(Attributes::ActivityTaskScheduledEventAttributes(scheduled)) => {
+                    scheduled.activity_type.is_some_and(|t| t.name == activity)
+                }
+                _ => false,
+            }))
+    }
+
     pub(super) async fn cancel(&self) -> anyhow::Result<()> {
         let request = RequestCancelWorkflowExecutionRequest {
             namespace: NAMESPACE.to_owned(),

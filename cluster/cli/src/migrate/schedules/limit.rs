@@ -79,6 +79,11 @@ async fn discard(
     saved: &mut SavedSchedule,
     times: &Times,
 ) -> anyhow::Result<()> {
+    let text = format!(
+        "recreating schedule {} to correct its remaining actions",
+        saved.id
+    );
+    journal.job.progress(text);
     let pause = SchedulePatch {
         pause: "paused by meridian migrate to correct its remaining actions".to_owned(),
         ..Default::default()

@@ -4,6 +4,7 @@
 //! the server reports, so the two neither overlap nor leave a gap.
 
 use cluster_calendar::Due;
+use cluster_runtime::terminal::counted;
 use proto_ids::Timestamp;
 use proto_messages::{
     temporal::api::{
@@ -166,7 +167,8 @@ async fn backfill(
         ..Default::default()
     };
     patch(journal, &saved.id, request, saved.backfill_id.clone()).await?;
-    let text = format!("backfilled schedule {} ({count} times)", saved.id);
+    let count = counted(count, "time");
+    let text = format!("backfilled schedule {} ({count})", saved.id);
     journal.job.progress(text);
     Ok(true)
 }
