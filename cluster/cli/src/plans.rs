@@ -154,7 +154,7 @@ async fn show_ledger(args: PlanArgs) -> anyhow::Result<ExitCode> {
     ledger::plan::show(&server, &plan, args.global.output).await
 }
 
-async fn read(server: &Server, name: &str) -> anyhow::Result<Plan> {
+pub(crate) async fn read(server: &Server, name: &str) -> anyhow::Result<Plan> {
     let plan = get(server, name).await;
     plan.map_err(|status| server.failover_error("read the plan", status))
 }
@@ -207,20 +207,25 @@ pub(crate) async fn poll(server: &Server, name: &str) -> anyhow::Result<Plan> {
 
 async fn list(global: GlobalArgs) -> anyhow::Result<ExitCode> {
     let server = global.connect.connect().await?;
+    let plans = all(&server).await;
+    let plans = plans.map_err(|status| server.failover_error("list the plans", status))?;
+    let plans = Vec::from_iter(plans.into_iter().map(PlanRecord::from));
+    global.output.print(&plans, |plans| report::table(plans))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Returns the cluster's plans without their steps.
+pub(crate) async fn all(server: &Server) -> Result<Vec<Plan>, Status> {
     let (mut plans, mut request) = (Vec::new(), ListPlansRequest::default());
     loop {
         let page = server
             .within(CALL_TIMEOUT, server.failover().list_plans(request.clone()))
-            .await;
-        let page = page
-            .map_err(|status| server.failover_error("list the plans", status))?
+            .await?
             .into_inner();
-        plans.extend(page.plans.into_iter().map(PlanRecord::from));
+        plans.extend(page.plans);
         if page.next_page_token.is_empty() {
-            break;
+            return Ok(plans);
         }
         request.next_page_token = page.next_page_token;
     }
-    global.output.print(&plans, |plans| report::table(plans))?;
-    Ok(ExitCode::SUCCESS)
 }

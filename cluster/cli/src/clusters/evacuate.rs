@@ -65,6 +65,11 @@ pub(super) async fn run(args: EvacuateArgs) -> anyhow::Result<ExitCode> {
     let (server, started) = (args.global.connect.connect().await?, Instant::now());
     let here = super::current_name(&server).await?;
     let from = source(&server, &args, &here).await?;
+    // The plan is read first, so that the selection reflects every move that the plan reports.
+    let unfinished = match args.dry_run {
+        true => None,
+        false => plan::unfinished(&server, &from, &args.to).await?,
+    };
     let (steps, not_replicated) = selection::select(&server, &from, &args.to).await?;
     if here != from {
         tell!("{}", selection::unlisted(&here, &from));
@@ -78,11 +83,23 @@ pub(super) async fn run(args: EvacuateArgs) -> anyhow::Result<ExitCode> {
     };
     if args.dry_run || steps.is_empty() {
         run_without_plan(&server, &args, &steps, &mut evacuation).await;
-    } else if let Some(plan) = plan::create(&server, &args, &here, &evacuation.from).await? {
+    } else if let Some(plan) = unfinished {
+        plan::check_matches(&plan, &args, &steps)?;
         plan::run(&server, &args, plan, &mut evacuation).await;
     } else {
-        tell!("{here} cannot run this evacuation as a plan, so it stops if this command stops");
-        run_without_plan(&server, &args, &steps, &mut evacuation).await;
+        let created = plan::create(&server, &args, &here, &evacuation.from).await?;
+        if let Some(plan) = created.plan {
+            plan::run(&server, &args, plan, &mut evacuation).await;
+        } else {
+            match created.problems.iter().find(|p| p.field == "max_pause") {
+                // Each switchover is refused too, which gives scripts a result per namespace.
+                Some(problem) => tell!("invalid --max-pause: {}", problem.message),
+                None => tell!(
+                    "{here} cannot run this evacuation as a plan, so it stops if this command stops"
+                ),
+            }
+            run_without_plan(&server, &args, &steps, &mut evacuation).await;
+        }
     }
     evacuation.elapsed_ms = started.elapsed().as_millis();
     args.global.output.print(&evacuation, Evacuation::lines)?;

@@ -1,9 +1,11 @@
 //! Runs an evacuation as a plan of the addressed cluster, and reports its steps as switchovers.
 
+use anyhow::bail;
 use futures::future::join_all;
 use proto_failover::meridian::failover::v1::{
-    CreatePlanRequest, ListOperationsRequest, Operation, Plan, PlanAction, PlanOptions, PlanStep,
-    PlanStepState, StartOperationRequest, UpdatePlanRequest, WaveSelector,
+    CreatePlanRequest, CreatePlanResponse, ListOperationsRequest, Operation, Plan, PlanAction,
+    PlanOptions, PlanState, PlanStep, PlanStepState, StartOperationRequest, UpdatePlanRequest,
+    WaveSelector,
 };
 use proto_ids::FormatLevel;
 use proto_messages::time;
@@ -20,16 +22,79 @@ use crate::{
     plans::{self, CALL_TIMEOUT},
 };
 
-/// Stores the plan. Returns `None` if the addressed cluster, `here`, cannot run it: it is a third
+/// Finds the running or paused plan of an earlier evacuation: it has a generated name and one wave,
+/// and continues after failures.
+pub(super) async fn unfinished(
+    server: &Server,
+    from: &str,
+    to: &str,
+) -> anyhow::Result<Option<Plan>> {
+    let listed = match plans::all(server).await {
+        Err(status) if matches!(status.code(), Code::Unimplemented | Code::PermissionDenied) => {
+            return Ok(None);
+        }
+        listed => listed.map_err(|status| server.failover_error("list the plans", status))?,
+    };
+    let candidates = listed.iter().filter(|plan| {
+        matches!(plan.state(), PlanState::Running | PlanState::Paused)
+            && plan.name.strip_prefix("plan-") == Some(&plan.id)
+            && plan.counts.is_some_and(|counts| counts.waves == 1)
+            && plan.options.as_ref().is_some_and(|o| o.continue_on_failure)
+    });
+    for candidate in candidates {
+        let plan = plans::read(server, &candidate.name).await?;
+        let mut steps = plan.steps.iter();
+        if steps.any(|step| step.source_cluster == from && step.target_cluster == to) {
+            return Ok(Some(plan));
+        }
+    }
+    Ok(None)
+}
+
+/// Fails unless the unfinished `plan` moves every `wanted` namespace with the requested options.
+pub(super) fn check_matches(
+    plan: &Plan,
+    args: &EvacuateArgs,
+    wanted: &[PlanStep],
+) -> anyhow::Result<()> {
+    let will_move = |wanted: &PlanStep| {
+        let step = plan.steps.iter().find(|s| s.namespace == wanted.namespace);
+        step.is_some_and(|s| !matches!(s.state(), PlanStepState::Moved | PlanStepState::Skipped))
+    };
+    let difference = match wanted.iter().find(|step| !will_move(step)) {
+        Some(step) => format!("will not move namespace {}", step.namespace),
+        None if plan.options != Some(options(args)) => "has other options".to_owned(),
+        None => return Ok(()),
+    };
+    bail!(
+        "plan {0} of an earlier evacuation is unfinished and {difference}. Finish it with \
+         `meridian plan resume {0}` or end it with `meridian plan abort {0}`, then repeat the command",
+        plan.name
+    )
+}
+
+fn options(args: &EvacuateArgs) -> PlanOptions {
+    PlanOptions {
+        reason: args.global.connect.reason.clone(),
+        concurrency: args.concurrency.into(),
+        max_pause: Some(time::duration_to_proto(args.max_pause)),
+        strict: args.strict,
+        accept_unknown: args.accept_unknown,
+        continue_on_failure: true,
+        ..Default::default()
+    }
+}
+
+/// Stores the plan. Returns no plan if the addressed cluster, `here`, cannot run it: it is a third
 /// cluster, a release is too old, or the caller may start only single switchovers.
 pub(super) async fn create(
     server: &Server,
     args: &EvacuateArgs,
     here: &str,
     from: &str,
-) -> anyhow::Result<Option<Plan>> {
+) -> anyhow::Result<CreatePlanResponse> {
     if here != from && !supports_plans(server, from).await {
-        return Ok(None);
+        return Ok(CreatePlanResponse::default());
     }
     let request = CreatePlanRequest {
         source_cluster: from.to_owned(),
@@ -38,15 +103,7 @@ pub(super) async fn create(
             all: true,
             ..Default::default()
         }],
-        options: Some(PlanOptions {
-            reason: args.global.connect.reason.clone(),
-            concurrency: args.concurrency.into(),
-            max_pause: Some(time::duration_to_proto(args.max_pause)),
-            strict: args.strict,
-            accept_unknown: args.accept_unknown,
-            continue_on_failure: true,
-            ..Default::default()
-        }),
+        options: Some(options(args)),
         ..Default::default()
     };
     let mut client = server.failover();
@@ -54,9 +111,9 @@ pub(super) async fn create(
         .within(CALL_TIMEOUT, client.create_plan(request))
         .await
     {
-        Ok(response) => Ok(response.into_inner().plan),
+        Ok(response) => Ok(response.into_inner()),
         Err(status) if matches!(status.code(), Code::Unimplemented | Code::PermissionDenied) => {
-            Ok(None)
+            Ok(CreatePlanResponse::default())
         }
         Err(status) => Err(server.failover_error("create the plan", status)),
     }
@@ -85,7 +142,7 @@ pub(super) async fn run(
         plan.name
     );
     evacuation.plan = Some(plan.name.clone());
-    let (outcome, detail) = match follow(server, args, &plan.name, evacuation).await {
+    let (outcome, detail) = match follow(server, args, &plan, evacuation).await {
         Ok(()) => (StepOutcome::NotStarted, String::new()),
         Err(error) => (StepOutcome::Interrupted, output::explain(&error)),
     };
@@ -102,16 +159,21 @@ pub(super) async fn run(
 async fn follow(
     server: &Server,
     args: &EvacuateArgs,
-    name: &str,
+    plan: &Plan,
     evacuation: &mut Evacuation,
 ) -> anyhow::Result<()> {
     use PlanStepState::{Failed, Moved, Skipped};
+    let name = plan.name.as_str();
+    let start = match plan.state() {
+        PlanState::Created => PlanAction::Run,
+        _ => PlanAction::Resume,
+    };
     let request = |action: PlanAction| UpdatePlanRequest {
         name: name.to_owned(),
         action: action.into(),
         skip_failed: false,
     };
-    let mut plan = plans::update(server, request(PlanAction::Run)).await?;
+    let mut plan = plans::update(server, request(start)).await?;
     let mut is_aborted = false;
     loop {
         let ended = plan.steps.iter().filter(|step| {
@@ -121,7 +183,7 @@ async fn follow(
         for result in join_all(ended.map(|step| result(server, args, &plan, step))).await {
             evacuation.record(result, plan.steps.len());
         }
-        // A repeated evacuation has a new plan, so a failed one must not stay paused.
+        // A failed plan that stayed paused would block a retry with other options.
         let has_failed = !plans::is_busy(&plan) && evacuation.exit_code() != 0;
         plan = if !is_aborted && (has_failed || evacuation.is_stopped()) {
             is_aborted = true;

@@ -154,6 +154,32 @@ async fn a_rollback_retries_until_writes_resume_and_the_evacuation_continues() {
 }
 
 #[tokio::test]
+async fn a_repeated_evacuation_continues_the_unfinished_plan() {
+    let (west, east, store) = pair(1).await;
+    // The change of active cluster fails in all four attempts, so the plan pauses.
+    *store.failures.lock() = [false, true, false].repeat(4).into();
+    let plans = async || -> Vec<Value> {
+        serde_json::from_str(printed(&west, "plan list").await.1.last().unwrap()).unwrap()
+    };
+    let has_state = async |state: &str| plans().await.iter().any(|plan| plan["state"] == state);
+    let options = "--to east --max-pause 25s";
+    tokio::select! {
+        ended = evacuate(&west, options) => panic!("ended before its interruption: {ended:?}"),
+        _ = until("the plan runs", async || has_state("running").await) => {}
+    }
+    let name = plans().await[0]["name"].as_str().unwrap().to_owned();
+    let (code, text, _) = evacuate(&west, "--to east --max-pause 24s").await;
+    assert!(code == 1 && text.to_string().contains(&name), "{text}");
+
+    until("the plan pauses", async || has_state("paused").await).await;
+    let (code, done, _) = evacuate(&west, options).await;
+    assert_eq!((code, outcomes(&done)), (0, vec!["moved"]), "{done:#}");
+    assert_eq!(done["plan"], name);
+    assert_eq!(plans().await.len(), 1);
+    stop([west, east]).await;
+}
+
+#[tokio::test]
 async fn an_evacuation_needs_two_different_known_clusters() {
     let (west, east, _) = pair(0).await;
     for (options, error) in [
@@ -195,6 +221,12 @@ async fn an_evacuation_distinguishes_a_refusal_from_an_unreachable_source() {
     let (west, east, _) = pair(1).await;
     let (code, ended, _) = evacuate(&west, "--to east --max-pause 1ms").await;
     assert_eq!((code, outcomes(&ended)), (1, vec!["refused"]), "{ended:#}");
+    let (code, ended, progress) = evacuate(&west, "--to east --max-pause 99s").await;
+    assert_eq!((code, outcomes(&ended)), (1, vec!["refused"]), "{ended:#}");
+    assert!(
+        progress[0].starts_with("invalid --max-pause"),
+        "{progress:?}"
+    );
     stop([west]).await;
     let (code, ended, _) = evacuate(&east, "--from west --to east").await;
     assert_eq!((code, outcomes(&ended)), (4, vec!["interrupted"]));
