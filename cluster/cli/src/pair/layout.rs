@@ -1,7 +1,10 @@
 //! The validated description of a pair. Its texts contain no character that YAML, TOML, a shell or
 //! a certificate pattern would interpret, so templates can insert them between quotes.
 
-use std::{collections::BTreeMap, net::Ipv6Addr};
+use std::{
+    collections::BTreeMap,
+    net::{Ipv4Addr, Ipv6Addr},
+};
 
 use anyhow::{Context, bail, ensure};
 
@@ -83,6 +86,15 @@ impl Layout {
             "the two sites need different names and hosts; for a pair on one machine, use \
              `meridian up`"
         );
+        if let (Some(one), Some(other)) = (&first.database, &second.database) {
+            ensure!(
+                !one.is_same_as(other),
+                "both sites have database {} at {}; each cluster needs its own. If that host name \
+                 resolves differently at each site, use two database names",
+                one.name,
+                one.address
+            );
+        }
         let others = Vec::from_iter(self.balancer.iter().chain(&self.witness));
         for host in others.iter().copied().chain([&first.host, &second.host]) {
             ensure!(
@@ -122,6 +134,14 @@ impl Layout {
 }
 
 impl Database {
+    /// A loopback address names a different server at each site.
+    fn is_same_as(&self, other: &Self) -> bool {
+        let (host, _) = self.address.split_once(':').unwrap_or_default();
+        let is_local = host.eq_ignore_ascii_case("localhost")
+            || host.parse::<Ipv4Addr>().is_ok_and(|ip| ip.is_loopback());
+        !is_local && self.address.eq_ignore_ascii_case(&other.address) && self.name == other.name
+    }
+
     fn parse(url: &str) -> anyhow::Result<Self> {
         let (plugin, port, rest) = match url.split_once("://") {
             Some(("postgres" | "postgresql", rest)) => ("postgres12", 5432, rest),
@@ -219,6 +239,10 @@ mod tests {
             ("SITES --witness east", "identify it as"),
             ("SITES --witness e.example", "another host"),
             ("SITES --helm", "SQLite"),
+            (
+                "SITES --database west=mysql://a@b/c --database east=mysql://d@B:3306/c",
+                "needs its own",
+            ),
             ("SITES -n temporal-system", "not temporal-system"),
             ("SITES --database postgres://a:secret@b/c", "NAME=URL"),
             ("SITES --database west=postgres://a:secret@b/c", "remove"),
