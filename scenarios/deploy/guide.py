@@ -134,6 +134,7 @@ def check_renewal(pair: Path, east: Host) -> None:
 
 def check_switchover_on_standby(pair: Path) -> None:
     """Only the operator may request it, and the active cluster's audit log names the operator."""
+    require_failure(f"preflight -n orders --to east {profile(pair, 'east')}", 3, "send this command to west")
     switchover = "namespace switchover -n orders --max-pause 25s"
     for holder in ("client", "west"):
         require_failure(f"{switchover} --to east --address east.example.com:7233 {certificate(pair, holder)}", 1, "PermissionDenied")

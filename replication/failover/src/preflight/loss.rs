@@ -144,6 +144,11 @@ async fn compare(
         Err(Status::unavailable("the comparison ended without a result"))
     };
     match tokio::time::timeout(COMPARISON_TIMEOUT, result).await {
+        Ok(Err(error)) if error.code() == Code::PermissionDenied => unknown(&format!(
+            "{} A certificate is not forwarded between clusters, so send this command to {}",
+            error.message(),
+            from.unwrap_or(context.source())
+        )),
         Ok(result) => result.unwrap_or_else(|error| unknown(explain(&error))),
         Err(_) => unknown(&format!(
             "the comparison did not finish within {COMPARISON_TIMEOUT:?}"
