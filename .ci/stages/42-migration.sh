@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-stage heavy 3 'the migration guide, with meridian migrate killed at each step'
+stage heavy 4 'the migration guide, with meridian migrate killed at each step'
 needs release python temporal-server faketime
 covers docs/guides/migrate-from-temporal.md scenarios/interop cluster/cli cluster/deployments replication namespaces
 
