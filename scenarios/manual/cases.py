@@ -67,7 +67,7 @@ def switchover(page: Page, pair: Pair) -> None:
     page.run("Move in waves")
     west.require_active("west")
     moved = [plan["moved"] for plan in east.cli("plan", "list")]
-    require(moved == [1, 1], f"the plan and its undo moved {moved} namespaces")
+    require(moved == [1, 1, 1], f"the evacuation, the plan and its undo moved {moved} namespaces")
 
 
 def forced_failover(page: Page, pair: Pair) -> None:
