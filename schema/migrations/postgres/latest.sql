@@ -248,34 +248,38 @@ BEGIN
         SELECT g.position
             FROM unnest(guard_shard, guard_namespace, guard_workflow, guard_run, guard_version, guard_update)
                 AS g (shard_id, namespace_id, workflow_id, run_id, version, position)
-            LEFT JOIN run AS r ON r.shard_id = g.shard_id AND r.namespace_id = g.namespace_id
-                AND r.workflow_id = g.workflow_id AND r.run_id = g.run_id
-            WHERE r.version IS DISTINCT FROM g.version
+            WHERE g.version IS DISTINCT FROM (SELECT r.version FROM run AS r
+                WHERE r.shard_id = g.shard_id AND r.namespace_id = g.namespace_id
+                    AND r.workflow_id = g.workflow_id AND r.run_id = g.run_id)
         UNION
         SELECT g.position
             FROM unnest(pointer_shard, pointer_namespace, pointer_workflow, pointer_run, pointer_update)
                 AS g (shard_id, namespace_id, workflow_id, run_id, position)
-            LEFT JOIN current_run AS c ON c.shard_id = g.shard_id AND c.namespace_id = g.namespace_id
-                AND c.workflow_id = g.workflow_id
-            WHERE c.run_id IS DISTINCT FROM g.run_id
+            WHERE g.run_id IS DISTINCT FROM (SELECT c.run_id FROM current_run AS c
+                WHERE c.shard_id = g.shard_id AND c.namespace_id = g.namespace_id
+                    AND c.workflow_id = g.workflow_id)
     ) AS g;
     IF broken IS NOT NULL THEN
         RAISE EXCEPTION USING ERRCODE = 'MD002', MESSAGE = broken;
     END IF;
 
     IF cardinality(clear_shard) > 0 THEN
-        DELETE FROM run_item AS i
-            USING unnest(clear_shard, clear_namespace, clear_workflow, clear_run)
-                AS d (shard_id, namespace_id, workflow_id, run_id)
-            WHERE i.shard_id = d.shard_id AND i.namespace_id = d.namespace_id
-                AND i.workflow_id = d.workflow_id AND i.run_id = d.run_id;
+        DELETE FROM run_item WHERE ctid = ANY (ARRAY(
+            SELECT stored.ctid
+            FROM unnest(clear_shard, clear_namespace, clear_workflow, clear_run)
+                AS d (shard_id, namespace_id, workflow_id, run_id),
+            LATERAL (SELECT ctid FROM run_item AS i
+                WHERE i.shard_id = d.shard_id AND i.namespace_id = d.namespace_id
+                    AND i.workflow_id = d.workflow_id AND i.run_id = d.run_id OFFSET 0) AS stored));
     END IF;
     IF cardinality(gone_shard) > 0 THEN
-        DELETE FROM run AS r
-            USING unnest(gone_shard, gone_namespace, gone_workflow, gone_run)
-                AS d (shard_id, namespace_id, workflow_id, run_id)
-            WHERE r.shard_id = d.shard_id AND r.namespace_id = d.namespace_id
-                AND r.workflow_id = d.workflow_id AND r.run_id = d.run_id;
+        DELETE FROM run WHERE ctid = ANY (ARRAY(
+            SELECT stored.ctid
+            FROM unnest(gone_shard, gone_namespace, gone_workflow, gone_run)
+                AS d (shard_id, namespace_id, workflow_id, run_id),
+            LATERAL (SELECT ctid FROM run AS r
+                WHERE r.shard_id = d.shard_id AND r.namespace_id = d.namespace_id
+                    AND r.workflow_id = d.workflow_id AND r.run_id = d.run_id OFFSET 0) AS stored));
     END IF;
     IF cardinality(put_shard) > 0 THEN
         INSERT INTO run AS r (shard_id, namespace_id, workflow_id, run_id, version, hot, start)
@@ -285,11 +289,14 @@ BEGIN
     END IF;
     IF cardinality(item_shard) > 0 THEN
         -- A null value deletes.
-        DELETE FROM run_item AS i
-            USING unnest(item_shard, item_namespace, item_workflow, item_run, item_kind, item_id, item_value)
-                AS d (shard_id, namespace_id, workflow_id, run_id, kind, id, value)
-            WHERE d.value IS NULL AND i.shard_id = d.shard_id AND i.namespace_id = d.namespace_id
-                AND i.workflow_id = d.workflow_id AND i.run_id = d.run_id AND i.kind = d.kind AND i.id = d.id;
+        DELETE FROM run_item WHERE ctid = ANY (ARRAY(
+            SELECT stored.ctid
+            FROM unnest(item_shard, item_namespace, item_workflow, item_run, item_kind, item_id, item_value)
+                AS d (shard_id, namespace_id, workflow_id, run_id, kind, id, value),
+            LATERAL (SELECT ctid FROM run_item AS i
+                WHERE i.shard_id = d.shard_id AND i.namespace_id = d.namespace_id
+                    AND i.workflow_id = d.workflow_id AND i.run_id = d.run_id AND i.kind = d.kind AND i.id = d.id OFFSET 0) AS stored
+            WHERE d.value IS NULL));
         INSERT INTO run_item (shard_id, namespace_id, workflow_id, run_id, kind, id, value)
             SELECT * FROM unnest(item_shard, item_namespace, item_workflow, item_run, item_kind, item_id, item_value)
                 AS p (shard_id, namespace_id, workflow_id, run_id, kind, id, value)
@@ -299,11 +306,14 @@ BEGIN
     END IF;
     IF cardinality(current_shard) > 0 THEN
         -- A null run removes the pointer.
-        DELETE FROM current_run AS c
-            USING unnest(current_shard, current_namespace, current_workflow, current_run_id)
-                AS d (shard_id, namespace_id, workflow_id, run_id)
-            WHERE d.run_id IS NULL AND c.shard_id = d.shard_id AND c.namespace_id = d.namespace_id
-                AND c.workflow_id = d.workflow_id;
+        DELETE FROM current_run WHERE ctid = ANY (ARRAY(
+            SELECT stored.ctid
+            FROM unnest(current_shard, current_namespace, current_workflow, current_run_id)
+                AS d (shard_id, namespace_id, workflow_id, run_id),
+            LATERAL (SELECT ctid FROM current_run AS c
+                WHERE c.shard_id = d.shard_id AND c.namespace_id = d.namespace_id
+                    AND c.workflow_id = d.workflow_id OFFSET 0) AS stored
+            WHERE d.run_id IS NULL));
         INSERT INTO current_run (shard_id, namespace_id, workflow_id, run_id, request_id, status,
                 last_write_version, start_time, first_run_id)
             SELECT * FROM unnest(current_shard, current_namespace, current_workflow, current_run_id,
@@ -342,12 +352,16 @@ BEGIN
         UPDATE shard AS s SET state = p.state
             FROM unnest(progress_shard, progress_state) AS p (shard_id, state)
             WHERE s.shard_id = p.shard_id;
-        DELETE FROM outbox AS o
-            USING unnest(progress_shard, progress_outbox) AS p (shard_id, last_task_id)
-            WHERE o.shard_id = p.shard_id AND o.last_task_id <= p.last_task_id;
-        DELETE FROM timer AS t
-            USING unnest(progress_shard, progress_timer_at, progress_timer_task) AS p (shard_id, fire_at, task_id)
-            WHERE t.shard_id = p.shard_id AND (t.fire_at, t.task_id) <= (p.fire_at, p.task_id);
+        DELETE FROM outbox WHERE ctid = ANY (ARRAY(
+            SELECT stored.ctid
+            FROM unnest(progress_shard, progress_outbox) AS p (shard_id, last_task_id),
+            LATERAL (SELECT ctid FROM outbox AS o
+                WHERE o.shard_id = p.shard_id AND o.last_task_id <= p.last_task_id OFFSET 0) AS stored));
+        DELETE FROM timer WHERE ctid = ANY (ARRAY(
+            SELECT stored.ctid
+            FROM unnest(progress_shard, progress_timer_at, progress_timer_task) AS p (shard_id, fire_at, task_id),
+            LATERAL (SELECT ctid FROM timer AS t
+                WHERE t.shard_id = p.shard_id AND (t.fire_at, t.task_id) <= (p.fire_at, p.task_id) OFFSET 0) AS stored));
     END IF;
     INSERT INTO lane_commit AS l (lane, slot, seq) VALUES (lane_name, lane_slot, lane_seq)
         ON CONFLICT (lane, slot) DO UPDATE SET seq = excluded.seq, written_at = excluded.written_at;
@@ -522,8 +536,10 @@ BEGIN
     INSERT INTO task_spill (shard_id, queue_name, last_position, data)
         SELECT * FROM unnest(page_shard, page_queue, page_position, page_data)
         ON CONFLICT (shard_id, queue_name, last_position) DO UPDATE SET data = excluded.data;
-    DELETE FROM task_spill AS s
-        USING unnest(trim_shard, trim_queue, trim_position) AS t (shard_id, queue_name, last_position)
-        WHERE s.shard_id = t.shard_id AND s.queue_name = t.queue_name AND s.last_position <= t.last_position;
+    DELETE FROM task_spill WHERE ctid = ANY (ARRAY(
+        SELECT stored.ctid
+        FROM unnest(trim_shard, trim_queue, trim_position) AS t (shard_id, queue_name, last_position),
+        LATERAL (SELECT ctid FROM task_spill AS s
+            WHERE s.shard_id = t.shard_id AND s.queue_name = t.queue_name AND s.last_position <= t.last_position OFFSET 0) AS stored));
 END
 $function$;

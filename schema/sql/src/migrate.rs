@@ -98,6 +98,7 @@ pub(crate) const POSTGRES: &[Migration] = migrations!("postgres":
     12 "0012_records" V3,
     13 "0013_runs_by_namespace" V3,
     14 "0014_task_spill" V3,
+    15 "0015_keyed_commits" V3,
 );
 
 /// MySQL. It has no transactional DDL, so every statement of a step must be repeatable.

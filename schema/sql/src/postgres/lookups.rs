@@ -66,7 +66,7 @@ impl Lookups {
         workflow_id: &WorkflowId,
     ) -> Result<Option<CurrentRecord>, StoreError> {
         let wanted = (shard, namespace_id.clone(), workflow_id.clone());
-        let connect = || self.db.take();
+        let connect = || take_after_ready_tasks(&self.db);
         let mut rows = self.pointers.get(wanted, connect, ask).await?;
         rows.pop().map(execution::pointer_of).transpose()
     }
@@ -78,14 +78,16 @@ impl Lookups {
         shard: ShardId,
         key: &RunKey,
     ) -> Result<Option<RunRecord>, StoreError> {
-        let connect = || async {
-            // A connection is usually free, so first let the tasks that are ready add their keys.
-            tokio::task::yield_now().await;
-            general.take().await
-        };
+        let connect = || take_after_ready_tasks(general);
         let parts = self.runs.get((shard, key.clone()), connect, read_runs);
         execution::run_of(key, parts.await?)
     }
+}
+
+/// A connection is usually free, so this first lets the tasks that are ready add their keys.
+async fn take_after_ready_tasks(db: &Database) -> Result<Connection, StoreError> {
+    tokio::task::yield_now().await;
+    db.take().await
 }
 
 async fn ask(
@@ -100,9 +102,9 @@ async fn ask(
         let asked = sqlx::query_as(
             "SELECT w.position - 1, c.run_id, c.request_id, c.status, c.last_write_version, c.start_time, c.first_run_id
              FROM unnest($1::BIGINT[], $2::TEXT[], $3::TEXT[]) WITH ORDINALITY
-                 AS w (shard_id, namespace_id, workflow_id, position)
-             JOIN current_run AS c ON c.shard_id = w.shard_id AND c.namespace_id = w.namespace_id
-                 AND c.workflow_id = w.workflow_id",
+                 AS w (shard_id, namespace_id, workflow_id, position),
+             LATERAL (SELECT * FROM current_run WHERE shard_id = w.shard_id AND namespace_id = w.namespace_id
+                 AND workflow_id = w.workflow_id OFFSET 0) AS c",
         )
         .bind(shards)
         .bind(namespaces)

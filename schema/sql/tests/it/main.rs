@@ -7,6 +7,7 @@ mod earlier_rows;
 mod mysql;
 mod pooler;
 mod postgres;
+mod query_plans;
 mod relay;
 mod rollback;
 mod server;

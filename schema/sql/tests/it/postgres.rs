@@ -72,7 +72,7 @@ async fn schema_commands(server: &Server) {
     );
 }
 
-async fn wait_for_no_connection(server: &Server, database: &str) {
+pub(crate) async fn wait_for_no_connection(server: &Server, database: &str) {
     let mut conn = PgConnection::connect(&server.url("postgres"))
         .await
         .expect("connect");
