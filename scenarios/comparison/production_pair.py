@@ -19,6 +19,8 @@ RETENTION_SECONDS = 15
 # A protobuf duration of one day, and one of RETENTION_SECONDS that is padded to the same length.
 ONE_DAY, SHORT = bytes([8, 0x80, 0xA3, 5]), bytes([8, 0x80 | RETENTION_SECONDS, 0x80, 0])
 SETTINGS = TEMPORAL_SETTINGS | {"system.clusterMetadataRefreshInterval": "3s", "history.retentionTimerJitterDuration": "1s"}
+# At the default of 100, the results of a wide fan-out fail the running workflow task, and a failed call invalidates the run.
+MERIDIAN_SETTINGS = {"history.maximumBufferedEventsBatch": 4_000}
 
 
 @dataclass
@@ -55,7 +57,7 @@ class Pair:
 @contextlib.asynccontextmanager
 async def production_pair(binary: Path | None, postgres: Postgres, shards: int, port: int, folder: Path) -> AsyncIterator[Pair]:
     """Runs two clusters of the Meridian binary, or of Temporal Server if there is none."""
-    release, settings = (MERIDIAN, {}) if binary else ("1.32", SETTINGS)
+    release, settings = (MERIDIAN, MERIDIAN_SETTINGS) if binary else ("1.32", SETTINGS)
     pairing = Pairing((release, release), (shards, shards), tls=True, tuning=settings)
     with contextlib.ExitStack() as stack:
         active, standby = (Cluster(pairing, at, port + 10 * at, folder) for at in range(2))
