@@ -156,7 +156,9 @@ async fn open_runs(active: &Cluster, first: u64, end: u64) -> anyhow::Result<()>
                         | Code::DeadlineExceeded
                         | Code::Cancelled
                 );
-                if !is_transient || Instant::now() >= deadline {
+                // The server closes old connections, which fails a call with a transport error.
+                let is_transport_error = std::error::Error::source(&status).is_some();
+                if !(is_transient || is_transport_error) || Instant::now() >= deadline {
                     return Err(status).with_context(|| format!("cannot start workflow {id}"));
                 }
                 tokio::time::sleep(START_BACKOFF).await;
