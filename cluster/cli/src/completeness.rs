@@ -122,11 +122,12 @@ impl Found {
         // The number of closed runs is an estimate, and the number of missing ones is exact.
         let closed = self.checked_closed_runs.max(self.lacking_closed_runs);
         let open = (open - (closed - self.checked_closed_runs)).max(0);
+        let about = if self.is_estimate { "about " } else { "" };
         match self.lacking_runs - self.source_damaged_runs {
             0 if self.is_complete() => format!("complete ({}){buffered}", self.compared()),
             0 if self.dead_letters == 0 => format!("DAMAGED: {damage}"),
             lacking => format!(
-                "INCOMPLETE: has {} of {} open and {} of {} closed runs{}{buffered}{and_damage}",
+                "INCOMPLETE: has {about}{} of {} open and {} of {} closed runs{}{buffered}{and_damage}",
                 (open - (lacking - self.lacking_closed_runs)).max(0),
                 open,
                 closed - self.lacking_closed_runs,
@@ -353,7 +354,7 @@ mod tests {
         };
         assert_eq!(brief(0, 0), "complete (about 13 runs compared)");
         assert!(brief(8, 8).starts_with("DAMAGED: west has 8 damaged runs;"));
-        assert!(brief(9, 8).starts_with("INCOMPLETE: has 4 of 5 open"));
+        assert!(brief(9, 8).starts_with("INCOMPLETE: has about 4 of 5 open"));
     }
 
     #[test]
