@@ -26,6 +26,8 @@ use crate::{
 const RECORD: u8 = 0;
 /// A random value that changes with every new record. If it is unchanged, a gap is still empty.
 const GENERATION: u8 = 1;
+/// Exists once the partition accepts no new records.
+const SEAL: u8 = 2;
 
 #[async_trait]
 impl RecordStore for Cassandra {
@@ -47,9 +49,19 @@ impl RecordStore for Cassandra {
         mutation.put(row, value);
         if expected.is_none() {
             mutation.put(Tuple::of(GENERATION), Uuid::new_v4().as_bytes().to_vec());
+            if buckets::may_spread(collection) {
+                mutation.expect(Tuple::of(SEAL), None);
+            }
         }
-        let records = self.partition_of(collection, key).await?;
-        let failed = records.compare_and_set(&mutation).await?;
+        let write = || async {
+            let records = self.partition_of(collection, key).await?;
+            records.compare_and_set(&mutation).await
+        };
+        let mut failed = write().await?;
+        if failed.contains(&Tuple::of(SEAL)) {
+            // The record now belongs in a bucket, unless the sealed partition has it.
+            failed = write().await?;
+        }
         match failed.is_empty() {
             true => Ok(()),
             false => Err(conflict(collection, key)),

@@ -19,7 +19,7 @@ use schema_store::{
     shard::ShardStore,
 };
 
-use crate::{Cassandra, Keyspace, Options, history::HistoryWrite};
+use crate::{Cassandra, Keyspace, Options, encoding::Tuple, history::HistoryWrite};
 
 const SHARD: ShardId = ShardId::new(1);
 const TABLES: [&str; 5] = ["shard", "history", "task_queue", "queue", "directory"];
@@ -337,4 +337,30 @@ async fn records_from_before_the_buckets_stay_in_their_collection() {
         deleted.await.expect("delete");
         assert_eq!(store.record_get(LEDGER, key).await.expect("get"), None);
     }
+}
+
+#[tokio::test]
+#[ignore = "needs Cassandra"]
+async fn a_creation_from_before_the_buckets_conflicts_with_one_in_a_bucket() {
+    const LEDGER: &str = "ledger-entries";
+    let (slow, fast) = (empty_store().await, empty_store().await);
+    let first = slow
+        .directory
+        .partition(Tuple::new().text("records").text(LEDGER));
+    // The slow host chooses the first partition, and then waits for this lock.
+    let lock = first.lock().await.expect("lock");
+    let overtake = async {
+        fast.record_get(LEDGER, "k").await.expect("get");
+        schema_store::record::allow_buckets(&fast)
+            .await
+            .expect("allow");
+        fast.record_set(LEDGER, "k", None, "fast".into())
+            .await
+            .expect("create");
+        drop(lock);
+    };
+    let (late, ()) = tokio::join!(slow.record_set(LEDGER, "k", None, "slow".into()), overtake);
+    assert!(matches!(late, Err(StoreError::Conflict(_))), "{late:?}");
+    let stored = slow.record_get(LEDGER, "k").await.expect("get");
+    assert_eq!(stored, Some("fast".into()));
 }

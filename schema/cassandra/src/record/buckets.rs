@@ -1,15 +1,15 @@
 //! Spreads the collections that grow with the load over buckets, which are partitions.
 //!
 //! Until [`BUCKETS_ALLOWED`] exists, records go to the collection's first partition. They stay there
-//! until they are deleted. Two hosts that create one key at the moment of that change can both
-//! succeed, so only collections whose writers tolerate a repeated record are spread.
+//! until they are deleted. A host seals that partition before it uses a bucket, so a slower host
+//! cannot create a second record with the same key.
 
 use std::sync::atomic::Ordering;
 
 use schema_store::{StoreError, record::BUCKETS_ALLOWED};
 
-use super::record_key;
-use crate::{Cassandra, encoding::Tuple, partition::Partition};
+use super::{SEAL, record_key};
+use crate::{Cassandra, encoding::Tuple, mutation::Mutation, partition::Partition};
 
 /// These names, the number of buckets and the hash are part of the stored format.
 const SPREAD: [&str; 3] = [
@@ -46,7 +46,7 @@ impl Cassandra {
     }
 
     async fn is_spread(&self, collection: &str) -> Result<bool, StoreError> {
-        if !SPREAD.contains(&collection) {
+        if !may_spread(collection) {
             return Ok(false);
         }
         if self.has_buckets.load(Ordering::Relaxed) {
@@ -54,9 +54,26 @@ impl Cassandra {
         }
         let (layout, key) = BUCKETS_ALLOWED;
         let (layout, row) = (self.first_partition(layout), record_key(key.as_bytes()));
-        let is_allowed = layout.get(&row).await?.is_some();
-        self.has_buckets.fetch_or(is_allowed, Ordering::Relaxed);
-        Ok(is_allowed)
+        if layout.get(&row).await?.is_none() {
+            return Ok(false);
+        }
+        self.seal_first_partitions().await?;
+        self.has_buckets.store(true, Ordering::Relaxed);
+        Ok(true)
+    }
+
+    /// The write is conditional, which orders it after every creation that is in flight.
+    async fn seal_first_partitions(&self) -> Result<(), StoreError> {
+        let mut seal = Mutation::default();
+        seal.expect(Tuple::of(SEAL), None);
+        seal.put(Tuple::of(SEAL), vec![1]);
+        for collection in SPREAD {
+            // The condition fails if another host has sealed the partition.
+            self.first_partition(collection)
+                .compare_and_set(&seal)
+                .await?;
+        }
+        Ok(())
     }
 
     fn first_partition(&self, collection: &str) -> Partition<'_> {
@@ -68,6 +85,10 @@ impl Cassandra {
         let id = Tuple::new().text("records").text(collection);
         self.directory.partition(id.int(bucket.into()))
     }
+}
+
+pub(super) fn may_spread(collection: &str) -> bool {
+    SPREAD.contains(&collection)
 }
 
 /// Uses the upper half of the key's 32-bit FNV-1a hash, whose lowest bits mix poorly.
