@@ -10,7 +10,7 @@ use std::{
     collections::VecDeque,
     sync::{
         Arc, Weak,
-        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
+        atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering},
     },
 };
 
@@ -36,9 +36,18 @@ pub(crate) struct Entry {
     epoch: AtomicU64,
     cached: Arc<AsyncMutex<Cached>>,
     used: AtomicBool,
-    /// No run is open, as far as is loaded.
-    closed: AtomicBool,
+    /// The [`Inactive`] state, or 0.
+    inactive: AtomicU8,
     bytes: AtomicUsize,
+}
+
+/// Why an entry is evicted before the cache is full.
+#[derive(Clone, Copy)]
+pub(crate) enum Inactive {
+    /// All its loaded runs are closed.
+    Closed = 1,
+    /// It has no run and no pointer, usually because the workflow was deleted.
+    Empty = 2,
 }
 
 /// The cached state of a workflow id.
@@ -97,17 +106,30 @@ struct Entries {
     clock: VecDeque<Weak<Entry>>,
     /// Entries that were closed, in that order; some may be open again or gone.
     closed: VecDeque<Weak<Entry>>,
+    /// The same for entries that became empty.
+    empty: VecDeque<Weak<Entry>>,
 }
 
 /// Entries without an open run that a shard keeps: what follows a close (the tasks, the visibility row, clients that
 /// look at the result) finds them, later readers may load them again.
 const CLOSED_KEPT: usize = 512;
+/// Empty entries that a shard keeps. The newest ones are still in use, and cannot be evicted.
+const EMPTY_KEPT: usize = 8;
 
 impl Cached {
     /// Adds a run. Most ids have one, and `push` alone would reserve kilobytes for three more.
     pub(crate) fn add(&mut self, run: Slot) {
         self.runs.reserve_exact(1);
         self.runs.push(run);
+    }
+
+    fn inactive(&self) -> Option<Inactive> {
+        if self.runs.is_empty() {
+            let has_pointer = matches!(self.current, Some(Some(_)));
+            return (!has_pointer).then_some(Inactive::Empty);
+        }
+        let is_open = self.runs.iter().any(|run| run.mutable_state.is_running());
+        (!is_open).then_some(Inactive::Closed)
     }
 }
 
@@ -132,7 +154,7 @@ impl Entry {
                 ..Cached::default()
             })),
             used: AtomicBool::new(true),
-            closed: AtomicBool::new(false),
+            inactive: AtomicU8::new(0),
             bytes: AtomicUsize::new(0),
         }
     }
@@ -142,18 +164,20 @@ impl Entry {
         self.cached.clone().lock_owned().await
     }
 
-    /// Accounts for what the holder of the lock leaves. Whether no run is open any more.
-    pub(crate) fn account(&self, host: &Host, cached: &Cached) -> bool {
+    /// Accounts for what the holder of the lock leaves. Returns the state if it has just become inactive.
+    pub(crate) fn account(&self, host: &Host, cached: &mut Cached) -> Option<Inactive> {
+        // The slot of a removed run takes kilobytes.
+        cached.runs.shrink_to_fit();
         let bytes = 300 + cached.runs.iter().map(Slot::bytes).sum::<usize>();
         Host::recount(
             &host.cache_bytes,
             self.bytes.swap(bytes, Ordering::Relaxed),
             bytes,
         );
-        let runs = &cached.runs;
-        let is_closed = !runs.is_empty() && !runs.iter().any(|s| s.mutable_state.is_running());
-        let was_closed = self.closed.swap(is_closed, Ordering::Relaxed);
-        is_closed && !was_closed
+        let inactive = cached.inactive();
+        let state = inactive.map_or(0, |inactive| inactive as u8);
+        let before = self.inactive.swap(state, Ordering::Relaxed);
+        inactive.filter(|_| state != before)
     }
 
     /// Accounts for an entry of a shard that is lost.
@@ -226,12 +250,12 @@ impl Cache {
         entries.evict(host, looks);
     }
 
-    /// The entry has no open run any more: the ones closed longest ago go. Returns the ids of their
+    /// Queues an inactive entry, and evicts the oldest ones of its kind. Returns the ids of their
     /// branches whose events need not stay cached.
-    pub(crate) fn closed(&self, host: &Host, entry: &Arc<Entry>) -> Vec<String> {
+    pub(crate) fn retire(&self, host: &Host, entry: &Arc<Entry>, kind: Inactive) -> Vec<String> {
         let mut entries = self.0.lock();
-        entries.closed.push_back(Arc::downgrade(entry));
-        let evicted = entries.evict_closed(host);
+        entries.queue(kind).push_back(Arc::downgrade(entry));
+        let evicted = entries.evict_inactive(host, kind);
         drop(entries);
         evicted
             .iter()
@@ -267,20 +291,33 @@ impl Entries {
         }
     }
 
-    fn evict_closed(&mut self, host: &Host) -> Vec<Arc<Entry>> {
+    fn queue(&mut self, kind: Inactive) -> &mut VecDeque<Weak<Entry>> {
+        match kind {
+            Inactive::Closed => &mut self.closed,
+            Inactive::Empty => &mut self.empty,
+        }
+    }
+
+    fn evict_inactive(&mut self, host: &Host, kind: Inactive) -> Vec<Arc<Entry>> {
+        let kept = match kind {
+            Inactive::Closed => CLOSED_KEPT,
+            Inactive::Empty => EMPTY_KEPT,
+        };
         let mut evicted = Vec::new();
         // One that is still in use gets to the end; a look at two others makes up for it.
         for _ in 0..3 {
-            if self.closed.len() <= CLOSED_KEPT {
+            if self.queue(kind).len() <= kept {
                 break;
             }
-            let entry = self.closed.pop_front().and_then(|next| next.upgrade());
-            let Some(entry) = entry.filter(|entry| entry.closed.load(Ordering::Relaxed)) else {
+            let entry = self.queue(kind).pop_front().and_then(|next| next.upgrade());
+            let Some(entry) =
+                entry.filter(|entry| entry.inactive.load(Ordering::Relaxed) == kind as u8)
+            else {
                 continue;
             };
             match self.remove_idle(host, &entry) {
                 true => evicted.push(entry),
-                false => self.closed.push_back(Arc::downgrade(&entry)),
+                false => self.queue(kind).push_back(Arc::downgrade(&entry)),
             }
         }
         evicted
@@ -300,6 +337,7 @@ impl Entries {
     fn compact(&mut self) {
         if self.clock.len() > 2 * self.by_key.len() + 64 {
             self.clock.retain(|entry| entry.strong_count() > 0);
+            self.closed.retain(|entry| entry.strong_count() > 0);
         }
     }
 }

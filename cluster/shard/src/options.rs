@@ -114,6 +114,14 @@ impl ShardsOptions {
         }
     }
 
+    /// Returns how many unacknowledged replication tasks a shard keeps in memory. The outage of a
+    /// peer fills the rings of all shards, so many shards get smaller ones.
+    pub(crate) fn ring_capacity(&self) -> usize {
+        const CLUSTER_TASKS: u32 = 131_072;
+        let share = CLUSTER_TASKS / self.shard_count.unsigned_abs().max(1);
+        self.replication_ring.min(share.max(64) as usize)
+    }
+
     /// Gives each shard a lane of its own where the store commits shard by shard: no batch spans two then, and no
     /// shard waits for another. The bytes that may wait stay what they are for the process.
     pub(crate) fn for_store(mut self, atomicity: Atomicity) -> Self {
@@ -166,6 +174,15 @@ impl Default for ShardsOptions {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn many_shards_have_smaller_rings() {
+        let options = [4, 512, 16_384].map(|shard_count| ShardsOptions {
+            shard_count,
+            ..ShardsOptions::default()
+        });
+        assert_eq!(options.map(|o| o.ring_capacity()), [4_096, 256, 64]);
+    }
 
     #[test]
     fn only_the_quiet_ones_of_many_shards_store_their_positions_less_often() {

@@ -116,7 +116,7 @@ impl Shard {
             change_log,
             host.now().plus(window),
             window,
-            host.options.replication_ring,
+            host.options.ring_capacity(),
         ));
         Self(
             Arc::new(ShardInner {

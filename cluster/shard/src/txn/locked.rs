@@ -225,8 +225,8 @@ impl Drop for Locked {
         let host = &self.shard.0.host;
         if self.shard.is_lost() {
             self.entry.forget(host);
-        } else if self.entry.account(host, &self.cached) {
-            for branch_id in self.shard.0.cache.closed(host, &self.entry) {
+        } else if let Some(kind) = self.entry.account(host, &mut self.cached) {
+            for branch_id in self.shard.0.cache.retire(host, &self.entry, kind) {
                 self.shard.0.event_cache.forget(host, &branch_id);
             }
         }

@@ -198,8 +198,10 @@ impl ReplicationQueue {
         self.readers.retain(|name, _| is_known(name));
         if !self.open.is_empty() {
             let acked = remotes.iter().map(|r| self.acked_by(shard, shard_count, r));
+            let acked = acked.min();
+            self.evict_below(acked.unwrap_or_default());
             // Nobody has a copy: what is registered but not yet committed stays, nothing else.
-            let mut below = acked.min().unwrap_or(committed.next());
+            let mut below = acked.unwrap_or(committed.next());
             if mutant::is(Mutant::AbsentPeerTrimmed) {
                 let newest = self.open.keys().rev().nth(KEPT_BY_MUTANT);
                 below = below.max(newest.copied().unwrap_or_default());
@@ -208,6 +210,14 @@ impl ReplicationQueue {
         }
         let first = self.open.keys().next();
         first.map_or(committed, |id| committed.min(TaskId::new(id.get() - 1)))
+    }
+
+    /// Frees the memory of tasks that no stream reads again.
+    fn evict_below(&mut self, first: TaskId) {
+        let count = self.ring.partition_point(|task| task.task_id < first);
+        if let Some(last) = self.ring.drain(..count).next_back() {
+            self.complete_from = last.task_id.next();
+        }
     }
 
     fn drop_below(&mut self, first: TaskId) {

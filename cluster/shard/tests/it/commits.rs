@@ -626,3 +626,23 @@ async fn a_refusal_half_way_leaves_nothing() {
     assert_eq!(next().await.unwrap(), before);
     world.signal("w", "afterwards").await.unwrap();
 }
+
+#[tokio::test]
+async fn deleted_workflows_leave_the_cache() {
+    let world = World::of_one_shard();
+    let cached_bytes = || -> usize {
+        let text = world.metrics.text();
+        let mut lines = text.lines();
+        let value = lines.find_map(|line| line.strip_prefix("meridian_workflow_cache_bytes "));
+        value.unwrap().parse().unwrap()
+    };
+    let ids = Vec::from_iter((0..200).map(|n| format!("w{n}")));
+    for id in &ids {
+        world.start(id).await.unwrap();
+    }
+    until("the runs are cached", || cached_bytes() > 200_000).await;
+    for id in &ids {
+        world.shard(id).await.delete_run(&key(id)).await.unwrap();
+    }
+    until("their entries are evicted", || cached_bytes() < 10_000).await;
+}

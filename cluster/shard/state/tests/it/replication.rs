@@ -1,9 +1,13 @@
-use std::time::{Duration, Instant};
-
-use cluster_shard_state::{
-    AckRefused, EndOfRun, Reader, Remote, ReplicationQueue, TailLimit, reader_name,
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
 };
-use proto_ids::{ShardId, TaskId, Timestamp};
+
+use cluster_core::{Task, TaskKind};
+use cluster_shard_state::{
+    AckRefused, EndOfRun, QueuedTask, Reader, Remote, ReplicationQueue, TailLimit, reader_name,
+};
+use proto_ids::{RunKey, ShardId, TaskId, Timestamp};
 
 use crate::check;
 
@@ -202,4 +206,37 @@ fn the_end_of_a_run_is_owed_to_a_reader_that_may_have_its_beginning() {
         [EndOfRun::GivenUp; 3],
         "it cannot know since when"
     );
+}
+
+#[test]
+fn a_task_leaves_memory_when_every_cluster_has_acknowledged_it() {
+    let mut queue = ReplicationQueue::new(1.into(), 0.into(), Default::default(), 8);
+    let end = TaskId::new(5);
+    for task_id in (1..5).map(TaskId::new) {
+        queue.open(task_id, Timestamp::ZERO, 1);
+        queue.push(Arc::new(QueuedTask {
+            task_id,
+            run: RunKey::new("n", "w", "r"),
+            task: Task {
+                version: 1.into(),
+                fire_at: None,
+                kind: TaskKind::ReplicateDelete,
+            },
+            at: Timestamp::ZERO,
+        }));
+    }
+    let remotes = [("east", 5), ("north", 3)].map(|(name, below)| {
+        let reader = reader_name(name, ShardId::new(1));
+        queue.enter(&reader, "store", Instant::now());
+        queue
+            .acknowledge(&reader, "store", below.into(), end)
+            .unwrap();
+        Remote {
+            name: name.into(),
+            shard_count: 1,
+        }
+    });
+    queue.level(ShardId::new(1), 1, 4.into(), &remotes);
+    let in_memory = |from: i64| queue.read(from.into(), end, 10).map(|tasks| tasks.len());
+    assert_eq!([2, 3, 5].map(in_memory), [None, Some(2), Some(0)]);
 }
