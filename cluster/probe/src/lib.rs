@@ -19,12 +19,15 @@ use futures::{
 };
 use parking_lot::Mutex;
 use proto_failover::meridian::failover::v1::{ServiceReport, ServingReport, ServingState};
-use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout, timeout_at};
 
 use rules::{ESSENTIAL, FAILED_AFTER, Service, VISIBILITY};
 pub use rules::{HostResponse, failure, is_failing, outage, stall};
 
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
+/// A host that stops working counts as failing within this time.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);
+const CONFIRM_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The services that have hosts, with the essential ones first. Visibility follows them.
 const ROLES: [Role; 3] = [Role::History, Role::Matching, Role::Worker];
 const SERVICES: usize = ROLES.len() + 1;
@@ -48,6 +51,8 @@ struct Inner {
     services: Mutex<[Service; SERVICES]>,
     /// When the last round for [`Probe::fresh_report`] began. It is locked during a round.
     fresh_round: tokio::sync::Mutex<Option<Instant>>,
+    /// Locked while [`Probe::confirmed_report`] probes the hosts, so that its callers share rounds.
+    confirming: tokio::sync::Mutex<()>,
 }
 
 /// Sets `meridian_service_state` for a service.
@@ -75,6 +80,7 @@ impl Probe {
             targets: Box::new(targets),
             services: Mutex::new(names.map(|name| Service::new(name, Instant::now()))),
             fresh_round: Default::default(),
+            confirming: Default::default(),
         }));
         let (running, metrics) = (probe.clone(), metrics.clone());
         tasks.spawn_restarting(TaskKind::Background, "probe", move || {
@@ -94,9 +100,10 @@ impl Probe {
         history.unconfirmed.get(namespace_id).map(Instant::elapsed)
     }
 
-    /// Probes again unless every service is working or down, so that a fault that has just ended is
-    /// not reported. Takes at most a second.
+    /// Probes again, so that the report has a fault that has just begun, and not one that has just
+    /// ended. Takes at most three seconds.
     pub async fn confirmed_report(&self) -> ServingReport {
+        let start = Instant::now();
         let services = self.report().services;
         if services
             .iter()
@@ -104,7 +111,37 @@ impl Probe {
         {
             let _ = timeout(ROUND_INTERVAL, self.ask_all()).await;
         }
+        let _ = timeout_at(start + CONFIRM_TIMEOUT, self.until_confirmed(start)).await;
         self.report()
+    }
+
+    /// Returns when each service with hosts has worked since `start`, or is failing.
+    async fn until_confirmed(&self, start: Instant) {
+        let is_confirmed = || {
+            let now = Instant::now();
+            let confirmed = self.with_services(|service| {
+                is_failing(&service.report(now, None))
+                    || !is_failing(&service.report(now, Some(start)))
+            });
+            !confirmed[..ROLES.len()].contains(&false)
+        };
+        let ask = async {
+            let _turn = self.0.confirming.lock().await;
+            if !is_confirmed() {
+                self.ask_hosts(&ROLES).await;
+            }
+        };
+        // The periodic rounds decide about a host that does not respond, or cannot commit.
+        let wait = || async {
+            while !is_confirmed() {
+                sleep(CONFIRM_POLL_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = ask => wait().await,
+            () = wait() => {}
+        }
     }
 
     /// Reports on history and matching by the work that they do from now on. Concurrent callers
