@@ -174,7 +174,7 @@ impl<S: ?Sized> Route<S> {
         }
     }
 
-    /// Calls every member of the role once; a member that fails is left out and logged.
+    /// Calls every member of the role once; a member that fails or leaves the ring is left out and logged.
     pub(crate) async fn call_each<T, R, F>(
         &self,
         request: T,
@@ -185,22 +185,31 @@ impl<S: ?Sized> Route<S> {
         F: Future<Output = Result<Response<R>, Status>>,
     {
         let targets: Vec<_> = match &self.peers {
-            None => vec![(String::new(), self.here())],
+            None => vec![(None, self.here())],
             Some(peers) => {
                 let ring = peers.membership.ring(self.role);
                 ring.members()
-                    .map(|m| (m.id.clone(), self.target_of(peers, m)))
+                    .map(|m| (Some(m.clone()), self.target_of(peers, m)))
                     .collect()
             }
         };
         let calls = targets.into_iter().map(|(member, target)| {
+            let is_remote = matches!(target, Ok(Target::Remote(_)));
             let made = target.map(|target| op(target, Request::new(request.clone())));
             async move {
-                match made {
-                    Ok(made) => made.await,
-                    Err(error) => Err(error),
+                match (made, &member) {
+                    (Ok(made), Some(member)) if is_remote => tokio::select! {
+                        biased;
+                        response = made => response,
+                        () = Box::pin(self.gone(member)) => {
+                            Err(status::unavailable("the host left the cluster during the call"))
+                        }
+                    },
+                    (Ok(made), _) => made.await,
+                    (Err(error), _) => Err(error),
                 }
                 .map_err(|failure| {
+                    let member = member.as_ref().map_or("", |member| member.id.as_str());
                     let error = status::summary(&failure);
                     tracing::warn!(member, %error, "call to a cluster member failed");
                 })

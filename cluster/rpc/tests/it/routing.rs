@@ -15,7 +15,9 @@ use cluster_rpc::{
 };
 use cluster_runtime::{Env, Tasks, network::SystemNetwork};
 use proto_messages::{
-    meridian::history::v1::StartWorkflowExecutionRequest,
+    meridian::history::v1::{
+        DescribeShardsRequest, DescribeShardsResponse, StartWorkflowExecutionRequest,
+    },
     temporal::api::workflowservice::v1::{self as api, StartWorkflowExecutionResponse},
 };
 use proto_services::meridian::history::v1::history_service_server::{
@@ -134,6 +136,18 @@ impl Process {
 
 #[tonic::async_trait]
 impl HistoryService for Named {
+    async fn describe_shards(
+        &self,
+        _: Request<DescribeShardsRequest>,
+    ) -> Result<Response<DescribeShardsResponse>, Status> {
+        if self.hangs.load(Ordering::SeqCst) {
+            std::future::pending::<()>().await;
+        }
+        Ok(Response::new(DescribeShardsResponse {
+            shards: vec![Default::default()],
+        }))
+    }
+
     async fn start_workflow_execution(
         &self,
         request: Request<StartWorkflowExecutionRequest>,
@@ -263,4 +277,18 @@ async fn calls_are_multiplexed_unless_the_host_is_of_an_earlier_release() {
     assert_eq!(old.service.without_http2.load(Ordering::SeqCst), 0);
     // An idle link does not delay a shutdown.
     assert!(new.tasks.shutdown(Duration::from_secs(10)).await);
+}
+
+#[tokio::test]
+async fn a_call_to_all_hosts_stops_waiting_for_one_that_left_the_ring() {
+    let known = Arc::new(Known::default());
+    let a = Process::start("a", known.clone()).await;
+    let b = Process::start("b", known).await;
+    let joined = (a.membership).wait_for(Role::History, 2, Duration::from_secs(10));
+    joined.await.unwrap();
+    b.service.hangs.store(true, Ordering::SeqCst);
+    let call = a.client.describe_shards(Default::default());
+    let call = tokio::time::timeout(Duration::from_secs(30), call);
+    let (response, ()) = tokio::join!(call, b.membership.leave());
+    assert_eq!(response.unwrap().shards.len(), 1);
 }
